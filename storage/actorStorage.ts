@@ -253,6 +253,10 @@ export interface StoredItem {
   readonly name: string;
   readonly data: Uint8Array;
   readonly dueMs?: number | undefined;
+  /** Reads one of the record's pages. A backup has none, because `withInlinePages` folds them into the record. */
+  readonly readPage?: (slot: number) => Uint8Array | undefined;
+  /** Describes the part of the actor that could not be read. */
+  readonly damage?: string;
 }
 
 /** The CBOR content of a `singleton` item. */

@@ -44,3 +44,6 @@ export class StoreError extends IsochronError {
     });
   }
 }
+
+export const isStoreError = (error: unknown, code: StoreErrorCode): boolean =>
+  error instanceof StoreError && error.code === code;

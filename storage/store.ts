@@ -25,6 +25,16 @@ export interface BulkStorage {
   read(offset: number, length: number): Uint8Array;
 }
 
+/** The entry `keyed-due.<actor>.<token>` holds the time at which a keyed actor must be activated. */
+export const duePrefix = 'keyed-due.';
+
+/** Finds due entries by their time. `prefix` is `keyed-due.<actor>.`. */
+export interface DueIndex {
+  /** Without `afterMs`, the result may also include later times. */
+  keysBetween(prefix: string, afterMs: number | undefined, untilMs: number): readonly string[];
+  hasAfter(prefix: string, afterMs: number): boolean;
+}
+
 /** A key and its value. The value is undefined if the entry is corrupt. */
 export type StoreEntry = readonly [key: string, value: StoreValue | undefined];
 
@@ -43,8 +53,16 @@ export interface Store {
   /** Writes all entries atomically. */
   putAll(entries: Readonly<Record<string, StoreValue>>): void;
   delete(key: string): void;
-  /** @internal Deletes all entries atomically. It is faster than repeated `delete` calls. */
-  deleteAll?(keys: readonly string[]): void;
+  /** @internal Writes and deletes entries atomically. */
+  writeAll?(entries: Readonly<Record<string, StoreValue>>, deletedKeys: readonly string[]): void;
+  /** @internal Like `get`, but returns `ifDamaged` for a corrupt entry, which otherwise counts as missing. */
+  getOr?(key: string, ifDamaged: StoreValue): StoreValue | undefined;
+  /** @internal Like `next`, without the values. */
+  nextKeys?(prefix: string, after: string, count: number): readonly string[];
+  /** @internal Marks the store as containing pages of records, after which releases up to 0.5 refuse to open it. */
+  markAsPaged?(): void;
+  /** @internal */
+  readonly dueIndex?: DueIndex | undefined;
   /** Returns the keys that start with `prefix`, in ascending order. */
   keys(prefix: string): readonly string[];
   /**

@@ -198,6 +198,15 @@ export const encodeRecord = (record: KeyedRecord, limit = recordBytesMax): Uint8
 export const decodeRecord = (bytes: Uint8Array): KeyedRecord =>
   recordSchema.parse(decodeCborExactly(bytes)) as KeyedRecord;
 
+export const tryDecodeRecord = (data: Uint8Array): KeyedRecord | undefined => {
+  try {
+    return decodeRecord(data);
+  } catch {
+    // The caller reports the record as damaged.
+    return undefined;
+  }
+};
+
 /** The state that the supervised child shows while it cannot read some stored states. `unreadableStatusPattern` parses it. */
 export const unreadableStatusText = (count: number, why: string): string => `events for ${count} wait: ${why}`;
 export const unreadableStatusPattern = /events for \d+ wait: /;

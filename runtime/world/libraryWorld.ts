@@ -96,7 +96,11 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld
   const openedStore =
     store === undefined || store === ':memory:'
       ? createMemoryStore()
-      : (await import('../../storage/sqlite/store.ts')).openStore(store);
+      : (await import('../../storage/sqlite/store.ts')).openApplicationStore(store, {
+          onDamage: (key, reason) => ownLog.error('store_entry_damaged', { key, reason }),
+          onMigrationPostponed: ({ message }) =>
+            ownLog.warn('storage_failed', { unit: name, operation: 'migrate', error: message }),
+        });
   const connect = async (): Promise<Bus> =>
     nats === undefined
       ? new MemoryHub({ clock }).connect(busOptions)

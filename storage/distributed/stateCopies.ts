@@ -9,6 +9,7 @@ import { LogReader } from '../commitLog/logReader.ts';
 import type { LayoutName } from '../commitLog/registry.ts';
 import { encodeEntry } from '../entries.ts';
 import { RecordReader } from '../streamPerShard/recordReader.ts';
+import { isPageToken, pageToken } from '../tokens.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
 import { type ActorAddress, actorsBucket, withoutNamespace } from './layout.ts';
 import { readMessages } from './readAll.ts';
@@ -66,8 +67,10 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
       return hasChanged;
     },
     *items() {
-      for (const [name, { read, dueMs }] of records)
-        yield { kind: 'record', actor: address.name, name, data: read(), dueMs };
+      for (const [name, { read, dueMs }] of records) {
+        const readPage = (slot: number) => records.get(pageToken(name, slot))?.read();
+        if (!isPageToken(name)) yield { kind: 'record', actor: address.name, name, data: read(), dueMs, readPage };
+      }
     },
   };
 };

@@ -7,6 +7,7 @@ import type { ActorStorage } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Store } from '../store.ts';
 import { LocalDeadLetterLog } from './deadLetterLog.ts';
+import { GroupCommit } from './groupCommit.ts';
 import { LocalHistoryLog } from './historyLog.ts';
 import { LocalPartition } from './partition.ts';
 
@@ -19,12 +20,15 @@ export interface LocalStorageOptions {
   readonly historyMs?: number | undefined;
 }
 
-export const createLocalActorStorage = ({ random, historyMs, ...options }: LocalStorageOptions): ActorStorage => ({
-  deadLetters: new LocalDeadLetterLog(options.store, options.name),
-  history: new LocalHistoryLog(options.store, options.clock, options.name, historyMs),
-  join: async ({ listener }) => {
-    const partition = new LocalPartition({ ...options, listener, processId: randomId(random) });
-    listener.acquired(partition);
-    return partition;
-  },
-});
+export const createLocalActorStorage = ({ random, ...settings }: LocalStorageOptions): ActorStorage => {
+  const options = { ...settings, groupCommit: new GroupCommit(settings.store, settings.clock) };
+  return {
+    deadLetters: new LocalDeadLetterLog(options.store, options.name),
+    history: new LocalHistoryLog(options),
+    join: async ({ listener, keepMs }) => {
+      const partition = new LocalPartition({ ...options, listener, keepMs, processId: randomId(random) });
+      listener.acquired(partition);
+      return partition;
+    },
+  };
+};

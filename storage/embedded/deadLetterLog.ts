@@ -1,6 +1,7 @@
 /** The dead letters of one definition in a local store. */
 import { type DeadLetterLog, deadLetterLimits, type NewDeadLetter } from '../actorStorage.ts';
 import type { Store, StoreValue } from '../store.ts';
+import { deleteAll } from './storeAccess.ts';
 
 export const deadLetterPrefix = 'letter.';
 const radix = 36;
@@ -95,10 +96,8 @@ export class LocalDeadLetterLog implements DeadLetterLog {
     if (keys.length === 0) return;
     const deleted = new Set(keys);
     let { bytes } = this.#totals;
-    for (const key of deleted) {
-      bytes -= (this.#store.get(key) as Uint8Array | undefined)?.length ?? 0;
-      this.#store.delete(key);
-    }
+    for (const key of keys) bytes -= (this.#store.get(key) as Uint8Array | undefined)?.length ?? 0;
+    deleteAll(this.#store, keys);
     this.#store.put(this.#totalsKey, { ...this.#totals, bytes: Math.max(0, bytes) });
     this.#keys = this.#keysOf().filter((key) => !deleted.has(key));
   }

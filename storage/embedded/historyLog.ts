@@ -1,59 +1,110 @@
 /** The history segments of one definition in a local store. Each key ends with the time at which it was written. */
+
 import type { Clock } from '../../timing/clock.ts';
+import { delay } from '../../timing/waiting.ts';
 import type { HistoryLog } from '../actorStorage.ts';
+import type { FailureReporter } from '../retry.ts';
 import type { Store } from '../store.ts';
+import type { GroupCommit } from './groupCommit.ts';
+import { deleteAll, readKeyBatches } from './storeAccess.ts';
+import { isStoreError } from '../errors.ts';
 
 export const historyPrefix = 'past.';
+/** This entry holds the time before which the last complete sweep deleted all segments. */
+const cutoffPrefix = 'past-swept.';
 const radix = 36;
 const timeDigits = 8;
 /** A counter tells apart the segments of one millisecond. Store keys have no room for more digits. */
 const counterDigits = 3;
 const sweepIntervalMs = 3_600_000;
+/** One transaction deletes at most this many segments, and the event loop gets a turn after it. */
+const deletionsMax = 128;
+
+export interface LocalHistoryOptions {
+  readonly store: Store;
+  readonly groupCommit: GroupCommit;
+  readonly clock: Clock;
+  readonly name: string;
+  readonly reporter: FailureReporter;
+  readonly historyMs?: number | undefined;
+}
+
+const writtenAtMs = (key: string): number =>
+  Number.parseInt(key.slice(key.lastIndexOf('.') + 1).slice(0, timeDigits), radix);
+
+/** A token with dots may begin with another token. */
+const belongsTo = (actorPrefix: string, key: string): boolean =>
+  key.startsWith(actorPrefix) && !key.includes('.', actorPrefix.length);
 
 export class LocalHistoryLog implements HistoryLog {
-  readonly #store: Store;
-  readonly #clock: Clock;
+  readonly #options: LocalHistoryOptions;
   readonly #prefix: string;
-  readonly #maxAgeMs: number;
-  #count = 0;
-  #sweptMs = Number.NEGATIVE_INFINITY;
+  /** For each running `removeAll`, the keys added since it began. They belong to the deleted actor's successor. */
+  readonly #keysToSpare = new Set<Set<string>>();
+  #segmentCount = 0;
+  #lastCutoffMs: number | undefined;
 
-  constructor(store: Store, clock: Clock, name: string, maxAgeMs = Number.POSITIVE_INFINITY) {
-    this.#store = store;
-    this.#clock = clock;
-    this.#prefix = `${historyPrefix}${name}.`;
-    this.#maxAgeMs = maxAgeMs;
+  constructor(options: LocalHistoryOptions) {
+    this.#options = options;
+    this.#prefix = `${historyPrefix}${options.name}.`;
   }
 
   async add(token: string, segment: Uint8Array): Promise<void> {
-    const counter = (this.#count++ % radix ** counterDigits).toString(radix).padStart(counterDigits, '0');
-    const time = Math.max(0, Math.round(this.#clock.now())).toString(radix).padStart(timeDigits, '0');
-    this.#store.put(`${this.#prefix}${token}.${time}${counter}`, segment);
-    if (Number.isFinite(this.#maxAgeMs) && this.#clock.elapsed() > this.#sweptMs + sweepIntervalMs) this.#sweep();
+    const { clock, groupCommit } = this.#options;
+    const counter = (this.#segmentCount++ % radix ** counterDigits).toString(radix).padStart(counterDigits, '0');
+    const time = Math.max(0, Math.round(clock.now())).toString(radix).padStart(timeDigits, '0');
+    const key = `${this.#prefix}${token}.${time}${counter}`;
+    for (const keys of this.#keysToSpare) keys.add(key);
+    // The sweep does not depend on this write, which may fail for lack of the space that the sweep frees.
+    void this.#sweepIfDue();
+    await groupCommit.addSegment(key, segment);
   }
 
   async read(token: string): Promise<readonly Uint8Array[]> {
-    const segments = this.#keysOf(token).map((key) => this.#store.get(key));
-    return segments.filter((segment) => segment instanceof Uint8Array);
+    const { store } = this.#options;
+    const prefix = `${this.#prefix}${token}.`;
+    const keys = store.keys(prefix).filter((key) => belongsTo(prefix, key));
+    return keys.map((key) => store.get(key)).filter((segment) => segment instanceof Uint8Array);
   }
 
   async removeAll(token: string): Promise<void> {
-    for (const key of this.#keysOf(token)) this.#store.delete(key);
-  }
-
-  /** A token with dots may begin with another token. */
-  #keysOf(token: string): readonly string[] {
     const prefix = `${this.#prefix}${token}.`;
-    return this.#store.keys(prefix).filter((key) => !key.includes('.', prefix.length));
+    const newKeys = new Set<string>();
+    this.#options.groupCommit.discardSegments((key) => belongsTo(prefix, key));
+    this.#keysToSpare.add(newKeys);
+    try {
+      await this.#deleteInBatches(prefix, (key) => belongsTo(prefix, key) && !newKeys.has(key));
+    } finally {
+      this.#keysToSpare.delete(newKeys);
+    }
   }
 
-  /** Deletes the expired segments of all actors. */
-  #sweep(): void {
-    this.#sweptMs = this.#clock.elapsed();
-    const oldestMs = this.#clock.now() - this.#maxAgeMs;
-    for (const key of this.#store.keys(this.#prefix)) {
-      const time = key.slice(key.lastIndexOf('.') + 1).slice(0, timeDigits);
-      if (Number.parseInt(time, radix) < oldestMs) this.#store.delete(key);
+  /** Deletes the expired segments of all actors once an hour, however often the process restarts. */
+  async #sweepIfDue(): Promise<void> {
+    const { store, clock, name, reporter, historyMs = Number.POSITIVE_INFINITY } = this.#options;
+    const cutoffMs = clock.now() - historyMs;
+    if (!Number.isFinite(cutoffMs)) return;
+    try {
+      this.#lastCutoffMs ??= Number(store.get(cutoffPrefix + name) ?? Number.NEGATIVE_INFINITY);
+      if (Math.abs(cutoffMs - this.#lastCutoffMs) < sweepIntervalMs) return;
+      this.#lastCutoffMs = cutoffMs;
+      await this.#deleteInBatches(this.#prefix, (key) => writtenAtMs(key) < cutoffMs);
+      store.put(cutoffPrefix + name, cutoffMs);
+      reporter.succeeded('history');
+    } catch (error) {
+      // If the application has stopped, the next process repeats the sweep.
+      if (!isStoreError(error, 'STORE_CLOSED')) reporter.failed('history', error);
     }
+  }
+
+  async #deleteInBatches(prefix: string, isObsolete: (key: string) => boolean): Promise<void> {
+    const { store, clock } = this.#options;
+    const obsoleteKeys: string[] = [];
+    for (const keys of readKeyBatches(store, prefix, deletionsMax)) {
+      obsoleteKeys.push(...keys.filter(isObsolete));
+      if (obsoleteKeys.length >= deletionsMax) deleteAll(store, obsoleteKeys.splice(0, deletionsMax));
+      if (keys.length === deletionsMax) await delay(clock, 0);
+    }
+    deleteAll(store, obsoleteKeys);
   }
 }

@@ -1,13 +1,12 @@
 /**
  * The partition and placement ports for a single process. The store's file lock makes this process the only owner, so
- * there is one partition, and it never moves. All changes of one event-loop turn share a transaction (group
- * commit).
+ * there is one partition, and it never moves.
  */
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { LeaseLostError } from '../../bus/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { atEndOfTurn } from '../../timing/waiting.ts';
 import {
+  type AppliedRetention,
   crashWindowMs,
   type HungDispatch,
   type Partition,
@@ -17,35 +16,31 @@ import {
   type StandIn,
   type StoredRecord,
 } from '../actorStorage.ts';
-import type { FailureReporter } from '../retry.ts';
-import type { Store, StoreEntry, StoreValue } from '../store.ts';
-import { LocalRecordReader } from './recordReader.ts';
+import type { StoreValue } from '../store.ts';
+import { isPageToken, withPages } from '../tokens.ts';
+import { DueEntries } from './dueEntries.ts';
+import type { GroupCommit } from './groupCommit.ts';
+import { OwnerEntry, type OwnerOptions } from './ownerEntry.ts';
+import { LocalRecordReader, readRecord } from './recordReader.ts';
+import { deleteAll, readKeyBatches, writeAll } from './storeAccess.ts';
 
 export const recordPrefix = 'keyed.';
-export const duePrefix = 'keyed-due.';
-/** This entry exists while a process runs the actors, so finding it at the start means that the last one crashed. */
-const ownerPrefix = 'holder.keyed.';
-const pageSize = 1_000;
+const pagePrefix = 'pg.';
 
-export interface LocalPartitionOptions {
-  readonly store: Store;
+/** Returns the store key of a record or of a page. */
+export const storeKeyOf = (name: string, token: string): string =>
+  `${isPageToken(token) ? pagePrefix : recordPrefix}${name}.${token}`;
+
+export interface LocalPartitionOptions extends OwnerOptions {
+  readonly groupCommit: GroupCommit;
   readonly clock: Clock;
-  /** The name of the definition. */
-  readonly name: string;
-  readonly processId: string;
-  readonly reporter: FailureReporter;
   readonly listener: PlacementListener;
-}
-
-interface Transaction {
-  /** The last change of each record, by its token. */
-  readonly changes: Map<string, RecordChange>;
-  readonly committed: Promise<void>;
 }
 
 export class LocalPartition implements Partition, Placement {
   readonly isShared = false;
   readonly mayRunElsewhere = false;
+  readonly hasPages: boolean;
   readonly processId: string;
   readonly clock: Clock;
   readonly records: LocalRecordReader;
@@ -53,12 +48,11 @@ export class LocalPartition implements Partition, Placement {
   hungDispatch: HungDispatch | undefined;
   isHeld = true;
   readonly #options: LocalPartitionOptions;
+  readonly #ownerEntry: OwnerEntry;
   readonly #crashSeenMs: number;
-  #transaction: Transaction | undefined;
+  readonly #dueEntries: DueEntries;
   /** The wall clock minus the monotonic clock, at the time when each record with a due time was written. */
   readonly #clockOffsetsAtWrite = new Map<string, number>();
-  /** The tokens whose stored due time may be set, so that a commit need not read it. It is loaded by `dueTimes`. */
-  #tokensWithDueTime: Set<string> | undefined;
 
   constructor(options: LocalPartitionOptions) {
     const { store, clock, name, processId } = options;
@@ -66,20 +60,22 @@ export class LocalPartition implements Partition, Placement {
     this.processId = processId;
     this.clock = clock;
     this.records = new LocalRecordReader(store, clock, `${recordPrefix}${name}.`);
-    this.#crashSeenMs = store.get(ownerPrefix + name) === undefined ? Number.NEGATIVE_INFINITY : clock.elapsed();
+    this.hasPages = store.writeAll !== undefined;
+    this.#dueEntries = new DueEntries(store, name);
+    const [firstKeys] = readKeyBatches(store, `${recordPrefix}${name}.`, 1);
+    this.#ownerEntry = new OwnerEntry(options, firstKeys !== undefined);
+    this.#crashSeenMs = this.#ownerEntry.hasPreviousOwnerCrashed ? clock.elapsed() : Number.NEGATIVE_INFINITY;
     const verdictFile = store.path && `${store.path}-hung-${toFileName(name)}`;
     this.standIn = verdictFile ? { kind: 'local', verdictFile } : undefined;
     this.hungDispatch = verdictFile ? takeHungDispatch(verdictFile) : undefined;
-    this.#writeOwner(() => store.put(ownerPrefix + name, processId));
   }
 
-  /** A full disk is no reason not to start or stop. It only makes the crash detection less exact. */
-  #writeOwner(write: () => void): void {
-    try {
-      write();
-    } catch (error) {
-      this.#options.reporter.failed('write', error);
-    }
+  get retention(): AppliedRetention {
+    return this.#ownerEntry;
+  }
+
+  get hasLaterDueTimes(): boolean {
+    return this.#dueEntries.hasLater;
   }
 
   get followsCrash(): boolean {
@@ -95,67 +91,71 @@ export class LocalPartition implements Partition, Placement {
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
-    const data = await this.records.get(token);
+    const { store, name } = this.#options;
+    const data = readRecord(store, storeKeyOf(name, token));
+    if (data !== undefined && !isPageToken(token)) this.#dueEntries.onLoaded(token);
     const offsetMs = this.#clockOffsetMs;
     return data && { data, aheadMs: (this.#clockOffsetsAtWrite.get(token) ?? offsetMs) - offsetMs };
   }
 
   commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
     return changes.map((change) => {
-      this.#transaction ??= this.#beginTransaction();
-      this.#transaction.changes.set(change.token, change);
       if (change.dueMs === undefined) this.#clockOffsetsAtWrite.delete(change.token);
       else this.#clockOffsetsAtWrite.set(change.token, this.#clockOffsetMs);
-      return this.#transaction.committed;
+      return this.#options.groupCommit.addChange(change, this.#write);
     });
   }
 
-  #beginTransaction(): Transaction {
-    const changes = new Map<string, RecordChange>();
-    const committed = new Promise<void>((resolve) => atEndOfTurn(this.clock, resolve)).then(() => {
-      this.#transaction = undefined;
-      this.#write([...changes.values()]);
-    });
-    return { changes, committed };
-  }
-
-  #write(changes: readonly RecordChange[]): void {
+  readonly #write = (changes: readonly RecordChange[], otherEntries: Readonly<Record<string, StoreValue>>): void => {
     const { store, name, reporter } = this.#options;
     if (!this.isHeld) throw new LeaseLostError(name);
+    // Deletions have a transaction of their own, because they may free the space that the other changes need.
+    const deletions = changes.filter(({ data }) => data === undefined);
+    deleteAll(
+      store,
+      deletions.flatMap((change) => this.#storeKeysOf(change)),
+    );
+    this.#onCommitted(deletions);
+    const updates = changes.filter(({ data }) => data !== undefined);
+    if (updates.length > 0 || Object.keys(otherEntries).length > 0) this.#writeUpdates(updates, otherEntries);
+    reporter.succeeded('write');
+    this.#onCommitted(updates);
+  };
+
+  #storeKeysOf(change: RecordChange): readonly string[] {
+    const keys = withPages(change).map(({ token }) => storeKeyOf(this.#options.name, token));
+    return [...keys, this.#dueEntries.keyOf(change.token)];
+  }
+
+  #writeUpdates(updates: readonly RecordChange[], otherEntries: Readonly<Record<string, StoreValue>>): void {
+    const { store, name } = this.#options;
     // Without a prototype, V8 uses a hash table instead of creating a hidden class for every set of keys.
     const entries: Record<string, StoreValue> = Object.create(null);
-    const deleted: string[] = [];
-    for (const { token, data, dueMs } of changes) {
-      const [record, due] = [`${recordPrefix}${name}.${token}`, `${duePrefix}${name}.${token}`];
-      if (data === undefined) {
-        deleted.push(record, due);
-        continue;
+    Object.assign(entries, otherEntries, this.#ownerEntry.unsavedEntries);
+    const deletedKeys: string[] = [];
+    for (const update of updates) {
+      if (update.pages !== undefined) store.markAsPaged?.();
+      for (const { token, data } of withPages(update)) {
+        if (data === undefined) deletedKeys.push(storeKeyOf(name, token));
+        else entries[storeKeyOf(name, token)] = data;
       }
-      entries[record] = data;
       // The due time is committed with the record, because a timer that was lost would never fire.
-      if (dueMs !== undefined) this.#tokensWithDueTime?.add(token);
-      if (this.#tokensWithDueTime?.has(token) !== false) entries[due] = dueMs ?? null;
+      const { token, dueMs } = update;
+      if (this.#dueEntries.prepareWrite(token, dueMs)) entries[this.#dueEntries.keyOf(token)] = dueMs ?? null;
     }
-    // Deletions come first, because they may free the space that the other changes need.
-    if (store.deleteAll !== undefined) store.deleteAll(deleted);
-    else for (const key of deleted) store.delete(key);
-    for (const { token, data } of changes) if (data === undefined) this.records.changed(token, data);
-    if (changes.some(({ data }) => data !== undefined)) store.putAll(entries);
-    reporter.succeeded('write');
+    writeAll(store, entries, deletedKeys);
+    this.#ownerEntry.unsavedEntries = undefined;
+  }
+
+  #onCommitted(changes: readonly RecordChange[]): void {
     for (const { token, data, dueMs } of changes) {
-      if (dueMs === undefined) this.#tokensWithDueTime?.delete(token);
-      if (data !== undefined) this.records.changed(token, data);
+      if (dueMs === undefined) this.#dueEntries.onCleared(token);
+      this.records.changed(token, data);
     }
   }
 
   async dueTimes(): Promise<ReadonlyMap<string, number>> {
-    const { store, name } = this.#options;
-    const prefix = `${duePrefix}${name}.`;
-    const due = new Map<string, number>();
-    for (const [key, dueMs] of readEntries(store, prefix))
-      if (typeof dueMs === 'number') due.set(key.slice(prefix.length), dueMs);
-    this.#tokensWithDueTime = new Set(due.keys());
-    return due;
+    return this.#dueEntries.scan(this.clock.now());
   }
 
   /** The store overwrites deleted entries as part of the commit. */
@@ -179,28 +179,15 @@ export class LocalPartition implements Partition, Placement {
   async committed(): Promise<void> {}
 
   async close(): Promise<void> {
-    const { store, name, listener } = this.#options;
-    await listener.releasing(this);
+    await this.#options.listener.releasing(this);
     if (!this.isHeld) return;
     this.isHeld = false;
-    this.#writeOwner(() => store.delete(ownerPrefix + name));
+    this.#ownerEntry.release();
   }
 
   kill(): void {
     this.isHeld = false;
     this.#options.listener.lost(this);
-  }
-}
-
-function* readEntries(store: Store, prefix: string): Iterable<StoreEntry> {
-  if (store.next === undefined) {
-    for (const key of store.keys(prefix)) yield [key, store.get(key)];
-    return;
-  }
-  for (let after: string | undefined = ''; after !== undefined; ) {
-    const page = store.next(prefix, after, pageSize);
-    yield* page;
-    after = page.at(-1)?.[0];
   }
 }
 

@@ -2,12 +2,18 @@
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
+import { unreadableRecord } from '../distributed/layout.ts';
 import type { Store, StoreValue } from '../store.ts';
+import { getOr } from './storeAccess.ts';
 
 /** A long scan yields to the event loop at this interval. */
 const timeSliceMs = 20;
 /** A record has up to a megabyte, so this also bounds the memory of a scan. */
 const pageSize = 200;
+
+/** A damaged record must not count as missing, because its actor would then start from scratch. */
+export const readRecord = (store: Store, key: string): Uint8Array | undefined =>
+  getOr(store, key, unreadableRecord) as Uint8Array | undefined;
 
 export class LocalRecordReader implements RecordSource {
   readonly #store: Store;
@@ -33,7 +39,7 @@ export class LocalRecordReader implements RecordSource {
   }
 
   async get(token: string): Promise<Uint8Array | undefined> {
-    return this.#store.get(this.#prefix + token) as Uint8Array | undefined;
+    return readRecord(this.#store, this.#prefix + token);
   }
 
   watch(token: string, onChange: (data: Uint8Array) => void): () => void {
@@ -55,7 +61,7 @@ export class LocalRecordReader implements RecordSource {
       await this.#yield();
     }
     for (const token of this.#changedTokens) {
-      visit(visitor, token, this.#store.get(this.#prefix + token));
+      visit(visitor, token, readRecord(this.#store, this.#prefix + token));
       this.#changedTokens.delete(token);
       await this.#yield();
     }
@@ -67,7 +73,7 @@ export class LocalRecordReader implements RecordSource {
     // A store without paging is read record by record, like changes.
     if (page === undefined)
       for (const key of this.#store.keys(this.#prefix)) this.#changedTokens.add(key.slice(this.#prefix.length));
-    for (const [key, data] of page ?? []) visit(visitor, key.slice(this.#prefix.length), data);
+    for (const [key, data = unreadableRecord] of page ?? []) visit(visitor, key.slice(this.#prefix.length), data);
     return page?.at(-1)?.[0];
   }
 

@@ -1,14 +1,19 @@
 /** Reads everything that durable actors have stored in a local store. */
 import { encodeCbor } from '../../bus/codec.ts';
 import type { SingletonItem, StoredItem } from '../actorStorage.ts';
+import { unreadableRecord } from '../distributed/layout.ts';
 import { encodeEntry } from '../entries.ts';
 import type { Store } from '../store.ts';
-import { splitWithToken } from '../tokens.ts';
+import { duePrefix } from '../store.ts';
+import { pageToken, splitWithToken } from '../tokens.ts';
 import { deadLetterPrefix } from './deadLetterLog.ts';
 import { historyPrefix } from './historyLog.ts';
-import { duePrefix, recordPrefix } from './partition.ts';
+import { recordPrefix, storeKeyOf } from './partition.ts';
+import { getOr } from './storeAccess.ts';
 
-export async function* readLocalItems(store: Pick<Store, 'get' | 'keys'>): AsyncGenerator<StoredItem> {
+type ReadableStore = Pick<Store, 'get' | 'getOr' | 'keys'>;
+
+export async function* readLocalItems(store: ReadableStore): AsyncGenerator<StoredItem> {
   for (const key of store.keys(historyPrefix)) {
     const [actor = '', name = ''] = splitWithToken(key.slice(historyPrefix.length, key.lastIndexOf('.')));
     const data = store.get(key);
@@ -23,29 +28,43 @@ export async function* readLocalItems(store: Pick<Store, 'get' | 'keys'>): Async
 }
 
 /** Omits the dead letters and the history segments. */
-export function* readLocalStates(store: Pick<Store, 'get' | 'keys'>): Generator<StoredItem> {
+export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
   for (const key of store.keys(recordPrefix)) {
     const [actor = '', name = ''] = splitWithToken(key.slice(recordPrefix.length));
-    const [data, due] = [store.get(key), store.get(`${duePrefix}${actor}.${name}`)];
-    const dueMs = typeof due === 'number' ? due : undefined;
-    if (data instanceof Uint8Array) yield { kind: 'record', actor, name, data, dueMs };
+    const data = store.get(key);
+    const dueEntry = getOr(store, `${duePrefix}${actor}.${name}`, 0);
+    const item = { kind: 'record', actor, name, dueMs: typeof dueEntry === 'number' ? dueEntry : undefined } as const;
+    const readPage = (slot: number) => store.get(storeKeyOf(actor, pageToken(name, slot))) as Uint8Array | undefined;
+    if (data instanceof Uint8Array) yield { ...item, data, readPage };
+    else yield { ...item, data: unreadableRecord, damage: 'its record is damaged' };
   }
   yield* readSingletonItems(store);
 }
 
+const damagedState = { damaged: null };
+
 /** A plain durable actor has the same entries as a singleton, so it is included too. */
-function* readSingletonItems(store: Pick<Store, 'get' | 'keys'>): Generator<StoredItem> {
+function* readSingletonItems(store: ReadableStore): Generator<StoredItem> {
+  const damagedIds = new Set<string>();
   const actors = new Map<string, Record<string, Uint8Array>>();
   for (const key of store.keys('actor.')) {
     const [, process, name, suffix] = /^actor\.([^/]*)\/([^.]+)(.*)$/s.exec(key) ?? [];
-    const value = store.get(key);
+    // A damaged state stays present but unreadable, as it is for the running actor.
+    const value = suffix === '' ? getOr(store, key, damagedState) : store.get(key);
     if (name === undefined || value === undefined) continue;
     const portable = `actor.${name}${suffix}`;
     const id = `${process}/${name}`;
+    if (value === damagedState) damagedIds.add(id);
     actors.set(id, { ...actors.get(id), [portable]: encodeEntry(id, portable, value) });
   }
   for (const [id, entries] of actors) {
     const [name = '', actor = ''] = id.split('/');
-    yield { kind: 'singleton', actor, name, data: encodeCbor({ entries, inbox: [] } satisfies SingletonItem) };
+    yield {
+      kind: 'singleton',
+      actor,
+      name,
+      data: encodeCbor({ entries, inbox: [] } satisfies SingletonItem),
+      ...(damagedIds.has(id) && { damage: 'its state is damaged' }),
+    };
   }
 }

@@ -61,9 +61,15 @@ class MapStore implements MemoryStore {
   }
 
   get(key: string): StoreValue | undefined {
-    this.#check(key);
+    this.#checkOpen();
+    checkKey(this.#name, key);
     const entry = this.#entries.get(key);
     return entry && decodeEntry(key, entry, this.#onCorruption);
+  }
+
+  getOr(key: string, ifDamaged: StoreValue): StoreValue | undefined {
+    const value = this.get(key);
+    return value === undefined && this.#entries.has(key) ? ifDamaged : value;
   }
 
   put(key: string, value: StoreValue): void {
@@ -71,17 +77,23 @@ class MapStore implements MemoryStore {
   }
 
   putAll(entries: Readonly<Record<string, StoreValue>>): void {
+    this.writeAll(entries, []);
+  }
+
+  writeAll(entries: Readonly<Record<string, StoreValue>>, deletedKeys: readonly string[]): void {
     this.#checkOpen();
-    this.#write(
-      new Map(
-        Object.entries(entries).map(([key, value]) => [key, encodeEntry(this.#name, key, value, this.#valueBytesMax)]),
-      ),
-    );
+    const changes = new Map<string, Uint8Array | undefined>();
+    for (const key of deletedKeys) {
+      checkKey(this.#name, key);
+      changes.set(key, undefined);
+    }
+    for (const [key, value] of Object.entries(entries))
+      changes.set(key, encodeEntry(this.#name, key, value, this.#valueBytesMax));
+    this.#write(changes);
   }
 
   delete(key: string): void {
-    this.#check(key);
-    this.#write(new Map([[key, undefined]]));
+    this.writeAll({}, [key]);
   }
 
   keys(prefix: string): readonly string[] {
@@ -126,11 +138,6 @@ class MapStore implements MemoryStore {
     this.#bytes = bytes;
     this.#lastReplacedEntries = replaced;
     this.#onWrite([...changes.keys()]);
-  }
-
-  #check(key: string): void {
-    this.#checkOpen();
-    checkKey(this.#name, key);
   }
 
   #checkOpen(): void {

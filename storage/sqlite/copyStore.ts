@@ -28,10 +28,10 @@ import { openStore } from './store.ts';
 const attemptsMax = 20;
 
 /**
- * Opens a temporary copy of a store. `close` deletes the copy.
+ * Opens a temporary copy of a store, and checks all of its pages. `close` deletes the copy.
  * @throws StoreError
  */
-export const openStoreCopy = (file: string): Pick<Store, 'get' | 'keys' | 'close'> => {
+export const openStoreCopy = (file: string): Pick<Store, 'get' | 'getOr' | 'keys' | 'close'> => {
   if (!existsSync(file)) throw new StoreError('STORE_UNREADABLE', file, 'there is no such file');
   const directory = mkdtempSync(join(tmpdir(), 'isochron-copy-'));
   try {
@@ -41,6 +41,7 @@ export const openStoreCopy = (file: string): Pick<Store, 'get' | 'keys' | 'close
     const store = openStore(copy);
     return {
       get: (key) => store.get(key),
+      getOr: (key, ifDamaged) => store.getOr?.(key, ifDamaged),
       keys: (prefix) => store.keys(prefix),
       close: () => {
         store.close();

@@ -1,36 +1,21 @@
 /**
- * A node's durable key-value store: one SQLite file (WAL, synchronous=FULL) with one writer, opened by database.ts. A
+ * A durable key-value store: one SQLite file (WAL, synchronous=FULL) with one writer, opened by database.ts. A
  * value is on disk when `put` returns, so terms, epochs and nonces can be stored before any message that depends on
  * them is sent.
  */
 import type Database from 'libsql';
 import { type CorruptionHandler, checkKey, decodeEntry, decodeEntryInPlace, encodeEntry } from '../entries.ts';
 import { StoreError } from '../errors.ts';
-import type { Store, StoreEntry, StoreValue } from '../store.ts';
+import type { DueIndex, Store, StoreEntry, StoreValue } from '../store.ts';
 import { BulkFile } from './bulkFile.ts';
 import { followPauseRequests } from './checkpointPause.ts';
-import {
-  closeDatabase,
-  closedError,
-  openSqlite,
-  queryValues,
-  type SchemaHooks,
-  throwUnusableFile,
-  toStoreError,
-} from './database.ts';
+import { closeDatabase, closedError, openSqlite, queryValues, type SchemaHooks, toStoreError } from './database.ts';
+import { openDueIndex } from './dueIndex.ts';
 import { checkFileClaim, findFileLoss } from './fileClaim.ts';
-
-/** The schema version. Files with another version are rejected. */
-const schemaVersion = 1;
+import { applicationSchema, checkedSchema, inTransaction, schemaVersions } from './storeSchema.ts';
 
 /** The smallest size limit that can hold the empty tables. */
 const fileBytesMin = 65_536;
-
-const schema = `
-  CREATE TABLE meta (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
-  CREATE TABLE entry (key TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID;
-  INSERT INTO meta VALUES ('schema', '${schemaVersion}');
-`;
 
 export interface StoreOptions {
   /** Called for a corrupt entry, which then counts as missing. */
@@ -45,6 +30,7 @@ interface Statements {
   readonly putMany: Database.Statement;
   readonly remove: Database.Statement;
   readonly keys: Database.Statement;
+  readonly setVersion: Database.Statement;
   readonly next: Database.Statement;
 }
 
@@ -61,19 +47,28 @@ const rowsPerPut = 8;
 const putSql = (rows: number): string =>
   `INSERT INTO entry VALUES ${Array(rows).fill('(?, ?)')} ON CONFLICT (key) DO UPDATE SET value = excluded.value`;
 
-type Execution = readonly [statement: Database.Statement, parameters: readonly unknown[]];
+interface Execution {
+  readonly statement: Database.Statement;
+  readonly parameters: readonly unknown[];
+}
+
+const noLimit = -1;
 
 const prepareStatements = (db: Database.Database): Statements => ({
   get: db.prepare('SELECT value FROM entry WHERE key = ?').raw(),
   put: db.prepare(putSql(1)),
   putMany: db.prepare(putSql(rowsPerPut)),
   remove: db.prepare('DELETE FROM entry WHERE key = ?'),
-  keys: db.prepare('SELECT key FROM entry WHERE key >= ? AND key < ? ORDER BY key').raw(),
+  keys: db.prepare('SELECT key FROM entry WHERE key >= ? AND key < ? ORDER BY key LIMIT ?').raw(),
+  setVersion: db.prepare("UPDATE meta SET value = ? WHERE name = 'schema'"),
   next: db.prepare(nextPageSql).raw(),
 });
 
 /** Returns an upper bound for all keys with this prefix, since keys contain nothing above 0x7e. */
-const endOf = (prefix: string): string => `${prefix}\x7f`;
+const upperBound = (prefix: string): string => `${prefix}\x7f`;
+
+/** Keys contain no spaces, so appending one gives a bound just after the key `after` and before any longer key. */
+const lowerBound = (prefix: string, after: string): string => (after === '' ? prefix : `${after} `);
 
 class SqliteStore implements Store {
   readonly #file: string;
@@ -81,8 +76,12 @@ class SqliteStore implements Store {
   readonly #statements: Statements;
   readonly #onCorruption: CorruptionHandler;
   readonly bulk: BulkFile;
+  readonly dueIndex: DueIndex | undefined;
   readonly #followPauseRequests: () => void;
   #writeFailure: StoreError | undefined;
+  /** It is set once SQLite has found a damaged page, which no later write repairs. */
+  #damage: StoreError | undefined;
+  #isMarkedAsPaged = false;
   #isOpen = true;
 
   constructor(file: string, db: Database.Database, onDamage: CorruptionHandler) {
@@ -92,10 +91,11 @@ class SqliteStore implements Store {
     this.#onCorruption = onDamage;
     this.#followPauseRequests = followPauseRequests(file, db);
     this.bulk = new BulkFile(`${file}-bulk`);
+    this.dueIndex = openDueIndex(db, (query) => this.#withDatabase(query));
   }
 
   get failure(): StoreError | undefined {
-    return this.loss ?? this.#writeFailure;
+    return this.loss ?? this.#damage ?? this.#writeFailure;
   }
 
   get loss(): StoreError | undefined {
@@ -107,9 +107,15 @@ class SqliteStore implements Store {
   }
 
   get(key: string): StoreValue | undefined {
+    return this.getOr(key, undefined);
+  }
+
+  getOr(key: string, ifDamaged: StoreValue | undefined): StoreValue | undefined {
     checkKey(this.#file, key);
     const row = this.#withDatabase(() => this.#statements.get.get([key]));
-    return Array.isArray(row) ? this.#decode(key, row[0]) : undefined;
+    if (!Array.isArray(row)) return undefined;
+    const value = this.#decode(key, row[0]);
+    return value === undefined ? ifDamaged : value;
   }
 
   #decode(key: string, entry: unknown): StoreValue | undefined {
@@ -120,41 +126,52 @@ class SqliteStore implements Store {
 
   put(key: string, value: StoreValue): void {
     const entry = encodeEntry(this.#file, key, value);
-    this.#write([[this.#statements.put, [key, entry]]]);
+    this.#write([{ statement: this.#statements.put, parameters: [key, entry] }]);
   }
 
   putAll(entries: Readonly<Record<string, StoreValue>>): void {
-    const { put, putMany } = this.#statements;
-    const executions: Execution[] = [];
-    let rows: unknown[] = [];
-    for (const key of Object.keys(entries)) {
-      if (rows.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue)) < 2 * rowsPerPut) continue;
-      executions.push([putMany, rows]);
-      rows = [];
-    }
-    while (rows.length > 0) executions.push([put, rows.splice(0, 2)]);
-    this.#write(executions);
+    this.writeAll(entries, []);
   }
 
   delete(key: string): void {
-    this.deleteAll([key]);
+    this.writeAll({}, [key]);
   }
 
-  deleteAll(keys: readonly string[]): void {
-    for (const key of keys) checkKey(this.#file, key);
-    this.#write(keys.map((key) => [this.#statements.remove, [key]]));
+  writeAll(entries: Readonly<Record<string, StoreValue>>, deletedKeys: readonly string[]): void {
+    const { put, putMany, remove } = this.#statements;
+    for (const key of deletedKeys) checkKey(this.#file, key);
+    const executions = deletedKeys.map((key): Execution => ({ statement: remove, parameters: [key] }));
+    let parameters: unknown[] = [];
+    for (const key of Object.keys(entries)) {
+      parameters.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue));
+      if (parameters.length < 2 * rowsPerPut) continue;
+      executions.push({ statement: putMany, parameters });
+      parameters = [];
+    }
+    while (parameters.length > 0) executions.push({ statement: put, parameters: parameters.splice(0, 2) });
+    this.#write(executions);
+  }
+
+  markAsPaged(): void {
+    if (this.#isMarkedAsPaged) return;
+    this.#write([{ statement: this.#statements.setVersion, parameters: [schemaVersions.withPages] }]);
+    this.#isMarkedAsPaged = true;
   }
 
   keys(prefix: string): readonly string[] {
-    const rows = this.#withDatabase(() => this.#statements.keys.all([prefix, endOf(prefix)]));
+    return this.nextKeys(prefix, '', noLimit);
+  }
+
+  nextKeys(prefix: string, after: string, count: number): readonly string[] {
+    const rows = this.#withDatabase(() =>
+      this.#statements.keys.all([lowerBound(prefix, after), upperBound(prefix), count]),
+    );
     return rows.map((row) => String(Array.isArray(row) ? row[0] : row));
   }
 
   next(prefix: string, after: string, count: number): readonly StoreEntry[] {
-    // Keys contain no spaces, so appending one gives a bound just after this key and before any longer key.
-    const from = after === '' ? prefix : `${after} `;
     const [row] = this.#withDatabase(() =>
-      this.#statements.next.all([from, endOf(prefix), count]),
+      this.#statements.next.all([lowerBound(prefix, after), upperBound(prefix), count]),
     ) as readonly unknown[][];
     const [keys, lengths, values] = row ?? [];
     if (typeof keys !== 'string' || !(values instanceof Uint8Array)) return [];
@@ -179,26 +196,15 @@ class SqliteStore implements Store {
     closeDatabase(this.#db);
   }
 
-  #inTransaction<T>(work: () => T): T {
-    this.#db.exec('BEGIN IMMEDIATE');
-    try {
-      const result = work();
-      this.#db.exec('COMMIT');
-      return result;
-    } catch (error) {
-      if (this.#db.inTransaction) this.#db.exec('ROLLBACK');
-      throw error;
-    }
-  }
-
   /** Runs the statements in one transaction, and records whether that failed. */
   #write(executions: readonly Execution[]): void {
-    const run = (): number => executions.reduce((sum, [statement, row]) => sum + statement.run(row).changes, 0);
+    const run = (): number =>
+      executions.reduce((sum, { statement, parameters }) => sum + statement.run(parameters).changes, 0);
     try {
       checkFileClaim(this.#db);
       this.#withDatabase(this.#followPauseRequests);
       // A single statement is atomic by itself.
-      const changes = this.#withDatabase(executions.length > 1 ? () => this.#inTransaction(run) : run);
+      const changes = this.#withDatabase(executions.length > 1 ? () => inTransaction(this.#db, run) : run);
       checkFileClaim(this.#db);
       // Only a real write proves that the disk has recovered.
       if (changes > 0) this.#writeFailure = undefined;
@@ -212,40 +218,42 @@ class SqliteStore implements Store {
     if (!this.#isOpen) throw closedError(this.#file);
     try {
       return work();
-    } catch (error) {
-      throw toStoreError(this.#file, error);
+    } catch (cause) {
+      const error = toStoreError(this.#file, cause);
+      if (error.code === 'STORE_UNREADABLE') this.#damage = error;
+      throw error;
     }
   }
 }
 
-const checkSchema = (file: string, db: Database.Database): void => {
-  const tables = queryValues(db, "SELECT count(*) FROM sqlite_schema WHERE name IN ('meta', 'entry')")[0];
-  if (tables !== 2) throwUnusableFile(file, 'the file is a database, but not an Isochron store');
-  const damage = queryValues(db, 'PRAGMA quick_check')[0];
-  if (damage !== 'ok') throwUnusableFile(file, `damaged (${String(damage)})`);
-  const version = queryValues(db, "SELECT value FROM meta WHERE name = 'schema'")[0];
-  if (version !== String(schemaVersion))
-    throwUnusableFile(file, `has schema ${String(version)}; this version reads ${schemaVersion}`);
-};
-
-const createSchemaHooks = (file: string, bytesMax: number | undefined): SchemaHooks => ({
-  check: (db) => checkSchema(file, db),
-  complete: (db, isNew) => {
-    if (bytesMax !== undefined)
-      db.pragma(`max_page_count = ${Math.floor(bytesMax / Number(queryValues(db, 'PRAGMA page_size')[0]))}`);
-    if (isNew) db.exec(`BEGIN IMMEDIATE; ${schema} COMMIT;`);
-  },
-});
-
-/**
- * Opens the store in `file`, creating it with mode 0600 if necessary. Its folder must exist.
- * @throws StoreError with the file in `details.file`: `STORE_LOCKED` if another process has it open; `STORE_UNREADABLE`
- * if it is empty, corrupt or not a store, in which case it is left unchanged; `STORE_FULL`; `STORE_FAILED`
- */
-export const openStore = (file: string, options: StoreOptions = {}): Store => {
-  const { onDamage = () => {}, bytesMax } = options;
+const openWithSchema = (file: string, schema: SchemaHooks, { onDamage = () => {}, bytesMax }: StoreOptions): Store => {
   if (bytesMax !== undefined && !(bytesMax >= fileBytesMin)) {
     throw new RangeError(`bytesMax must be at least ${fileBytesMin}; got ${bytesMax}`);
   }
-  return new SqliteStore(file, openSqlite(file, createSchemaHooks(file, bytesMax)), onDamage);
+  const complete: SchemaHooks['complete'] = (db, isNew) => {
+    if (bytesMax !== undefined)
+      db.pragma(`max_page_count = ${Math.floor(bytesMax / Number(queryValues(db, 'PRAGMA page_size')[0]))}`);
+    schema.complete(db, isNew);
+  };
+  return new SqliteStore(file, openSqlite(file, { check: schema.check, complete }), onDamage);
 };
+
+/**
+ * Opens the store in `file` after checking all of it, or creates it with mode 0600. Its folder must exist.
+ * @throws StoreError with the file in `details.file`: `STORE_LOCKED` if another process has it open; `STORE_UNREADABLE`
+ * if it is empty, corrupt or not a store, in which case it is left unchanged; `STORE_FULL`; `STORE_FAILED`
+ */
+export const openStore = (file: string, options: StoreOptions = {}): Store =>
+  openWithSchema(file, checkedSchema(file), options);
+
+export interface ApplicationStoreOptions extends StoreOptions {
+  /** Called if a file of release 0.5 or earlier keeps its slower layout for now, for example because the disk is full. */
+  readonly onMigrationPostponed?: (error: StoreError) => void;
+}
+
+/**
+ * Opens an application's store, in a time that does not depend on its size. Damage is found when it is accessed.
+ * @throws StoreError as `openStore` does
+ */
+export const openApplicationStore = (file: string, options: ApplicationStoreOptions = {}): Store =>
+  openWithSchema(file, applicationSchema(file, options.onMigrationPostponed ?? (() => {})), options);

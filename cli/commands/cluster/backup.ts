@@ -68,7 +68,9 @@ const backupActors = async (context: Context, name: string, from: string): Promi
   };
   const storage = await openItemSource(place, login, { cut: { onMissed } }).catch(throwWithLoginAdvice);
   try {
-    const actors = await writeActorBackup(file, storage.items(), clock.now());
+    const actors = await writeActorBackup(file, storage.items(), clock.now(), ({ actor, name: token, damage }) =>
+      output.message(`Warning: the backup of ${actor} '${token}' is incomplete: ${damage}.`),
+    );
     output.result(
       { file, actors, ...(consistent ? {} : { consistent }) },
       () => `Wrote ${count(actors, 'actor')} to ${file}. It is not encrypted.`,

@@ -23,7 +23,7 @@ import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
 import type { DeadLetterStore } from './deadLetters.ts';
-import { encodeOutcomes, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
+import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
 import type { TimeSlices } from './timeSlices.ts';
@@ -281,6 +281,8 @@ export class Activation<R extends Runner> {
   }
 
   #handle(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
+    const loading = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
+    if (loading !== undefined) return loading.then(() => this.#whenActive()).then(() => this.#handle(runner, batch));
     const earlier = runner.record.outcomesOf(batch.sender, batch.number);
     if (earlier !== undefined) return earlier;
     const { tracing } = this.#options.host.world;
@@ -409,7 +411,9 @@ export class Activation<R extends Runner> {
   async commitMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
     try {
       await this.#whenActive();
-      await this.#options.write({ record: record.withMarks(snapshot), erases: false }, { dueMs });
+      // If the actor was deleted earlier in this round, the snapshot no longer refers to its pages.
+      const pages = record.requests.takePageChanges();
+      await this.#options.write({ record: record.withMarks(snapshot), erases: false, pages }, { dueMs });
       await this.#whenActive();
     } catch (error) {
       if (this.hasEnded) throw error;

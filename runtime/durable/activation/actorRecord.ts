@@ -3,7 +3,7 @@
  * newest history steps are committed in one write, which is what makes event handling exactly-once.
  */
 import type { AnyEventObject } from 'xstate';
-import type { Ownership } from '../../../storage/actorStorage.ts';
+import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
@@ -14,8 +14,10 @@ import { DeduplicationTable } from './deduplication.ts';
 import { EmittedLog, emittedSuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { decodeOutcomes, expiredReply, isRequest, RequestTable } from './outcomes.ts';
+import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
 import { CrashMarks, marksSuffix } from './quarantine.ts';
+import { RequestTable } from './requests/requestTable.ts';
+import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 
 export interface RecordOptions {
   /** `<process>/<name>`, followed by `/<token>` for a keyed actor. */
@@ -24,6 +26,8 @@ export interface RecordOptions {
   readonly ownership: Ownership;
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange'>;
+  /** It is undefined for a singleton, whose requests are only its resent dead letters. */
+  readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
   /** How many outbox senders are still remembered after they have settled. */
   readonly settledOriginsMax?: number | undefined;
@@ -37,12 +41,11 @@ export interface RecordOptions {
 export interface PendingRecord {
   readonly record: KeyedRecord | undefined;
   readonly erases: boolean;
+  readonly pages?: PageChanges | undefined;
 }
 
 export const outboxSuffix = '.outbox';
 export const originsSuffix = '.heard';
-const requestsSuffix = '.answers';
-const repliesSuffix = '.replies';
 /** A request without an id needs its stored reply only if it is retried across a failover, so few bytes are spent on it. */
 const batchRepliesBytesMax = 4_000;
 
@@ -55,6 +58,7 @@ export class ActorRecord {
   readonly store: ActorStore;
   readonly marks: CrashMarks;
   readonly outbox: Outbox;
+  readonly requests: StoredRequests;
   readonly history: ActorHistory | undefined;
   /** The last batch of each sender, with the most recent sender last. */
   readonly senders: Map<string, HandledBatch>;
@@ -70,7 +74,6 @@ export class ActorRecord {
   #emitted: EmittedLog | undefined;
   #finalState: KeyedRecord['done'];
   #deduplicationTable: DeduplicationTable | undefined;
-  #requests: RequestTable | undefined;
   #isChanged = false;
   #isStored: boolean;
   #erasesOldVersions = false;
@@ -94,12 +97,11 @@ export class ActorRecord {
       return entry && decodeEntry(key, entry, () => {});
     };
     this.outbox = predecessor?.outbox ?? new Outbox({ onChange, ...options.outbox }, take(outboxSuffix));
-    const [origins, requests, replies, emitted] = [originsSuffix, requestsSuffix, repliesSuffix, emittedSuffix].map(
-      take,
-    );
+    const origins = take(originsSuffix);
+    const emitted = take(emittedSuffix);
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
     else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
-    if (requests !== undefined) this.#requests = new RequestTable(requests, replies);
+    this.requests = predecessor?.requests ?? new StoredRequests(options.pages, take);
     if (predecessor !== undefined) this.#emitted = predecessor.#emitted;
     else if (emitted !== undefined) this.#emitted = new EmittedLog(options.ownership.clock, emitted);
     this.history = options.openHistory?.(take(historySuffix));
@@ -140,7 +142,7 @@ export class ActorRecord {
   outcomesOf(sender: string, number: number): readonly EventOutcome[] | undefined {
     const last = this.senders.get(sender);
     if (last !== undefined && last.number >= number) return decodeOutcomes(last);
-    const outcome = isRequest(sender) ? this.#requests?.outcomeOf(sender) : undefined;
+    const outcome = isRequest(sender) ? this.requests.table?.outcomeOf(sender) : undefined;
     return outcome === undefined ? undefined : [outcome];
   }
 
@@ -149,13 +151,13 @@ export class ActorRecord {
     const last = this.senders.get(sender);
     const known = this.#results?.get(sender);
     if (known !== undefined) return known;
-    if (isRequest(sender)) return [{ reply: this.#requests?.detailsOf(sender).reply }];
+    if (isRequest(sender)) return [{ reply: this.requests.table?.detailsOf(sender).reply }];
     return last?.answer.map((_, index) => ({ reply: last.replies?.[index] })) ?? [];
   }
 
   /** Whether a request with this id was made for another event. */
   isReused(sender: string, fingerprint: number): boolean {
-    return (this.#requests?.detailsOf(sender).fingerprint ?? fingerprint) !== fingerprint;
+    return (this.requests.table?.detailsOf(sender).fingerprint ?? fingerprint) !== fingerprint;
   }
 
   /** @throws if the event cannot be stored */
@@ -188,8 +190,8 @@ export class ActorRecord {
     this.senders.set(sender, batch);
     if (this.#options.isPermanent || batch.answer.includes(true)) this.#isChanged = this.exists = true;
     if (!isRequest(sender)) return;
-    this.#requests ??= new RequestTable();
-    this.#requests.note(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: own?.[0]?.reply });
+    this.requests.table ??= new RequestTable();
+    this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: own?.[0]?.reply });
     // The table deduplicates requests. Only the newest stays among the senders, for its time and its results.
     for (const old of this.senders.keys()) if (old !== sender && isRequest(old)) this.#forgetSender(old);
     // A retry gets the same outcome, even if that was a refusal.
@@ -199,6 +201,7 @@ export class ActorRecord {
   /** Returns the record of a new actor with the same key. Events that the deleted one has sent are still delivered. */
   deleted(erases: boolean): ActorRecord {
     this.history?.forget();
+    this.requests.clear();
     const next = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
     // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
     next.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
@@ -218,18 +221,21 @@ export class ActorRecord {
     if (history !== undefined) history.isChanged = false;
     // A machine that has sent something would send it again if it started from scratch.
     this.exists ||= this.#finalState !== undefined || hasDueTime || (!outbox.isEmpty && this.store.has(this.stateKey));
-    const [wasStored, erases] = [this.#isStored, this.#erasesOldVersions];
+    const wasStored = this.#isStored;
+    const erases = this.#erasesOldVersions;
     this.#isStored = this.exists || !outbox.isEmpty;
     // The outbox of a deleted actor has to be erased too, once it has drained.
     this.#erasesOldVersions &&= this.#isStored && !this.exists;
+    if (this.exists) this.requests.repage();
+    const pages = this.requests.takePageChanges();
     // A poison message may be an actor's first event, and its crashes must still add up.
     if (!this.#isStored && this.marks.hasSuspects)
-      return { record: this.withMarks({ key: this.key, entries: {}, senders: {} }), erases };
-    if (!this.#isStored) return wasStored ? { record: undefined, erases } : undefined;
+      return { record: this.withMarks({ key: this.key, entries: {}, senders: {} }), erases, pages };
+    if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
     const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
     for (const [sender, { atMs }] of senders)
       if (senders.size > sendersMin && atMs < oldestMs) this.#forgetSender(sender);
-    return { record: this.snapshot(), erases };
+    return { record: this.snapshot(), erases, pages };
   }
 
   /** Completes a commit, and releases the outbox events that it made durable. */
@@ -250,8 +256,7 @@ export class ActorRecord {
     add(outboxSuffix, this.outbox.image());
     add(originsSuffix, this.#deduplicationTable?.image());
     add(historySuffix, this.history?.image());
-    add(requestsSuffix, this.#requests?.image());
-    add(repliesSuffix, this.#requests?.detailsImage());
+    this.requests.serialize(add);
     add(emittedSuffix, this.#emitted?.image());
     const { key, version } = this;
     // Without a prototype, V8 uses a hash table instead of creating a hidden class for every request.

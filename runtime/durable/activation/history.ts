@@ -86,6 +86,8 @@ type SerializedHistory = {
 
 export class ActorHistory {
   isChanged = false;
+  /** Resolves when `forget` has finished. */
+  removal: Promise<void> | undefined;
   readonly #options: HistoryOptions;
   readonly #token: string;
   readonly #encryptionKey: Uint8Array;
@@ -145,7 +147,7 @@ export class ActorHistory {
    */
   async stored(): Promise<void> {
     const moved = this.#steps;
-    if (this.#isWritingSegment || (moved.length < stepsMax && sizeOf(moved) < bytesMax)) return;
+    if (this.#isWritingSegment || !fillsSegment(moved)) return;
     const { segments: parts, random } = this.#options;
     this.#isWritingSegment = true;
     this.#lastContext = undefined;
@@ -170,7 +172,8 @@ export class ActorHistory {
   }
 
   forget(): void {
-    void this.#options.segments.removeAll(this.#token).catch(() => undefined);
+    // Segments that stay behind cannot be decrypted any more, and expire.
+    this.removal = this.#options.segments.removeAll(this.#token).catch(() => undefined);
   }
 
   #eventOf(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
@@ -258,6 +261,10 @@ const withoutCredentials = (encoded: unknown): unknown => {
 
 const withExactFields = <T extends object>(plain: T, exact: Uint8Array | undefined): T =>
   exact === undefined ? plain : Object.assign({ ...plain }, ...(valueFromBytes(exact) as readonly Fields[]));
+
+/** The largest step does not count, because the first one holds the whole context, and would fill each segment alone. */
+const fillsSegment = (steps: readonly Uint8Array[]): boolean =>
+  steps.length >= stepsMax || sizeOf(steps) - Math.max(0, ...steps.map(({ length }) => length)) >= bytesMax;
 
 const noSanitize: SanitizeHistory = (value) => value;
 const sizeOf = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);

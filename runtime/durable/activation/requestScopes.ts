@@ -6,6 +6,7 @@
  * scope is unknown matches every scope.
  */
 import { sha256Hex } from '../../../protocol/crypto.ts';
+import { tagBytes } from './requests/requestRow.ts';
 
 /** The scope of the application's own requests. */
 export const localScope = 'local';
@@ -19,8 +20,7 @@ export const callerOfScope = (scope: string | undefined): string | undefined =>
   scope?.startsWith(callerPrefix) ? scope.slice(callerPrefix.length) : undefined;
 
 /** A tag is the hash of a scope, in hex. */
-const tagBytes = 8;
-export const unknownTag = '00'.repeat(tagBytes);
+const unknownTag = '00'.repeat(tagBytes);
 const localTag = 'ff'.repeat(tagBytes);
 
 /** The owner appends one of these marks to the sender id of a request. A hash follows all but the first. */
@@ -52,45 +52,3 @@ export const tagOf = (suffix: string): string => {
 };
 
 export const isIdentified = (sender: string): boolean => sender.includes(marks.identified);
-
-const countBytes = 2;
-const runBytes = tagBytes + countBytes;
-
-/** The tags of an actor's newest requests, oldest first. They are run-length encoded, because most actors have one caller. */
-export class ScopeRuns {
-  #runs: Buffer;
-  #count = 0;
-
-  constructor(stored: Uint8Array = new Uint8Array()) {
-    this.#runs = Buffer.from(stored);
-    for (let at = tagBytes; at < stored.length; at += runBytes) this.#count += this.#runs.readUInt16BE(at);
-  }
-
-  /** Returns the tag of the request after which `later` others have been added. */
-  tagAt(later: number): string {
-    let skipped = 0;
-    for (let at = this.#runs.length - runBytes; at >= 0; at -= runBytes) {
-      skipped += this.#runs.readUInt16BE(at + tagBytes);
-      if (skipped > later) return this.#runs.toString('hex', at, at + tagBytes);
-    }
-    return unknownTag;
-  }
-
-  /** Appends a tag, and drops the oldest if there are more than `countMax`. */
-  add(tag: string, countMax: number): void {
-    const continuesRun = this.#count > 0 && this.tagAt(0) === tag;
-    const runs = Buffer.alloc(this.#runs.length + (continuesRun ? 0 : runBytes));
-    runs.set(this.#runs);
-    runs.write(tag, runs.length - runBytes, 'hex');
-    const lastCountAt = runs.length - countBytes;
-    runs.writeUInt16BE(runs.readUInt16BE(lastCountAt) + 1, lastCountAt);
-    if (this.#count < countMax) this.#count++;
-    else runs.writeUInt16BE(runs.readUInt16BE(tagBytes) - 1, tagBytes);
-    this.#runs = runs.readUInt16BE(tagBytes) === 0 ? runs.subarray(runBytes) : runs;
-  }
-
-  /** Returns the bytes to store, which never change. */
-  image(): Uint8Array {
-    return this.#runs;
-  }
-}

@@ -48,12 +48,14 @@ export const writeActorBackup = async (
   file: string,
   items: AsyncIterable<StoredItem>,
   madeAtMs: number,
+  onDamage?: (item: StoredItem) => void,
 ): Promise<number> => {
   const draft = `${file}.new`;
   const handle = await open(draft, 'w', 0o600);
   let [text, lines, actors] = [`${JSON.stringify({ format, version, madeAtMs })}\n`, 0, 0];
   try {
     for await (const item of items) {
+      if (item.damage !== undefined) onDamage?.(item);
       lines++;
       if (isActor(item)) actors++;
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;

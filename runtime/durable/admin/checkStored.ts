@@ -59,7 +59,8 @@ const singletonFindings = (definition: NamedDefinition, data: Uint8Array): reado
   return entry === undefined ? [] : matchStoredState(definition, entry as Partial<StateEntry>).findings;
 };
 
-const findingsOf = (definition: NamedDefinition, { kind, name, data }: StoredItem): readonly Finding[] => {
+const findingsOf = (definition: NamedDefinition, { kind, name, data, damage }: StoredItem): readonly Finding[] => {
+  if (damage !== undefined) return [{ severity: 'unreadable', why: damage }];
   try {
     return kind === 'record'
       ? matchRecord(definition, name, decodeRecord(data)).findings

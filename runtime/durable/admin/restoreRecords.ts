@@ -18,7 +18,7 @@ import { SingletonStore } from '../../../storage/distributed/singletonStore.ts';
 import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { LocalSingletonStore } from '../../../storage/embedded/singletonStore.ts';
-import { openStore } from '../../../storage/sqlite/store.ts';
+import { openApplicationStore } from '../../../storage/sqlite/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { Random } from '../../world/world.ts';
@@ -196,7 +196,7 @@ const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find
 
 /** A database holds one service, so its names have no namespace. */
 const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreTarget => {
-  const store = openStore(place);
+  const store = openApplicationStore(place);
   return {
     // The file lock has already refused a database that is in use.
     checkStopped: async () => {},

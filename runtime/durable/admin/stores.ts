@@ -18,6 +18,7 @@ import {
 import { openStoreCopy } from '../../../storage/sqlite/copyStore.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { createClock } from '../../clock/clock.ts';
+import { withInlinePages } from '../activation/requests/inlinePages.ts';
 import { isBackup, readBackup } from './backup.ts';
 import { openFileSpool } from './fileSpool.ts';
 
@@ -55,7 +56,7 @@ export const openItemSource = async (
     async function* items(): AsyncGenerator<StoredItem> {
       const { spool, close } = openFileSpool();
       try {
-        yield* readSharedItems(broker, standaloneClusterName, clock, { cut, spool });
+        yield* withInlinePages(readSharedItems(broker, standaloneClusterName, clock, { cut, spool }));
       } finally {
         close();
       }
@@ -64,5 +65,5 @@ export const openItemSource = async (
   }
   if (existsSync(location) && (await isBackup(location))) return { items: () => readBackup(location), close: () => {} };
   const store = openStoreCopy(location);
-  return { items: () => readLocalItems(store), close: () => store.close() };
+  return { items: () => withInlinePages(readLocalItems(store)), close: () => store.close() };
 };

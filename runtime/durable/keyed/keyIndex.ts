@@ -7,6 +7,7 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { RecordVisitor } from '../../../storage/actorStorage.ts';
+import { isPageToken } from '../../../storage/tokens.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import type { KeyFound, KeyStatus, KeysFound, KeysWanted } from '../../core/keyedActors.ts';
@@ -31,6 +32,7 @@ export class KeyIndex implements RecordVisitor {
   }
 
   set(name: string, data: Uint8Array): void {
+    if (isPageToken(name)) return;
     const found = this.#read(name, data);
     const known = this.#byToken.get(name);
     if (found === undefined) {

@@ -1,5 +1,7 @@
+import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import { pageToken } from '../../../storage/tokens.ts';
 import type { Timer } from '../../../timing/clock.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
@@ -10,8 +12,9 @@ import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
+import { damagedPageReason, type PageStorage } from '../activation/requests/storedRequests.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
-import { decodeRecord, encodeRecord, type KeyedRecord, recordLimitOf } from '../record.ts';
+import { encodeRecord, recordBytesMax, recordLimitOf, tryDecodeRecord, UnreadableRecordError } from '../record.ts';
 import { decodeBatch } from './decodeBatch.ts';
 import type { DrainableActor } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
@@ -20,6 +23,7 @@ import { encodeError } from './pendingReply.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
 import { laterVersionText } from './storedActor.ts';
+import { isStoreError } from '../../../storage/errors.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
@@ -150,11 +154,17 @@ export class KeyedActor implements DrainableActor {
   /** Deletes everything that is stored of the actor, and returns false if there was nothing. */
   async forget(): Promise<boolean> {
     this.#touch();
-    const existed = await this.activation.execute((machine) => {
+    let history: ActorHistory | undefined;
+    const existed = await this.activation.execute(async (machine) => {
+      const storedSlots = await machine.record.requests.findStoredSlots();
       const { exists } = machine.record;
+      history = machine.record.history;
       machine.delete(true);
+      machine.record.requests.deletePages(storedSlots);
       return exists;
     });
+    // A remote caller would time out while a server removes a long history.
+    if (!this.partition.isShared) await history?.removal;
     if (existed) await this.partition.erased();
     return existed;
   }
@@ -165,11 +175,13 @@ export class KeyedActor implements DrainableActor {
     const checkActive = (): void => {
       if (activation.hasEnded) throw new UnitStateError(this.#id, 'is no longer running in this process');
     };
-    const { data, aheadMs = 0 } = (await loader.load(token, checkActive)) ?? {};
+    const { data, aheadMs = 0 } =
+      (await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error))) ?? {};
     const decoded = data && tryDecodeRecord(data);
     this.#committedVersion = decoded?.version;
     const { openHistory, definition } = host;
     const options = {
+      pages: this.#createPageStorage(loader, checkActive),
       entryBytesMax: recordLimitOf(host.world),
       openHistory: openHistory && ((stored: StoreValue | undefined) => openHistory(token, partition, stored)),
       ...activation.recordOptions(this.#key),
@@ -204,12 +216,32 @@ export class KeyedActor implements DrainableActor {
     return machine;
   }
 
-  #write({ record, erases }: PendingRecord, { dueMs, waiter }: CommitDetails): Promise<void> {
-    const data = record && encodeRecord(record, recordLimitOf(this.#host.world));
+  /** A retry cannot read a damaged part of a file either, so senders need not wait for their timeout. */
+  #throwReadError(error: unknown): never {
+    if (!isStoreError(error, 'STORE_UNREADABLE')) throw error;
+    this.#host.reportUnreadable(this.#id, errorText(error));
+    throw new UnreadableRecordError(this.#id, errorText(error), false);
+  }
+
+  #createPageStorage(loader: RecordLoader, checkActive: () => void): PageStorage {
+    const { partition, token } = this;
+    const { world } = this.#host;
+    // A record and its pages must fit into one message, and `splitWithToken` would split a page's token at its dots.
+    const isWritable = partition.hasPages === true && recordLimitOf(world) === recordBytesMax && !token.includes('.');
+    return {
+      isWritable,
+      read: async (slot) => (await loader.load(pageToken(token, slot), checkActive))?.data,
+      reportDamage: () => world.log.error('store_entry_damaged', { key: this.#id, reason: damagedPageReason }),
+    };
+  }
+
+  #write({ record, erases, pages }: PendingRecord, { dueMs, waiter }: CommitDetails): Promise<void> {
+    const pagedBytes = this.activation.runner?.record.requests.pagedBytes ?? 0;
+    const data = record && encodeRecord(record, recordLimitOf(this.#host.world) - pagedBytes);
     this.#touch();
     // A failed write may still be stored, so the earlier of the two due times counts until the outcome is known.
     if (dueMs !== undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
-    const [committed] = this.partition.commit([{ token: this.token, data, dueMs, erases, waiter }]);
+    const [committed] = this.partition.commit([{ token: this.token, data, pages, dueMs, erases, waiter }]);
     return (committed as Promise<void>).then(() => {
       this.#committedDueMs = dueMs;
       if (record?.version !== this.#committedVersion)
@@ -289,13 +321,4 @@ const resultsOf = (machine: KeyedMachine, sender: string): readonly EventResult[
   if (last === undefined || last.view !== undefined || isRequest(sender)) return results;
   const isCurrent = [...record.senders.keys()].at(-1) === sender && record.senders.get(sender)?.answer.at(-1) === true;
   return isCurrent ? results.with(-1, { ...last, view: machine.encodedView() }) : results;
-};
-
-const tryDecodeRecord = (data: Uint8Array): KeyedRecord | undefined => {
-  try {
-    return decodeRecord(data);
-  } catch {
-    // The caller reports the record as damaged.
-    return undefined;
-  }
 };

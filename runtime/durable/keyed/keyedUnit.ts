@@ -168,7 +168,12 @@ export class KeyedUnit implements Unit, ActorsByKey {
       this.#monitor,
     );
     const version = definition.durable?.version ?? 1;
-    const placement = await storage.join({ ownsPartitions: runsHere, version, listener: actors });
+    const placement = await storage.join({
+      ownsPartitions: runsHere,
+      version,
+      keepMs: this.#settings.keepMs,
+      listener: actors,
+    });
     actors.startRetentionSweep(placement);
     return {
       storage,
@@ -181,7 +186,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   #onStarted(opened: OpenResources): void {
-    const { placement, reading } = opened;
+    const { placement } = opened;
     const { world } = this.#site;
     if (this.#exit !== undefined) {
       placement.kill();
@@ -194,9 +199,6 @@ export class KeyedUnit implements Unit, ActorsByKey {
       this.#hangWatch.start(this.#settings.hungAfterMs, placement.standIn, world.log);
     if (this.#settings.subject !== undefined) this.#stopServing = serveKeyed(this, this.#settings.subject, world);
     this.#hooks.started();
-    // An application that declares an index will query it, and building it takes time.
-    if (this.definition.durable?.index !== undefined)
-      reading.keys({ limit: 1 }).catch((error: unknown) => this.#monitor.failed('scan', error));
   }
 
   get #resources(): OpenResources {

@@ -5,9 +5,10 @@
 
 import { deadLetterPrefix } from '../../../storage/embedded/deadLetterLog.ts';
 import { historyPrefix } from '../../../storage/embedded/historyLog.ts';
-import { duePrefix, recordPrefix } from '../../../storage/embedded/partition.ts';
+import { recordPrefix } from '../../../storage/embedded/partition.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
 import type { Store, StoreValue } from '../../../storage/store.ts';
+import { duePrefix } from '../../../storage/store.ts';
 import { splitWithToken } from '../../../storage/tokens.ts';
 import { decodeRecord, encodeRecord, hashPrefix, resolveIdPart } from '../record.ts';
 

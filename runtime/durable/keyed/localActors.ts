@@ -1,6 +1,8 @@
 /** The keyed actors of the partitions that this process owns: it activates them on demand and when they are due. */
 import type { Partition, PartitionOwner, Placement, PlacementListener } from '../../../storage/actorStorage.ts';
+import { dueScanIntervalMs } from '../../../storage/actorStorage.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
 import { keyOf } from '../record.ts';
@@ -20,6 +22,7 @@ const pausedRetryMs = 1_000;
 interface OwnedActors {
   readonly active: Map<string, KeyedActor>;
   readonly due: DueTimes;
+  readonly nextDueScan: Timeout;
   readonly loader: RecordLoader;
   /** It exists once the partition is about to move. */
   draining?: TaskDrainer;
@@ -97,6 +100,7 @@ export class LocalActors implements PlacementListener {
       keepMs,
       clock: world.clock,
       reporter: this.#reporter,
+      retention: placement.retention,
       scan: (visitor) => placement.records.scanOnce(visitor),
       onDue: (token, dueMs) => {
         const partition = placement.owned(token);
@@ -114,7 +118,13 @@ export class LocalActors implements PlacementListener {
       if (this.#runningWakeCount < concurrentWakesMax) void this.#wakeAll();
     });
     const active = new Map<string, KeyedActor>();
-    this.#partitions.set(partition, { active, due, loader: new RecordLoader(partition) });
+    const owned = { active, due, loader: new RecordLoader(partition), nextDueScan: new Timeout(partition.clock) };
+    this.#partitions.set(partition, owned);
+    this.#scanDueTimes(partition, owned);
+  }
+
+  #scanDueTimes(partition: Partition, owned: OwnedActors): void {
+    const { active, due, nextDueScan } = owned;
     const isWanted = (): boolean => this.#partitions.has(partition);
     const options = {
       clock: partition.clock,
@@ -126,6 +136,8 @@ export class LocalActors implements PlacementListener {
     retry(() => partition.dueTimes(), options).then(
       (times) => {
         for (const [token, dueMs] of times) if (!active.has(token)) due.setIfEarlier(token, dueMs - preloadMs);
+        if (partition.hasLaterDueTimes === true && isWanted())
+          nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, owned));
       },
       // The scan ends only when the partition is gone, and its next owner scans it again.
       () => undefined,
@@ -188,6 +200,7 @@ export class LocalActors implements PlacementListener {
     this.#partitions.delete(partition);
     if (this.#partitions.size === 0) this.#sweep?.cancel();
     owned.due.close();
+    owned.nextDueScan.cancel();
     const actors = [...owned.active.values()];
     this.#draining.set(partition, actors);
     return actors;

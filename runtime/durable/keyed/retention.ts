@@ -1,10 +1,12 @@
 /**
  * Applies the current `keepMs` to finished actors. An activation corrects the expiry in its record, which covers a longer
  * retention, because the actor is activated at its old expiry. For a shorter one, a background scan finds the actors.
+ * Once a scan has found none, the storage remembers that, and later starts skip it.
  */
-import type { RecordSource } from '../../../storage/actorStorage.ts';
+import type { AppliedRetention, RecordSource } from '../../../storage/actorStorage.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
+import { isPageToken } from '../../../storage/tokens.ts';
 import type { Clock, Timer } from '../../../timing/clock.ts';
 
 export interface Retention {
@@ -37,6 +39,7 @@ export interface SweepOptions {
   readonly keepMs: number;
   readonly clock: Clock;
   readonly reporter: FailureReporter;
+  readonly retention?: AppliedRetention | undefined;
   readonly scan: RecordSource['scanOnce'];
   /** Receives each finished actor that must be activated before its stored expiry. */
   readonly onDue: (token: string, dueMs: number) => void;
@@ -48,6 +51,8 @@ export class RetentionSweep {
   #timer: Timer | undefined;
   #isWanted = false;
   #isScanning = false;
+  /** Whether the running scan covers all owned partitions, and has found no expiry to shorten. */
+  #isScanClean = false;
 
   constructor(options: SweepOptions) {
     this.#options = options;
@@ -55,6 +60,7 @@ export class RetentionSweep {
 
   request(): void {
     this.#isWanted = true;
+    this.#isScanClean = false;
     this.#timer ??= this.#options.clock.after(this.#delayMs, () => void this.#run());
   }
 
@@ -69,9 +75,13 @@ export class RetentionSweep {
     this.#delayMs = Math.min(2 * this.#delayMs, delayMaxMs);
     // The running scan may already have passed the records of a partition that has arrived since.
     if (this.#isScanning) return this.request();
+    const { retention, scan } = this.#options;
+    if (retention?.isApplied === true) return;
     this.#isScanning = true;
+    this.#isScanClean = true;
     try {
-      await this.#options.scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
+      await scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
+      if (this.#isScanClean && this.#isWanted) retention?.markApplied();
     } catch (error) {
       if (!this.#isWanted) return;
       this.#options.reporter.failed('scan', error);
@@ -83,9 +93,10 @@ export class RetentionSweep {
 
   #visit(token: string, data: Uint8Array): void {
     const { keepMs, clock, onDue } = this.#options;
-    const stored = readRetention(data);
+    const stored = isPageToken(token) ? undefined : readRetention(data);
     const untilMs = stored && retentionOf(stored, keepMs, clock.now()).untilMs;
     if (untilMs === undefined || untilMs >= (stored?.untilMs ?? Number.POSITIVE_INFINITY)) return;
+    this.#isScanClean = false;
     // An estimated time must be stored now, or every restart would postpone the expiry.
     onDue(token, stored?.atMs === undefined ? 0 : untilMs);
   }

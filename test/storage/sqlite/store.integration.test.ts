@@ -198,9 +198,9 @@ describe('a file that is not a store', () => {
   it('is rejected if a newer version wrote it', () => {
     open().close();
     const db = new Database(file);
-    db.exec("UPDATE meta SET value = '2'");
+    db.exec("UPDATE meta SET value = '3'");
     db.close();
-    expect(() => openStore(file)).toThrow(unreadable('has schema 2; this version reads 1'));
+    expect(() => openStore(file)).toThrow(unreadable('has schema 3; this version reads 1 and 2'));
   });
 
   it('is rejected if whole pages are corrupt', () => {

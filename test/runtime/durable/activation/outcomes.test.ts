@@ -1,13 +1,14 @@
 /** The table that deduplicates requests, and the fingerprints of their events. */
 import { expect, test } from 'vitest';
-import { fingerprintOf, RequestTable, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
+import { fingerprintOf, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
+import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 
 test('the table keeps the last 1,000 requests while it grows, slides and is reloaded', () => {
   let table = new RequestTable();
   const sender = (number: number) => syntheticSenderId('request', String(number));
   for (let number = 1; number <= 3_500; number++) {
-    table.note(sender(number), number % 2 === 0, { fingerprint: number });
-    if (number === 7 || number === 1_200) table = new RequestTable(table.image(), table.detailsImage());
+    table.add(sender(number), number % 2 === 0, { fingerprint: number });
+    if (number === 7 || number === 1_200) table = new RequestTable(table.toInline());
   }
   const numbers = [2_500, 2_501, 3_000, 3_500];
   expect(numbers.map((number) => table.outcomeOf(sender(number)))).toEqual([undefined, false, true, true]);

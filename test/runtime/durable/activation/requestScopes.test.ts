@@ -1,19 +1,20 @@
 /** The scopes in the table of request ids, including tables that release 0.5 has written. */
 import { expect, test } from 'vitest';
 import { eventIdOf } from '../../../../runtime/durable/activation/batch.ts';
-import { expiredReply, RequestTable, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
+import { expiredReply, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { localScope, remoteScopeOf, scopedSender } from '../../../../runtime/durable/activation/requestScopes.ts';
+import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 
 const senderOf = (id: string, scope: string | undefined) =>
   scopedSender(syntheticSenderId('request', id), scope, 'shop/a');
 const ann = remoteScopeOf('ann');
 const anonymous = remoteScopeOf(undefined);
-const reply = Buffer.of(1);
+const reply = Uint8Array.of(1);
 
 test('a request that release 0.5 stored matches every scope, but an identified caller does not get its reply', () => {
   const hash = Buffer.from(syntheticSenderId('request', 'x').slice(1), 'hex');
-  const table = new RequestTable(Buffer.of(...hash, 1), [hash, Buffer.of(0, 0, 7, 0, 1), reply]);
-  table.note(senderOf('y', ann), true);
+  const table = new RequestTable({ outcomes: Buffer.of(...hash, 1), details: [hash, Buffer.of(0, 0, 7, 0, 1), reply] });
+  table.add(senderOf('y', ann), true);
   const senders = [localScope, anonymous, ann].map((scope) => senderOf('x', scope));
   expect(senders.map((sender) => table.outcomeOf(sender))).toEqual([true, true, true]);
   expect(senders.map((sender) => table.detailsOf(sender).reply)).toEqual([reply, reply, expiredReply]);
@@ -21,7 +22,7 @@ test('a request that release 0.5 stored matches every scope, but an identified c
 
 test('a retry through a process of release 0.5 finds a scoped request, and keeps its event id', () => {
   const table = new RequestTable();
-  table.note(senderOf('x', ann), true);
+  table.add(senderOf('x', ann), true);
   const sender = senderOf('x', undefined);
   expect(table.outcomeOf(sender)).toBe(true);
   expect(eventIdOf({ sender, number: 1, first: 1, events: [] }, 0)).toBe(`${syntheticSenderId('request', 'x')}-1`);
@@ -31,8 +32,8 @@ test('scopes stay with their requests while the oldest are dropped', () => {
   const scopeAt = (index: number) => (index % 7 < 3 ? ann : localScope);
   let table = new RequestTable();
   for (let index = 0; index < 1_020; index++) {
-    table.note(senderOf(`${index}`, scopeAt(index)), true);
-    if (index % 101 === 0) table = new RequestTable(table.image(), table.detailsImage());
+    table.add(senderOf(`${index}`, scopeAt(index)), true);
+    if (index % 101 === 0) table = new RequestTable(table.toInline());
   }
   for (const index of [19, 20, 21, 23, 24, 500, 1_017, 1_018, 1_019]) {
     const found = [ann, localScope, anonymous].filter((scope) => table.outcomeOf(senderOf(`${index}`, scope)));

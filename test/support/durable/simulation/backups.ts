@@ -1,4 +1,6 @@
 /** Takes a backup amid the faults. Restored onto an empty server, it must satisfy the same invariants as the bank itself. */
+
+import { withInlinePages } from '../../../../runtime/durable/activation/requests/inlinePages.ts';
 import { restoreItems } from '../../../../runtime/durable/admin/restoreRecords.ts';
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
 import { readSharedItems } from '../../../../storage/distributed/storedItems.ts';
@@ -28,7 +30,8 @@ export const takeBackup = async (environment: Environment, clients: Clients): Pr
   };
   trace('BACKUP');
   try {
-    for await (const item of readSharedItems(connect(), 'local', clock, { cut: { onMissed } })) backup.items.push(item);
+    for await (const item of withInlinePages(readSharedItems(connect(), 'local', clock, { cut: { onMissed } })))
+      backup.items.push(item);
   } catch (error) {
     trace('BACKUP failed', String(error));
     return undefined;

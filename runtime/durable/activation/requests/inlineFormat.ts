@@ -1,0 +1,94 @@
+/**
+ * The format of a request table that is entirely in the actor's record, which releases 0.4 and 0.5 read. Short tables,
+ * backups and storage without pages use it. It stores the rows (requestRow.ts) column by column.
+ */
+import {
+  bytesMatch,
+  copyBytes,
+  fingerprintOffset,
+  hashBytes,
+  readNumber,
+  rowBytes,
+  tagBytes,
+  tagOffset,
+} from './requestRow.ts';
+
+/** The hash and the outcome. */
+const outcomeBytes = fingerprintOffset;
+/** The fingerprint and the reply length. */
+const detailBytes = tagOffset - fingerprintOffset;
+export const inlineRowBytes = outcomeBytes + detailBytes;
+/** Tags are run-length encoded, because most actors have one caller. */
+const countBytes = 2;
+const runBytes = tagBytes + countBytes;
+
+/**
+ * Release 0.4 appends outcomes without details, so `lastHash` names the request at which the details end. Release 0.5
+ * drops `tagRuns`.
+ */
+type InlineDetails = readonly [
+  lastHash: Uint8Array,
+  details: Uint8Array,
+  replies: Uint8Array,
+  ...tagRuns: Uint8Array[],
+];
+
+export interface InlineTable {
+  readonly outcomes: Uint8Array;
+  readonly details: InlineDetails | undefined;
+}
+
+interface TableBytes {
+  readonly rows: Uint8Array;
+  readonly replies: Uint8Array;
+}
+
+export const encodeInline = ({ rows, replies }: TableBytes): InlineTable => {
+  const count = rows.length / rowBytes;
+  const outcomes = Buffer.allocUnsafe(count * outcomeBytes);
+  const details = Buffer.allocUnsafe(count * detailBytes);
+  const tagRuns = Buffer.allocUnsafe(count * runBytes);
+  let runsEnd = 0;
+  let runLength = 0;
+  for (let index = 0; index < count; index++) {
+    const row = index * rowBytes;
+    copyBytes(rows, row, outcomes, index * outcomeBytes, outcomeBytes);
+    copyBytes(rows, row + fingerprintOffset, details, index * detailBytes, detailBytes);
+    runLength++;
+    const tag = row + tagOffset;
+    if (index + 1 < count && bytesMatch(rows, tag, rows, tag + rowBytes, tagBytes)) continue;
+    copyBytes(rows, tag, tagRuns, runsEnd, tagBytes);
+    runsEnd = tagRuns.writeUInt16BE(runLength, runsEnd + tagBytes);
+    runLength = 0;
+  }
+  const lastHash = rows.subarray(-rowBytes, hashBytes - rowBytes);
+  return { outcomes, details: [lastHash, details, replies, tagRuns.subarray(0, runsEnd)] };
+};
+
+export const decodeInline = ({ outcomes, details: storedDetails }: InlineTable): TableBytes => {
+  const empty = new Uint8Array();
+  const [lastHash = empty, details = empty, replies = empty, tagRuns = empty] = storedDetails ?? [];
+  const count = outcomes.length / outcomeBytes;
+  const rows = new Uint8Array(count * rowBytes);
+  /** The index after the last row with details. */
+  let detailsEnd = 0;
+  for (let index = 0; index < count; index++) {
+    copyBytes(outcomes, index * outcomeBytes, rows, index * rowBytes, outcomeBytes);
+    if (bytesMatch(rows, index * rowBytes, lastHash, 0, hashBytes)) detailsEnd = index + 1;
+  }
+  const detailsStart = detailsEnd - details.length / detailBytes;
+  for (let index = Math.max(0, detailsStart); index < detailsEnd; index++)
+    copyBytes(details, (index - detailsStart) * detailBytes, rows, index * rowBytes + fingerprintOffset, detailBytes);
+  if (detailsEnd === count) fillTags(rows, tagRuns);
+  return { rows, replies: detailsEnd === 0 ? empty : replies };
+};
+
+/** The runs end at the newest row, and may not reach back to the oldest. */
+const fillTags = (rows: Uint8Array, tagRuns: Uint8Array): void => {
+  let row = rows.length;
+  for (let run = tagRuns.length - runBytes; run >= 0; run -= runBytes)
+    for (let remaining = readNumber(tagRuns, run + tagBytes, countBytes); remaining > 0 && row > 0; remaining--) {
+      row -= rowBytes;
+      copyBytes(tagRuns, run, rows, row + tagOffset, tagBytes);
+    }
+};

@@ -1,0 +1,128 @@
+/**
+ * A queue of bytes that is cheap to commit. Its newest bytes (the tail) are part of the actor's record. Older ones are in
+ * pages beside the record, which reuse a fixed ring of slots, so dropping bytes needs no write.
+ */
+import { crcOf } from '../../../../storage/entries.ts';
+
+/** This is a multiple of the size of a request's row, so that no row spans two pages. */
+export const pageBytes = 8_184;
+/** A longer tail costs more in every commit, and a shorter one rewrites its page more often. */
+const tailBytesMax = 512;
+const noBytes = new Uint8Array();
+
+/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+export type StoredQueue = {
+  /** The number of the first page. Pages are numbered from 0. */
+  readonly page: number;
+  /** The number of bytes at the start of that page that have left the queue. */
+  readonly dropped: number;
+  /** The number of bytes in all pages together. */
+  readonly paged: number;
+  /** The CRC-32 of each page. */
+  readonly crcs: readonly number[];
+  readonly tail: Uint8Array;
+};
+
+/** The slots of one queue. There must be enough for its greatest length, starting anywhere in a page. */
+export type SlotRing = readonly number[];
+
+export type PageReader = (slot: number) => Uint8Array | undefined;
+
+const slotOfPage = (ring: SlotRing, page: number): number => ring[page % ring.length] ?? 0;
+
+/** Returns the slots that hold the queue's pages, oldest first. */
+export const currentSlots = (ring: SlotRing, { page, crcs }: StoredQueue): readonly number[] =>
+  crcs.map((_, index) => slotOfPage(ring, page + index));
+
+/** Returns every slot that the queue may have written. */
+export const usedSlots = (ring: SlotRing, { page, crcs }: StoredQueue): readonly number[] =>
+  ring.slice(0, page + crcs.length);
+
+export const storedLength = ({ dropped, paged, tail }: StoredQueue): number => paged + tail.length - dropped;
+
+export class PagedQueue {
+  readonly #ring: SlotRing;
+  /** It begins with the first page, and has spare room at its end. Bytes that have been appended never change. */
+  #buffer: Uint8Array = noBytes;
+  #start = 0;
+  #pagedEnd = 0;
+  #end = 0;
+  #firstPage = 0;
+  #checksums: number[] = [];
+
+  constructor(ring: SlotRing) {
+    this.#ring = ring;
+  }
+
+  /** Fills an empty queue. Returns false if a page is missing or damaged, in which case the queue starts after it. */
+  load(stored: StoredQueue, readPage: PageReader): boolean {
+    const pages = currentSlots(this.#ring, stored).map(
+      // A backup may have read a later version of the last page, which is longer.
+      (slot, index) => readPage(slot)?.subarray(0, stored.paged - index * pageBytes) ?? noBytes,
+    );
+    const lostCount = pages.findLastIndex((page, index) => crcOf(page) !== stored.crcs[index]) + 1;
+    for (const page of pages.slice(lostCount)) this.append(page);
+    this.#pagedEnd = this.#end;
+    this.append(stored.tail);
+    this.#start = lostCount === 0 ? stored.dropped : 0;
+    this.#firstPage = stored.page + lostCount;
+    this.#checksums = stored.crcs.slice(lostCount);
+    return lostCount === 0;
+  }
+
+  get length(): number {
+    return this.#end - this.#start;
+  }
+
+  get bytes(): Uint8Array {
+    return this.#buffer.subarray(this.#start, this.#end);
+  }
+
+  get hasLongTail(): boolean {
+    return this.#end - this.#pagedEnd > tailBytesMax;
+  }
+
+  append(bytes: Uint8Array): void {
+    const end = this.#end + bytes.length;
+    if (end > this.#buffer.length) {
+      const larger = new Uint8Array(end + Math.min(end, pageBytes));
+      larger.set(this.#buffer);
+      this.#buffer = larger;
+    }
+    this.#buffer.set(bytes, this.#end);
+    this.#end = end;
+  }
+
+  /** Drops the oldest bytes beyond this length. */
+  truncate(length: number): void {
+    this.#start = Math.max(this.#start, this.#end - length);
+    while (this.#start >= pageBytes) {
+      this.#buffer = this.#buffer.subarray(pageBytes);
+      this.#start -= pageBytes;
+      this.#end -= pageBytes;
+      this.#pagedEnd = Math.max(0, this.#pagedEnd - pageBytes);
+      this.#firstPage++;
+      this.#checksums.shift();
+    }
+  }
+
+  /** Moves the tail to pages and adds them to `pages`, which must be committed atomically with the next `serialize`. */
+  flushTail(pages: Map<number, Uint8Array | undefined>): void {
+    for (let index = Math.floor(this.#pagedEnd / pageBytes); index * pageBytes < this.#end; index++) {
+      const page = this.#buffer.subarray(index * pageBytes, Math.min(this.#end, (index + 1) * pageBytes));
+      pages.set(slotOfPage(this.#ring, this.#firstPage + index), page);
+      this.#checksums[index] = crcOf(page);
+    }
+    this.#pagedEnd = this.#end;
+  }
+
+  serialize(): StoredQueue {
+    return {
+      page: this.#firstPage,
+      dropped: this.#start,
+      paged: this.#pagedEnd,
+      crcs: [...this.#checksums],
+      tail: this.#buffer.subarray(this.#pagedEnd, this.#end),
+    };
+  }
+}

@@ -1,0 +1,190 @@
+/**
+ * The table that makes requests with an id idempotent. A caller may retry a request hours later and after a restart, so
+ * its outcome and reply are committed with the state. The table is two queues: fixed-size rows, and their replies.
+ */
+import type { EventOutcome } from '../../../core/deadLetterQueue.ts';
+import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
+import { isIdentified } from '../requestScopes.ts';
+import { decodeInline, encodeInline, type InlineTable } from './inlineFormat.ts';
+import { PagedQueue, type PageReader, type SlotRing, type StoredQueue } from './pagedQueue.ts';
+import {
+  bytesMatch,
+  copyBytes,
+  fingerprintBytes,
+  fingerprintOffset,
+  hashBytes,
+  outcomeOffset,
+  readNumber,
+  replyLengthBytes,
+  replyLengthOffset,
+  rowBytes,
+  tagBytes,
+  tagOffset,
+} from './requestRow.ts';
+
+/** An actor remembers the outcomes of this many recent requests. */
+const requestsMax = 1_000;
+export const rowSlots: SlotRing = [0, 1, 2, 3];
+export const replySlots: SlotRing = [4, 5, 6, 7, 8];
+
+/** An outcome is stored as its index in this list, so new values must be appended. */
+const outcomesByCode: readonly EventOutcome[] = [
+  false,
+  true,
+  'crashed',
+  'hung',
+  'deadly',
+  'stopped',
+  'invalid',
+  'unsendable',
+];
+
+export interface RequestDetails {
+  /** The fingerprint of the event, if it is known. */
+  readonly fingerprint?: number | undefined;
+  /** The encoded reply or error, if there was one. */
+  readonly reply?: Uint8Array | undefined;
+}
+
+/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+export type PagedTable = { readonly rows: StoredQueue; readonly replies: StoredQueue };
+
+const unknownTag = new Uint8Array(tagBytes);
+
+/** A request is looked up several times in a row, so the last sender id stays parsed. */
+const parsed = {
+  sender: '',
+  hash: Buffer.alloc(hashBytes),
+  tag: Buffer.alloc(tagBytes),
+  /**
+   * The hash that is stored if another scope already uses the id, because releases 0.4 and 0.5 need unique hashes. For a
+   * request of unknown scope, it equals the plain hash.
+   */
+  displacedHash: Buffer.alloc(hashBytes),
+};
+
+const parseSender = (sender: string): Readonly<typeof parsed> => {
+  if (parsed.sender === sender) return parsed;
+  const { hash, tag, displacedHash } = parsed;
+  parsed.sender = sender;
+  hash.write(idHashOf(sender), 'hex');
+  tag.write(scopeTagOf(sender), 'hex');
+  for (let i = 0; i < hashBytes; i++) displacedHash[i] = (hash[i] ?? 0) ^ (tag[i] ?? 0);
+  return parsed;
+};
+
+const newRow = Buffer.alloc(rowBytes);
+
+export class RequestTable {
+  readonly #rowQueue = new PagedQueue(rowSlots);
+  /** The concatenated replies of the newest requests. The first one may be incomplete. */
+  readonly #replyQueue = new PagedQueue(replySlots);
+  /** The content of `#rowQueue`, oldest row first. A row is addressed by its offset. */
+  #rows = this.#rowQueue.bytes;
+  /** The total length of the replies of all rows, including those that are no longer stored. */
+  #replyBytes = 0;
+
+  constructor(stored?: InlineTable) {
+    if (stored === undefined) return;
+    const { rows, replies } = decodeInline(stored);
+    this.#rowQueue.append(rows);
+    this.#replyQueue.append(replies);
+    this.#onLoaded();
+  }
+
+  /** Fills an empty table. Returns false if a page is missing or damaged, in which case the older requests are lost. */
+  loadPages({ rows, replies }: PagedTable, readPage: PageReader): boolean {
+    const hasAllRows = this.#rowQueue.load(rows, readPage);
+    const hasAllReplies = this.#replyQueue.load(replies, readPage);
+    this.#onLoaded();
+    return hasAllRows && hasAllReplies;
+  }
+
+  #onLoaded(): void {
+    this.#rows = this.#rowQueue.bytes;
+    this.#replyBytes = this.#replyBytesFrom(0);
+  }
+
+  outcomeOf(sender: string): EventOutcome | undefined {
+    const row = this.#findRow(sender);
+    return row === undefined ? undefined : outcomesByCode[readNumber(this.#rows, row + outcomeOffset, 1)];
+  }
+
+  detailsOf(sender: string): RequestDetails {
+    const row = this.#findRow(sender);
+    if (row === undefined) return {};
+    const fingerprint = readNumber(this.#rows, row + fingerprintOffset, fingerprintBytes) || undefined;
+    const length = this.#replyLength(row);
+    if (length === 0) return { fingerprint };
+    const start = this.#replyQueue.length - this.#replyBytesFrom(row);
+    const mayBelongToAnotherCaller = isIdentified(sender) && this.#hasTag(row, unknownTag);
+    if (start < 0 || mayBelongToAnotherCaller) return { fingerprint, reply: expiredReply };
+    return { fingerprint, reply: this.#replyQueue.bytes.subarray(start, start + length) };
+  }
+
+  add(sender: string, outcome: EventOutcome, { fingerprint = 0, reply }: RequestDetails = {}): void {
+    const { hash, displacedHash, tag } = parseSender(sender);
+    copyBytes(this.#findHash(hash) === undefined ? hash : displacedHash, 0, newRow, 0, hashBytes);
+    newRow[outcomeOffset] = Math.max(0, outcomesByCode.indexOf(outcome));
+    newRow.writeUIntBE(fingerprint, fingerprintOffset, fingerprintBytes);
+    newRow.writeUIntBE(reply?.length ?? 0, replyLengthOffset, replyLengthBytes);
+    copyBytes(tag, 0, newRow, tagOffset, tagBytes);
+    if (this.#rows.length === requestsMax * rowBytes) this.#replyBytes -= this.#replyLength(0);
+    this.#rowQueue.append(newRow);
+    this.#rowQueue.truncate(requestsMax * rowBytes);
+    this.#rows = this.#rowQueue.bytes;
+    if (reply !== undefined) {
+      this.#replyQueue.append(reply);
+      this.#replyBytes += reply.length;
+    }
+    this.#replyQueue.truncate(Math.min(this.#replyBytes, repliesBytesMax));
+  }
+
+  get hasLongTail(): boolean {
+    return this.#rowQueue.hasLongTail || this.#replyQueue.hasLongTail;
+  }
+
+  /** See `PagedQueue.flushTail`. */
+  flushLongTails(pages: Map<number, Uint8Array | undefined>): void {
+    for (const queue of [this.#rowQueue, this.#replyQueue]) if (queue.hasLongTail) queue.flushTail(pages);
+  }
+
+  toPaged(): PagedTable {
+    return { rows: this.#rowQueue.serialize(), replies: this.#replyQueue.serialize() };
+  }
+
+  toInline(): InlineTable {
+    return encodeInline({ rows: this.#rows, replies: this.#replyQueue.bytes });
+  }
+
+  /** Finds the request with this id in this scope. */
+  #findRow(sender: string): number | undefined {
+    const { hash, displacedHash, tag } = parseSender(sender);
+    const row = this.#findHash(hash);
+    if (row !== undefined && this.#hasTag(row, tag)) return row;
+    const unscopedRow = row !== undefined && this.#hasTag(row, unknownTag) ? row : undefined;
+    return this.#findHash(displacedHash) ?? unscopedRow;
+  }
+
+  #findHash(hash: Uint8Array): number | undefined {
+    const rows = this.#rows;
+    const firstByte = hash[0];
+    for (let row = rows.length - rowBytes; row >= 0; row -= rowBytes)
+      if (rows[row] === firstByte && bytesMatch(rows, row, hash, 0, hashBytes)) return row;
+    return undefined;
+  }
+
+  #hasTag(row: number, tag: Uint8Array): boolean {
+    return bytesMatch(this.#rows, row + tagOffset, tag, 0, tagBytes);
+  }
+
+  #replyLength(row: number): number {
+    return readNumber(this.#rows, row + replyLengthOffset, replyLengthBytes);
+  }
+
+  #replyBytesFrom(firstRow: number): number {
+    let bytes = 0;
+    for (let row = firstRow; row < this.#rows.length; row += rowBytes) bytes += this.#replyLength(row);
+    return bytes;
+  }
+}

@@ -1,0 +1,80 @@
+/** Group commit: the records and history segments of one definition share one transaction per event-loop turn. */
+
+import type { Clock } from '../../timing/clock.ts';
+import { atEndOfTurn } from '../../timing/waiting.ts';
+import type { RecordChange } from '../actorStorage.ts';
+import type { Store, StoreValue } from '../store.ts';
+import { isStoreError } from '../errors.ts';
+
+type Entries = Readonly<Record<string, StoreValue>>;
+
+/** Stores the changes and the other entries in one transaction. */
+type WriteRecords = (changes: readonly RecordChange[], otherEntries: Entries) => void;
+
+interface Transaction {
+  /** The last change of each record, by its token. */
+  readonly changes: Map<string, RecordChange>;
+  readonly committed: Promise<void>;
+  writeRecords?: WriteRecords;
+  segments?: Record<string, StoreValue>;
+  /** It is set if the records were stored without the segments. */
+  segmentFailure?: unknown;
+}
+
+export class GroupCommit {
+  readonly #store: Store;
+  readonly #clock: Clock;
+  #transaction: Transaction | undefined;
+
+  constructor(store: Store, clock: Clock) {
+    this.#store = store;
+    this.#clock = clock;
+  }
+
+  addChange(change: RecordChange, writeRecords: WriteRecords): Promise<void> {
+    const transaction = this.#openTransaction();
+    transaction.changes.set(change.token, change);
+    transaction.writeRecords = writeRecords;
+    return transaction.committed;
+  }
+
+  async addSegment(key: string, segment: Uint8Array): Promise<void> {
+    const transaction = this.#openTransaction();
+    transaction.segments ??= {};
+    transaction.segments[key] = segment;
+    await transaction.committed;
+    if (transaction.segmentFailure !== undefined) throw transaction.segmentFailure;
+  }
+
+  /** Leaves segments out of the open transaction, because their actor has been deleted. */
+  discardSegments(isDiscarded: (key: string) => boolean): void {
+    const segments = this.#transaction?.segments ?? {};
+    for (const key of Object.keys(segments)) if (isDiscarded(key)) delete segments[key];
+  }
+
+  #openTransaction(): Transaction {
+    if (this.#transaction !== undefined) return this.#transaction;
+    const endOfTurn = new Promise<void>((resolve) => atEndOfTurn(this.#clock, resolve));
+    const transaction: Transaction = { changes: new Map(), committed: endOfTurn.then(() => this.#commit(transaction)) };
+    this.#transaction = transaction;
+    return transaction;
+  }
+
+  #commit(transaction: Transaction): void {
+    this.#transaction = undefined;
+    const { writeRecords, segments = {} } = transaction;
+    if (writeRecords === undefined) {
+      this.#store.putAll(segments);
+      return;
+    }
+    const changes = [...transaction.changes.values()];
+    try {
+      writeRecords(changes, segments);
+    } catch (error) {
+      // On a nearly full disk, the states take priority over their history.
+      if (transaction.segments === undefined || !isStoreError(error, 'STORE_FULL')) throw error;
+      transaction.segmentFailure = error;
+      writeRecords(changes, {});
+    }
+  }
+}

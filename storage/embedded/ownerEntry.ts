@@ -1,0 +1,72 @@
+/**
+ * The entry `holder.keyed.<actor>`, which tells the next process whether this one crashed, and which `keepMs` all finished
+ * actors comply with. The two share an entry because a restore and releases 0.4 and 0.5 overwrite it. After those, the
+ * retention is therefore checked again.
+ */
+import type { AppliedRetention } from '../actorStorage.ts';
+import type { FailureReporter } from '../retry.ts';
+import type { Store, StoreValue } from '../store.ts';
+
+const ownerPrefix = 'holder.keyed.';
+
+/** Without a retention, the entry is just the process id, and a graceful stop deletes it. */
+type StoredOwner = string | { readonly processId?: string; readonly keepMs: number };
+
+export interface OwnerOptions {
+  readonly store: Store;
+  /** The name of the definition. */
+  readonly name: string;
+  readonly processId: string;
+  readonly keepMs?: number | undefined;
+  readonly reporter: FailureReporter;
+}
+
+export class OwnerEntry implements AppliedRetention {
+  readonly hasPreviousOwnerCrashed: boolean;
+  isApplied: boolean;
+  /** The entry, if it could not be written. It must be part of the next commit, because the old one may promise too much. */
+  unsavedEntries: Readonly<Record<string, StoreValue>> | undefined;
+  readonly #options: OwnerOptions;
+  readonly #key: string;
+  readonly #keepMs: number;
+
+  constructor(options: OwnerOptions, hasRecords: boolean) {
+    const { store, name, keepMs = Number.POSITIVE_INFINITY } = options;
+    this.#options = options;
+    this.#key = ownerPrefix + name;
+    this.#keepMs = keepMs;
+    const previous = store.get(this.#key) as StoredOwner | undefined;
+    this.hasPreviousOwnerCrashed = typeof previous === 'string' || previous?.processId !== undefined;
+    const isNoShorter = typeof previous === 'object' && keepMs >= previous.keepMs;
+    this.isApplied = Number.isFinite(keepMs) && (isNoShorter || !hasRecords);
+    this.#saveAsRunning();
+  }
+
+  markApplied(): void {
+    this.isApplied = true;
+    this.#saveAsRunning();
+  }
+
+  release(): void {
+    const { store } = this.#options;
+    this.#tryWrite(() => (this.isApplied ? store.put(this.#key, { keepMs: this.#keepMs }) : store.delete(this.#key)));
+  }
+
+  #saveAsRunning(): void {
+    const { store, processId } = this.#options;
+    const owner: StoredOwner = this.isApplied ? { processId, keepMs: this.#keepMs } : processId;
+    const isSaved = this.#tryWrite(() => store.put(this.#key, owner));
+    this.unsavedEntries = isSaved ? undefined : { [this.#key]: owner };
+  }
+
+  /** A full disk is no reason not to start or stop. It only makes the crash detection less exact. */
+  #tryWrite(write: () => void): boolean {
+    try {
+      write();
+      return true;
+    } catch (error) {
+      this.#options.reporter.failed('write', error);
+      return false;
+    }
+  }
+}

@@ -1,0 +1,45 @@
+/**
+ * A partial index of the entries `keyed-due.<actor>.<token>` by definition and time, so that a start reads only what is due
+ * soon. SQLite maintains it, even while release 0.5 or earlier writes the file. It relies on the CBOR of positive numbers:
+ * 32-bit integers sort before floats, and each kind sorts by value.
+ */
+import type Database from 'libsql';
+import { checksumBytes } from '../entries.ts';
+import { type DueIndex, duePrefix } from '../store.ts';
+import { queryValues } from './database.ts';
+
+const prefixSql = `substr(key, 1, ${duePrefix.length} + instr(substr(key, ${duePrefix.length + 1}), '.'))`;
+const timeSql = `substr(value, ${checksumBytes + 1})`;
+/** A cleared due time is stored as null, which is 0xf6. */
+const isDueTimeSql = `key > '${duePrefix}' AND key < '${duePrefix}' || char(127) AND ${timeSql} <> x'f6'`;
+
+export const createDueIndexSql = `CREATE INDEX entry_due ON entry (${prefixSql}, ${timeSql}, key) WHERE ${isDueTimeSql}`;
+
+const laterRowsSql = `FROM entry INDEXED BY entry_due WHERE ${isDueTimeSql} AND ${prefixSql} = ? AND ${timeSql} > ?`;
+
+const floatMarker = 0xfb;
+
+const encodeFloat = (value: number): Buffer => {
+  const bytes = Buffer.alloc(9, floatMarker);
+  bytes.writeDoubleBE(value, 1);
+  return bytes;
+};
+
+/**
+ * Returns undefined if the file has no such index.
+ * @param guarded runs a query, and translates its errors
+ */
+export const openDueIndex = (db: Database.Database, guarded: <T>(query: () => T) => T): DueIndex | undefined => {
+  if (queryValues(db, "SELECT 1 FROM sqlite_schema WHERE name = 'entry_due'").length === 0) return undefined;
+  const between = db.prepare(`SELECT key ${laterRowsSql} AND ${timeSql} <= ?`).raw();
+  const anyLater = db.prepare(`SELECT 1 ${laterRowsSql} LIMIT 1`).raw();
+  return {
+    keysBetween: (prefix, afterMs, untilMs) => {
+      const after = afterMs === undefined ? Buffer.alloc(0) : encodeFloat(afterMs);
+      return guarded(() => between.all([prefix, after, encodeFloat(untilMs)]))
+        .flat()
+        .map(String);
+    },
+    hasAfter: (prefix, afterMs) => guarded(() => anyLater.all([prefix, encodeFloat(afterMs)])).length > 0,
+  };
+};

@@ -1,0 +1,112 @@
+/**
+ * The tables of a key-value store, in two layouts that every release reads and writes with the same statements.
+ *
+ * A node's values are small, so they are stored in the B-tree of their keys (WITHOUT ROWID). An application's records are
+ * larger. In that tree, each would take an overflow page from 1 kB on, and a lookup would read the records on its path.
+ * An application's store is therefore an ordinary table with an index of its keys.
+ */
+import type Database from 'libsql';
+import type { StoreError } from '../errors.ts';
+import { queryValues, type SchemaHooks, throwUnusableFile, toStoreError } from './database.ts';
+import { createDueIndexSql } from './dueIndex.ts';
+
+/** Releases up to 0.5 refuse any other version than the first. */
+export const schemaVersions = { first: '1', withPages: '2' } as const;
+
+const entryColumns = '(key TEXT PRIMARY KEY NOT NULL, value BLOB NOT NULL)';
+/** This row of `meta` exists from the copy of the table until the space of the old one has been released. */
+const vacuumMarker = 'needs_vacuum';
+
+export const inTransaction = <T>(db: Database.Database, work: () => T): T => {
+  db.exec('BEGIN IMMEDIATE');
+  try {
+    const result = work();
+    db.exec('COMMIT');
+    return result;
+  } catch (error) {
+    if (db.inTransaction) db.exec('ROLLBACK');
+    throw error;
+  }
+};
+
+const createTables = (db: Database.Database, entryTableSql: string): void => {
+  const sql = `
+    CREATE TABLE meta (name TEXT PRIMARY KEY, value TEXT NOT NULL) WITHOUT ROWID;
+    INSERT INTO meta VALUES ('schema', '${schemaVersions.first}');
+    ${entryTableSql}`;
+  inTransaction(db, () => db.exec(sql));
+};
+
+const readMeta = (db: Database.Database, name: string): unknown =>
+  queryValues(db, `SELECT value FROM meta WHERE name = '${name}'`)[0];
+
+const checkVersion = (file: string, db: Database.Database): void => {
+  const [tableCount] = queryValues(db, "SELECT count(*) FROM sqlite_schema WHERE name IN ('meta', 'entry')");
+  if (tableCount !== 2) throwUnusableFile(file, 'the file is a database, but not an Isochron store');
+  const version = readMeta(db, 'schema');
+  const readable: readonly unknown[] = Object.values(schemaVersions);
+  if (!readable.includes(version))
+    throwUnusableFile(file, `has schema ${String(version)}; this version reads ${readable.join(' and ')}`);
+};
+
+/** Reads the whole file. Unlike `quick_check`, this also compares the table with its indexes. */
+const checkIntegrity = (file: string, db: Database.Database): void => {
+  const [result] = queryValues(db, 'PRAGMA integrity_check');
+  if (result !== 'ok') throwUnusableFile(file, `damaged (${String(result)})`);
+};
+
+const hasNodeLayout = (db: Database.Database): boolean =>
+  String(queryValues(db, "SELECT sql FROM sqlite_schema WHERE name = 'entry'")[0]).includes('WITHOUT ROWID');
+
+/** Releases up to 0.5 gave applications the layout of nodes. Both steps are atomic, so a kill only repeats one of them. */
+const migrateLayout = (db: Database.Database): void => {
+  const copySql = `
+    ALTER TABLE entry RENAME TO old_entry;
+    CREATE TABLE entry ${entryColumns};
+    INSERT INTO entry SELECT key, value FROM old_entry;
+    DROP TABLE old_entry;
+    ${createDueIndexSql};
+    INSERT INTO meta VALUES ('${vacuumMarker}', '')`;
+  if (hasNodeLayout(db)) inTransaction(db, () => db.exec(copySql));
+  // By default, libsql builds the compacted copy in memory.
+  db.exec(`PRAGMA temp_store = FILE; VACUUM; DELETE FROM meta WHERE name = '${vacuumMarker}'`);
+};
+
+/** A store must open on a full disk, so that it can be emptied. Either layout works, and the next start tries again. */
+const migrateIfPossible = (file: string, db: Database.Database, onPostponed: (error: StoreError) => void): void => {
+  if (!hasNodeLayout(db) && readMeta(db, vacuumMarker) === undefined) return;
+  try {
+    // With a write-ahead log, the copy could commit although the main file has no room for it, and fill the disk.
+    db.pragma('journal_mode = TRUNCATE');
+    migrateLayout(db);
+  } catch (cause) {
+    const error = toStoreError(file, cause);
+    if (error.code === 'STORE_UNREADABLE') throw error;
+    onPostponed(error);
+  }
+  db.exec('PRAGMA temp_store = DEFAULT');
+  db.pragma('journal_mode = WAL');
+};
+
+/** Checks the whole file, and leaves its layout as it is. */
+export const checkedSchema = (file: string): SchemaHooks => ({
+  check: (db) => {
+    checkVersion(file, db);
+    checkIntegrity(file, db);
+  },
+  complete: (db, isNew) => {
+    if (isNew) createTables(db, `CREATE TABLE entry ${entryColumns} WITHOUT ROWID`);
+  },
+});
+
+export const applicationSchema = (file: string, onPostponed: (error: StoreError) => void): SchemaHooks => ({
+  check: (db) => {
+    checkVersion(file, db);
+    // The copy of a damaged table could lack rows, and would look intact.
+    if (hasNodeLayout(db)) checkIntegrity(file, db);
+  },
+  complete: (db, isNew) => {
+    if (isNew) createTables(db, `CREATE TABLE entry ${entryColumns}; ${createDueIndexSql}`);
+    else migrateIfPossible(file, db, onPostponed);
+  },
+});
