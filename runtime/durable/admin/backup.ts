@@ -48,6 +48,7 @@ export const writeActorBackup = async (
   file: string,
   items: AsyncIterable<StoredItem>,
   madeAtMs: number,
+  onDamage?: (item: StoredItem) => void,
 ): Promise<number> => {
   const temporaryFile = `${file}.new`;
   const handle = await open(temporaryFile, 'w', 0o600);
@@ -56,8 +57,10 @@ export const writeActorBackup = async (
   let actorCount = 0;
   try {
     for await (const item of items) {
+      if (item.damage !== undefined) onDamage?.(item);
       itemCount++;
       if (isActor(item)) actorCount++;
+
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
       await handle.writeFile(text);
