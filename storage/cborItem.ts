@@ -81,6 +81,11 @@ export class CborItem {
     return readLength(this.#bytes, this.#offset) === 0;
   }
 
+  /** The bytes of this item alone. */
+  get encoded(): Uint8Array {
+    return this.#bytes.subarray(this.#offset, skipItem(this.#bytes, this.#offset));
+  }
+
   decode(): unknown {
     const [bytes, at] = [this.#bytes, this.#offset];
     if (this.#hasMajorType(numberMajor) && readLength(bytes, at) < 24) return bytes[at];
@@ -88,7 +93,7 @@ export class CborItem {
       for (let i = 0; i < floatBytes; i++) scratch[i] = bytes[at + 1 + i] ?? 0;
       return scratchView.getFloat64(0);
     }
-    return this.#decodeShortText() ?? decodeCborExactly(bytes.subarray(at, skipItem(bytes, at)));
+    return this.#decodeShortText() ?? decodeCborExactly(this.encoded);
   }
 
   #hasMajorType(major: number): boolean {

@@ -1,131 +1,193 @@
 /**
  * A CBOR encoder (RFC 8949) for plain data, which every commit runs several times. It produces the same bytes as cbor-x,
- * and is three times as fast for a record, which consists of byte strings and objects without a prototype.
+ * several times as fast. Each `write…` function takes an offset in the shared buffer, and returns the offset after its item.
  */
 import { encodeCbor } from '../bus/codec.ts';
+import { CborItem } from './cborItem.ts';
+import { longLived } from './slabs.ts';
 
-const [negativeMajor, bytesMajor, textMajor, listMajor, mapMajor] = [0x20, 0x40, 0x60, 0x80, 0xa0];
-const [falseByte, trueByte, nullByte, undefinedByte, floatByte] = [0xf4, 0xf5, 0xf6, 0xf7, 0xfb];
-const itemBytesMax = 9;
-const firstBytes = 16_384;
+const negativeMajor = 0x20;
+const bytesMajor = 0x40;
+const textMajor = 0x60;
+const listMajor = 0x80;
+const mapMajor = 0xa0;
+const falseByte = 0xf4;
+const trueByte = 0xf5;
+const nullByte = 0xf6;
+const undefinedByte = 0xf7;
+const floatByte = 0xfb;
+/** A smaller count is part of an item's first byte. */
+const inlineCountLimit = 24;
+const headBytesMax = 9;
+const initialBufferBytes = 16_384;
 /** A larger buffer is released after use. */
 const retainedBytesMax = 2_097_152;
 /** Longer strings are encoded faster by native code. */
-const shortMax = 64;
+const shortTextMax = 64;
 const asciiMax = 0x7f;
-const surrogatePattern = /[\ud800-\udfff]/;
+const loneSurrogatePattern = /[\ud800-\udfff]/u;
 
-/**
- * Small results share slabs, because allocating an `ArrayBuffer` costs as much as encoding a record. A result retains its
- * whole slab, which is therefore much smaller than Node's own pool.
- */
-const slabBytes = 4_096;
-const sharedBytesMax = slabBytes / 4;
+/** Every nesting limit of stored values is higher. This one also ends cycles. */
+const strictDepthMax = 24;
+/** In strict mode, a `write…` function returns this instead of an offset if its value is not plain. */
+const notPlain = -1;
 
-let buffer = Buffer.allocUnsafeSlow(firstBytes);
-let at = 0;
-let slab = new ArrayBuffer(slabBytes);
-let slabAt = 0;
+let buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
+let isStrict = false;
+/** Counts the encodings, which shows whether a getter has started another one and so overwritten the buffer. */
+let encodingCount = 0;
 
-const allocate = (bytes: number): Uint8Array => {
-  if (bytes > sharedBytesMax) return new Uint8Array(bytes);
-  if (slabAt + bytes > slabBytes) [slab, slabAt] = [new ArrayBuffer(slabBytes), 0];
-  slabAt += bytes;
-  return new Uint8Array(slab, slabAt - bytes, bytes);
-};
-
-const reserve = (bytes: number): void => {
-  if (at + bytes <= buffer.length) return;
-  const larger = Buffer.allocUnsafeSlow(2 * (at + bytes));
-  buffer.copy(larger, 0, 0, at);
+const grow = (length: number): void => {
+  const larger = Buffer.allocUnsafeSlow(2 * length);
+  larger.set(buffer);
   buffer = larger;
 };
 
-const writeHead = (major: number, count: number): void => {
-  if (count < 24) buffer[at++] = major | count;
-  else {
-    const widthLog = count < 0x100 ? 0 : count < 0x10000 ? 1 : 2;
-    buffer[at++] = major | (24 + widthLog);
-    for (let shift = (8 << widthLog) - 8; shift >= 0; shift -= 8) buffer[at++] = count >>> shift;
-  }
+const reserve = (end: number): void => {
+  if (end > buffer.length) grow(end);
 };
 
-const writeRaw = (bytes: Uint8Array): void => {
-  reserve(bytes.length);
-  buffer.set(bytes, at);
-  at += bytes.length;
+const writeByte = (offset: number, byte: number): number => {
+  buffer[offset] = byte;
+  return offset + 1;
 };
 
-/** Returns false, and writes nothing, if the text is not ASCII. */
-const writeAscii = (text: string): boolean => {
-  const start = at;
-  writeHead(textMajor, text.length);
-  const [target, offset] = [buffer, at];
-  let bits = 0;
-  for (let i = 0; i < text.length; i++) {
+const writeHead = (offset: number, major: number, count: number): number => {
+  if (count < inlineCountLimit) return writeByte(offset, major | count);
+  if (count < 0x100) return writeByte(writeByte(offset, major | inlineCountLimit), count);
+  if (count < 0x10000) return buffer.writeUInt16BE(count, writeByte(offset, major | (inlineCountLimit + 1)));
+  return buffer.writeUInt32BE(count, writeByte(offset, major | (inlineCountLimit + 2)));
+};
+
+const writeRaw = (offset: number, bytes: Uint8Array): number => {
+  reserve(offset + bytes.length);
+  buffer.set(bytes, offset);
+  return offset + bytes.length;
+};
+
+const writeText = (offset: number, text: string): number => {
+  const { length } = text;
+  reserve(offset + headBytesMax + shortTextMax);
+  if (length >= shortTextMax) return writeUtf8(offset, text);
+  const start = writeHead(offset, textMajor, length);
+  const target = buffer;
+  let allBits = 0;
+  for (let i = 0; i < length; i++) {
     const code = text.charCodeAt(i);
-    bits |= code;
-    target[offset + i] = code;
+    allBits |= code;
+    target[start + i] = code;
   }
-  at = bits > asciiMax ? start : offset + text.length;
-  return bits <= asciiMax;
+  return allBits > asciiMax ? writeUtf8(offset, text) : start + length;
 };
 
-const writeText = (text: string): void => {
-  reserve(itemBytesMax + shortMax);
-  if (text.length < shortMax && writeAscii(text)) return;
-  // A surrogate may be unpaired, and UTF-8 has no encoding for that.
-  if (surrogatePattern.test(text)) writeRaw(encodeCbor(text));
-  else {
-    const length = Buffer.byteLength(text);
-    writeHead(textMajor, length);
-    reserve(length);
-    at += buffer.write(text, at, length);
-  }
+const writeUtf8 = (offset: number, text: string): number => {
+  const length = Buffer.byteLength(text);
+  // UTF-8 has no encoding for a lone surrogate.
+  if (length > text.length && loneSurrogatePattern.test(text))
+    return isStrict ? notPlain : writeRaw(offset, encodeCbor(text));
+  const start = writeHead(offset, textMajor, length);
+  reserve(start + length);
+  return start + buffer.write(text, start, length, length === text.length ? 'latin1' : 'utf8');
 };
 
-const writeNumber = (value: number): void => {
-  if (value >>> 0 === value) writeHead(0, value);
-  else if (value < 0 && (-1 - value) >>> 0 === -1 - value && Number.isInteger(value))
-    writeHead(negativeMajor, -1 - value);
-  else {
-    buffer[at] = floatByte;
-    at = buffer.writeDoubleBE(value, at + 1);
-  }
+const isUint32 = (value: number): boolean => value >>> 0 === value;
+
+const writeNumber = (offset: number, value: number): number => {
+  if (isUint32(value)) return isStrict && Object.is(value, -0) ? notPlain : writeHead(offset, 0, value);
+  if (Number.isInteger(value) && isUint32(-1 - value)) return writeHead(offset, negativeMajor, -1 - value);
+  return buffer.writeDoubleBE(value, writeByte(offset, floatByte));
 };
 
-const write = (value: unknown): void => {
-  reserve(itemBytesMax);
-  if (typeof value === 'string') writeText(value);
-  else if (typeof value === 'number') writeNumber(value);
-  else if (typeof value === 'boolean') buffer[at++] = value ? trueByte : falseByte;
-  else if (value === null || value === undefined) buffer[at++] = value === null ? nullByte : undefinedByte;
-  else if (typeof value !== 'object') writeRaw(encodeCbor(value));
-  else if (Array.isArray(value)) {
-    writeHead(listMajor, value.length);
-    for (const item of value) write(item);
-  } else if (value instanceof Uint8Array) {
-    writeHead(bytesMajor, value.length);
-    writeRaw(value);
-  } else {
-    const names = Object.keys(value);
-    writeHead(mapMajor, names.length);
-    for (const name of names) {
-      writeText(name);
-      write((value as Record<string, unknown>)[name]);
-    }
+const writeList = (offset: number, list: readonly unknown[], depth: number): number => {
+  const { length } = list;
+  let end = writeHead(offset, listMajor, length);
+  for (let index = 0; index < length && end !== notPlain; index++) end = write(end, list[index], depth);
+  return end;
+};
+
+const { hasOwnProperty: hasOwnField } = Object.prototype;
+
+/** V8 reads the fields of a `for…in` loop without a lookup, and recognises this form of the check for inherited fields. */
+const writeFields = (offset: number, fields: Readonly<Record<string, unknown>>, depth: number): number => {
+  let end = offset + 1;
+  let count = 0;
+  for (const name in fields) {
+    if (!hasOwnField.call(fields, name)) continue;
+    if (isStrict && (name === '__proto__' || name === '$isochron')) return notPlain;
+    end = writeText(end, name);
+    if (end !== notPlain) end = write(end, fields[name], depth);
+    if (end === notPlain) return notPlain;
+    count++;
   }
+  if (count >= inlineCountLimit) end = widenHead(offset, end, count);
+  writeHead(offset, mapMajor, count);
+  return end;
+};
+
+/** Moves the fields of a map back, because their count needs more than the one byte that was left for its head. */
+const widenHead = (offset: number, end: number, count: number): number => {
+  reserve(end + headBytesMax);
+  const headBytes = writeHead(end, mapMajor, count) - end;
+  buffer.copyWithin(offset + headBytes, offset + 1, end);
+  return end + headBytes - 1;
+};
+
+const writeMap = (offset: number, map: ReadonlyMap<string, unknown>, depth: number): number => {
+  let end = writeHead(offset, mapMajor, map.size);
+  for (const [name, value] of map) end = write(writeText(end, name), value, depth);
+  return end;
+};
+
+const writeObject = (offset: number, value: object, depth: number): number => {
+  if (isStrict && depth > strictDepthMax) return notPlain;
+  if (Array.isArray(value)) return writeList(offset, value, depth);
+  if (value instanceof Uint8Array)
+    return isStrict && Buffer.isBuffer(value) ? notPlain : writeRaw(writeHead(offset, bytesMajor, value.length), value);
+  if (isStrict) {
+    const prototype: unknown = Object.getPrototypeOf(value);
+    if (prototype !== Object.prototype && prototype !== null) return notPlain;
+  } else if (value instanceof Map) return writeMap(offset, value, depth);
+  else if (value instanceof CborItem) return writeRaw(offset, value.encoded);
+  return writeFields(offset, value as Record<string, unknown>, depth);
+};
+
+const write = (offset: number, value: unknown, depth: number): number => {
+  if (typeof value === 'string') return writeText(offset, value);
+  reserve(offset + headBytesMax);
+  if (typeof value === 'number') return writeNumber(offset, value);
+  if (typeof value === 'boolean') return writeByte(offset, value ? trueByte : falseByte);
+  if (value === null) return writeByte(offset, nullByte);
+  if (typeof value === 'object') return writeObject(offset, value, depth + 1);
+  if (isStrict) return notPlain;
+  return value === undefined ? writeByte(offset, undefinedByte) : writeRaw(offset, encodeCbor(value));
+};
+
+const takeResult = (result: Uint8Array, headerBytes: number): Uint8Array => {
+  for (let i = 0; i < headerBytes; i++) buffer[i] = 0;
+  buffer.copy(result, 0, 0, result.length);
+  if (buffer.length > retainedBytesMax) buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
+  return result;
 };
 
 /**
- * Encodes a value that has been validated as plain data. The result may be a view of a larger buffer.
+ * Encodes a value that has been validated as plain data. A `Map` with string keys is encoded like an object, and a
+ * `CborItem` is copied. The result may be a view of a larger buffer.
  * @param headerBytes the result begins with this many bytes for the caller to fill in
  */
-export const encodePlain = (value: unknown, headerBytes = 0): Uint8Array => {
-  at = headerBytes;
-  write(value);
-  const encoded = allocate(at);
-  buffer.copy(encoded, headerBytes, headerBytes, at);
-  if (buffer.length > retainedBytesMax) buffer = Buffer.allocUnsafeSlow(firstBytes);
-  return encoded;
+export const encodePlain = (value: unknown, headerBytes = 0, slabs = longLived): Uint8Array => {
+  encodingCount++;
+  isStrict = false;
+  return takeResult(slabs.allocate(write(headerBytes, value, 0)), headerBytes);
+};
+
+/**
+ * Validates and encodes a value in one pass. Returns undefined if any part of it needs the conversion of
+ * runtime/durable/state/values.ts, or cannot be stored.
+ */
+export const encodeIfPlain = (value: unknown, headerBytes = 0): Uint8Array | undefined => {
+  const encoding = ++encodingCount;
+  isStrict = true;
+  const length = write(headerBytes, value, 0);
+  if (length === notPlain || encoding !== encodingCount) return undefined;
+  return takeResult(longLived.allocate(length), headerBytes);
 };

@@ -5,9 +5,10 @@
  */
 import { crc32 } from 'node:zlib';
 import { Decoder } from 'cbor-x';
-import { encodePlain } from './cborWriter.ts';
+import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
 import type { StoreValue } from './store.ts';
+import { longLived } from './slabs.ts';
 
 /** Maximum size of an encoded value. The store is meant for small state, not for bulk data. */
 export const valueBytesMax = 1_048_576;
@@ -60,27 +61,46 @@ const findUnstorable = (value: unknown, depth: number): string | undefined => {
 /** Returns the CRC-32 of the concatenated parts. */
 export const crcOf = (...parts: readonly Uint8Array[]): number => parts.reduce((crc, part) => crc32(part, crc), 0);
 
-const checksum = (key: string, body: Uint8Array): number => crc32(body, crc32(`${key}\0`));
+/** The lookup table of CRC-32, without its initial and final inversion. */
+const crcTable = Int32Array.from({ length: 256 }, (_, byte) => ~crc32(Uint8Array.of(byte), 0xffffffff));
+
+/** Returns the CRC-32 of an ASCII key and a zero byte. For so few bytes, a native call would cost more than this loop. */
+const keyChecksum = (key: string): number => {
+  let crc = -1;
+  for (let i = 0; i <= key.length; i++) {
+    const byte = i < key.length ? key.charCodeAt(i) : 0;
+    crc = (crcTable[(crc ^ byte) & 0xff] ?? 0) ^ (crc >>> 8);
+  }
+  return ~crc >>> 0;
+};
+
+const checksum = (key: string, body: Uint8Array): number => crc32(body, keyChecksum(key));
 
 /** @throws StoreError `STORE_INVALID` for a value that the store cannot hold */
-export const encodeEntry = (file: string, key: string, value: StoreValue, bytesMax = valueBytesMax): Uint8Array => {
+export const encodeEntry = (file: string, key: string, value: StoreValue, bytesMax = valueBytesMax, slabs = longLived): Uint8Array => {
   checkKey(file, key);
   const unstorable = findUnstorable(value, 0);
   if (unstorable) throw new StoreError('STORE_INVALID', file, `${key}: value${unstorable}`);
-  return encodeValidEntry(file, key, value, bytesMax);
+  return encodeValidEntry(file, key, value, bytesMax, slabs);
 };
 
 /**
  * Like `encodeEntry`, for a key and a value that have already been validated.
  * @throws StoreError `STORE_INVALID` if the value is too large
  */
-export const encodeValidEntry = (file: string, key: string, value: StoreValue, bytesMax: number): Uint8Array => {
-  const entry = encodePlain(value, checksumBytes);
+export const encodeValidEntry = (file: string, key: string, value: StoreValue, bytesMax: number, slabs = longLived): Uint8Array => {
+  const entry = encodePlain(value, checksumBytes, slabs);
   const bytes = entry.length - checksumBytes;
   if (bytes > bytesMax) {
     throw new StoreError('STORE_INVALID', file, `${key}: ${bytes} bytes exceed the ${bytesMax} a value may have`);
   }
   return withChecksum(key, entry);
+};
+
+/** Like `encodeEntry` for a valid key, but returns undefined if the value is too large or `encodeIfPlain` refuses it. */
+export const encodeEntryIfPlain = (key: string, value: unknown, bytesMax: number): Uint8Array | undefined => {
+  const entry = encodeIfPlain(value, checksumBytes);
+  return entry === undefined || entry.length - checksumBytes > bytesMax ? undefined : withChecksum(key, entry);
 };
 
 /** Creates the entry for a value that is already encoded as CBOR. */

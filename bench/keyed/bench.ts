@@ -5,6 +5,7 @@ import { overload } from './overload.ts';
 import type { Plan, Size } from './plan.ts';
 import { rivals } from './rivals.ts';
 import { scale } from './scale.ts';
+import { realistic } from './realistic.ts';
 
 const full: Size = {
   rounds: 3,
@@ -15,6 +16,7 @@ const full: Size = {
   scatteredEvents: 20_000,
   overloadMs: 30_000,
   listedKeys: 100_000,
+  checkpointWaitMs: 12_000,
 };
 
 /** A quick run shows that everything works. It is too short for figures worth quoting. */
@@ -27,10 +29,12 @@ const quick: Size = {
   scatteredEvents: 500,
   overloadMs: 1_000,
   listedKeys: 2_000,
+  checkpointWaitMs: 0,
 };
 
 const parts = {
   rivals,
+  realistic,
   scale,
   overload: (plan: Plan) => overload('overload', plan),
   capacity: (plan: Plan) => overload('capacity', plan),

@@ -22,6 +22,7 @@ const emptyCart = {
 export type Cart = typeof emptyCart;
 export type CartEvent =
   | { readonly type: 'add'; readonly workMs?: number }
+  | { readonly type: 'fill'; readonly lines: number }
   | { readonly type: 'remind'; readonly atMs: number };
 
 /** Blocks the event loop, as a handler that computes something would. */
@@ -36,6 +37,7 @@ export const cartMachine = setup({
 }).createMachine({
   context: () => structuredClone(emptyCart),
   on: {
+    fill: { actions: assign({ lines: ({ event }) => Array.from({ length: event.lines }, (_, i) => ({ article: `notebook-a5-${i}`, amount: 3, cents: 390 })) }) },
     add: {
       actions: assign(({ context, event }) => {
         if (event.workMs !== undefined) work(event.workMs);

@@ -13,6 +13,8 @@ export interface Size {
   /** The duration of the overload. A full run outlasts the 20-second timeout of an event. */
   readonly overloadMs: number;
   readonly listedKeys: number;
+  /** How long `realistic` waits for deferred checkpoints before it counts the writes. */
+  readonly checkpointWaitMs: number;
 }
 
 export interface Plan {

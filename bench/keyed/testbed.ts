@@ -1,7 +1,8 @@
 /** Starts the servers and processes of a trial. All of them listen on loopback only, and exit with the trial. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { jetstreamManager } from '@nats-io/jetstream';
 import { Agent, request } from 'node:http';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -14,6 +15,7 @@ import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { BenchError, findPeers } from '../report.ts';
+import { connectJetStream } from '../../storage/jetstream/connection.ts';
 
 const retryLimitMs = 60_000;
 const requestTimeoutMs = 30_000;
@@ -88,6 +90,34 @@ export const watch = (name: string, child: ChildProcess): ChildProcess => {
 
 export const startProcess = (directory: string, command: string, args: readonly string[]): ChildProcess =>
   watch(command, spawn(command, args, { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] }));
+
+/** Starts a cluster whose servers sync every write. Returns the URL of one, once all of them can hold a stream. */
+export const startNatsCluster = async (directory: string, size: number): Promise<string> => {
+  const ports = await pickPorts(2 * size);
+  const routes = ports.slice(size).map((port) => `nats://127.0.0.1:${port}`);
+  for (let index = 0; index < size; index++) {
+    const name = `server-${index}`;
+    const config = `
+      server_name: ${name}
+      listen: "127.0.0.1:${ports[index]}"
+      jetstream { store_dir: ${JSON.stringify(join(directory, name))}, sync_interval: always }
+      cluster { name: bench, listen: "127.0.0.1:${ports[size + index]}", routes: ${JSON.stringify(routes)} }`;
+    writeFileSync(join(directory, `${name}.conf`), config);
+    startProcess(directory, findNatsServer(), ['--config', `${name}.conf`]);
+  }
+  const url = `nats://127.0.0.1:${ports[0]}`;
+  const createProbeStream = async (): Promise<void> => {
+    const connection = await connectJetStream({ servers: url, node: 'probe' });
+    try {
+      const { streams } = await jetstreamManager(connection);
+      await streams.add({ name: 'probe', num_replicas: size });
+    } finally {
+      await connection.close();
+    }
+  };
+  await retry('the NATS cluster to start', createProbeStream, 250);
+  return url;
+};
 
 /** Kills a process with SIGKILL, and waits until it has exited. */
 export const kill = async (child: ChildProcess): Promise<void> => {

@@ -5,6 +5,7 @@ import { contestants } from './rivals.ts';
 import { scaleTrial } from './scale.ts';
 import type { Storage } from './systems/isochron.ts';
 import type { Trial } from './trials.ts';
+import { realisticTrial } from './realistic.ts';
 
 const { part, system, directory, size } = JSON.parse(process.argv[2] ?? '') as Trial & {
   readonly directory: string;
@@ -16,6 +17,7 @@ for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.once(event, () 
 
 const run = (): Promise<Results> => {
   if (part === 'rivals') return contestants[system]!.run(directory, size);
+  if (part === 'realistic') return realisticTrial(directory, system, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
   return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceCapacity : undefined);
 };

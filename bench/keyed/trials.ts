@@ -6,7 +6,7 @@ import type { Plan, Results } from './plan.ts';
 import { missingFsync, modulePath, offlineArgs, withDirectory } from './testbed.ts';
 
 export interface Trial {
-  readonly part: 'rivals' | 'scale' | 'overload' | 'capacity';
+  readonly part: 'rivals' | 'realistic' | 'scale' | 'overload' | 'capacity';
   readonly system: string;
   /** Whether the trial and its servers run in a network namespace that has only a loopback interface. */
   readonly isOffline?: boolean;
@@ -53,9 +53,10 @@ export const runTrials = async (
 export const runOnStorages = async (
   part: Trial['part'],
   plan: Plan,
+  natsStorages: readonly string[] = ['NATS'],
 ): Promise<Omit<Part, 'bars'> & { storages: readonly string[] }> => {
   const missing = missingFsync();
-  const storages = missing === undefined ? ['SQLite', 'NATS'] : ['SQLite'];
+  const storages = missing === undefined ? ['SQLite', ...natsStorages] : ['SQLite'];
   const trials = storages.map((system) => ({ part, system }));
   const figures = await runTrials(trials, 1, plan);
   return { storages, figures, notMeasured: missing === undefined ? {} : { [`${part} on NATS`]: missing } };

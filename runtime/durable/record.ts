@@ -12,6 +12,7 @@ import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
 import { encodeMeasured } from './state/values.ts';
+import { shortLived } from '../../storage/slabs.ts';
 
 export const keyLengthMax = 128;
 /** A longer token would not fit into the keys of a store. */
@@ -105,6 +106,18 @@ export interface KeyedRecord {
   readonly version?: number | undefined;
 }
 
+/** A record on its way to storage. Maps are much cheaper to build than objects whose field names differ for every actor. */
+export interface RecordSnapshot extends Omit<KeyedRecord, 'entries' | 'senders'> {
+  readonly entries: ReadonlyMap<string, Uint8Array>;
+  readonly senders: ReadonlyMap<string, HandledBatch>;
+}
+
+export const toKeyedRecord = (snapshot: RecordSnapshot): KeyedRecord => ({
+  ...snapshot,
+  entries: Object.fromEntries(snapshot.entries),
+  senders: Object.fromEntries(snapshot.senders),
+});
+
 interface FinalState {
   readonly value: unknown;
   readonly context: unknown;
@@ -184,12 +197,12 @@ export const encodeWithin = (value: unknown, name: string, bytesMax: number): un
 };
 
 /** @throws RecordTooLargeError */
-export const encodeRecord = (record: KeyedRecord, limit = recordBytesMax): Uint8Array => {
+export const encodeRecord = (record: KeyedRecord | RecordSnapshot, limit = recordBytesMax): Uint8Array => {
   const { key, entries, senders, version, done } = record;
-  const stored: { -readonly [Field in keyof KeyedRecord]: KeyedRecord[Field] } = { key, entries, senders };
+  const stored: Partial<Record<keyof KeyedRecord, unknown>> = { key, entries, senders };
   if (version !== undefined) stored.version = version;
   if (done !== undefined) stored.done = done;
-  const data = encodePlain(stored);
+  const data = encodePlain(stored, 0, shortLived);
   if (data.length > limit) throw new RecordTooLargeError(key, data.length, limit);
   return data;
 };

@@ -11,7 +11,7 @@ import { retry } from '../retry.ts';
 import { streamPerShard } from '../streamPerShard/streamPerShard.ts';
 import { SharedDeadLetterLog } from './deadLetterLog.ts';
 import { forcedDeletion } from './forcedDeletion.ts';
-import { type Retention, SharedHistoryLog } from './historyLog.ts';
+import { PurgingHistoryLog, type Retention, SharedHistoryLog } from './historyLog.ts';
 import {
   type ActorAddress,
   historyOf,
@@ -62,7 +62,7 @@ export const createSharedActorStorage = async ({
   const unlimited = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
     deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
-    history: new SharedHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimited),
+    history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimited),
     withRoomToDelete: forcedDeletion(options, (token) => {
       const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
       return { stream: records.name, subject: record(token) };

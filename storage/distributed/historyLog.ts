@@ -16,8 +16,8 @@ export class SharedHistoryLog implements HistoryLog {
   readonly #clock: Clock;
   readonly #retention: Retention | undefined;
   readonly #config: StreamConfig;
-  readonly #prefix: string;
-  readonly #stream: Stream;
+  protected readonly prefix: string;
+  protected readonly stream: Stream;
   #created: Promise<void> | undefined;
 
   /** @param retention undefined for a process that only reads */
@@ -26,13 +26,13 @@ export class SharedHistoryLog implements HistoryLog {
     this.#clock = clock;
     this.#retention = retention;
     this.#config = config;
-    this.#prefix = prefix;
-    this.#stream = broker.stream(config.name);
+    this.prefix = prefix;
+    this.stream = broker.stream(config.name);
   }
 
   async add(token: string, segment: Uint8Array): Promise<void> {
     await this.#create();
-    await this.#stream.append({ subject: this.#prefix + token, data: segment });
+    await this.stream.append({ subject: this.prefix + token, data: segment });
   }
 
   async read(token: string): Promise<readonly Uint8Array[]> {
@@ -41,15 +41,15 @@ export class SharedHistoryLog implements HistoryLog {
 
   async removeAll(token: string): Promise<void> {
     await removeAll(
-      this.#stream,
+      this.stream,
       (await this.#readSegments(token, true)).map(({ seq }) => seq),
     );
   }
 
   async #readSegments(token: string, headersOnly: boolean): Promise<readonly StoredMessage[]> {
     await this.#create();
-    const options = { clock: this.#clock, filter: this.#prefix + token, headersOnly };
-    return (await readMessages(this.#stream, options).catch(undefinedIfMissing)) ?? [];
+    const options = { clock: this.#clock, filter: this.prefix + token, headersOnly };
+    return (await readMessages(this.stream, options).catch(undefinedIfMissing)) ?? [];
   }
 
   async #create(): Promise<void> {
@@ -60,5 +60,13 @@ export class SharedHistoryLog implements HistoryLog {
       this.#created = undefined;
       throw error;
     });
+  }
+}
+
+/** Deletes an actor's segments with one request. Only the commit-log layout can rely on a safe and permitted purge. */
+export class PurgingHistoryLog extends SharedHistoryLog {
+  override async removeAll(token: string): Promise<void> {
+    const newest = await this.stream.last(this.prefix + token).catch(undefinedIfMissing);
+    if (newest !== undefined) await this.stream.purge(newest.subject, newest.seq);
   }
 }

@@ -26,6 +26,8 @@ import { pauseRequestPath } from './checkpointPause.ts';
 import { openStore } from './store.ts';
 
 const attemptsMax = 20;
+/** A migration uses a rollback journal, without which a copy of its half-written file would be damaged. */
+const journalSuffixes = ['-wal', '-journal'];
 
 /**
  * Opens a temporary copy of a store, and checks all of its pages. `close` deletes the copy.
@@ -102,10 +104,10 @@ const copyConsistently = (file: string, copy: string): void => {
   try {
     for (let tries = 0; tries < attemptsMax; tries++) {
       isRequested = requestPause(file);
-      rmSync(`${copy}-wal`, { force: true });
+      for (const suffix of journalSuffixes) rmSync(copy + suffix, { force: true });
       const before = fingerprint();
       copyFileSync(file, copy);
-      if (existsSync(`${file}-wal`)) copyFileSync(`${file}-wal`, `${copy}-wal`);
+      for (const suffix of journalSuffixes) if (existsSync(file + suffix)) copyFileSync(file + suffix, copy + suffix);
       if (fingerprint() === before) return;
     }
   } finally {

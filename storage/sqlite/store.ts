@@ -13,6 +13,8 @@ import { closeDatabase, closedError, openSqlite, queryValues, type SchemaHooks, 
 import { openDueIndex } from './dueIndex.ts';
 import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { applicationSchema, checkedSchema, inTransaction, schemaVersions } from './storeSchema.ts';
+import { shortLived } from '../slabs.ts';
+import { valueBytesMax } from '../entries.ts';
 
 /** The smallest size limit that can hold the empty tables. */
 const fileBytesMin = 65_536;
@@ -143,7 +145,7 @@ class SqliteStore implements Store {
     const executions = deletedKeys.map((key): Execution => ({ statement: remove, parameters: [key] }));
     let parameters: unknown[] = [];
     for (const key of Object.keys(entries)) {
-      parameters.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue));
+      parameters.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue, valueBytesMax, shortLived));
       if (parameters.length < 2 * rowsPerPut) continue;
       executions.push({ statement: putMany, parameters });
       parameters = [];

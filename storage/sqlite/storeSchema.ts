@@ -13,6 +13,8 @@ import { createDueIndexSql } from './dueIndex.ts';
 /** Releases up to 0.5 refuse any other version than the first. */
 export const schemaVersions = { first: '1', withPages: '2' } as const;
 
+/** A transaction that outgrows SQLite's default cache of 2 MB writes some of its pages twice. */
+const applicationCacheKib = 16_384;
 const entryColumns = '(key TEXT PRIMARY KEY NOT NULL, value BLOB NOT NULL)';
 /** This row of `meta` exists from the copy of the table until the space of the old one has been released. */
 const vacuumMarker = 'needs_vacuum';
@@ -106,6 +108,7 @@ export const applicationSchema = (file: string, onPostponed: (error: StoreError)
     if (hasNodeLayout(db)) checkIntegrity(file, db);
   },
   complete: (db, isNew) => {
+    db.pragma(`cache_size = -${applicationCacheKib}`);
     if (isNew) createTables(db, `CREATE TABLE entry ${entryColumns}; ${createDueIndexSql}`);
     else migrateIfPossible(file, db, onPostponed);
   },

@@ -2,7 +2,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../bus/codec.ts';
-import { encodePlain } from '../../storage/cborWriter.ts';
+import { encodeIfPlain, encodePlain } from '../../storage/cborWriter.ts';
+import { encodeValue } from '../../runtime/durable/state/values.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const expectSameBytes = (value: unknown): void => {
@@ -28,4 +29,19 @@ test('a result stays intact when later values outgrow the buffer', () => {
   const first = encodePlain('first', 2);
   expect(encodePlain(['a', new Uint8Array(3_000_000), 'b'])).toHaveLength(3_000_010);
   expect([hexOf(first), hexOf(encodePlain(1))]).toEqual(['0000656669727374', '01']);
+});
+
+test.each([23, 24, 255, 256])('an object with %d fields is encoded like cbor-x encodes it', (length) => {
+  expectSameBytes([Object.fromEntries(Array.from({ length }, (_, i) => [`field${i}`, { i }])), 'next']);
+});
+
+test('the single pass encodes plain data like its validated copy, and refuses everything else', () => {
+  const plain = { list: [1, -1.5, null, true, '😀', 'x'.repeat(99)], bytes: Uint8Array.of(1), bare: Object.create(null) };
+  expect(encodeIfPlain(plain)).toEqual(encodePlain(encodeValue(plain, '')));
+  const cycle: unknown[] = [];
+  cycle.push(cycle);
+  const primitives = [undefined, -0, 1n, 'a\ud800', Symbol(), () => {}];
+  const containers = [new Date(), new Map(), new Error(), Buffer.of(1), Array(1), cycle];
+  const fields = [{ $isochron: 1 }, { '\ud800': 1 }, JSON.parse('{"__proto__":1}')];
+  for (const value of [...primitives, ...containers, ...fields]) expect(encodeIfPlain([{ value }, 1])).toBeUndefined();
 });

@@ -21,24 +21,24 @@ import { kill, modulePath, startNats, watch } from '../testbed.ts';
 import { jobsAtOnce, type OpenQueue } from '../workloads.ts';
 
 export type Storage = 'SQLite' | 'NATS';
-type Location = { readonly store: string } | { readonly name: string; readonly nats: { readonly servers: string } };
+export type Location = { readonly store: string } | { readonly name: string; readonly nats: { readonly servers: string } };
 
-const defineCart = (name: string) => defineActor({ name, machine: cartMachine, durable: { version: 1 } });
+export const defineCart = (name: string) => defineActor({ name, machine: cartMachine, durable: { version: 1 } });
 export const cart = defineCart('cart');
 /** The same actor, but passivated after half a second. */
 export const sleepyCart = defineCart('sleepy');
 const sleepyIdleMs = 500;
 
-const start = (location: Location, children: readonly ChildDefinition[]): Promise<ActorSystem> =>
+export const startSystem = (location: Location, children: readonly ChildDefinition[]): Promise<ActorSystem> =>
   createSystem({ ...location, tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }) });
 
 export const startShop = (location: Location, runsHere: boolean, capacity?: number): Promise<ActorSystem> =>
-  start(location, [
+  startSystem(location, [
     keyed(cart, { runsHere, ...(capacity && { capacity }) }),
     keyed(sleepyCart, { runsHere, idleMs: sleepyIdleMs }),
   ]);
 
-const locate = async (directory: string, storage: Storage): Promise<Location> =>
+export const locate = async (directory: string, storage: Storage): Promise<Location> =>
   storage === 'SQLite'
     ? { store: join(directory, 'shop.db') }
     : { name: 'caller', nats: { servers: (await startNats(directory, { fsync: true })).url } };
@@ -118,7 +118,7 @@ export const isochronQueue =
   async (work) => {
     const job = defineJob({ name: 'echo', run: work });
     const children = [jobs(job, { isolation: 'inline', workers: jobsAtOnce, keepMs: 3_600_000 })];
-    const pool = (await start(await locate(directory, storage), children)).pool(job);
+    const pool = (await startSystem(await locate(directory, storage), children)).pool(job);
     return (id, input) => pool.run(input, { id });
   };
 
@@ -127,7 +127,7 @@ export const countStreams = async (directory: string, kinds: number): Promise<nu
   const { url: servers } = await startNats(directory, { fsync: false });
   const definitions = Array.from({ length: kinds }, (_, i) => defineCart(`cart-${i}`));
   const children = definitions.map((definition) => keyed(definition));
-  const system = await start({ name: 'host', nats: { servers } }, children);
+  const system = await startSystem({ name: 'host', nats: { servers } }, children);
   for (const definition of definitions) await cartsOf(system, definition).send('first', { type: 'add' });
   const manager = await jetstreamManager(await connectJetStream({ servers, node: 'counter' }));
   return (await manager.getAccountInfo()).streams;

@@ -18,7 +18,7 @@ import type { ActorRouter, EventOrigin } from '../../core/recipient.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { lostEventResult } from '../evolution/eventHandlers.ts';
-import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
+import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
@@ -27,6 +27,7 @@ import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } 
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
 import type { TimeSlices } from './timeSlices.ts';
+import { commitWaiterOf, runTask, settle, type Task } from './task.ts';
 
 /** `error` is the message of what the actor threw. */
 export type DispatchResult = {
@@ -78,19 +79,9 @@ export interface ActivationOptions<R extends Runner> {
   readonly ownership: Ownership;
   readonly load: () => Awaitable<R>;
   /** @throws RecordTooLargeError synchronously, before anything is written */
-  readonly write: (pending: PendingRecord, details: CommitDetails) => Awaitable<void>;
+  readonly write: (pending: PendingRecord<RecordSnapshot>, details: CommitDetails) => Awaitable<void>;
   /** Called when loading or committing has failed, and the activation has therefore ended. */
   readonly onFailure: (error: unknown) => void;
-}
-
-interface Task<R> {
-  readonly run: (runner: R) => Awaitable<unknown>;
-  readonly resolve: (result: unknown) => void;
-  readonly reject: (error: unknown) => void;
-  /** Returns the process that waits for this task's commit. */
-  readonly waiter?: ((result: unknown) => CommitWaiter) | undefined;
-  /** Whether it shares its commit with no other task, because together their record was too large. */
-  readonly isAlone?: boolean;
 }
 
 export interface HandleOptions<R, T> {
@@ -147,11 +138,13 @@ export class Activation<R extends Runner> {
 
   /** Runs a function between two dispatches, and resolves with its result once everything up to then is committed. */
   execute<T>(run: (runner: R) => Awaitable<T>, waiter?: (result: T) => CommitWaiter): Promise<T> {
-    return new Promise<T>((resolve, reject) => {
-      if (this.hasEnded) return reject(this.#movedError);
-      this.#tasks.push({ run, resolve, reject, waiter } as Task<R>);
-      this.flush();
-    });
+    return new Promise<T>((resolve, reject) => this.#enqueue({ run, resolve, reject, waiter } as Task<R>));
+  }
+
+  #enqueue(task: Task<R>): void {
+    if (this.hasEnded) task.reject(this.#movedError);
+    else this.#tasks.push(task);
+    this.flush();
   }
 
   /** Commits pending changes, unless the loop is already running and will do so. */
@@ -160,16 +153,15 @@ export class Activation<R extends Runner> {
   }
 
   /** Dispatches the events that have not been handled before, and resolves once their effect is committed. */
-  async handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
-    try {
-      return await this.execute(
-        (runner) => andThen(this.#handle(runner, batch), (outcomes) => reply(outcomes, runner)),
-        waiter,
-      );
-    } catch (error) {
-      if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) throw error;
-      return reply(await this.#rejectOversized(batch, error), undefined, error);
-    }
+  handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
+      const run = (runner: R) => andThen(this.#handle(runner, batch), (outcomes) => reply(outcomes, runner));
+      const fail = (error: unknown): void => {
+        if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
+        else resolve(this.#rejectOversized(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
+      };
+      this.#enqueue({ run, resolve, reject: fail, waiter } as Task<R>);
+    });
   }
 
   /** A retry would fail in the same way, and would repeat the event's effects. */
@@ -202,8 +194,20 @@ export class Activation<R extends Runner> {
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
         round = this.#tasks.splice(0, this.#tasks[0]?.isAlone ? 1 : this.#tasks.length);
-        const finished = this.#runRound(this.runner, round);
-        if (finished instanceof Promise) await finished.catch((error: unknown) => this.#retrySeparately(round, error));
+        const { runner } = this;
+        try {
+          const running = this.#runRound(runner, round);
+          if (running instanceof Promise) await running;
+          for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
+          const writing = this.#beginCommit(runner, round);
+          if (writing instanceof Promise) await writing;
+          if (writing !== false) runner.record.committed();
+          for (const task of round) settle(task);
+        } catch (error) {
+          // The failure is handled after the sender's call has returned, even with a synchronous store.
+          await undefined;
+          this.#retrySeparately(round, error);
+        }
         round = [];
         this.#releaseTurn();
       }
@@ -222,34 +226,9 @@ export class Activation<R extends Runner> {
     else if (runner.record.unreadable === undefined) runner.record.outbox.flush();
   }
 
-  /** Runs some tasks, commits once, and only then settles them. */
+  /** Runs the tasks that share a commit. They are settled only after it. */
   #runRound(runner: R, round: readonly Task<R>[]): Awaitable<void> {
-    const settlements: (() => void)[] = [];
-    let waiter: CommitWaiter | undefined;
-    const runTask = (task: Task<R>): Awaitable<void> => {
-      const succeeded = (result: unknown): void => {
-        settlements.push(() => task.resolve(result));
-        // The server can notify only one process besides this one.
-        if (round.length === 1) waiter = task.waiter?.(result);
-      };
-      // A task that throws has changed nothing. A failure of storage, in contrast, has already ended the activation.
-      const failed = (error: unknown): void => void settlements.push(() => task.reject(error));
-      try {
-        const result = task.run(runner);
-        return result instanceof Promise ? result.then(succeeded, failed) : succeeded(result);
-      } catch (error) {
-        return failed(error);
-      }
-    };
-    const ran = forEachSequentially(round, (task) => andThen(this.#whenActive(), () => runTask(task)));
-    try {
-      const committed = andThen(ran, () => andThen(this.#whenActive(), () => this.#commit(runner, waiter)));
-      return andThen(committed, () => {
-        for (const settle of settlements) settle();
-      });
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    return forEachSequentially(round, (task) => andThen(this.#whenActive(), () => runTask(task, runner)));
   }
 
   /** Reloads the record, and gives each task a commit of its own to find out which one makes the record too large. */
@@ -260,24 +239,21 @@ export class Activation<R extends Runner> {
     this.#tasks.unshift(...round.map((task) => ({ ...task, isAlone: true })));
   }
 
-  #commit(runner: R, waiter: CommitWaiter | undefined): Awaitable<void> {
-    if (this.hasEnded) throw this.#movedError;
+  /** Returns false if there is nothing to write. */
+  #beginCommit(runner: R, round: readonly Task<R>[]): Awaitable<void> | false {
     const { record } = runner;
-    if (!record.isChanged) return;
+    if (!record.isChanged) return false;
     const { dueMs } = runner;
     const pending = record.beginCommit(dueMs !== undefined);
-    if (pending === undefined) return;
-    const details = { dueMs: pending.record && effectiveDueMs(record, dueMs), waiter };
-    const write = (): Awaitable<void> => {
-      try {
-        return this.#options.write(pending, details);
-      } catch (error) {
-        // The state takes priority over the history steps in the same record.
-        if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
-        return this.#options.write({ ...pending, record: record.snapshot() }, details);
-      }
-    };
-    return andThen(write(), () => record.committed());
+    if (pending === undefined) return false;
+    const details = { dueMs: pending.record && effectiveDueMs(record, dueMs), waiter: commitWaiterOf(round) };
+    try {
+      return this.#options.write(pending, details);
+    } catch (error) {
+      // The state takes priority over the history steps in the same record.
+      if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
+      return this.#options.write({ ...pending, record: record.snapshot() }, details);
+    }
   }
 
   #handle(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
@@ -404,7 +380,7 @@ export class Activation<R extends Runner> {
 
   /** Captures the record between two batches, where its state and its deduplication tables agree. */
   checkpoint({ record, dueMs }: R): Checkpoint {
-    return { snapshot: record.snapshot(), dueMs: effectiveDueMs(record, dueMs) };
+    return { snapshot: { ...record.snapshot(), senders: new Map(record.senders) }, dueMs: effectiveDueMs(record, dueMs) };
   }
 
   /** Commits the crash marks, without the changes made since the checkpoint. It must be called from a task. */
@@ -508,7 +484,7 @@ export class Activation<R extends Runner> {
 }
 
 export interface Checkpoint {
-  readonly snapshot: KeyedRecord;
+  readonly snapshot: RecordSnapshot;
   readonly dueMs: number | undefined;
 }
 

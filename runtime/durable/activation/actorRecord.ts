@@ -4,7 +4,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
-import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import { decodeEntry, encodeValidEntry } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
@@ -18,6 +18,8 @@ import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
 import { CrashMarks, marksSuffix } from './quarantine.ts';
 import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
+import { shortLived } from '../../../storage/slabs.ts';
+import { type RecordSnapshot } from '../record.ts';
 
 export interface RecordOptions {
   /** `<process>/<name>`, followed by `/<token>` for a keyed actor. */
@@ -38,8 +40,8 @@ export interface RecordOptions {
 }
 
 /** A record to commit, or undefined to delete it. `erases` asks for older versions to be erased from disk. */
-export interface PendingRecord {
-  readonly record: KeyedRecord | undefined;
+export interface PendingRecord<Form = KeyedRecord> {
+  readonly record: Form | undefined;
   readonly erases: boolean;
   readonly pages?: PageChanges | undefined;
 }
@@ -214,7 +216,7 @@ export class ActorRecord {
    * Begins a commit: later changes belong to the next one. It returns undefined if there is nothing to write.
    * @param hasDueTime whether the machine has a timer or a task that must outlive this activation
    */
-  beginCommit(hasDueTime: boolean): PendingRecord | undefined {
+  beginCommit(hasDueTime: boolean): PendingRecord<RecordSnapshot> | undefined {
     const { outbox, history, senders } = this;
     this.#isChanged = false;
     outbox.beginCommit();
@@ -230,11 +232,9 @@ export class ActorRecord {
     const pages = this.requests.takePageChanges();
     // A poison message may be an actor's first event, and its crashes must still add up.
     if (!this.#isStored && this.marks.hasSuspects)
-      return { record: this.withMarks({ key: this.key, entries: {}, senders: {} }), erases, pages };
+      return { record: this.withMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
     if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
-    const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
-    for (const [sender, { atMs }] of senders)
-      if (senders.size > sendersMin && atMs < oldestMs) this.#forgetSender(sender);
+    if (senders.size > sendersMin) this.#forgetOldSenders();
     return { record: this.snapshot(), erases, pages };
   }
 
@@ -244,32 +244,36 @@ export class ActorRecord {
     void this.history?.stored();
   }
 
-  snapshot(): KeyedRecord {
+  /** The result shares `senders` with this record, so it must be encoded or copied before the next batch. */
+  snapshot(): RecordSnapshot {
     const { id } = this.#options;
-    const entries = this.store.image();
+    const entries = this.store.encodeEntries();
     const add = (suffix: string, value: StoreValue | undefined): void => {
       if (value === undefined) return;
       const key = recordKeyOf(id) + suffix;
       // The size limit applies to the whole record, and is checked when that is written.
-      entries[key] = encodeEntry(id, key, value, Number.POSITIVE_INFINITY);
+      entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLived));
     };
     add(outboxSuffix, this.outbox.image());
     add(originsSuffix, this.#deduplicationTable?.image());
     add(historySuffix, this.history?.image());
     this.requests.serialize(add);
     add(emittedSuffix, this.#emitted?.image());
-    const { key, version } = this;
-    // Without a prototype, V8 uses a hash table instead of creating a hidden class for every request.
-    const senders: Record<string, HandledBatch> = Object.create(null);
-    for (const [sender, batch] of this.senders) senders[sender] = batch;
+    const { key, senders, version } = this;
     return { key, entries, senders, done: this.#finalState, version };
   }
 
   /** Returns an earlier snapshot with the current marks, to be committed in the middle of a batch. */
-  withMarks(snapshot: KeyedRecord): KeyedRecord {
+  withMarks(snapshot: RecordSnapshot): RecordSnapshot {
     this.#isStored = true;
-    const marks = Object.entries(this.store.image()).filter(([key]) => key.endsWith(marksSuffix));
-    return { ...snapshot, entries: { ...snapshot.entries, ...Object.fromEntries(marks) } };
+    const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(marksSuffix));
+    return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
+  }
+
+  #forgetOldSenders(): void {
+    const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
+    for (const [sender, { atMs }] of this.senders)
+      if (this.senders.size > sendersMin && atMs < oldestMs) this.#forgetSender(sender);
   }
 
   #forgetSender(sender: string): void {

@@ -2,12 +2,15 @@
  * The `world.store` of a durable actor. It buffers the actor's entries, which are committed together as its record.
  *
  * The machine's state is validated and copied after every event, so that an unstorable state is blamed on its event and
- * a later event cannot change it in place. It is serialised only once per commit.
+ * a later event cannot change it in place. The first state of a commit is usually its only one, so it is serialised at once,
+ * which replaces the copy. Of any further states, only the last is serialised.
  */
 import { checkKey, decodeEntry, encodeEntry, encodeValidEntry, valueBytesMax } from '../../../storage/entries.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { StagingStore } from '../state/durable.ts';
+import { encodeEntryIfPlain } from '../../../storage/entries.ts';
+import { type StateEntry } from '../evolution/matchStored.ts';
 
 /** An encoded entry, or a value that has not been serialised yet. */
 type Entry = Uint8Array | { readonly staged: StoreValue };
@@ -24,6 +27,9 @@ export class ActorStore implements StagingStore {
   readonly #entries: Map<string, Entry>;
   readonly #onWrite: () => void;
   readonly #bytesMax: number;
+  #hasUncommittedState = false;
+  /** A state with a `Date` or an `undefined` usually keeps it, so a failed attempt is not repeated. */
+  #isStatePlain = true;
   #isOpen = true;
 
   /** @param entries the encoded entries of the record, which this store takes over */
@@ -55,6 +61,20 @@ export class ActorStore implements StagingStore {
     const name = this.#checkedRecordKey(key);
     this.#entries.set(name, encodeEntry(this.#id, name, value, this.#bytesMax));
     this.#onWrite();
+  }
+
+  putPlainState(entry: StateEntry): boolean {
+    if (this.#hasUncommittedState || !this.#isStatePlain) return false;
+    // `stage` validates a new key, and reports a closed store.
+    const name = this.#recordKey;
+    if (!this.#isOpen || !this.#entries.has(name)) return false;
+    const encoded = encodeEntryIfPlain(name, entry, this.#bytesMax);
+    this.#isStatePlain = encoded !== undefined;
+    if (encoded === undefined) return false;
+    this.#hasUncommittedState = true;
+    this.#entries.set(name, encoded);
+    this.#onWrite();
+    return true;
   }
 
   stage(key: string, value: StoreValue, bytesMax: number): void {
@@ -92,11 +112,11 @@ export class ActorStore implements StagingStore {
   }
 
   /** Returns the encoded entries by their keys in the record. */
-  image(): Record<string, Uint8Array> {
-    // Without a prototype, V8 uses a hash table instead of creating a hidden class for every actor.
-    const image: Record<string, Uint8Array> = Object.create(null);
-    for (const name of this.#entries.keys()) image[name] = this.#encodeEntry(name) as Uint8Array;
-    return image;
+  encodeEntries(): Map<string, Uint8Array> {
+    const entries = new Map<string, Uint8Array>();
+    for (const name of this.#entries.keys()) entries.set(name, this.#encodeEntry(name) as Uint8Array);
+    this.#hasUncommittedState = false;
+    return entries;
   }
 
   #encodeEntry(name: string): Uint8Array | undefined {

@@ -170,11 +170,13 @@ export class Outbox {
   /** Called when a commit begins that contains the current `image`. */
   beginCommit(): void {
     this.isChanged = false;
+    if (this.#entries.length === 0) return;
     this.#committing = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'arrived');
   }
 
   /** Called when that commit is durable. */
   committed(): void {
+    if (this.#entries.length === 0) return;
     for (const entry of this.#committing) {
       if (entry.phase === 'new') entry.phase = 'stored';
       else entry.origin.isSettled = true;

@@ -24,6 +24,7 @@ import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
 import { laterVersionText } from './storedActor.ts';
 import { isStoreError } from '../../../storage/errors.ts';
+import { type RecordSnapshot } from '../record.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
@@ -235,7 +236,7 @@ export class KeyedActor implements DrainableActor {
     };
   }
 
-  #write({ record, erases, pages }: PendingRecord, { dueMs, waiter }: CommitDetails): Promise<void> {
+  #write({ record, erases, pages }: PendingRecord<RecordSnapshot>, { dueMs, waiter }: CommitDetails): Promise<void> {
     const pagedBytes = this.activation.runner?.record.requests.pagedBytes ?? 0;
     const data = record && encodeRecord(record, recordLimitOf(this.#host.world) - pagedBytes);
     this.#touch();

@@ -37,6 +37,7 @@ import { planRecovery, type Recovery } from './recovery.ts';
 import { encodeView } from './remoteViews.ts';
 import { retentionOf } from './retention.ts';
 import { StoredMachine } from './storedMachine.ts';
+import { encodeSavedView } from './remoteViews.ts';
 
 /** What all machines of one definition share. */
 export interface MachineHost extends ActivationHost {
@@ -156,11 +157,13 @@ export class KeyedMachine implements Runner, UnitHooks {
   dispatch(event: AnyEventObject, id: string, wantsResult = false): DispatchResult {
     if (!wantsResult) return this.#dispatch(event, id, undefined);
     const reply = new PendingReply(this.#options.host.definition, event);
+    const previousVersion = this.record.version;
     const dispatched = this.#dispatch(event, id, reply);
     if (dispatched.outcome === 'stopped') this.#refuseAfterEnd(reply);
     const outcome = reply.isRefused && dispatched.outcome !== 'stopped' ? false : dispatched.outcome;
     const isRunning = this.#instance !== undefined || this.record.done !== undefined;
-    const view = isRunning && (outcome === true || this.record.exists) ? this.encodedView() : undefined;
+    const hasView = isRunning && (outcome === true || this.record.exists);
+    const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
     return { outcome, error: dispatched.error, result: { reply: reply.data, view } };
   }
 
@@ -207,8 +210,12 @@ export class KeyedMachine implements Runner, UnitHooks {
     return instance.look();
   }
 
-  encodedView(): unknown {
-    return encodeView(this.view(), this.#options.host.definition, this.record.version);
+  /** @param isJustSaved whether the context cannot have been changed in place since it was saved */
+  encodedView(isJustSaved = false): unknown {
+    const view = this.view();
+    const { version } = this.record;
+    const context = isJustSaved ? this.stored.findEncodedContext(view.context) : undefined;
+    return context === undefined ? encodeView(view, this.#options.host.definition, version) : encodeSavedView(view, context, version);
   }
 
   /** Deletes the actor's state, so that the next event starts it from scratch. */

@@ -5,6 +5,8 @@ import type { MachineView } from '../../core/view.ts';
 import { recordBytesMax } from '../record.ts';
 import { withoutLiveRefs } from '../state/actorRefs.ts';
 import { decodeValue, encodeValue, isStorable, stateDepth } from '../state/values.ts';
+import { CborItem } from '../../../storage/cborItem.ts';
+import { valueFromBytes } from '../state/valueBytes.ts';
 
 const encodeViewFields = ({ status, value, context, tags, output }: MachineView, version: number): unknown => {
   const state = { status, value, context, tags: [...tags], version };
@@ -26,6 +28,15 @@ export const encodeView = (view: MachineView, definition: AnyDefinition, version
   return encodeViewFields(withoutExcepted(view, definition), version);
 };
 
+/** Like `encodeView`, for a running machine whose context has just been serialised, and need not be copied again. */
+export const encodeSavedView = ({ status, value, tags }: MachineView, context: CborItem, version: number): unknown => ({
+  status,
+  value: encodeValue(value, 'state'),
+  context,
+  tags: [...tags],
+  version,
+});
+
 /** Removes the fields in `durable.except`. */
 export const withoutExcepted = (view: MachineView, { durable }: AnyDefinition): MachineView => {
   const { except = [] } = durable ?? {};
@@ -37,5 +48,6 @@ export const withoutExcepted = (view: MachineView, { durable }: AnyDefinition): 
 /** @param encoded the result of `encodeView`, or its CBOR bytes */
 export const decodeView = (encoded: unknown): MachineView => {
   const view = decodeValue(encoded instanceof Uint8Array ? decodeCborExactly(encoded) : encoded) as MachineView;
-  return { ...view, tags: new Set(view.tags), error: undefined };
+  const context = view.context instanceof CborItem ? valueFromBytes(view.context.encoded) : view.context;
+  return { ...view, context, tags: new Set(view.tags), error: undefined };
 };

@@ -25,6 +25,8 @@ import {
 } from '../state/storedTree.ts';
 import { decodeState, decodeValue, encodeState } from '../state/values.ts';
 import { retentionOf } from './retention.ts';
+import { CborItem } from '../../../storage/cborItem.ts';
+import { checksumBytes } from '../../../storage/entries.ts';
 
 const inputSuffix = '.input';
 /** Clocks that differ by less than this count as equal. */
@@ -41,6 +43,8 @@ export class StoredMachine {
   #offsetMs: number;
   /** The earliest timer, or 0 if a task is running. */
   #stateDueMs: number | undefined;
+  /** The machine's own context object, if the stored state was serialised directly from it. */
+  #serializedContext: unknown;
 
   constructor(record: ActorRecord, definition: AnyDefinition, id: string, clock: Clock) {
     this.#record = record;
@@ -53,6 +57,7 @@ export class StoredMachine {
       get: (key) => store.get(key),
       put: (key, value) => this.#put(key, value, undefined),
       stage: (key, value, bytesMax) => this.#put(key, value, bytesMax),
+      putPlainState: (entry) => this.#putPlainState(entry),
       putAll: (entries) => store.putAll(entries),
       delete: (key) => store.delete(key),
       keys: (prefix) => store.keys(prefix),
@@ -101,7 +106,25 @@ export class StoredMachine {
     if (dueMs !== undefined) this.#adjustForClockJump();
     if (bytesMax === undefined) this.#record.store.put(key, value);
     else this.#record.store.stage(key, value, bytesMax);
-    if (!isState) return;
+    if (isState) this.#onStateSaved(dueMs, undefined);
+  }
+
+  #putPlainState(entry: StateEntry): boolean {
+    const dueMs = earliestDueMs(entry.state);
+    if (dueMs !== undefined) this.#adjustForClockJump();
+    const isStored = this.#record.store.putPlainState(entry);
+    if (isStored) this.#onStateSaved(dueMs, entry.state.context);
+    return isStored;
+  }
+
+  /** Returns the serialised form of a context, if it is the very object that the last saved state held. */
+  findEncodedContext(context: unknown): CborItem | undefined {
+    const entry = context === this.#serializedContext ? this.#record.store.encodedState : undefined;
+    return entry && new CborItem(entry, checksumBytes).field('state')?.field('context');
+  }
+
+  #onStateSaved(dueMs: number | undefined, serializedContext: unknown): void {
+    this.#serializedContext = serializedContext;
     this.#record.version++;
     this.#stateDueMs = dueMs;
   }

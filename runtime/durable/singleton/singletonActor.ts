@@ -31,6 +31,8 @@ import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
+import { type PendingRecord } from '../activation/actorRecord.ts';
+import { toKeyedRecord } from '../record.ts';
 
 export interface SingletonSettings {
   readonly definition: AnyDefinition;
@@ -49,7 +51,7 @@ export interface SingletonActorOptions
   readonly ownership: Ownership;
   readonly deadLetters: DeadLetterStore;
   readonly stored: KeyedRecord;
-  readonly write: ActivationOptions<Runner>['write'];
+  readonly write: (pending: PendingRecord) => Awaitable<void>;
   /** Returns the parts of the World that differ for the machine, given the store of its record. */
   readonly worldFor: (store: Store) => Partial<RuntimeWorld>;
   /** It watches the dispatches of an inline machine. */
@@ -124,7 +126,7 @@ export class SingletonActor implements Runner, UnitHooks {
       id,
       token,
       ownership,
-      write,
+      write: ({ record, erases }) => write({ record: record && toKeyedRecord(record), erases }),
       onFailure,
       load: () => this,
     });

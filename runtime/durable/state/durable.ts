@@ -45,6 +45,8 @@ export interface StagingStore extends Store {
    * @param bytesMax an upper bound of the value's size in CBOR
    */
   stage(key: string, value: StoreValue, bytesMax: number): void;
+  /** Validates and serialises the machine's state in one pass. If it returns false, the caller must copy and `stage` it. */
+  putPlainState(entry: StateEntry): boolean;
 }
 
 const isStaging = (store: Store): store is StagingStore => 'stage' in store;
@@ -190,8 +192,12 @@ export class DurableState {
   save(state: PersistedState): void {
     const { version, except = [] } = this.#options;
     const kept = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
-    const { value, bytesMax } = this.#copy(kept);
-    this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
+    const { store } = this.#world;
+    const isStored = this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: kept });
+    if (!isStored) {
+      const { value, bytesMax } = this.#copy(kept);
+      this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
+    }
     if (this.#stagedKeys === undefined) return;
     this.#put(this.#key + taskKeysSuffix, this.#stagedKeys);
     this.#stagedKeys = undefined;

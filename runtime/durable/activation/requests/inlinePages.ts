@@ -1,10 +1,11 @@
 /** Folds pages back into their records, so that a backup can be restored to any storage, and by release 0.5. */
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../../storage/distributed/layout.ts';
-import { decodeEntry, encodeEntry } from '../../../../storage/entries.ts';
+import { decodeEntry, encodeValidEntry } from '../../../../storage/entries.ts';
 import { encodeRecord, tryDecodeRecord } from '../../record.ts';
 import { type PagedTable, RequestTable } from './requestTable.ts';
 import { damagedPageReason, detailsSuffix, outcomesSuffix, pagedSuffix } from './storedRequests.ts';
+import { type StoreValue } from '../../../../storage/store.ts';
 
 const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   const { buffer, byteOffset, length } = item.data;
@@ -17,8 +18,11 @@ const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   const table = new RequestTable();
   const isIntact = paged !== undefined && table.loadPages(paged, readPage);
   const { outcomes, details = [] } = table.toInline();
-  entries[stateKey + outcomesSuffix] = encodeEntry(item.actor, stateKey + outcomesSuffix, outcomes);
-  entries[stateKey + detailsSuffix] = encodeEntry(item.actor, stateKey + detailsSuffix, details);
+  const addEntry = (key: string, value: StoreValue): void => {
+    entries[key] = encodeValidEntry(item.actor, key, value, Number.POSITIVE_INFINITY);
+  };
+  addEntry(stateKey + outcomesSuffix, outcomes);
+  addEntry(stateKey + detailsSuffix, details);
   const data = encodeRecord({ ...record, entries }, Number.POSITIVE_INFINITY);
   return isIntact ? { ...item, data } : { ...item, data, damage: damagedPageReason };
 };
