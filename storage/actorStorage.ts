@@ -28,6 +28,7 @@ export interface Liveness {
  * paused former owner sends late.
  */
 export interface FencingToken {
+  /** The name of the partition or lease. */
   readonly of: string;
   readonly number: number;
   /** Raises the number above the given one, if this process still owns the partition. */

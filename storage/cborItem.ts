@@ -6,7 +6,10 @@
 import { argumentWidth, decodeCborExactly, readArgument, skipItem } from '../bus/codec.ts';
 import { utf8 } from '../protocol/bytes.ts';
 
-const [numberMajor, bytesMajor, textMajor, mapMajor] = [0, 2, 3, 5];
+const numberMajor = 0;
+const bytesMajor = 2;
+const textMajor = 3;
+const mapMajor = 5;
 const listMajor = 4;
 const infoMask = 0x1f;
 const floatByte = 0xfb;
@@ -22,57 +25,73 @@ export class CborItem {
   readonly #bytes: Uint8Array;
   readonly #offset: number;
 
-  constructor(bytes: Uint8Array, at = 0) {
+  constructor(bytes: Uint8Array, offset = 0) {
     this.#bytes = bytes;
-    this.#offset = at;
+    this.#offset = offset;
   }
 
   /**
    * Returns a field of a map, or undefined if this is not a map or lacks the field.
    * @param name an ASCII name, or the result of `toByteString`
-   * @param end a suffix of the name, passed separately to avoid a concatenation
+   * @param suffix a suffix of the name, passed separately to avoid a concatenation
    */
-  field(name: string, end = ''): CborItem | undefined {
+  field(name: string, suffix = ''): CborItem | undefined {
     const bytes = this.#bytes;
-    const length = name.length + end.length;
-    let next = contentOffset(bytes, this.#offset);
-    for (let left = this.#hasMajorType(mapMajor) ? readLength(bytes, this.#offset) : 0; left > 0; left--) {
-      const nameAt = contentOffset(bytes, next);
-      const at = nameAt + readLength(bytes, next);
-      if (at - nameAt === length && matchesAt(bytes, nameAt, name) && matchesAt(bytes, nameAt + name.length, end))
-        return new CborItem(bytes, at);
-      next = skipItem(bytes, at);
+    const length = name.length + suffix.length;
+    let nextOffset = contentOffset(bytes, this.#offset);
+    for (
+      let remaining = this.#hasMajorType(mapMajor) ? readLength(bytes, this.#offset) : 0;
+      remaining > 0;
+      remaining--
+    ) {
+      const nameOffset = contentOffset(bytes, nextOffset);
+      const offset = nameOffset + readLength(bytes, nextOffset);
+      if (
+        offset - nameOffset === length &&
+        matchesAt(bytes, nameOffset, name) &&
+        matchesAt(bytes, nameOffset + name.length, suffix)
+      )
+        return new CborItem(bytes, offset);
+      nextOffset = skipItem(bytes, offset);
     }
     return undefined;
   }
 
   /** Returns the values of all fields of a map. */
   values(): readonly CborItem[] {
-    const found: CborItem[] = [];
-    let next = contentOffset(this.#bytes, this.#offset);
-    for (let left = this.#hasMajorType(mapMajor) ? readLength(this.#bytes, this.#offset) : 0; left > 0; left--) {
-      const at = skipItem(this.#bytes, next);
-      found.push(new CborItem(this.#bytes, at));
-      next = skipItem(this.#bytes, at);
+    const children: CborItem[] = [];
+    let nextOffset = contentOffset(this.#bytes, this.#offset);
+    for (
+      let remaining = this.#hasMajorType(mapMajor) ? readLength(this.#bytes, this.#offset) : 0;
+      remaining > 0;
+      remaining--
+    ) {
+      const offset = skipItem(this.#bytes, nextOffset);
+      children.push(new CborItem(this.#bytes, offset));
+      nextOffset = skipItem(this.#bytes, offset);
     }
-    return found;
+    return children;
   }
 
   /** Returns the items of a list. */
   items(): readonly CborItem[] {
-    const found: CborItem[] = [];
-    let next = contentOffset(this.#bytes, this.#offset);
-    for (let left = this.#hasMajorType(listMajor) ? readLength(this.#bytes, this.#offset) : 0; left > 0; left--) {
-      found.push(new CborItem(this.#bytes, next));
-      next = skipItem(this.#bytes, next);
+    const children: CborItem[] = [];
+    let nextOffset = contentOffset(this.#bytes, this.#offset);
+    for (
+      let remaining = this.#hasMajorType(listMajor) ? readLength(this.#bytes, this.#offset) : 0;
+      remaining > 0;
+      remaining--
+    ) {
+      children.push(new CborItem(this.#bytes, nextOffset));
+      nextOffset = skipItem(this.#bytes, nextOffset);
     }
-    return found;
+    return children;
   }
 
-  /** Returns the item embedded in a byte string, after its first `skipped` bytes. */
-  within(skipped: number): CborItem | undefined {
+  /** Returns the item embedded in a byte string, after its first `skippedBytes` bytes. */
+  within(skippedBytes: number): CborItem | undefined {
     return this.#hasMajorType(bytesMajor)
-      ? new CborItem(this.#bytes, contentOffset(this.#bytes, this.#offset) + skipped)
+      ? new CborItem(this.#bytes, contentOffset(this.#bytes, this.#offset) + skippedBytes)
       : undefined;
   }
 
@@ -87,10 +106,11 @@ export class CborItem {
   }
 
   decode(): unknown {
-    const [bytes, at] = [this.#bytes, this.#offset];
-    if (this.#hasMajorType(numberMajor) && readLength(bytes, at) < 24) return bytes[at];
-    if (bytes[at] === floatByte) {
-      for (let i = 0; i < floatBytes; i++) scratch[i] = bytes[at + 1 + i] ?? 0;
+    const bytes = this.#bytes;
+    const offset = this.#offset;
+    if (this.#hasMajorType(numberMajor) && readLength(bytes, offset) < 24) return bytes[offset];
+    if (bytes[offset] === floatByte) {
+      for (let i = 0; i < floatBytes; i++) scratch[i] = bytes[offset + 1 + i] ?? 0;
       return scratchView.getFloat64(0);
     }
     return this.#decodeShortText() ?? decodeCborExactly(this.encoded);
@@ -119,15 +139,15 @@ export class CborItem {
 export const toByteString = (name: string): string => String.fromCharCode(...utf8(name));
 
 /** Returns the number of entries in a map, or the length of a text or byte string. */
-const readLength = (bytes: Uint8Array, at: number): number => {
-  const info = (bytes[at] ?? 0) & infoMask;
-  return info < 24 ? info : readArgument(bytes, at + 1, info, argumentWidth(info, at));
+const readLength = (bytes: Uint8Array, offset: number): number => {
+  const info = (bytes[offset] ?? 0) & infoMask;
+  return info < 24 ? info : readArgument(bytes, offset + 1, info, argumentWidth(info, offset));
 };
 
-const contentOffset = (bytes: Uint8Array, at: number): number =>
-  at + 1 + argumentWidth((bytes[at] ?? 0) & infoMask, at);
+const contentOffset = (bytes: Uint8Array, offset: number): number =>
+  offset + 1 + argumentWidth((bytes[offset] ?? 0) & infoMask, offset);
 
-const matchesAt = (bytes: Uint8Array, at: number, text: string): boolean => {
-  for (let i = 0; i < text.length; i++) if (bytes[at + i] !== text.charCodeAt(i)) return false;
+const matchesAt = (bytes: Uint8Array, offset: number, text: string): boolean => {
+  for (let i = 0; i < text.length; i++) if (bytes[offset + i] !== text.charCodeAt(i)) return false;
   return true;
 };

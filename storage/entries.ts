@@ -7,8 +7,8 @@ import { crc32 } from 'node:zlib';
 import { Decoder } from 'cbor-x';
 import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
-import type { StoreValue } from './store.ts';
 import { longLived } from './slabs.ts';
+import type { StoreValue } from './store.ts';
 
 /** Maximum size of an encoded value. The store is meant for small state, not for bulk data. */
 export const valueBytesMax = 1_048_576;
@@ -52,8 +52,8 @@ const findUnstorable = (value: unknown, depth: number): string | undefined => {
   if (!isList && prototype !== Object.prototype && prototype !== null) return ' is not a plain object';
   if (!isList && Object.hasOwn(value, '__proto__')) return ' has a field named __proto__';
   for (const name of isList ? value.keys() : Object.keys(value)) {
-    const found = findUnstorable((value as Record<string | number, unknown>)[name], depth + 1);
-    if (found !== undefined) return `.${name}${found}`;
+    const problem = findUnstorable((value as Record<string | number, unknown>)[name], depth + 1);
+    if (problem !== undefined) return `.${name}${problem}`;
   }
   return undefined;
 };
@@ -77,7 +77,13 @@ const keyChecksum = (key: string): number => {
 const checksum = (key: string, body: Uint8Array): number => crc32(body, keyChecksum(key));
 
 /** @throws StoreError `STORE_INVALID` for a value that the store cannot hold */
-export const encodeEntry = (file: string, key: string, value: StoreValue, bytesMax = valueBytesMax, slabs = longLived): Uint8Array => {
+export const encodeEntry = (
+  file: string,
+  key: string,
+  value: StoreValue,
+  bytesMax = valueBytesMax,
+  slabs = longLived,
+): Uint8Array => {
   checkKey(file, key);
   const unstorable = findUnstorable(value, 0);
   if (unstorable) throw new StoreError('STORE_INVALID', file, `${key}: value${unstorable}`);
@@ -88,7 +94,13 @@ export const encodeEntry = (file: string, key: string, value: StoreValue, bytesM
  * Like `encodeEntry`, for a key and a value that have already been validated.
  * @throws StoreError `STORE_INVALID` if the value is too large
  */
-export const encodeValidEntry = (file: string, key: string, value: StoreValue, bytesMax: number, slabs = longLived): Uint8Array => {
+export const encodeValidEntry = (
+  file: string,
+  key: string,
+  value: StoreValue,
+  bytesMax: number,
+  slabs = longLived,
+): Uint8Array => {
   const entry = encodePlain(value, checksumBytes, slabs);
   const bytes = entry.length - checksumBytes;
   if (bytes > bytesMax) {

@@ -38,8 +38,9 @@ const keyOf = (i: number): string => `meter-${String(i).padStart(6, '0')}`;
 /** One meter in a hundred has a higher reading. */
 const kWhOf = (i: number): number => (i % 100 === 0 ? 2 : 1);
 
-const recordOf = (i: number): StoredItem => {
-  const [key, entryKey] = [keyOf(i), `actor.meter/${keyOf(i)}`];
+const createRecord = (i: number): StoredItem => {
+  const key = keyOf(i);
+  const entryKey = `actor.meter/${keyOf(i)}`;
   const state = {
     value: i % 2 === 0 ? 'on' : 'off',
     context: { kWh: kWhOf(i) },
@@ -52,29 +53,31 @@ const recordOf = (i: number): StoredItem => {
 };
 
 /** Returns the median duration of `count` sequential calls. */
-const timesOf = async (count: number, run: (i: number) => unknown): Promise<number> =>
+const medianDurationMs = async (count: number, run: (i: number) => unknown): Promise<number> =>
   (await drive(run, { callers: 1, count })).medianMs;
 
 const readByHand = async (kv: KV): Promise<readonly string[]> => {
-  const all: [string, number][] = [];
+  const readings: [string, number][] = [];
   for await (const entry of await kv.history({ key: '>' }))
-    if (entry.operation === 'PUT') all.push([entry.key, entry.json<{ kWh: number }>().kWh]);
-  const matching = all.filter(([, kWh]) => kWh === 2).map(([key]) => key);
+    if (entry.operation === 'PUT') readings.push([entry.key, entry.json<{ kWh: number }>().kWh]);
+  const matching = readings.filter(([, kWh]) => kWh === 2).map(([key]) => key);
   return matching.sort().slice(0, pageSize);
 };
 
 /** Measures page latency in a freshly started system. */
-const pagesOf = async (url: string, rounds: number) => {
+const measurePages = async (url: string, rounds: number) => {
   const samples = { first: [] as number[], next: [] as number[], state: [] as number[], field: [] as number[] };
   for (let round = 0; round < rounds; round++) {
     const children = [keyed(meter, { runsHere: false })];
     const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
     const system = await createSystem({ tree, name: 'office', nats: { servers: url } });
     const limit = pageSize;
-    samples.first.push(await timesOf(1, () => system.keys(meter, { limit })));
-    samples.next.push(await timesOf(10, (i) => system.keys(meter, { limit, after: keyOf(i * limit) })));
-    samples.state.push(await timesOf(10, (i) => system.keys(meter, { limit, state: 'on', after: keyOf(i * limit) })));
-    samples.field.push(await timesOf(10, () => system.keys(meter, { limit, where: { kWh: 2 } })));
+    samples.first.push(await medianDurationMs(1, () => system.keys(meter, { limit })));
+    samples.next.push(await medianDurationMs(10, (i) => system.keys(meter, { limit, after: keyOf(i * limit) })));
+    samples.state.push(
+      await medianDurationMs(10, (i) => system.keys(meter, { limit, state: 'on', after: keyOf(i * limit) })),
+    );
+    samples.field.push(await medianDurationMs(10, () => system.keys(meter, { limit, where: { kWh: 2 } })));
     await system.stop();
   }
   return samples;
@@ -82,21 +85,21 @@ const pagesOf = async (url: string, rounds: number) => {
 
 const measure = async (url: string, { size: { listedKeys: count, rounds }, say }: Plan): Promise<Part> => {
   const items = async function* () {
-    for (let i = 0; i < count; i++) yield recordOf(i);
+    for (let i = 0; i < count; i++) yield createRecord(i);
   };
   const beganMs = performance.now();
-  const to = { place: url, replaces: true, clock: createClock(), random: createRandom() };
-  await restoreItems(items, to);
-  const filled = count / ((performance.now() - beganMs) / 1_000);
+  const restoreTarget = { place: url, replaces: true, clock: createClock(), random: createRandom() };
+  await restoreItems(items, restoreTarget);
+  const importRate = count / ((performance.now() - beganMs) / 1_000);
   say(`${count} actors are stored`);
-  const samples = await pagesOf(url, rounds);
+  const samples = await measurePages(url, rounds);
   say('listing finished');
 
   const connection = await connectJetStream({ servers: url, node: 'hand' });
   const kv = await new Kvm(jetstream(connection)).create('meters', { history: 1 });
   const put = (i: number) => kv.put(keyOf(i), JSON.stringify({ kWh: kWhOf(i) }));
-  const { perSecond: filledByHand } = await drive(put, { callers: concurrency, count });
-  const readMs = await timesOf(3, () => readByHand(kv));
+  const { perSecond: baselineImportRate } = await drive(put, { callers: concurrency, count });
+  const readMs = await medianDurationMs(3, () => readByHand(kv));
   await connection.close();
   return {
     figures: {
@@ -105,8 +108,8 @@ const measure = async (url: string, { size: { listedKeys: count, rounds }, say }
       'a page by state': figure('ms', samples.state),
       'a page by a field': figure('ms', samples.field),
       'any page, by hand': figure('ms', [readMs]),
-      'imported actors': figure('/s', [filled]),
-      'imported by hand': figure('/s', [filledByHand]),
+      'imported actors': figure('/s', [importRate]),
+      'imported by hand': figure('/s', [baselineImportRate]),
     },
     bars: [
       bar('the first page', median(samples.first), 'ms', '<=', 1_000),

@@ -92,7 +92,8 @@ export class KeyRange {
     const count = Math.min(used, checkedKeysMax);
     const checkOne = async (sample: number): Promise<void> => {
       const i = Math.floor((sample * used) / count);
-      const [acknowledged, uncertain] = [this.#acknowledged[i]!, this.#uncertain[i]!];
+      const acknowledged = this.#acknowledged[i]!;
+      const uncertain = this.#uncertain[i]!;
       const stored = (await this.#carts.read(this.keyOf(i)))?.added ?? 0;
       if (stored >= acknowledged && stored <= acknowledged + uncertain) return;
       throw new BenchError(

@@ -98,7 +98,8 @@ const targets: readonly Target[] = [
 /** Returns the bar against the strongest baseline that was measured. Its name says which one that was. */
 const barOf = (figures: Readonly<Record<string, Figure>>, [name, baselines, op, limit]: Target): Bar | undefined => {
   const candidates = baselines.flatMap((baseline) => {
-    const [ours, theirs] = [figures[name], figures[baseline]];
+    const ours = figures[name];
+    const theirs = figures[baseline];
     if (ours === undefined || theirs === undefined) return [];
     const ratio = median(ours.samples.map((value, round) => value / theirs.samples[round]!));
     return [bar(`${name} / ${baseline}`, ratio, '×', op, limit)];
@@ -120,8 +121,8 @@ export const rivals = async (plan: Plan): Promise<Part> => {
   const bars = [bar(streams, figures[streams]!.median, 'streams', '<=', streamsMax)];
   for (const target of targets) {
     const [name, baselines] = target;
-    const found = barOf(figures, target);
-    if (found !== undefined) bars.push(found);
+    const ratioBar = barOf(figures, target);
+    if (ratioBar !== undefined) bars.push(ratioBar);
     else notMeasured[`${name} / ${baselines.join(' or ')}`] = 'one side of the ratio is missing';
   }
   return { figures, bars, notMeasured };

@@ -22,7 +22,7 @@ const labelOf = (keys: number, processes: number): string =>
 export const scaleTrial = async (directory: string, storage: Storage, size: Size): Promise<Results> => {
   const shop = await openShop(directory, storage);
   const range = new KeyRange(cartsOf(shop.system, sleepyCart), 'cart', size.keyCounts[1]);
-  const passivated = async (): Promise<readonly Usage[]> => {
+  const waitUntilPassivated = async (): Promise<readonly Usage[]> => {
     let usage: readonly Usage[] = [];
     const isIdle = async (): Promise<boolean> => {
       usage = await shop.usage();
@@ -32,19 +32,20 @@ export const scaleTrial = async (directory: string, storage: Storage, size: Size
     return usage;
   };
   const results: Record<string, Results[string]> = {};
-  let [stored, step] = [0, 0];
+  let storedKeys = 0;
+  let step = 0;
   for (const keys of size.keyCounts) {
-    const filled = await drive((i) => range.add(stored + i), { callers, count: keys - stored });
-    results[`filling to ${keys.toLocaleString('en-US')} keys`] = [filled.perSecond, '/s'];
-    stored = keys;
+    const fillSpeed = await drive((i) => range.add(storedKeys + i), { callers, count: keys - storedKeys });
+    results[`filling to ${keys.toLocaleString('en-US')} keys`] = [fillSpeed.perSecond, '/s'];
+    storedKeys = keys;
     const scatter = () => drive(() => range.add((step++ * stride) % keys), { callers, count: size.scatteredEvents });
     for (let processes = 1; processes <= (storage === 'NATS' ? processesMax : 1); processes++) {
       if (storage === 'NATS') await shop.resize(processes);
       // The first pass warms up a new process, and gives it time to take over its share of the keys.
       await scatter();
-      await passivated();
+      await waitUntilPassivated();
       const { perSecond } = await scatter();
-      const usage = await passivated();
+      const usage = await waitUntilPassivated();
       const label = labelOf(keys, processes);
       results[`${label}, time per event`] = [1e6 / perSecond, 'µs'];
       results[`${label}, heap`] = [Math.max(...usage.map(({ heapMb }) => heapMb)), 'MB'];

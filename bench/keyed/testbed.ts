@@ -2,20 +2,20 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { jetstreamManager } from '@nats-io/jetstream';
 import { Agent, request } from 'node:http';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { jetstreamManager } from '@nats-io/jetstream';
 import { startNatsServer } from '../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { BenchError, findPeers } from '../report.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
+import { BenchError, findPeers } from '../report.ts';
 
 const retryLimitMs = 60_000;
 const requestTimeoutMs = 30_000;
@@ -130,7 +130,7 @@ export const kill = async (child: ChildProcess): Promise<void> => {
  * Repeats `attempt` until it neither throws nor returns false.
  * @throws BenchError after a minute, with the last error
  */
-export const retry = async (what: string, attempt: () => unknown, everyMs = 20): Promise<void> => {
+export const retry = async (description: string, attempt: () => unknown, everyMs = 20): Promise<void> => {
   const endMs = performance.now() + retryLimitMs;
   let lastError = '';
   while (performance.now() < endMs) {
@@ -141,7 +141,7 @@ export const retry = async (what: string, attempt: () => unknown, everyMs = 20):
     }
     await sleep(everyMs);
   }
-  throw new BenchError(`timed out after a minute waiting for ${what}${lastError}`);
+  throw new BenchError(`timed out after a minute waiting for ${description}${lastError}`);
 };
 
 /** Returns a JSON client for a local port. It uses `node:http`, because `fetch` would charge the rivals more CPU time. */
@@ -155,7 +155,8 @@ export const httpClient = (port: number) => {
         const chunks: Buffer[] = [];
         reply.on('data', (chunk: Buffer) => chunks.push(chunk)).once('error', reject);
         reply.once('end', () => {
-          const [status, text] = [reply.statusCode ?? 0, Buffer.concat(chunks).toString()];
+          const status = reply.statusCode ?? 0;
+          const text = Buffer.concat(chunks).toString();
           if (status >= 200 && status < 300) resolve(JSON.parse(text));
           else reject(new BenchError(`POST ${path} returned status ${status}: ${text}`));
         });

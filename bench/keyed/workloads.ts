@@ -13,7 +13,7 @@ const timerSpreadMs = 1_000;
 /** The time between setting the last timer and the first due time. It is long enough for passivation. */
 const timerLeadMs = 2_000;
 
-const toExistingKeys = async (
+const measureExistingKeys = async (
   carts: Carts,
   prefix: string,
   keys: number,
@@ -29,14 +29,14 @@ const toExistingKeys = async (
 
 /** Measures concurrent events to many active actors, and to a single one. */
 export const throughput = async (carts: Carts, size: Size, suffix = ''): Promise<Results> => {
-  const warm = await toExistingKeys(carts, `warm${suffix}`, warmKeys, callers, size);
-  const hot = await toExistingKeys(carts, `hot${suffix}`, 1, callers, size);
+  const warm = await measureExistingKeys(carts, `warm${suffix}`, warmKeys, callers, size);
+  const hot = await measureExistingKeys(carts, `hot${suffix}`, 1, callers, size);
   return { [`warm keys${suffix}`]: [warm.perSecond, '/s'], [`hot key${suffix}`]: [hot.perSecond, '/s'] };
 };
 
 /** The workloads that every actor system runs. */
 export const events = async (carts: Carts, size: Size): Promise<Results> => {
-  const sequential = await toExistingKeys(carts, 'sequential', 1, 1, size);
+  const sequential = await measureExistingKeys(carts, 'sequential', 1, 1, size);
   const concurrent = await throughput(carts, size);
   const range = new KeyRange(carts, 'new', newKeysMax);
   const created = await drive(range.add, { callers, forMs: size.measureMs, count: newKeysMax });
@@ -90,17 +90,19 @@ export type OpenQueue = (work: (input: number) => number) => Promise<(id: string
 
 /** Measures durable jobs that do nothing but return their input. */
 export const durableJobs = async (open: OpenQueue, size: Size): Promise<Results> => {
-  let [submitted, executed] = [0, 0];
+  let submittedCount = 0;
+  let executedCount = 0;
   const run = await open((input) => {
-    executed++;
+    executedCount++;
     return input;
   });
   const runNext = async (): Promise<void> => {
-    const input = ++submitted;
+    const input = ++submittedCount;
     const output = await run(`job-${input}`, input);
     if (output !== input) throw new BenchError(`job ${input} returned ${output} instead of its input`);
   };
   const { perSecond } = await steady(runNext, jobsAtOnce, size);
-  if (executed !== submitted) throw new BenchError(`${submitted} jobs were submitted, but ${executed} were executed`);
+  if (executedCount !== submittedCount)
+    throw new BenchError(`${submittedCount} jobs were submitted, but ${executedCount} were executed`);
   return { jobs: [perSecond, '/s'] };
 };

@@ -30,7 +30,7 @@ interface Scale {
 // ── Throughput ──
 
 /** Minimum throughput relative to piscina. */
-const paceMin = 0.9;
+const throughputRatioMin = 0.9;
 /** The JIT compilers of all threads need several thousand jobs to warm up. */
 const warmUpJobs = 10_000;
 const jobsPerRound = 200;
@@ -42,7 +42,7 @@ interface Contestant {
 }
 
 const pace = async ({ paceMs, say }: Scale): Promise<Part> => {
-  const oneMs = roundsOfOneMs();
+  const roundsPerMs = roundsOfOneMs();
   const peers = findPeers();
   const contestants = [await isochron(), piscina(peers)];
   const samples = contestants.map(() => [] as number[]);
@@ -51,20 +51,20 @@ const pace = async ({ paceMs, say }: Scale): Promise<Part> => {
   for (let round = 1; round === 1 || performance.now() < endMs; round++) {
     // The order rotates, because each implementation pays for collecting the garbage of the one before it.
     for (let turn = 0; turn < contestants.length; turn++) {
-      const place = (round + turn) % contestants.length;
-      const contestant = contestants[place];
-      if (contestant !== undefined) samples[place]?.push(await jobsPerSecond(contestant, jobsPerRound, oneMs));
+      const index = (round + turn) % contestants.length;
+      const contestant = contestants[index];
+      if (contestant !== undefined) samples[index]?.push(await jobsPerSecond(contestant, jobsPerRound, roundsPerMs));
     }
     if (round % 25 === 0) say(`jobs of 1 ms: ${round} rounds`);
   }
   for (const contestant of contestants) await contestant.close();
-  const [own = [], theirs = []] = samples;
-  const ratios = own.map((value, round) => value / (theirs[round] ?? 0));
+  const [isochronRates = [], piscinaRates = []] = samples;
+  const ratios = isochronRates.map((value, round) => value / (piscinaRates[round] ?? 0));
   return {
     figures: Object.fromEntries(
-      contestants.map(({ name }, place) => [`jobs of 1 ms, ${name}`, figure('/s', samples[place] ?? [])]),
+      contestants.map(({ name }, index) => [`jobs of 1 ms, ${name}`, figure('/s', samples[index] ?? [])]),
     ),
-    bars: [bar('pace beside piscina', median(ratios), '', '>=', paceMin)],
+    bars: [bar('pace beside piscina', median(ratios), '', '>=', throughputRatioMin)],
   };
 };
 
@@ -81,7 +81,7 @@ const isochron = async (): Promise<Contestant> => {
   return { name: 'Isochron', run: (rounds) => pool.run(rounds), close: () => system.stop() };
 };
 
-const built = (file: string): string => fileURLToPath(resolveCompiledModule(new URL(file, import.meta.url)));
+const compiledPath = (file: string): string => fileURLToPath(resolveCompiledModule(new URL(file, import.meta.url)));
 
 interface Piscina {
   run(input: unknown): Promise<unknown>;
@@ -90,7 +90,7 @@ interface Piscina {
 
 const piscina = (peers: string): Contestant => {
   const { Piscina } = createRequire(peers)('piscina') as { Piscina: new (options: object) => Piscina };
-  const pool = new Piscina({ filename: built('./work.ts'), minThreads: threads, maxThreads: threads });
+  const pool = new Piscina({ filename: compiledPath('./work.ts'), minThreads: threads, maxThreads: threads });
   return { name: 'piscina', run: (rounds) => pool.run(rounds), close: () => pool.close() };
 };
 
@@ -110,36 +110,39 @@ const kills = async ({ killsMs }: Scale): Promise<Part> => {
   const children = [jobs(marked, { workers: threads, hungAfterMs })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
   const pool = system.pool(marked);
-  const asked: Promise<'answered' | 'died'>[] = [];
+  const pendingOutcomes: Promise<'answered' | 'died'>[] = [];
   const endMs = performance.now() + killsMs;
   let killMs = performance.now() + killEveryMs;
-  let killed = 0;
+  let killCount = 0;
   for (let id = 0; performance.now() < endMs; id++) {
     const isKiller = performance.now() >= killMs;
     if (isKiller) killMs += killEveryMs;
-    if (isKiller) killed++;
+    if (isKiller) killCount++;
     await pool.room();
-    const answer = pool.run({ id, rounds, file, ...(isKiller && { kills: true }) });
-    asked.push(endOf(id, answer));
+    const result = pool.run({ id, rounds, file, ...(isKiller && { kills: true }) });
+    pendingOutcomes.push(awaitOutcome(id, result));
   }
-  const ends = await Promise.all(asked);
+  const outcomes = await Promise.all(pendingOutcomes);
   await system.stop();
-  const began = readFileSync(file, 'utf8').split('\n').slice(0, -1);
+  const startedIds = readFileSync(file, 'utf8').split('\n').slice(0, -1);
   rmSync(folder, { recursive: true });
-  const died = ends.filter((end) => end === 'died').length;
+  const diedCount = outcomes.filter((outcome) => outcome === 'died').length;
   return {
-    figures: { 'jobs while workers are killed': figure('', [ends.length]), 'workers killed': figure('', [killed]) },
+    figures: {
+      'jobs while workers are killed': figure('', [outcomes.length]),
+      'workers killed': figure('', [killCount]),
+    },
     bars: [
-      bar('jobs without an answer that killed no worker', died - killed, 'jobs', '<=', 0),
-      bar('jobs that never began', ends.length - new Set(began).size, 'jobs', '<=', 0),
-      bar('jobs that began twice', began.length - new Set(began).size, 'jobs', '<=', 0),
+      bar('jobs without an answer that killed no worker', diedCount - killCount, 'jobs', '<=', 0),
+      bar('jobs that never began', outcomes.length - new Set(startedIds).size, 'jobs', '<=', 0),
+      bar('jobs that began twice', startedIds.length - new Set(startedIds).size, 'jobs', '<=', 0),
     ],
   };
 };
 
-const endOf = async (id: number, answer: Promise<number>): Promise<'answered' | 'died'> => {
+const awaitOutcome = async (id: number, result: Promise<number>): Promise<'answered' | 'died'> => {
   try {
-    const value = await answer;
+    const value = await result;
     if (value === id) return 'answered';
     throw new Error(`job ${id} received the result of job ${value}`);
   } catch (error) {

@@ -56,8 +56,8 @@ class KeyedDestination implements Destination {
     const result = await actors.call(token, key, event);
     const { outcome, view, isViewLost } = result;
     if (outcome !== true) {
-      const why = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome;
-      throw new UnitStateError(this.#id, `did not take the event${why ? `: ${why}` : ''}`);
+      const reason = (decodeCallReply(result) as RequestError | undefined)?.code ?? outcome;
+      throw new UnitStateError(this.#id, `did not take the event${reason ? `: ${reason}` : ''}`);
     }
     if (isViewLost === true)
       throw new UnitStateError(this.#id, 'handled the event, but the resulting state was lost in a failover');

@@ -25,7 +25,7 @@ export class StorageMonitor implements StorageObserver {
   readonly #world: Pick<World, 'log' | 'metrics'>;
   readonly #unit: string;
   readonly #actor: string;
-  readonly #failing = new Set<string>();
+  readonly #failingOperations = new Set<string>();
   readonly #lostStreams = new Set<unknown>();
 
   constructor(world: Pick<World, 'log' | 'metrics'>, unit: string, actor: string) {
@@ -42,14 +42,15 @@ export class StorageMonitor implements StorageObserver {
       if (!this.#lostStreams.has(stream))
         log.error('storage_lost', { unit: this.#unit, stream: String(stream), error: error.message });
       this.#lostStreams.add(stream);
-    } else if (!this.#failing.has(operation))
+    } else if (!this.#failingOperations.has(operation))
       log.warn('storage_failed', { unit: this.#unit, operation, error: errorText(error) });
-    this.#failing.add(operation);
+    this.#failingOperations.add(operation);
   }
 
   succeeded(operation: string): void {
     if (operation === 'verify') this.#lostStreams.clear();
-    if (this.#failing.delete(operation)) this.#world.log.info('storage_recovered', { unit: this.#unit, operation });
+    if (this.#failingOperations.delete(operation))
+      this.#world.log.info('storage_recovered', { unit: this.#unit, operation });
   }
 
   tooFewShards(shards: number, processes: number): void {

@@ -8,11 +8,11 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { encodePlain } from '../../storage/cborWriter.ts';
+import { shortLived } from '../../storage/slabs.ts';
 import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
 import type { EncodedOutcomes } from './activation/outcomes.ts';
 import { encodeMeasured } from './state/values.ts';
-import { shortLived } from '../../storage/slabs.ts';
 
 export const keyLengthMax = 128;
 /** A longer token would not fit into the keys of a store. */
@@ -139,7 +139,7 @@ export interface HandledBatch extends EncodedOutcomes {
   readonly replies?: Readonly<Record<string, Uint8Array>> | undefined;
 }
 
-const handledSchema = z.object({
+const handledBatchSchema = z.object({
   number: z.number(),
   atMs: z.number(),
   answer: z.array(z.boolean()),
@@ -149,7 +149,7 @@ const handledSchema = z.object({
 const recordSchema = z.object({
   key: z.string(),
   entries: z.record(z.string(), z.instanceof(Uint8Array)),
-  senders: z.record(z.string(), handledSchema),
+  senders: z.record(z.string(), handledBatchSchema),
   version: z.number().optional(),
   done: z
     .object({
@@ -175,15 +175,15 @@ export const recordBytesMax = 1_000_000;
 const framingBytes = 2_048;
 
 /** Returns the size limit of a record, which is lower than usual on a server with a small `max_payload`. */
-export const recordLimitOf = ({ jetStream }: Pick<World, 'jetStream'>, usual = recordBytesMax): number => {
+export const recordLimitOf = ({ jetStream }: Pick<World, 'jetStream'>, defaultLimit = recordBytesMax): number => {
   const { maxPayload = Number.POSITIVE_INFINITY } = jetStream ?? {};
-  return maxPayload >= 2 ** 20 ? usual : Math.min(usual, maxPayload - framingBytes);
+  return maxPayload >= 2 ** 20 ? defaultLimit : Math.min(defaultLimit, maxPayload - framingBytes);
 };
 
 export class RecordTooLargeError extends IsochronError {
-  constructor(what: string, bytes: number, limit = recordBytesMax) {
-    super('RECORD_TOO_LARGE', 413, `'${what}' cannot be stored: its ${bytes} bytes exceed the limit of ${limit}`, {
-      details: { what, bytes, limit },
+  constructor(name: string, bytes: number, limit = recordBytesMax) {
+    super('RECORD_TOO_LARGE', 413, `'${name}' cannot be stored: its ${bytes} bytes exceed the limit of ${limit}`, {
+      details: { what: name, bytes, limit },
     });
   }
 }
@@ -221,7 +221,7 @@ export const tryDecodeRecord = (data: Uint8Array): KeyedRecord | undefined => {
 };
 
 /** The state that the supervised child shows while it cannot read some stored states. `unreadableStatusPattern` parses it. */
-export const unreadableStatusText = (count: number, why: string): string => `events for ${count} wait: ${why}`;
+export const unreadableStatusText = (count: number, reason: string): string => `events for ${count} wait: ${reason}`;
 export const unreadableStatusPattern = /events for \d+ wait: /;
 
 /** This process cannot resume from an actor's stored state, which therefore stays unchanged. */
@@ -229,10 +229,10 @@ export class UnreadableRecordError extends IsochronError {
   /** Whether another process may be able to read the state and take over. */
   readonly isTemporary: boolean;
 
-  constructor(id: string, why: string, mayEnd: boolean) {
-    super('STATE_UNREADABLE', 409, `'${id}' is waiting for a process that can read its state: ${why}`, {
-      details: { id, why },
+  constructor(id: string, reason: string, isTemporary: boolean) {
+    super('STATE_UNREADABLE', 409, `'${id}' is waiting for a process that can read its state: ${reason}`, {
+      details: { id, why: reason },
     });
-    this.isTemporary = mayEnd;
+    this.isTemporary = isTemporary;
   }
 }

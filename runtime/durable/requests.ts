@@ -20,10 +20,10 @@ export type ResendOutcome =
   | { readonly outcome: 'handled' | 'refused' | 'unknown'; readonly reason?: undefined }
   | { readonly outcome: 'failed'; readonly reason: DeadReason };
 
-const outcomeOf = (answer: EventOutcome): ResendOutcome => {
-  if (answer === true) return { outcome: 'handled' };
-  if (answer === false || answer === 'stopped') return { outcome: 'refused' };
-  return answer === 'away' ? { outcome: 'unknown' } : { outcome: 'failed', reason: answer };
+const toPublicOutcome = (eventOutcome: EventOutcome): ResendOutcome => {
+  if (eventOutcome === true) return { outcome: 'handled' };
+  if (eventOutcome === false || eventOutcome === 'stopped') return { outcome: 'refused' };
+  return eventOutcome === 'away' ? { outcome: 'unknown' } : { outcome: 'failed', reason: eventOutcome };
 };
 
 const requestIdReusedError: RequestError = {
@@ -53,15 +53,15 @@ export const requestKeyedActor = async (
   const { actors, token, key } = actor;
   const result = await actors.call(token, key, event, { sender: id && syntheticSenderId('request', id), input, scope });
   if (result.isReused === true) return { outcome: 'failed', reason: 'invalid', error: { ...requestIdReusedError } };
-  const found = outcomeOf(result.outcome);
-  const isHandled = found.outcome === 'handled';
+  const summary = toPublicOutcome(result.outcome);
+  const isHandled = summary.outcome === 'handled';
   if (isHandled && result.reply?.length === 0) {
     const message = `'${key}' has handled this request, but its reply is no longer stored: read the actor's state instead`;
     throw new IsochronError('REPLY_EXPIRED', 410, message);
   }
   const value = decodeCallReply(result);
-  const outcome = value === undefined ? found : { ...found, [isHandled ? 'reply' : 'error']: value };
-  if (!isHandled && found.outcome !== 'refused') return outcome as RequestOutcome;
+  const outcome = value === undefined ? summary : { ...summary, [isHandled ? 'reply' : 'error']: value };
+  if (!isHandled && summary.outcome !== 'refused') return outcome as RequestOutcome;
   if (result.view !== undefined) return withView(outcome, () => decodeView(result.view));
   const view = await readCurrentView(actor, isHandled);
   if (view !== undefined) return withView(outcome, () => view);
@@ -116,20 +116,20 @@ const identityTransform: Mend = (event) => event;
  * or 64 MB are retained, and at most 1,000 for one actor. Beyond that, the oldest are discarded.
  */
 export class KeptLetters {
-  readonly #find: () => DeadLetterSource;
+  readonly #getSource: () => DeadLetterSource;
 
   /** @internal Use `system.deadLettersOf`. */
   constructor(find: () => ActorsByKey);
   /** @internal The form for singletons. */
   constructor(find: () => DeadLetterSource);
   constructor(find: () => DeadLetterSource) {
-    this.#find = find;
+    this.#getSource = find;
   }
 
   /** Lists dead letters, oldest first. To get the next page, pass the last number as `after`. */
   async list(query: LettersAsked = {}): Promise<LettersPage> {
     checkOptions('list', query, optionTable.listDeadLetters);
-    const { letters, definition } = this.#find();
+    const { letters, definition } = this.#getSource();
     return letters.list(query.key === undefined ? undefined : tokenOf(definition.name, query.key), query);
   }
 
@@ -140,7 +140,7 @@ export class KeptLetters {
    * @throws an error with the code `NOT_FOUND`
    */
   async resend(number: number, mend: Mend = identityTransform): Promise<ResendOutcome> {
-    const { letters, definition } = this.#find();
+    const { letters, definition } = this.#getSource();
     const letter = await letters.find(number);
     if (letter === undefined) throw new LetterNotFoundError(definition.name, number);
     return this.#resend(letter, mend(letter.event));
@@ -149,12 +149,12 @@ export class KeptLetters {
   async #resend(letter: KeptLetter, event: AnyEventObject): Promise<ResendOutcome> {
     const { number, key } = letter;
     checkEvent(event);
-    const actors = this.#find();
+    const actors = this.#getSource();
     const { letters, definition } = actors;
     const id = resendingSenderId(letter);
-    const found = outcomeOf(await actors.request(tokenOf(definition.name, key), key, event, id));
-    if (found.outcome === 'handled') await letters.remove(number);
-    return found;
+    const summary = toPublicOutcome(await actors.request(tokenOf(definition.name, key), key, event, id));
+    if (summary.outcome === 'handled') await letters.remove(number);
+    return summary;
   }
 
   /** Resends all dead letters in order. It stops early if an outcome is `unknown`. */
@@ -164,7 +164,7 @@ export class KeptLetters {
   }> {
     checkOptions('resendAll', options, optionTable.resendAll);
     const { key, mend = identityTransform } = options;
-    let handled = 0;
+    let handledCount = 0;
     // A task that fails again adds a new dead letter, which must not prolong this loop.
     let remaining = (await this.list({ key, limit: 1 })).total;
     for (let after = 0; ; ) {
@@ -172,16 +172,16 @@ export class KeptLetters {
       remaining -= letters.length;
       for (const letter of letters) {
         const { outcome } = await this.#resend(letter, mend(letter.event));
-        if (outcome === 'handled') handled++;
-        if (outcome === 'unknown') return { handled, left: (await this.list({ key, limit: 1 })).total };
+        if (outcome === 'handled') handledCount++;
+        if (outcome === 'unknown') return { handled: handledCount, left: (await this.list({ key, limit: 1 })).total };
         after = letter.number;
       }
-      if (letters.length === 0) return { handled, left: (await this.list({ key, limit: 1 })).total };
+      if (letters.length === 0) return { handled: handledCount, left: (await this.list({ key, limit: 1 })).total };
     }
   }
 
   /** Deletes a dead letter permanently. Returns false if it was already gone. */
   async remove(number: number): Promise<boolean> {
-    return this.#find().letters.remove(number);
+    return this.#getSource().letters.remove(number);
   }
 }

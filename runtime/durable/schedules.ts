@@ -5,14 +5,15 @@
  *
  * Format: the entry `actor.<id>.every` maps each event type to the time, in Unix milliseconds, when it was last sent or
  * when the actor began to wait for it. `actor.<id>.times` holds the computed times as `[{type, at, timeZone,
- * sinceMs}]`. Releases without computed times preserve that entry.
+ * sinceMs}]`. Release 0.3 preserves that entry.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { Cron } from 'croner';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
-import type { Clock, Timer } from '../../timing/clock.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { now } from '../core/attribution.ts';
 import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
@@ -58,7 +59,7 @@ const clockAheadMaxMs = 600_000;
 
 const toZonedSchedule = (time: CalendarTime): ZonedSchedule => (typeof time === 'string' ? { at: time } : time);
 
-const cronOf = ({ at, timeZone }: ZonedSchedule): Cron =>
+const parseCron = ({ at, timeZone }: ZonedSchedule): Cron =>
   // croner accepts a date only with a time of day, so a bare date means the start of that day.
   new Cron(/^\d{4}-\d\d-\d\d$/.test(at) ? `${at}T00:00:00` : at, timeZone === undefined ? {} : { timezone: timeZone });
 
@@ -70,29 +71,29 @@ const cacheSizeMax = 10_000;
  * Returns the next occurrence after `afterMs`, if there is one.
  * @throws if the time is neither a pattern nor a date
  */
-const nextOccurrenceAfter = (local: ZonedSchedule, afterMs: number): number | undefined => {
-  const key = `${local.at}|${local.timeZone}|${afterMs}`;
+const nextOccurrenceAfter = (zonedTime: ZonedSchedule, afterMs: number): number | undefined => {
+  const key = `${zonedTime.at}|${zonedTime.timeZone}|${afterMs}`;
   if (nextOccurrences.has(key)) return nextOccurrences.get(key);
   if (nextOccurrences.size >= cacheSizeMax) nextOccurrences.clear();
-  const next = computeNextOccurrence(local, afterMs);
+  const next = computeNextOccurrence(zonedTime, afterMs);
   nextOccurrences.set(key, next);
   return next;
 };
 
-const computeNextOccurrence = (local: ZonedSchedule, afterMs: number): number | undefined => {
-  const cron = cronOf(local);
-  const once = cron.getOnce();
-  if (once === null) return cron.nextRun(new Date(afterMs))?.getTime();
+const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): number | undefined => {
+  const cron = parseCron(zonedTime);
+  const date = cron.getOnce();
+  if (date === null) return cron.nextRun(new Date(afterMs))?.getTime();
   // croner ignores fractions of a second, which would make the event fire early.
-  const atMs = once.getTime() + Math.ceil(Number(/:\d\d(\.\d+)/.exec(local.at)?.[1] ?? 0) * 1_000);
+  const atMs = date.getTime() + Math.ceil(Number(/:\d\d(\.\d+)/.exec(zonedTime.at)?.[1] ?? 0) * 1_000);
   return atMs > afterMs ? atMs : undefined;
 };
 
-const isDate = (local: ZonedSchedule): boolean => cronOf(local).getOnce() !== null;
+const isDate = (zonedTime: ZonedSchedule): boolean => parseCron(zonedTime).getOnce() !== null;
 
 /** Returns the last occurrence that has passed, given that `firstMs` has. */
-const lastPassedOccurrence = (local: ZonedSchedule, firstMs: number, nowMs: number): number =>
-  Math.max(firstMs, isDate(local) ? 0 : (cronOf(local).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0));
+const lastPassedOccurrence = (zonedTime: ZonedSchedule, firstMs: number, nowMs: number): number =>
+  Math.max(firstMs, isDate(zonedTime) ? 0 : (parseCron(zonedTime).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0));
 
 /** @throws DefinitionError for an unknown event type, or a time that is neither a pattern nor a date */
 export const checkSchedules = (actor: string, times: Times | undefined, events: readonly string[]): void => {
@@ -113,23 +114,24 @@ const withDefinitionErrors = <T>(actor: string, type: string, run: () => T): T =
 
 const resolveSchedules = (time: CalendarTime | TimesIn<AnyState>, state: AnyState): readonly ZonedSchedule[] => {
   const times = typeof time === 'function' ? time(state) : time;
-  const local = [times || []].flat().filter(Boolean).map(toZonedSchedule);
-  if (local.length > schedulesPerEventMax)
-    throw new RangeError(`${local.length} times exceed the limit of ${schedulesPerEventMax}`);
-  return local;
+  const zonedTime = [times || []].flat().filter(Boolean).map(toZonedSchedule);
+  if (zonedTime.length > schedulesPerEventMax)
+    throw new RangeError(`${zonedTime.length} times exceed the limit of ${schedulesPerEventMax}`);
+  return zonedTime;
 };
 
 const isSameSchedule = (a: EventSchedule, b: EventSchedule): boolean =>
   a.type === b.type && a.at === b.at && a.timeZone === b.timeZone;
 
 /** Returns `Infinity` if the schedule has no further occurrence. */
-const nextDueMs = (wait: PendingSchedule, nowMs: number): number =>
-  nextOccurrenceAfter(wait, wait.sinceMs > nowMs + clockAheadMaxMs ? nowMs : wait.sinceMs) ?? Number.POSITIVE_INFINITY;
+const nextDueMs = (schedule: PendingSchedule, nowMs: number): number =>
+  nextOccurrenceAfter(schedule, schedule.sinceMs > nowMs + clockAheadMaxMs ? nowMs : schedule.sinceMs) ??
+  Number.POSITIVE_INFINITY;
 
-const isDue = (wait: PendingSchedule, nowMs: number): boolean => nextDueMs(wait, nowMs) <= nowMs;
+const isDue = (schedule: PendingSchedule, nowMs: number): boolean => nextDueMs(schedule, nowMs) <= nowMs;
 
-const earliestDueMs = (waits: readonly PendingSchedule[], nowMs: number): number =>
-  Math.min(...waits.map((wait) => nextDueMs(wait, nowMs)));
+const earliestDueMs = (schedules: readonly PendingSchedule[], nowMs: number): number =>
+  Math.min(...schedules.map((schedule) => nextDueMs(schedule, nowMs)));
 
 const lastSentKey = (id: string): string => `actor.${id}.every`;
 const pendingSchedulesKey = (id: string): string => `actor.${id}.times`;
@@ -142,7 +144,7 @@ const readStored = (store: Pick<Store, 'get'>, id: string) => ({
 const readPendingSchedules = (times: Times, store: Pick<Store, 'get'>, id: string): readonly PendingSchedule[] => {
   const { lastSent, computed } = readStored(store, id);
   return Object.entries(times).flatMap(([type, time = '']) => {
-    if (typeof time === 'function') return computed.filter((wait) => wait.type === type);
+    if (typeof time === 'function') return computed.filter((schedule) => schedule.type === type);
     const sinceMs = lastSent[type];
     // This schedule may be new in the definition.
     return sinceMs === undefined ? [] : { type, ...toZonedSchedule(time), sinceMs };
@@ -167,8 +169,8 @@ export const dueScheduledEvent = (
   id: string,
   nowMs: number,
 ): AnyEventObject | undefined => {
-  const wait = readPendingSchedules(times, store, id).find((one) => isDue(one, nowMs));
-  return wait && { type: wait.type };
+  const schedule = readPendingSchedules(times, store, id).find((schedule) => isDue(schedule, nowMs));
+  return schedule && { type: schedule.type };
 };
 
 /** Skips the missed occurrences of an event. */
@@ -180,8 +182,8 @@ export const skipScheduledEvent = (
 ): void => {
   const { lastSent, computed } = readStored(store, id);
   if (lastSent[type] !== undefined) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
-  const isPast = (wait: PendingSchedule): boolean => wait.type === type && isDue(wait, nowMs);
-  const skipped = computed.map((wait) => (isPast(wait) ? { ...wait, sinceMs: nowMs } : wait));
+  const isPast = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
+  const skipped = computed.map((schedule) => (isPast(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
   if (computed.some(isPast)) store.put(pendingSchedulesKey(id), skipped);
 };
 
@@ -197,7 +199,7 @@ export const timesOf = <State extends AnyState>(
 ): readonly { readonly type: string; readonly atMs: number }[] =>
   Object.entries((definition.every ?? {}) as Times)
     .flatMap(([type, time = '']) =>
-      resolveSchedules(time, state).map((local) => ({ type, atMs: nextOccurrenceAfter(local, afterMs) ?? 0 })),
+      resolveSchedules(time, state).map((zonedTime) => ({ type, atMs: nextOccurrenceAfter(zonedTime, afterMs) ?? 0 })),
     )
     .filter(({ atMs }) => atMs > 0)
     .sort((a, b) => a.atMs - b.atMs);
@@ -217,10 +219,10 @@ export class ScheduleRunner {
   readonly #dependsOnState: boolean;
   /** It is undefined until the times have been computed. */
   #pending: readonly PendingSchedule[] | undefined;
-  #saved: readonly PendingSchedule[] | undefined;
+  #savedSchedules: readonly PendingSchedule[] | undefined;
   /** The state from which the times were computed. */
   #lastState: AnyState | undefined;
-  #timer: Timer | undefined;
+  readonly #nextCheck: Timeout;
   #isSending = false;
   #hasFinished = false;
 
@@ -233,6 +235,7 @@ export class ScheduleRunner {
     this.#schedules = times;
     this.#owner = owner;
     this.#clock = clock;
+    this.#nextCheck = new Timeout(clock);
     this.#store = store;
     this.#send = send;
     this.#dependsOnState = Object.values(times).some((time) => typeof time === 'function');
@@ -244,12 +247,14 @@ export class ScheduleRunner {
    */
   look(): void {
     const nowMs = this.#clock.now();
-    const waits = this.#computePending(nowMs);
-    const due = waits.filter((wait) => isDue(wait, nowMs));
-    if (due.length > 0) {
-      this.#pending = waits.map((wait) => (due.includes(wait) ? { ...wait, sinceMs: nowMs } : wait));
+    const schedules = this.#computePending(nowMs);
+    const dueSchedules = schedules.filter((schedule) => isDue(schedule, nowMs));
+    if (dueSchedules.length > 0) {
+      this.#pending = schedules.map((schedule) =>
+        dueSchedules.includes(schedule) ? { ...schedule, sinceMs: nowMs } : schedule,
+      );
       this.#isSending = true;
-      for (const wait of due) this.#send(toScheduledEvent(wait, nowMs));
+      for (const schedule of dueSchedules) this.#send(toScheduledEvent(schedule, nowMs));
       this.#isSending = false;
     }
     // This follows the events, so that they are sent again if the process dies in between.
@@ -266,46 +271,47 @@ export class ScheduleRunner {
   }
 
   #reschedule(nowMs: number): void {
-    const waits = this.#computePending(nowMs);
+    const schedules = this.#computePending(nowMs);
     if (this.#hasFinished) return;
-    this.#save(waits);
-    if (this.#timer !== undefined) this.#clock.cancel(this.#timer);
-    const waitMs = Math.min(checkIntervalMs, Math.max(0, earliestDueMs(waits, nowMs) - this.#clock.now()));
-    this.#timer = this.#clock.after(waitMs, () => this.look());
+    this.#save(schedules);
+    const waitMs = Math.min(checkIntervalMs, Math.max(0, earliestDueMs(schedules, nowMs) - this.#clock.now()));
+    this.#nextCheck.start(waitMs, () => this.look());
   }
 
   /** Returns the times that the actor waits for in its current state. */
   #computePending(nowMs: number): readonly PendingSchedule[] {
     const state = this.#owner.look();
-    const before = this.#pending ?? readPendingSchedules(this.#schedules, this.#store, this.#owner.id);
-    if (state === this.#lastState || state.status !== 'active') return before;
-    const waits = Object.entries(this.#schedules).flatMap(([type, time = '']) =>
+    const previousSchedules = this.#pending ?? readPendingSchedules(this.#schedules, this.#store, this.#owner.id);
+    if (state === this.#lastState || state.status !== 'active') return previousSchedules;
+    const schedules = Object.entries(this.#schedules).flatMap(([type, time = '']) =>
       withDefinitionErrors(this.#owner.definition.name, type, () =>
-        resolveSchedules(time, state).map((local) => {
-          const known = before.find((wait) => isSameSchedule(wait, { type, ...local }));
-          const firesIfPast = (): boolean => typeof time === 'function' && isDate(local);
-          return known ?? { type, ...local, sinceMs: firesIfPast() ? 0 : nowMs };
+        resolveSchedules(time, state).map((zonedTime) => {
+          const existing = previousSchedules.find((schedule) => isSameSchedule(schedule, { type, ...zonedTime }));
+          const firesIfPast = (): boolean => typeof time === 'function' && isDate(zonedTime);
+          return existing ?? { type, ...zonedTime, sinceMs: firesIfPast() ? 0 : nowMs };
         }),
       ),
     );
     this.#lastState = state;
-    this.#pending = waits.filter((wait, i) => waits.findIndex((other) => isSameSchedule(other, wait)) === i);
+    this.#pending = schedules.filter(
+      (schedule, i) => schedules.findIndex((candidate) => isSameSchedule(candidate, schedule)) === i,
+    );
     return this.#pending;
   }
 
-  #save(waits: readonly PendingSchedule[]): void {
-    if (waits === this.#saved) return;
-    this.#saved = waits;
+  #save(schedules: readonly PendingSchedule[]): void {
+    if (schedules === this.#savedSchedules) return;
+    this.#savedSchedules = schedules;
     const { id } = this.#owner;
-    const isOwn = ({ type }: PendingSchedule): boolean => typeof this.#schedules[type] === 'function';
+    const isComputed = ({ type }: PendingSchedule): boolean => typeof this.#schedules[type] === 'function';
     const lastSent = Object.fromEntries(
-      waits.filter((wait) => !isOwn(wait)).map(({ type, sinceMs }) => [type, sinceMs]),
+      schedules.filter((schedule) => !isComputed(schedule)).map(({ type, sinceMs }) => [type, sinceMs]),
     );
     this.#put(lastSentKey(id), lastSent, {});
     if (!this.#dependsOnState) return;
     // Times of events that only another version of the definition knows are preserved, in case that version returns.
-    const others = readStored(this.#store, id).computed.filter((wait) => !isOwn(wait));
-    this.#put(pendingSchedulesKey(id), [...others, ...waits.filter(isOwn)], []);
+    const foreignSchedules = readStored(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
+    this.#put(pendingSchedulesKey(id), [...foreignSchedules, ...schedules.filter(isComputed)], []);
   }
 
   #put(key: string, value: StoreValue, empty: StoreValue): void {
@@ -319,7 +325,7 @@ export class ScheduleRunner {
   }
 }
 
-const toScheduledEvent = (wait: PendingSchedule, nowMs: number): Parameters<SendScheduled>[0] => {
-  const atMs = nextDueMs(wait, nowMs);
-  return { type: wait.type, atMs, lateMs: Math.floor(nowMs - lastPassedOccurrence(wait, atMs, nowMs)) };
+const toScheduledEvent = (schedule: PendingSchedule, nowMs: number): Parameters<SendScheduled>[0] => {
+  const atMs = nextDueMs(schedule, nowMs);
+  return { type: schedule.type, atMs, lateMs: Math.floor(nowMs - lastPassedOccurrence(schedule, atMs, nowMs)) };
 };

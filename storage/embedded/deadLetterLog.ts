@@ -42,16 +42,16 @@ export class LocalDeadLetterLog implements DeadLetterLog {
       entries[`${this.#prefix}${(++last).toString(radix).padStart(numberLength, '0')}.${token}`] = data;
       bytes += data.length;
     }
-    const before = this.#keysOf();
+    const earlierKeys = this.#listKeys();
     this.#store.putAll({ ...entries, [this.#totalsKey]: { last, bytes, ids: [...ids].slice(-idsMax) } });
-    this.#keys = [...before, ...Object.keys(entries)];
-    this.#delete(this.#keysOf(token).slice(0, -deadLetterLimits.countPerActor));
-    this.#delete(this.#keysOf().slice(0, -deadLetterLimits.count));
+    this.#keys = [...earlierKeys, ...Object.keys(entries)];
+    this.#delete(this.#listKeys(token).slice(0, -deadLetterLimits.countPerActor));
+    this.#delete(this.#listKeys().slice(0, -deadLetterLimits.count));
     while (this.#totals.bytes > deadLetterLimits.bytes && this.#keys.length > 0) this.#delete(this.#keys.slice(0, 1));
   }
 
   async next(after: number, token?: string) {
-    for (const key of this.#keysOf(token)) {
+    for (const key of this.#listKeys(token)) {
       const number = this.#numberOf(key);
       // A damaged entry reads as undefined, and must not hide the entries after it.
       const data = number > after ? this.#store.get(key) : undefined;
@@ -61,28 +61,28 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   }
 
   async remove(number: number): Promise<boolean> {
-    const keys = this.#keysOf().filter((key) => this.#numberOf(key) === number);
+    const keys = this.#listKeys().filter((key) => this.#numberOf(key) === number);
     this.#delete(keys);
     return keys.length > 0;
   }
 
   async count(token?: string): Promise<number> {
-    return this.#keysOf(token).length;
+    return this.#listKeys(token).length;
   }
 
   async removeAll(token: string): Promise<void> {
-    this.#delete(this.#keysOf(token));
+    this.#delete(this.#listKeys(token));
     const { ids = [], ...totals } = this.#totals;
     // The ids contain the actor's key, which must not outlive the actor.
-    const others = ids.filter((id) => !id.startsWith(`${token} `));
-    if (others.length < ids.length) this.#store.put(this.#totalsKey, { ...totals, ids: others });
+    const remainingIds = ids.filter((id) => !id.startsWith(`${token} `));
+    if (remainingIds.length < ids.length) this.#store.put(this.#totalsKey, { ...totals, ids: remainingIds });
   }
 
   get #totals(): Totals {
     return (this.#store.get(this.#totalsKey) ?? { last: 0, bytes: 0 }) as Totals;
   }
 
-  #keysOf(token?: string): readonly string[] {
+  #listKeys(token?: string): readonly string[] {
     this.#keys ??= this.#store.keys(this.#prefix);
     if (token === undefined) return this.#keys;
     return this.#keys.filter((key) => key.slice(this.#prefix.length + numberLength + 1) === token);
@@ -94,11 +94,11 @@ export class LocalDeadLetterLog implements DeadLetterLog {
 
   #delete(keys: readonly string[]): void {
     if (keys.length === 0) return;
-    const deleted = new Set(keys);
+    const deletedKeys = new Set(keys);
     let { bytes } = this.#totals;
     for (const key of keys) bytes -= (this.#store.get(key) as Uint8Array | undefined)?.length ?? 0;
     deleteAll(this.#store, keys);
     this.#store.put(this.#totalsKey, { ...this.#totals, bytes: Math.max(0, bytes) });
-    this.#keys = this.#keysOf().filter((key) => !deleted.has(key));
+    this.#keys = this.#listKeys().filter((key) => !deletedKeys.has(key));
   }
 }

@@ -158,7 +158,7 @@ export class LocalPartition implements Partition, Placement {
     return this.#dueEntries.scan(this.clock.now());
   }
 
-  /** The store overwrites deleted entries as part of the commit. */
+  /** A local store keeps no earlier versions of a record, so there is no background erasure to wait for. */
   async erased(): Promise<void> {}
 
   /** No other process could take over. */

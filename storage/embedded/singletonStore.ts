@@ -22,7 +22,7 @@ export class LocalSingletonStore {
   readonly #id: string;
   readonly #name: string;
   /** The entries as they are stored. An unchanged entry is the same object in the next record. */
-  #written: Entries = {};
+  #storedEntries: Entries = {};
 
   constructor(store: Store, id: string) {
     this.#store = store;
@@ -32,40 +32,40 @@ export class LocalSingletonStore {
 
   /** Reads the record, after adopting one that was restored from a backup without a process name. */
   read(): Entries {
-    this.#written = this.#read(this.#id);
+    this.#storedEntries = this.#read(this.#id);
     const restoredId = `${unknownProcessName}/${this.#name}`;
-    const restored = this.#id === restoredId ? {} : this.#read(restoredId);
-    if (Object.keys(restored).length === 0) return this.#written;
-    this.write(restored);
-    for (const key of this.#keysOf(restoredId)) this.#store.delete(key);
-    return restored;
+    const restoredEntries = this.#id === restoredId ? {} : this.#read(restoredId);
+    if (Object.keys(restoredEntries).length === 0) return this.#storedEntries;
+    this.write(restoredEntries);
+    for (const key of this.#listKeys(restoredId)) this.#store.delete(key);
+    return restoredEntries;
   }
 
   /** Writes the changed entries in one transaction, and then deletes those that are gone. @throws StoreError */
   write(entries: Entries): void {
-    const changed: Record<string, StoreValue> = {};
+    const changedEntries: Record<string, StoreValue> = {};
     for (const [key, entry] of Object.entries(entries)) {
-      const value = entry === this.#written[key] ? undefined : decodeEntry(key, entry, () => {});
-      if (value !== undefined) changed[this.#localKey(key)] = value;
+      const value = entry === this.#storedEntries[key] ? undefined : decodeEntry(key, entry, () => {});
+      if (value !== undefined) changedEntries[this.#localKey(key)] = value;
     }
     this.isFailing = true;
-    if (Object.keys(changed).length > 0) this.#store.putAll(changed);
-    for (const key of Object.keys(this.#written)) if (!(key in entries)) this.#store.delete(this.#localKey(key));
+    if (Object.keys(changedEntries).length > 0) this.#store.putAll(changedEntries);
+    for (const key of Object.keys(this.#storedEntries)) if (!(key in entries)) this.#store.delete(this.#localKey(key));
     this.isFailing = false;
-    this.#written = entries;
+    this.#storedEntries = entries;
   }
 
-  #keysOf(id: string): readonly string[] {
+  #listKeys(id: string): readonly string[] {
     return this.#store.keys(`actor.${id}`).filter((key) => isOwnKey(id, key));
   }
 
   #read(id: string): Entries {
     const entries: Record<string, Uint8Array> = {};
-    for (const key of this.#keysOf(id)) {
+    for (const key of this.#listKeys(id)) {
       const value = this.#store.get(key);
-      const portable = `actor.${this.#name}${key.slice(`actor.${id}`.length)}`;
+      const portableKey = `actor.${this.#name}${key.slice(`actor.${id}`.length)}`;
       // A damaged entry stays present but unreadable, so that the actor's `unreadable` option decides.
-      entries[portable] = value === undefined ? new Uint8Array() : encodeEntry(id, portable, value);
+      entries[portableKey] = value === undefined ? new Uint8Array() : encodeEntry(id, portableKey, value);
     }
     return entries;
   }

@@ -46,18 +46,18 @@ const damagedState = { damaged: null };
 /** A plain durable actor has the same entries as a singleton, so it is included too. */
 function* readSingletonItems(store: ReadableStore): Generator<StoredItem> {
   const damagedIds = new Set<string>();
-  const actors = new Map<string, Record<string, Uint8Array>>();
+  const entriesById = new Map<string, Record<string, Uint8Array>>();
   for (const key of store.keys('actor.')) {
-    const [, process, name, suffix] = /^actor\.([^/]*)\/([^.]+)(.*)$/s.exec(key) ?? [];
+    const [, processName, name, suffix] = /^actor\.([^/]*)\/([^.]+)(.*)$/s.exec(key) ?? [];
     // A damaged state stays present but unreadable, as it is for the running actor.
     const value = suffix === '' ? getOr(store, key, damagedState) : store.get(key);
     if (name === undefined || value === undefined) continue;
-    const portable = `actor.${name}${suffix}`;
-    const id = `${process}/${name}`;
+    const portableKey = `actor.${name}${suffix}`;
+    const id = `${processName}/${name}`;
     if (value === damagedState) damagedIds.add(id);
-    actors.set(id, { ...actors.get(id), [portable]: encodeEntry(id, portable, value) });
+    entriesById.set(id, { ...entriesById.get(id), [portableKey]: encodeEntry(id, portableKey, value) });
   }
-  for (const [id, entries] of actors) {
+  for (const [id, entries] of entriesById) {
     const [name = '', actor = ''] = id.split('/');
     yield {
       kind: 'singleton',

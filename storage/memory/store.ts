@@ -32,7 +32,7 @@ export interface MemoryStore extends Store {
   /** Returns a copy of the current contents. */
   image(): StoreImage;
   /** Closes the store as a crash would, and returns the contents that remain on disk. */
-  crash(fate: CrashEffect): StoreImage;
+  crash(effect: CrashEffect): StoreImage;
   /** Changes the capacity without changing the contents. */
   resize(bytesMax: number): void;
 }
@@ -109,13 +109,13 @@ class MapStore implements MemoryStore {
     return new Map(this.#entries);
   }
 
-  crash(fate: CrashEffect): StoreImage {
+  crash(effect: CrashEffect): StoreImage {
     this.close();
     const image = new Map(this.#entries);
-    for (const [key, before] of this.#lastReplacedEntries) {
-      const written = image.get(key);
-      if (fate === 'tear' && written) image.set(key, written.subarray(0, written.length >> 1));
-      if (fate === 'lose') setOrDelete(image, key, before);
+    for (const [key, previousEntry] of this.#lastReplacedEntries) {
+      const newEntry = image.get(key);
+      if (effect === 'tear' && newEntry) image.set(key, newEntry.subarray(0, newEntry.length >> 1));
+      if (effect === 'lose') setOrDelete(image, key, previousEntry);
     }
     return image;
   }
@@ -126,17 +126,17 @@ class MapStore implements MemoryStore {
 
   /** An undefined entry deletes its key. */
   #write(changes: ReadonlyMap<string, Uint8Array | undefined>): void {
-    const replaced = new Map([...changes.keys()].map((key) => [key, this.#entries.get(key)]));
-    const bytes = this.#bytes + sizeOf(changes) - sizeOf(replaced);
+    const previousEntries = new Map([...changes.keys()].map((key) => [key, this.#entries.get(key)]));
+    const bytes = this.#bytes + sizeOf(changes) - sizeOf(previousEntries);
     if (bytes > this.#bytesMax && bytes > this.#bytes) {
       this.failure = new StoreError('STORE_FULL', this.#name, 'the disk is full; nothing was written');
       throw this.failure;
     }
-    if ([...changes].some(([key, entry]) => entry !== undefined || replaced.get(key) !== undefined))
+    if ([...changes].some(([key, entry]) => entry !== undefined || previousEntries.get(key) !== undefined))
       this.failure = undefined;
     for (const [key, entry] of changes) setOrDelete(this.#entries, key, entry);
     this.#bytes = bytes;
-    this.#lastReplacedEntries = replaced;
+    this.#lastReplacedEntries = previousEntries;
     this.#onWrite([...changes.keys()]);
   }
 

@@ -31,14 +31,14 @@ export interface SqlCommand {
   readonly cells: readonly SqlValue[];
 }
 
-const typeChecks: Readonly<Record<string, (cell: SqlValue) => boolean>> = {
-  t: (cell) => typeof cell === 'string',
-  i: (cell) => Number.isSafeInteger(cell),
-  b: (cell) => cell instanceof Uint8Array,
-  '*': (cell) => cell !== null,
+const typeChecks: Readonly<Record<string, (parameter: SqlValue) => boolean>> = {
+  t: (parameter) => typeof parameter === 'string',
+  i: (parameter) => Number.isSafeInteger(parameter),
+  b: (parameter) => parameter instanceof Uint8Array,
+  '*': (parameter) => parameter !== null,
 };
 
-const oneLine = (sql: string): string => sql.replace(/\s+/g, ' ').trim();
+const normalizeSql = (sql: string): string => sql.replace(/\s+/g, ' ').trim();
 
 export class CommandRegistry {
   readonly #commands: Commands;
@@ -47,8 +47,8 @@ export class CommandRegistry {
 
   constructor(commands: Commands) {
     this.#commands = commands;
-    this.#names = new Map(Object.entries(commands.commands).map(([name, [, sql]]) => [oneLine(sql), name]));
-    this.#legacySql = new Set(commands.former.map(oneLine));
+    this.#names = new Map(Object.entries(commands.commands).map(([name, [, sql]]) => [normalizeSql(sql), name]));
+    this.#legacySql = new Set(commands.former.map(normalizeSql));
   }
 
   /**
@@ -56,23 +56,25 @@ export class CommandRegistry {
    * @throws StoreError if the SQL is not a known command or the values have the wrong types
    */
   ofSql(sql: string, cells: readonly SqlValue[]): SqlCommand {
-    const name = this.#names.get(oneLine(sql));
+    const name = this.#names.get(normalizeSql(sql));
     if (name !== undefined) return this.named(name, cells);
-    if (this.#legacySql.has(oneLine(sql))) return { name: '', sql, cells };
-    throw invalidEntryError(`this SQL matches no known command: ${oneLine(sql)}`);
+    if (this.#legacySql.has(normalizeSql(sql))) return { name: '', sql, cells };
+    throw invalidEntryError(`this SQL matches no known command: ${normalizeSql(sql)}`);
   }
 
   /** @throws StoreError */
   named(name: string, cells: readonly SqlValue[]): SqlCommand {
-    const found = Object.hasOwn(this.#commands.commands, name) ? this.#commands.commands[name] : undefined;
-    if (found === undefined) throw invalidEntryError(`there is no command '${name}'`);
-    const [types, sql] = found;
-    const expected = types.match(/.\??/g) ?? [];
-    const isValid = (type: string, at: number): boolean => {
-      const cell = cells[at];
-      return cell === null ? type.endsWith('?') : cell !== undefined && typeChecks[type[0] ?? '']?.(cell) === true;
+    const command = Object.hasOwn(this.#commands.commands, name) ? this.#commands.commands[name] : undefined;
+    if (command === undefined) throw invalidEntryError(`there is no command '${name}'`);
+    const [types, sql] = command;
+    const expectedTypes = types.match(/.\??/g) ?? [];
+    const isValid = (type: string, index: number): boolean => {
+      const parameter = cells[index];
+      return parameter === null
+        ? type.endsWith('?')
+        : parameter !== undefined && typeChecks[type[0] ?? '']?.(parameter) === true;
     };
-    if (expected.length !== cells.length || !expected.every(isValid))
+    if (expectedTypes.length !== cells.length || !expectedTypes.every(isValid))
       throw invalidEntryError(`command '${name}' has invalid parameters`);
     return { name, sql, cells };
   }

@@ -44,17 +44,17 @@ export class LogEntries {
 
   /** Runs a command. Its deferred check, if any, is added to `checks`. */
   run(command: SqlCommand, checks: (() => void)[]): number {
-    const { own } = this.#options;
-    const check = this.#registry?.check(command, own);
+    const { own: localTables } = this.#options;
+    const check = this.#registry?.check(command, localTables);
     if (check !== undefined) checks.push(check);
-    return own.change(command.sql, ...command.cells);
+    return localTables.change(command.sql, ...command.cells);
   }
 
   encode(changes: readonly SqlCommand[]): Uint8Array {
     const { areKnown, version } = this.#options;
     const usesCommands = this.#registry !== undefined && (this.#hasSwitchedToCommands() || areKnown?.() === true);
-    const written = changes.map(({ cells, name, sql }): Change => [usesCommands ? name : sql, cells]);
-    return encode([usesCommands ? version + 1 : version, written]) as Uint8Array;
+    const encodedChanges = changes.map(({ cells, name, sql }): Change => [usesCommands ? name : sql, cells]);
+    return encode([usesCommands ? version + 1 : version, encodedChanges]) as Uint8Array;
   }
 
   /**
@@ -63,23 +63,24 @@ export class LogEntries {
    * @throws StoreError if a newer version wrote the entry, or if the disk fails
    */
   apply(bytes: Uint8Array): IsochronError | undefined {
-    const { onRefused, own, version } = this.#options;
+    const { onRefused, own: localTables, version } = this.#options;
     const entry = this.#decode(bytes);
     let rejection: IsochronError | undefined;
-    own.change('SAVEPOINT entry');
+    localTables.change('SAVEPOINT entry');
     try {
       const checks: (() => void)[] = [];
       for (const command of this.#resolveCommands(entry)) this.run(command, checks);
       for (const check of checks) check();
       // Write the marker after the commands, so that none of them can remove it.
-      if (entry[0] > version) own.change('INSERT INTO meta VALUES (?, ?) ON CONFLICT DO NOTHING', commandsMarker, 1);
+      if (entry[0] > version)
+        localTables.change('INSERT INTO meta VALUES (?, ?) ON CONFLICT DO NOTHING', commandsMarker, 1);
     } catch (error) {
       if (this.#registry === undefined || !(error instanceof IsochronError) || isDiskError(error)) throw error;
-      own.change('ROLLBACK TO entry');
+      localTables.change('ROLLBACK TO entry');
       onRefused?.(error.message);
       rejection = error;
     }
-    own.change('RELEASE entry');
+    localTables.change('RELEASE entry');
     return rejection;
   }
 

@@ -19,36 +19,40 @@ const termBytes = 6;
 
 /** Returns the last entry of a term, or 0 if the term is unknown. */
 const lastEntryOfTerm = ({ entry, terms }: LogPosition, id: string): number => {
-  const at = terms.findIndex(([known]) => known === id);
-  const next = terms[at + 1];
-  if (at < 0) return 0;
+  const index = terms.findIndex(([termId]) => termId === id);
+  const next = terms[index + 1];
+  if (index < 0) return 0;
   return next === undefined ? entry : next[1] - 1;
 };
 
-/** Whether `own` has every entry that `other` has. */
-export const hasAllEntries = (own: LogPosition, other: LogPosition): boolean =>
+/** Whether `local` has every entry that `other` has. */
+export const hasAllEntries = (local: LogPosition, other: LogPosition): boolean =>
   // Entries from before the oldest known term are the same everywhere.
-  other.entry < (own.terms[0]?.[1] ?? 0) || other.entry <= lastEntryOfTerm(own, other.terms.at(-1)?.[0] ?? '');
+  other.entry < (local.terms[0]?.[1] ?? 0) || other.entry <= lastEntryOfTerm(local, other.terms.at(-1)?.[0] ?? '');
 
-/** Returns how many entries `own` has that `other` lacks. */
-export const countEntriesAhead = (own: LogPosition, other: LogPosition): number =>
-  own.entry - Math.max(0, ...own.terms.map(([id]) => Math.min(lastEntryOfTerm(own, id), lastEntryOfTerm(other, id))));
+/** Returns how many entries `local` has that `other` lacks. */
+export const countEntriesAhead = (local: LogPosition, other: LogPosition): number =>
+  local.entry -
+  Math.max(0, ...local.terms.map(([id]) => Math.min(lastEntryOfTerm(local, id), lastEntryOfTerm(other, id))));
 
-/** Returns the name of the most up-to-date replica, if one is ahead of `own`. */
+/** Returns the name of the most up-to-date replica, if one is ahead of `local`. */
 export const findReplicaAhead = (
-  own: LogPosition | undefined,
-  others: ReadonlyMap<string, LogPosition | undefined>,
+  local: LogPosition | undefined,
+  replicas: ReadonlyMap<string, LogPosition | undefined>,
 ): string | undefined => {
-  let [newest, name]: [LogPosition | undefined, string | undefined] = [own, undefined];
-  for (const [other, position] of others)
-    if (position && (newest === undefined || (!hasAllEntries(newest, position) && position.entry >= newest.entry)))
-      [newest, name] = [position, other];
-  return name;
+  let newest = local;
+  let newestName: string | undefined;
+  for (const [name, position] of replicas)
+    if (position && (newest === undefined || (!hasAllEntries(newest, position) && position.entry >= newest.entry))) {
+      newest = position;
+      newestName = name;
+    }
+  return newestName;
 };
 
 /** Returns the position after one more entry. With `random`, that entry starts a new term. */
-export const nextPosition = (before: LogPosition | undefined, random?: Pick<BusRandom, 'bytes'>): LogPosition => {
-  const { entry, terms } = before ?? { entry: 0, terms: [] };
+export const nextPosition = (previous: LogPosition | undefined, random?: Pick<BusRandom, 'bytes'>): LogPosition => {
+  const { entry, terms } = previous ?? { entry: 0, terms: [] };
   const next = entry + 1;
   if (random === undefined) return { entry: next, terms };
   return { entry: next, terms: [...terms, [toHex(random.bytes(termBytes)), next] as const].slice(-termsMax) };
@@ -62,6 +66,6 @@ export const formatPosition = ({ entry, terms }: LogPosition): string =>
 export const parsePosition = (text: string | undefined): LogPosition | undefined => {
   if (text === undefined || !/^\d+( \w+:\d+)+$/.test(text)) return undefined;
   const [entry, ...terms] = text.split(' ');
-  const termOf = (term: string) => [term.split(':')[0] ?? '', Number(term.split(':')[1])] as const;
-  return { entry: Number(entry), terms: terms.map(termOf) };
+  const parseTerm = (term: string) => [term.split(':')[0] ?? '', Number(term.split(':')[1])] as const;
+  return { entry: Number(entry), terms: terms.map(parseTerm) };
 };

@@ -141,16 +141,16 @@ export class ReplicatedTables implements Tables {
     return Number(this.row('PRAGMA page_count')?.[0]) * Number(this.row('PRAGMA page_size')?.[0]);
   }
 
-  rows(sql: string, ...cells: readonly SqlValue[]): readonly Row[] {
-    return this.#options.own.rows(sql, ...cells);
+  rows(sql: string, ...parameters: readonly SqlValue[]): readonly Row[] {
+    return this.#options.own.rows(sql, ...parameters);
   }
 
-  row(sql: string, ...cells: readonly SqlValue[]): Row | undefined {
-    return this.#options.own.row(sql, ...cells);
+  row(sql: string, ...parameters: readonly SqlValue[]): Row | undefined {
+    return this.#options.own.row(sql, ...parameters);
   }
 
-  change(sql: string, ...cells: readonly SqlValue[]): number {
-    const command = this.#entries.commandOf(sql, cells);
+  change(sql: string, ...parameters: readonly SqlValue[]): number {
+    const command = this.#entries.commandOf(sql, parameters);
     this.#changes.push(command);
     return this.#entries.run(command, this.#deferredChecks);
   }
@@ -201,38 +201,39 @@ export class ReplicatedTables implements Tables {
    * empty.
    * @throws if the log no longer has the missing entries
    */
-  async catchUp(to?: LogPosition): Promise<boolean> {
+  async catchUp(target?: LogPosition): Promise<boolean> {
     // A catch-up in progress may have started before that entry was written, so another one must follow.
-    if (to !== undefined) await this.#catchingUp?.catch(() => false);
-    this.#catchingUp ??= this.#catchUp(to).finally(() => {
+    if (target !== undefined) await this.#catchingUp?.catch(() => false);
+    this.#catchingUp ??= this.#catchUp(target).finally(() => {
       this.#catchingUp = undefined;
     });
     return this.#catchingUp;
   }
 
-  async #catchUp(to: LogPosition | undefined): Promise<boolean> {
-    if (to !== undefined && (await this.#replayTo(to))) return true;
+  async #catchUp(target: LogPosition | undefined): Promise<boolean> {
+    if (target !== undefined && (await this.#replayTo(target))) return true;
     const { copy, newest } = await this.#options.log.look();
-    let lost = 0;
-    if (newest === undefined || this.#hasApplied(newest)) lost = await this.#reconcileWhenAhead(newest);
+    let lostCount = 0;
+    if (newest === undefined || this.#hasApplied(newest)) lostCount = await this.#reconcileWhenAhead(newest);
     else await this.#syncFromLog(newest, copy);
-    const isInSync = copy !== undefined && this.position !== undefined && lost === 0;
-    this.#syncState = isInSync ? 'inSync' : { lost };
+    const isInSync = copy !== undefined && this.position !== undefined && lostCount === 0;
+    this.#syncState = isInSync ? 'inSync' : { lost: lostCount };
     return newest !== undefined;
   }
 
   /** Tries to reach a position by applying the next entries, without reading the log's state. */
-  async #replayTo(to: LogPosition): Promise<boolean> {
-    const own = this.position;
-    if (own === undefined || hasAllEntries(own, to)) return own !== undefined;
-    return hasAllEntries(to, own) && this.#applyUpTo({ at: 0, position: formatPosition(to) });
+  async #replayTo(target: LogPosition): Promise<boolean> {
+    const local = this.position;
+    if (local === undefined || hasAllEntries(local, target)) return local !== undefined;
+    return hasAllEntries(target, local) && this.#applyUpTo({ at: 0, position: formatPosition(target) });
   }
 
   /** Returns whether the local tables have everything up to this location. */
   #hasApplied({ at, position }: LogLocation): boolean {
-    const [own, theirs] = [this.position, parsePosition(position)];
-    if (theirs === undefined) return this.#appliedSeq() >= at;
-    return own !== undefined && hasAllEntries(own, theirs);
+    const local = this.position;
+    const logPosition = parsePosition(position);
+    if (logPosition === undefined) return this.#appliedSeq() >= at;
+    return local !== undefined && hasAllEntries(local, logPosition);
   }
 
   /**
@@ -240,22 +241,26 @@ export class ReplicatedTables implements Tables {
    * lost. If the log's sequence numbers were reset, the tables adopt the new ones.
    */
   async #reconcileWhenAhead(newest: LogLocation | undefined): Promise<number> {
-    const own = this.position;
+    const local = this.position;
     const at = newest?.at ?? 0;
-    if (this.#appliedSeq() > at) await this.#options.own.write(() => this.#setAppliedSeq(at, own));
-    return own === undefined ? 0 : countEntriesAhead(own, parsePosition(newest?.position) ?? { entry: 0, terms: [] });
+    if (this.#appliedSeq() > at) await this.#options.own.write(() => this.#setAppliedSeq(at, local));
+    return local === undefined
+      ? 0
+      : countEntriesAhead(local, parsePosition(newest?.position) ?? { entry: 0, terms: [] });
   }
 
   async #syncFromLog(newest: LogLocation, copy: LogSnapshot | undefined): Promise<void> {
-    const { onLost, own } = this.#options;
-    const [ours, theirs] = [this.position, parsePosition(newest.position)];
-    const isEarlier = theirs === undefined || (ours !== undefined && hasAllEntries(theirs, ours));
-    if (!isEarlier) await onLost?.(ours && countEntriesAhead(ours, theirs));
-    const canReplay = isEarlier && (copy === undefined || copy.at <= this.#appliedSeq());
+    const { onLost, own: local } = this.#options;
+    const localPosition = this.position;
+    const logPosition = parsePosition(newest.position);
+    const isPrefixOfLog =
+      logPosition === undefined || (localPosition !== undefined && hasAllEntries(logPosition, localPosition));
+    if (!isPrefixOfLog) await onLost?.(localPosition && countEntriesAhead(localPosition, logPosition));
+    const canReplay = isPrefixOfLog && (copy === undefined || copy.at <= this.#appliedSeq());
     if (!(canReplay && (await this.#applyUpTo(newest)))) {
       if (copy !== undefined) {
-        await own.restore(copy.pieces);
-        await own.write(() => this.#setAppliedSeq(copy.at, parsePosition(copy.position)));
+        await local.restore(copy.pieces);
+        await local.write(() => this.#setAppliedSeq(copy.at, parsePosition(copy.position)));
         this.#bytesSinceSnapshot = 0;
       }
       if (!this.#hasApplied(newest) && !(await this.#applyUpTo(newest)))
@@ -294,10 +299,10 @@ export class ReplicatedTables implements Tables {
 
   /** Writes a snapshot to the log, for nodes that are new or far behind. An empty log starts with a snapshot. */
   async putCopy(): Promise<void> {
-    const { log, onBroughtBack, own, random } = this.#options;
+    const { log, onBroughtBack, own: local, random } = this.#options;
     const position = this.position ?? nextPosition(undefined, random);
     if (this.position === undefined)
-      await own.write(() => this.#setAppliedSeq(Math.max(0, this.#appliedSeq()), position));
+      await local.write(() => this.#setAppliedSeq(Math.max(0, this.#appliedSeq()), position));
     const copy = this.copy();
     await log.putCopy({ at: this.#appliedSeq(), position: formatPosition(position), pieces: () => copy });
     if (typeof this.#syncState === 'object' && this.#syncState.lost > 0) onBroughtBack?.(this.#syncState.lost);
@@ -341,7 +346,7 @@ export class ReplicatedTables implements Tables {
         const { settlers, changes } = await this.#dryRun(writes);
         if (changes.length > 0) await this.#append(changes);
         void this.#waitUntilReplicated(changes).then(() => {
-          for (const one of settlers) one();
+          for (const settle of settlers) settle();
         });
       } catch (error) {
         for (const { reject } of writes) reject(error);
@@ -353,32 +358,32 @@ export class ReplicatedTables implements Tables {
   async #dryRun(writes: readonly PendingWrite[]) {
     const changes: SqlCommand[] = [];
     let settlers: (() => void)[] = [];
-    const all = (): never => {
-      settlers = writes.map((work) => this.#runOne(work, changes));
+    const runAllAndRollBack = (): never => {
+      settlers = writes.map((work) => this.#runInSavepoint(work, changes));
       throw dryRunRollback;
     };
-    await this.#options.own.write(all).catch((error: unknown) => {
+    await this.#options.own.write(runAllAndRollBack).catch((error: unknown) => {
       if (error !== dryRunRollback) throw error;
     });
     return { settlers, changes };
   }
 
   /** Runs one change, and rolls back only that change if it fails. */
-  #runOne({ run, resolve, reject }: PendingWrite, changes: SqlCommand[]): () => void {
-    const { own } = this.#options;
+  #runInSavepoint({ run, resolve, reject }: PendingWrite, changes: SqlCommand[]): () => void {
+    const { own: local } = this.#options;
     this.#changes = [];
     this.#deferredChecks = [];
-    own.change('SAVEPOINT part');
+    local.change('SAVEPOINT part');
     try {
       const value = run();
       for (const check of this.#deferredChecks) check();
       changes.push(...this.#changes);
       return () => resolve(value as never);
     } catch (error) {
-      own.change('ROLLBACK TO part');
+      local.change('ROLLBACK TO part');
       return () => reject(error);
     } finally {
-      own.change('RELEASE part');
+      local.change('RELEASE part');
     }
   }
 
@@ -395,10 +400,10 @@ export class ReplicatedTables implements Tables {
     const bytes = this.#entries.encode(changes);
     try {
       if (typeof this.#syncState === 'object') await this.putCopy();
-      const before = this.position;
-      const isOwnTerm = this.#term !== undefined && this.#term === termOf(before);
-      const next = nextPosition(before, isOwnTerm ? undefined : random);
-      this.#term = termOf(next);
+      const previousPosition = this.position;
+      const isOwnTerm = this.#term !== undefined && this.#term === lastTermId(previousPosition);
+      const next = nextPosition(previousPosition, isOwnTerm ? undefined : random);
+      this.#term = lastTermId(next);
       const position = formatPosition(next);
       const rejection = await this.#apply([{ at: await log.append(bytes, position), position, bytes }]);
       // Each change was valid by itself, but their combination is not.
@@ -437,4 +442,4 @@ export class ReplicatedTables implements Tables {
   }
 }
 
-const termOf = (position: LogPosition | undefined): string | undefined => position?.terms.at(-1)?.[0];
+const lastTermId = (position: LogPosition | undefined): string | undefined => position?.terms.at(-1)?.[0];

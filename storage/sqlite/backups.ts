@@ -15,7 +15,7 @@ const temporarySuffix = '.new';
 export interface Backups {
   /** Returns the names of the backups, sorted. */
   names(): readonly string[];
-  write(name: string, pieces: AsyncIterable<Uint8Array>): Promise<void>;
+  write(name: string, chunks: AsyncIterable<Uint8Array>): Promise<void>;
   read(name: string): AsyncIterable<Uint8Array>;
   /**
    * Opens a scratch copy of a backup, which may be read and changed. `close` deletes the copy.
@@ -32,22 +32,22 @@ export const openBackups = (folder: string, clock: Clock): Backups => ({
           .filter((name) => !name.includes(temporarySuffix))
           .sort()
       : [],
-  write: async (name, pieces) => {
+  write: async (name, chunks) => {
     mkdirSync(folder, { recursive: true, mode: ownerOnlyFolderMode });
     const file = join(folder, name);
-    await writeFile(`${file}${temporarySuffix}`, pieces, { mode: ownerOnlyFileMode, flush: true });
+    await writeFile(`${file}${temporarySuffix}`, chunks, { mode: ownerOnlyFileMode, flush: true });
     renameSync(`${file}${temporarySuffix}`, file);
     syncFolder(folder);
   },
   read: (name) => createReadStream(join(folder, name)),
   open: async (name, schema) => {
-    const opened = join(folder, 'opened');
+    const scratchFile = join(folder, 'opened');
     // This also removes a copy left behind by a killed process.
-    const remove = (): void => removeTempCopy(opened);
+    const remove = (): void => removeTempCopy(scratchFile);
     remove();
     try {
-      await writeFile(tempCopyPath(opened), createReadStream(join(folder, name)), { mode: ownerOnlyFileMode });
-      const tables = openTables(tempCopyPath(opened), { clock, schema });
+      await writeFile(tempCopyPath(scratchFile), createReadStream(join(folder, name)), { mode: ownerOnlyFileMode });
+      const tables = openTables(tempCopyPath(scratchFile), { clock, schema });
       const close = tables.close.bind(tables);
       return Object.assign(tables, {
         close: () => {

@@ -16,13 +16,13 @@ export class BulkFile implements BulkStorage {
   write(offset: number, parts: readonly Uint8Array[]): void {
     const bytes = parts.reduce((sum, { length }) => sum + length, 0);
     this.#withFile((file) => {
-      let written = writevSync(file, parts, offset);
-      if (written < bytes) {
+      let writtenBytes = writevSync(file, parts, offset);
+      if (writtenBytes < bytes) {
         // A signal or a nearly full disk can cause a short write.
-        const rest = Buffer.concat(parts).subarray(written);
-        written += writevSync(file, [rest], offset + written);
+        const rest = Buffer.concat(parts).subarray(writtenBytes);
+        writtenBytes += writevSync(file, [rest], offset + writtenBytes);
       }
-      if (written < bytes)
+      if (writtenBytes < bytes)
         throw new StoreError('STORE_FULL', this.#path, 'the disk is full; the partly written data is not in use');
       fdatasyncSync(file);
     });
@@ -30,8 +30,8 @@ export class BulkFile implements BulkStorage {
 
   read(offset: number, length: number): Uint8Array {
     const bytes = new Uint8Array(length);
-    const read = this.#withFile((file) => readSync(file, bytes, 0, length, offset));
-    return bytes.subarray(0, read);
+    const readBytes = this.#withFile((file) => readSync(file, bytes, 0, length, offset));
+    return bytes.subarray(0, readBytes);
   }
 
   close(): void {

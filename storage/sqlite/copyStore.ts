@@ -73,7 +73,7 @@ const removeCopy = (directory: string): void => {
 const logHeaderBytes = 32;
 
 /** The header changes when SQLite starts to overwrite the log, which happens some time after the checkpoint. */
-const logHeaderOf = (file: string): string => {
+const readLogHeader = (file: string): string => {
   if (!existsSync(`${file}-wal`)) return '';
   const header = Buffer.alloc(logHeaderBytes);
   const descriptor = openSync(`${file}-wal`, 'r');
@@ -98,20 +98,20 @@ const requestPause = (file: string): boolean => {
 const copyConsistently = (file: string, copy: string): void => {
   const fingerprint = (): string => {
     const { mtimeNs, size } = statSync(file, { bigint: true });
-    return `${mtimeNs} ${size} ${logHeaderOf(file)}`;
+    return `${mtimeNs} ${size} ${readLogHeader(file)}`;
   };
-  let isRequested = false;
+  let isPauseRequested = false;
   try {
-    for (let tries = 0; tries < attemptsMax; tries++) {
-      isRequested = requestPause(file);
+    for (let attempt = 0; attempt < attemptsMax; attempt++) {
+      isPauseRequested = requestPause(file);
       for (const suffix of journalSuffixes) rmSync(copy + suffix, { force: true });
-      const before = fingerprint();
+      const fingerprintBefore = fingerprint();
       copyFileSync(file, copy);
       for (const suffix of journalSuffixes) if (existsSync(file + suffix)) copyFileSync(file + suffix, copy + suffix);
-      if (fingerprint() === before) return;
+      if (fingerprint() === fingerprintBefore) return;
     }
   } finally {
-    if (isRequested) rmSync(pauseRequestPath(file), { force: true });
+    if (isPauseRequested) rmSync(pauseRequestPath(file), { force: true });
   }
   throw new StoreError('STORE_FAILED', file, 'it changes too often to be copied consistently: try again later');
 };

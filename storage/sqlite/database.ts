@@ -101,15 +101,15 @@ export interface SchemaHooks {
  * Opens a file, creating it with mode 0600 if necessary. Its folder must exist.
  * @throws StoreError
  */
-export const openSqlite = (file: string, contents: SchemaHooks): Database.Database => {
+export const openSqlite = (file: string, schema: SchemaHooks): Database.Database => {
   try {
     if (file !== ':memory:') {
       createIfMissing(file);
       // The marker is removed only after the file has been written, so it must be checked before the size.
-      if (existsSync(creationMarkerPath(file))) finishCreating(file, contents);
+      if (existsSync(creationMarkerPath(file))) finishCreating(file, schema);
       else checkSize(file);
     }
-    return connect(file, 'WAL', contents);
+    return connect(file, 'WAL', schema);
   } catch (error) {
     throw error instanceof IsochronError ? error : toStoreError(file, error);
   }
@@ -144,8 +144,8 @@ const createIfMissing = (file: string): void => {
 };
 
 /** Creates the tables without a write-ahead log, so that the main file is complete before the marker is removed. */
-const finishCreating = (file: string, contents: SchemaHooks): void => {
-  const db = connect(file, 'DELETE', contents);
+const finishCreating = (file: string, schema: SchemaHooks): void => {
+  const db = connect(file, 'DELETE', schema);
   try {
     rmSync(creationMarkerPath(file), { force: true });
     syncFolder(dirname(file));
@@ -210,16 +210,16 @@ export const isInUse = (file: string): boolean => {
   }
 };
 
-const connect = (file: string, journal: 'DELETE' | 'WAL', contents: SchemaHooks): Database.Database => {
+const connect = (file: string, journal: 'DELETE' | 'WAL', schema: SchemaHooks): Database.Database => {
   const db = lock(file);
   try {
     const isNew = queryValues(db, 'SELECT count(*) FROM sqlite_schema')[0] === 0;
-    if (!isNew) contents.check(db);
+    if (!isNew) schema.check(db);
     db.pragma(`journal_mode = ${journal}`);
     db.pragma('synchronous = FULL');
     // On macOS, only this setting flushes the disk's write cache. It has no effect elsewhere.
     db.pragma('fullfsync = ON');
-    contents.complete(db, isNew);
+    schema.complete(db, isNew);
     if (journal === 'WAL') claimFile(file, db);
     return db;
   } catch (error) {
@@ -245,12 +245,12 @@ export const truncateWal = (file: string, db: Database.Database): void => {
 /**
  * Closes the connection. Returns false if the file stays locked until the process exits, because SQLite releases the
  * lock only after a checkpoint, which a full disk prevents.
- * @param isOurs whether the file may be modified to release the lock
+ * @param mayModify whether the file may be modified to release the lock
  */
-export const closeDatabase = (db: Database.Database, isOurs = true): boolean => {
+export const closeDatabase = (db: Database.Database, mayModify = true): boolean => {
   if (!releaseFile(db)) return false;
   try {
-    if (isOurs) db.pragma('journal_mode = DELETE');
+    if (mayModify) db.pragma('journal_mode = DELETE');
     db.pragma('locking_mode = NORMAL');
     queryValues(db, 'SELECT count(*) FROM sqlite_schema');
     return true;
@@ -268,8 +268,8 @@ export const closeDatabase = (db: Database.Database, isOurs = true): boolean => 
 export const tempCopyPath = (file: string): string => `${file}.new`;
 
 export const removeTempCopy = (file: string): void => {
-  for (const end of ['', '-wal', '-journal', '-owner']) {
-    const part = `${tempCopyPath(file)}${end}`;
+  for (const suffix of ['', '-wal', '-journal', '-owner']) {
+    const part = `${tempCopyPath(file)}${suffix}`;
     if (!existsSync(part)) continue;
     // Truncate first, because libsql may still have the file open, which would keep its disk space allocated.
     truncateSync(part);
@@ -281,9 +281,9 @@ export const removeTempCopy = (file: string): void => {
  * Atomically replaces a file whose write-ahead log is empty. This needs a POSIX system, because libsql may still have
  * both files open. Only cluster nodes and folder sync replace files.
  */
-export const replaceFile = (draft: string, file: string): void => {
+export const replaceFile = (tempFile: string, file: string): void => {
   rmSync(`${file}-wal`, { force: true });
-  renameSync(draft, file);
+  renameSync(tempFile, file);
   syncFolder(dirname(file));
 };
 
@@ -304,7 +304,8 @@ const syncData = (file: number): Promise<void> => promisify(fdatasync)(file);
 
 export const openDescriptors = (file: string): SqliteDescriptors | undefined => {
   if (file === ':memory:') return undefined;
-  const [database, log] = [openSync(file, 'r'), openSync(`${file}-wal`, 'r+')];
+  const database = openSync(file, 'r');
+  const log = openSync(`${file}-wal`, 'r+');
   let syncing: Promise<void> | undefined;
   return {
     file: database,

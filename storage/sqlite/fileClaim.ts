@@ -22,13 +22,13 @@ import { StoreError } from '../errors.ts';
 
 const claims = new Map<Database.Database, FileClaim>();
 /** Closing or collecting one of these connections would checkpoint its outdated log into another owner's file. */
-const abandoned: Database.Database[] = [];
+const abandonedConnections: Database.Database[] = [];
 
 const ownerPathOf = (file: string): string => `${file}-owner`;
 
-const identityOf = (path: string): string | undefined => {
-  const found = statSync(path, { bigint: true, throwIfNoEntry: false });
-  return found && `${found.dev} ${found.ino}`;
+const readFileIdentity = (path: string): string | undefined => {
+  const stats = statSync(path, { bigint: true, throwIfNoEntry: false });
+  return stats && `${stats.dev} ${stats.ino}`;
 };
 
 /** Whether a live process is known to own the file. Neither a reused process id nor a copied owner file matches. */
@@ -36,8 +36,8 @@ export const hasLiveOwner = (file: string): boolean => {
   try {
     const path = ownerPathOf(realpathSync(file));
     const [pid, descriptor] = readFileSync(path, 'utf8').split(' ').map(Number);
-    const held = identityOf(`/proc/${pid}/fd/${descriptor}`);
-    return held !== undefined && held === identityOf(path);
+    const descriptorIdentity = readFileIdentity(`/proc/${pid}/fd/${descriptor}`);
+    return descriptorIdentity !== undefined && descriptorIdentity === readFileIdentity(path);
   } catch {
     // There is no owner file, or its process may not be inspected, so SQLite's lock decides.
     return false;
@@ -71,18 +71,18 @@ class FileClaim {
     this.#db = db;
     this.#ownerDescriptor = createOwnerFile(ownerPathOf(file));
     this.#logDescriptor = openSync(`${file}-wal`, 'r+');
-    this.#identities = new Map([file, `${file}-wal`, ownerPathOf(file)].map((path) => [path, identityOf(path)]));
+    this.#identities = new Map([file, `${file}-wal`, ownerPathOf(file)].map((path) => [path, readFileIdentity(path)]));
   }
 
   findLoss(): StoreError | undefined {
     if (this.#loss !== undefined) return this.#loss;
     try {
-      const path = [...this.#identities.keys()].find((claimed) => !this.#isInPlace(claimed));
+      const path = [...this.#identities.keys()].find((claimedPath) => !this.#isInPlace(claimedPath));
       if (path === undefined) return undefined;
       const reason = `${path} was deleted or replaced while the store was open, so nothing more can be stored`;
       const loss = new StoreError('STORE_FAILED', this.file, `${reason}; restart this process`);
       // An unmounted disk may return. The owner file then shows whether another process has opened the store meanwhile.
-      if (identityOf(this.file) === undefined && this.#ownerDescriptor !== undefined) return loss;
+      if (readFileIdentity(this.file) === undefined && this.#ownerDescriptor !== undefined) return loss;
       this.#loss = loss;
       // If only the log is gone, its acknowledged writes can still be saved through the open descriptor.
       if (this.#ownsFile) this.#db.exec('PRAGMA wal_checkpoint(TRUNCATE)');
@@ -94,7 +94,7 @@ class FileClaim {
 
   release(): boolean {
     const ownsFile = this.#ownsFile;
-    if (!ownsFile) abandoned.push(this.#db);
+    if (!ownsFile) abandonedConnections.push(this.#db);
     // SQLite would otherwise checkpoint the deleted log when the process exits.
     if (!ownsFile && fstatSync(this.#logDescriptor).nlink === 0) ftruncateSync(this.#logDescriptor);
     if (this.#isInPlace(ownerPathOf(this.file))) rmSync(ownerPathOf(this.file), { force: true });
@@ -111,7 +111,7 @@ class FileClaim {
   }
 
   #isInPlace(path: string): boolean {
-    return identityOf(path) === this.#identities.get(path);
+    return readFileIdentity(path) === this.#identities.get(path);
   }
 }
 
@@ -131,7 +131,7 @@ export const releaseFile = (db: Database.Database): boolean => {
     return claim?.release() ?? true;
   } catch {
     // Closing never fails. On a broken or read-only disk, the next process replaces the owner file.
-    return !abandoned.includes(db);
+    return !abandonedConnections.includes(db);
   } finally {
     claim?.closeDescriptors();
   }

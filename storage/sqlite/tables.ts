@@ -58,7 +58,7 @@ const settleAll = (changes: readonly UnsyncedChange[], loss: StoreError | undefi
 class SqliteTables implements Tables {
   readonly #file: string;
   readonly #options: TablesOptions;
-  #opened: OpenedTables | undefined;
+  #connection: OpenedTables | undefined;
   #queuedWork: QueuedWork[] = [];
   #unsyncedChanges: UnsyncedChange[] = [];
   #isSyncing = false;
@@ -73,22 +73,22 @@ class SqliteTables implements Tables {
   constructor(file: string, options: TablesOptions) {
     this.#file = file;
     this.#options = options;
-    this.#opened = openTablesFile(file, options.schema);
+    this.#connection = openTablesFile(file, options.schema);
     this.#tempCopies = new TempCopies(file, options.schema);
   }
 
-  rows(sql: string, ...cells: readonly SqlValue[]): readonly Row[] {
-    return this.#withDatabase((opened) => cachedQuery(opened, sql).all(cells) as readonly Row[]);
+  rows(sql: string, ...parameters: readonly SqlValue[]): readonly Row[] {
+    return this.#withDatabase((connection) => cachedQuery(connection, sql).all(parameters) as readonly Row[]);
   }
 
-  row(sql: string, ...cells: readonly SqlValue[]): Row | undefined {
-    return this.#withDatabase((opened) => cachedQuery(opened, sql).get(cells) as Row | undefined);
+  row(sql: string, ...parameters: readonly SqlValue[]): Row | undefined {
+    return this.#withDatabase((connection) => cachedQuery(connection, sql).get(parameters) as Row | undefined);
   }
 
-  change(sql: string, ...cells: readonly SqlValue[]): number {
+  change(sql: string, ...parameters: readonly SqlValue[]): number {
     this.#isDirty = true;
-    if (this.#opened?.db.inTransaction === false) checkFileClaim(this.#opened.db);
-    return this.#withDatabase((opened) => cachedStatement(opened, sql).run(cells).changes);
+    if (this.#connection?.db.inTransaction === false) checkFileClaim(this.#connection.db);
+    return this.#withDatabase((connection) => cachedStatement(connection, sql).run(parameters).changes);
   }
 
   async write<T>(run: () => T): Promise<T> {
@@ -102,51 +102,51 @@ class SqliteTables implements Tables {
     if (this.#latestSnapshot?.isRead || this.#phase === 'syncFailed' || this.#phase === 'recovering')
       throw new StoreError('STORE_LOCKED', this.#file, 'another copy is being written; try again in a moment');
     // With checkpoints disabled, changes go only to the write-ahead log, so the main file can be copied.
-    const opened = this.#withDatabase((found) => {
-      found.db.pragma('wal_autocheckpoint = 0');
-      truncateWal(this.#file, found.db);
-      return found;
+    const connection = this.#withDatabase((result) => {
+      result.db.pragma('wal_autocheckpoint = 0');
+      truncateWal(this.#file, result.db);
+      return result;
     });
     const copy = { isRead: false };
     this.#latestSnapshot = copy;
-    return this.#readChunks(opened, copy);
+    return this.#readChunks(connection, copy);
   }
 
-  async *#readChunks(opened: OpenedTables, copy: { isRead: boolean }): AsyncIterable<Uint8Array> {
+  async *#readChunks(connection: OpenedTables, copy: { isRead: boolean }): AsyncIterable<Uint8Array> {
     if (this.#latestSnapshot !== copy)
       throw new StoreError('STORE_LOCKED', this.#file, 'this copy was superseded by a newer one');
     copy.isRead = true;
     try {
-      yield* readChunks(opened.disk?.file);
-      if (this.#opened !== opened) throw closedError(this.#file);
+      yield* readChunks(connection.disk?.file);
+      if (this.#connection !== connection) throw closedError(this.#file);
     } finally {
       this.#latestSnapshot = undefined;
-      if (this.#opened === opened) opened.db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
+      if (this.#connection === connection) connection.db.pragma(`wal_autocheckpoint = ${checkpointPages}`);
     }
   }
 
   restore(copy: () => AsyncIterable<Uint8Array>): Promise<void> {
-    return this.#tempCopies.use({ '': copy() }, (draft) => this.#replaceWith(draft));
+    return this.#tempCopies.use({ '': copy() }, (tempFile) => this.#replaceWith(tempFile));
   }
 
   checkCopy(copy: AsyncIterable<Uint8Array>): Promise<void> {
     return this.#tempCopies.use({ '': copy }, () => undefined);
   }
 
-  #replaceWith(draft: string): void {
+  #replaceWith(tempFile: string): void {
     // Do this first, so that the old file stays open and in use if the disk is full.
     this.#withDatabase(({ db }) => truncateWal(this.#file, db));
     this.#closeFile();
-    replaceFile(draft, this.#file);
+    replaceFile(tempFile, this.#file);
     this.#withDatabase(() => undefined);
   }
 
   async findDamage(): Promise<string | undefined> {
     // The integrity check blocks this thread, so warm the page cache asynchronously first.
-    const { disk } = this.#withDatabase((opened) => opened);
+    const { disk } = this.#withDatabase((connection) => connection);
     if (disk !== undefined) for await (const _ of readChunks(disk.file));
-    const [found] = this.rows('PRAGMA integrity_check(1)');
-    return found?.[0] === 'ok' ? undefined : String(found?.[0]);
+    const [result] = this.rows('PRAGMA integrity_check(1)');
+    return result?.[0] === 'ok' ? undefined : String(result?.[0]);
   }
 
   close(): void {
@@ -158,9 +158,9 @@ class SqliteTables implements Tables {
   }
 
   #closeFile(): void {
-    if (this.#opened === undefined) return;
-    const { db, disk } = this.#opened;
-    this.#opened = undefined;
+    if (this.#connection === undefined) return;
+    const { db, disk } = this.#connection;
+    this.#connection = undefined;
     const loss = findFileLoss(db);
     // Closing flushes the whole write-ahead log to disk, so every change is durable.
     const isUnlocked = closeDatabase(db);
@@ -177,12 +177,12 @@ class SqliteTables implements Tables {
     try {
       this.#withDatabase(({ db }) => checkFileClaim(db));
       this.#exec('BEGIN IMMEDIATE');
-      const written = batch.map((work) => ({ settle: this.#runOne(work), reject: work.reject }));
+      const changes = batch.map((work) => ({ settle: this.#runInSavepoint(work), reject: work.reject }));
       this.#exec('COMMIT');
-      this.#unsyncedChanges.push(...written);
+      this.#unsyncedChanges.push(...changes);
       void this.#sync();
     } catch (error) {
-      if (this.#opened?.db.inTransaction) this.#opened.db.exec('ROLLBACK');
+      if (this.#connection?.db.inTransaction) this.#connection.db.exec('ROLLBACK');
       for (const { reject } of batch) reject(error);
     }
   }
@@ -192,16 +192,16 @@ class SqliteTables implements Tables {
     if (this.#isSyncing) return;
     this.#isSyncing = true;
     while (this.#unsyncedChanges.length > 0) {
-      const written = this.#unsyncedChanges;
+      const changes = this.#unsyncedChanges;
       this.#unsyncedChanges = [];
       const isChanged = this.#isDirty;
       this.#isDirty = false;
       try {
-        if (isChanged) await this.#opened?.disk?.sync();
-        settleAll(written, this.#opened && findFileLoss(this.#opened.db));
+        if (isChanged) await this.#connection?.disk?.sync();
+        settleAll(changes, this.#connection && findFileLoss(this.#connection.db));
         if (isChanged) this.#scheduleWalTruncation();
       } catch (error) {
-        this.#onSyncFailed(toStoreError(this.#file, error), written);
+        this.#onSyncFailed(toStoreError(this.#file, error), changes);
       }
     }
     this.#isSyncing = false;
@@ -209,14 +209,14 @@ class SqliteTables implements Tables {
 
   /** Schedules a truncation, because deleted secret shares must not stay readable in the write-ahead log. */
   #scheduleWalTruncation(): void {
-    if (this.#isTruncationScheduled || this.#opened?.disk === undefined) return;
+    if (this.#isTruncationScheduled || this.#connection?.disk === undefined) return;
     this.#isTruncationScheduled = true;
     this.#options.clock.after(walTruncateDelayMs, () => {
       this.#isTruncationScheduled = false;
-      if (this.#opened === undefined || this.#phase !== 'healthy') return;
+      if (this.#connection === undefined || this.#phase !== 'healthy') return;
       if (this.#latestSnapshot !== undefined) return this.#scheduleWalTruncation();
       try {
-        truncateWal(this.#file, this.#opened.db);
+        truncateWal(this.#file, this.#connection.db);
       } catch {
         // If the disk is full, the next change fails too and reports it.
       }
@@ -227,9 +227,9 @@ class SqliteTables implements Tables {
    * Rejects all unsynced changes and starts recovery. After a failed sync, it is unknown which pages of the write-ahead
    * log are on disk, and later changes depend on those pages.
    */
-  #onSyncFailed(error: StoreError, written: readonly UnsyncedChange[]): void {
+  #onSyncFailed(error: StoreError, changes: readonly UnsyncedChange[]): void {
     if (this.#phase === 'healthy') this.#phase = 'syncFailed';
-    for (const { reject } of [...written, ...this.#unsyncedChanges.splice(0)]) reject(error);
+    for (const { reject } of [...changes, ...this.#unsyncedChanges.splice(0)]) reject(error);
     this.#options.log?.error('store_failed', { code: error.code, error: error.message });
     void this.#recover();
   }
@@ -240,18 +240,18 @@ class SqliteTables implements Tables {
   async #recover(): Promise<void> {
     if (this.#phase !== 'syncFailed') return;
     this.#phase = 'recovering';
-    let next: TablesPhase = 'syncFailed';
+    let nextPhase: TablesPhase = 'syncFailed';
     try {
-      const { disk } = this.#withDatabase((opened) => opened);
+      const { disk } = this.#withDatabase((connection) => connection);
       const parts = { '': readChunks(disk?.file), '-wal': readChunks(disk?.log) };
-      await this.#tempCopies.use(parts, (draft) => this.#replaceWith(draft));
-      next = 'healthy';
+      await this.#tempCopies.use(parts, (tempFile) => this.#replaceWith(tempFile));
+      nextPhase = 'healthy';
       this.#options.log?.info('store_recovered', { file: this.#file });
     } catch (error) {
       for (const { reject } of this.#queuedWork.splice(0)) reject(error);
     }
     // The tables may have been closed in the meantime.
-    if (this.#phase === 'recovering') this.#phase = next;
+    if (this.#phase === 'recovering') this.#phase = nextPhase;
     if (this.#queuedWork.length > 0) this.#commit();
   }
 
@@ -259,7 +259,7 @@ class SqliteTables implements Tables {
    * Runs one change, and rolls back only that change if it fails. Returns a function that notifies the caller after the
    * commit.
    */
-  #runOne({ run, resolve, reject }: QueuedWork): () => void {
+  #runInSavepoint({ run, resolve, reject }: QueuedWork): () => void {
     this.#exec('SAVEPOINT work');
     try {
       const value = run();
@@ -267,7 +267,7 @@ class SqliteTables implements Tables {
       return () => resolve(value as never);
     } catch (error) {
       // A full disk has already rolled back the whole transaction.
-      if (!this.#opened?.db.inTransaction) throw error;
+      if (!this.#connection?.db.inTransaction) throw error;
       this.#exec('ROLLBACK TO work');
       this.#exec('RELEASE work');
       return () => reject(error);
@@ -275,15 +275,15 @@ class SqliteTables implements Tables {
   }
 
   #exec(sql: string): void {
-    this.#withDatabase((opened) => cachedStatement(opened, sql).run([]));
+    this.#withDatabase((connection) => cachedStatement(connection, sql).run([]));
   }
 
-  #withDatabase<T>(work: (opened: OpenedTables) => T): T {
+  #withDatabase<T>(work: (connection: OpenedTables) => T): T {
     if (this.#phase === 'closed') throw closedError(this.#file);
     try {
       // After a restore, the disk may have been too full to reopen the file.
-      this.#opened ??= openTablesFile(this.#file, this.#options.schema);
-      return work(this.#opened);
+      this.#connection ??= openTablesFile(this.#file, this.#options.schema);
+      return work(this.#connection);
     } catch (error) {
       throw toStoreError(this.#file, error);
     }
@@ -298,17 +298,17 @@ export const openTables = (file: string, options: TablesOptions): Tables => new 
 
 /** Caches a node's open tables. A restarted actor gets the existing connection, because only one may hold a file. */
 export class NodeTables {
-  readonly #fileOf: (name: string) => string;
+  readonly #pathFor: (name: string) => string;
   readonly #options: Omit<TablesOptions, 'schema'>;
   readonly #openTables = new Map<string, Tables>();
 
-  constructor(fileOf: (name: string) => string, clock: Clock, log?: TablesOptions['log']) {
-    this.#fileOf = fileOf;
+  constructor(pathFor: (name: string) => string, clock: Clock, log?: TablesOptions['log']) {
+    this.#pathFor = pathFor;
     this.#options = log === undefined ? { clock } : { clock, log };
   }
 
   readonly open: OpenTables = (name, schema) => {
-    const tables = this.#openTables.get(name) ?? openTables(this.#fileOf(name), { ...this.#options, schema });
+    const tables = this.#openTables.get(name) ?? openTables(this.#pathFor(name), { ...this.#options, schema });
     this.#openTables.set(name, tables);
     return tables;
   };

@@ -28,9 +28,9 @@ export interface OpenedTables {
 }
 
 export const cachedStatement = ({ db, statements }: OpenedTables, sql: string): Database.Statement => {
-  const known = statements.get(sql) ?? db.prepare(sql);
-  statements.set(sql, known);
-  return known;
+  const statement = statements.get(sql) ?? db.prepare(sql);
+  statements.set(sql, statement);
+  return statement;
 };
 
 /** Returns a prepared statement that yields each row as an array of columns. */
@@ -89,27 +89,27 @@ export class TempCopies {
    * Writes a copy next to the file, validates it, and passes its path to `consume`. `parts` holds its files by name
    * suffix.
    */
-  use(parts: Readonly<Record<string, AsyncIterable<Uint8Array>>>, consume: (draft: string) => void): Promise<void> {
-    const done = this.#lastOperation.then(() => this.#write(parts, consume));
-    this.#lastOperation = done.catch(() => undefined);
-    return done;
+  use(parts: Readonly<Record<string, AsyncIterable<Uint8Array>>>, consume: (tempFile: string) => void): Promise<void> {
+    const operation = this.#lastOperation.then(() => this.#write(parts, consume));
+    this.#lastOperation = operation.catch(() => undefined);
+    return operation;
   }
 
   async #write(
     parts: Readonly<Record<string, AsyncIterable<Uint8Array>>>,
-    consume: (draft: string) => void,
+    consume: (tempFile: string) => void,
   ): Promise<void> {
-    const draft = tempCopyPath(this.#file);
+    const tempFile = tempCopyPath(this.#file);
     try {
-      for (const [suffix, pieces] of Object.entries(parts))
-        await writeFile(`${draft}${suffix}`, pieces, { mode: ownerOnlyFileMode, flush: true });
-      const db = openSqlite(draft, createSchemaHooks(draft, this.#schema));
-      const found = queryValues(db, 'PRAGMA quick_check(1)')[0];
+      for (const [suffix, chunks] of Object.entries(parts))
+        await writeFile(`${tempFile}${suffix}`, chunks, { mode: ownerOnlyFileMode, flush: true });
+      const db = openSqlite(tempFile, createSchemaHooks(tempFile, this.#schema));
+      const checkResult = queryValues(db, 'PRAGMA quick_check(1)')[0];
       if (!closeDatabase(db)) throw new StoreError('STORE_FULL', this.#file, 'the disk is full; nothing has changed');
-      if (found !== 'ok') throwUnusableFile(draft, String(found));
-      consume(draft);
+      if (checkResult !== 'ok') throwUnusableFile(tempFile, String(checkResult));
+      consume(tempFile);
     } catch (error) {
-      if (error instanceof StoreError && error.details.file === draft)
+      if (error instanceof StoreError && error.details.file === tempFile)
         throw new StoreError(error.code, this.#file, `the copy cannot be used: ${error.message}`, error);
       // The copy may be streamed from a remote source, whose errors are passed on unchanged.
       throw error instanceof IsochronError ? error : toStoreError(this.#file, error);

@@ -45,7 +45,8 @@ export const openRestate = async (directory: string): Promise<Carts & { restart(
   const startService = () =>
     startProcess(directory, process.execPath, [modulePath('systems/restateService'), String(servicePort)]);
   let service = startService();
-  const [admin, ingress] = [httpClient(adminPort), httpClient(ingressPort)];
+  const admin = httpClient(adminPort);
+  const ingress = httpClient(ingressPort);
   const register = () => admin('/deployments', { uri: `http://127.0.0.1:${servicePort}` });
   await retry('Restate to register the service', register, 250);
   await retry('Restate to accept requests', () => ingress('/cart/probe/read'), 250);

@@ -26,8 +26,8 @@ import type { DeadLetterStore } from './deadLetters.ts';
 import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
-import type { TimeSlices } from './timeSlices.ts';
 import { commitWaiterOf, runTask, settle, type Task } from './task.ts';
+import type { TimeSlices } from './timeSlices.ts';
 
 /** `error` is the message of what the actor threw. */
 export type DispatchResult = {
@@ -100,7 +100,7 @@ export class Activation<R extends Runner> {
   #pause: Deferred<void> | undefined;
   /** Whether a batch has been handled without killing this process. */
   #hasSurvivedBatch = false;
-  /** Ends this activation's turn on probation. */
+  /** Lets the next suspected poison message run (see `Probation`). */
   #releaseProbationLock: (() => void) | undefined;
 
   constructor(options: ActivationOptions<R>) {
@@ -121,7 +121,7 @@ export class Activation<R extends Runner> {
     const { id, host, ownership } = this.#options;
     const { clock, fence } = ownership;
     const { random, tracing } = host.world;
-    const mayLeave = (): boolean => !this.hasEnded && ownership.isHeld;
+    const maySend = (): boolean => !this.hasEnded && ownership.isHeld;
     // An effect may be in the middle of several writes, so the commit waits for the current work to finish.
     const onChange = (): void => {
       // A running loop commits every change before it ends.
@@ -132,7 +132,7 @@ export class Activation<R extends Runner> {
       key,
       ownership,
       onChange,
-      outbox: { clock, random, tracing, reach: host.reach, maySend: mayLeave, fence },
+      outbox: { clock, random, tracing, reach: host.reach, maySend, fence },
     };
   }
 
@@ -164,20 +164,20 @@ export class Activation<R extends Runner> {
     });
   }
 
-  /** A retry would fail in the same way, and would repeat the event's effects. */
+  /** Turns the events into dead letters. A retry would make the record too large again, and repeat their effects. */
   async #rejectOversized(batch: Batch, error: RecordTooLargeError): Promise<readonly EventOutcome[]> {
     const { host, id } = this.#options;
     host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
     const reason = 'crashed' as const;
-    const letters = batch.events.map((event, index) => ({
+    const deadLetters = batch.events.map((event, index) => ({
       event,
       id: eventIdOf(batch, index),
       reason,
       error: error.message,
     }));
-    for (const { event } of letters) host.undelivered(event, reason);
-    if (!isResentDeadLetter(batch.sender)) await this.#storeDeadLetters(letters);
-    return letters.map(() => reason);
+    for (const { event } of deadLetters) host.undelivered(event, reason);
+    if (!isResentDeadLetter(batch.sender)) await this.#storeDeadLetters(deadLetters);
+    return deadLetters.map(() => reason);
   }
 
   async #loop(): Promise<void> {
@@ -259,8 +259,8 @@ export class Activation<R extends Runner> {
   #handle(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const loading = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
     if (loading !== undefined) return loading.then(() => this.#whenActive()).then(() => this.#handle(runner, batch));
-    const earlier = runner.record.outcomesOf(batch.sender, batch.number);
-    if (earlier !== undefined) return earlier;
+    const storedOutcomes = runner.record.outcomesOf(batch.sender, batch.number);
+    if (storedOutcomes !== undefined) return storedOutcomes;
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
     // The loop runs in the context of whichever sender started it, so tasks that start here need the right one.
@@ -285,19 +285,19 @@ export class Activation<R extends Runner> {
     const { host, ownership } = this.#options;
     const { record } = runner;
     const { sender, number, events, origins = [], settled = [], fences = {} } = batch;
-    const known = origins.length === 0 ? undefined : record.origins;
-    known?.check(fences);
-    const isNew = known?.areNew(origins) ?? [];
+    const deduplication = origins.length === 0 ? undefined : record.origins;
+    deduplication?.check(fences);
+    const isNew = deduplication?.areNew(origins) ?? [];
     const isSuspect = batch.isRepeated === true || (ownership.followsCrash && !this.#hasSurvivedBatch);
-    const before = isSuspect ? this.checkpoint(runner) : undefined;
+    const checkpoint = isSuspect ? this.checkpoint(runner) : undefined;
     const outcomes = events.map((): EventOutcome => true);
-    const letters: FailedEvent[] = [];
+    const deadLetters: FailedEvent[] = [];
     const results = batch.wantsResults === true ? events.map((): EventResult => ({})) : undefined;
     const dispatched = forEachSequentially(events, (event, index) => {
       if (isNew[index] === false) return;
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatch(runner, event, id, batch, index);
-      const attempt = before === undefined ? run() : this.#markOrQuarantine(runner, event, id, before, run);
+      const attempt = checkpoint === undefined ? run() : this.#markOrQuarantine(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
         const { outcome, error, result }: DispatchResult =
           (dispatch.outcome === false && lostEventResult(host.definition.machine, batch, index)) || dispatch;
@@ -307,19 +307,23 @@ export class Activation<R extends Runner> {
         if (results !== undefined && result !== undefined) results[index] = result;
         if (typeof outcome !== 'string') return undefined;
         host.undelivered(event, outcome);
-        letters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
-        if (outcome !== 'invalid' || known === undefined) return undefined;
-        return this.#storeBeforeContinuing(record, letters.splice(0), origins.slice(0, index));
+        deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
+        if (outcome !== 'invalid' || deduplication === undefined) return undefined;
+        return this.#storeBeforeContinuing(record, deadLetters.splice(0), origins.slice(0, index));
       });
     });
     return andThen(dispatched, () => {
       this.#hasSurvivedBatch = true;
-      known?.note(origins, settled.concat(host.senderSweep.takeSettled(this.#options.id, known)), fences);
+      deduplication?.note(
+        origins,
+        settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
+        fences,
+      );
       // A dead letter that fails again stays as it is, so that it can be resent once more.
       if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
       const handled = { number, atMs: ownership.clock.now(), ...encodeOutcomes(outcomes) };
       record.noteBatch(sender, handled, results, batch.fingerprint);
-      return letters.length === 0 ? outcomes : this.#storeDeadLetters(letters).then(() => outcomes);
+      return deadLetters.length === 0 ? outcomes : this.#storeDeadLetters(deadLetters).then(() => outcomes);
     });
   }
 
@@ -329,12 +333,12 @@ export class Activation<R extends Runner> {
    */
   async #storeBeforeContinuing(
     record: ActorRecord,
-    letters: readonly FailedEvent[],
+    deadLetters: readonly FailedEvent[],
     handled: readonly EventOrigin[],
   ): Promise<void> {
     const { host, token } = this.#options;
     record.origins.note(handled);
-    await host.deadLetters.addOrThrow(token, record.key, letters);
+    await host.deadLetters.addOrThrow(token, record.key, deadLetters);
     await this.#whenActive();
   }
 
@@ -343,7 +347,7 @@ export class Activation<R extends Runner> {
     runner: R,
     event: AnyEventObject,
     id: string,
-    before: Checkpoint,
+    checkpoint: Checkpoint,
     run: () => Awaitable<DispatchResult>,
   ): Promise<DispatchResult> {
     const { host, ownership, token } = this.#options;
@@ -358,7 +362,7 @@ export class Activation<R extends Runner> {
     if (done === undefined) {
       if (crashes > 0) this.#releaseProbationLock ??= await host.probation.takeTurn();
       marks.add(event, crashes > 0);
-      await this.commitMarks(runner.record, before);
+      await this.commitMarks(runner.record, checkpoint);
     }
     try {
       return await run();
@@ -380,7 +384,10 @@ export class Activation<R extends Runner> {
 
   /** Captures the record between two batches, where its state and its deduplication tables agree. */
   checkpoint({ record, dueMs }: R): Checkpoint {
-    return { snapshot: { ...record.snapshot(), senders: new Map(record.senders) }, dueMs: effectiveDueMs(record, dueMs) };
+    return {
+      snapshot: { ...record.snapshot(), senders: new Map(record.senders) },
+      dueMs: effectiveDueMs(record, dueMs),
+    };
   }
 
   /** Commits the crash marks, without the changes made since the checkpoint. It must be called from a task. */
@@ -416,9 +423,9 @@ export class Activation<R extends Runner> {
     void this.#storeDeadLetters([{ ...letter, isInternal: letter.reason !== 'invalid' }]);
   }
 
-  #storeDeadLetters(letters: readonly FailedEvent[]): Promise<void> {
+  #storeDeadLetters(deadLetters: readonly FailedEvent[]): Promise<void> {
     const { host, token } = this.#options;
-    return host.deadLetters.add(token, this.runner?.record.key ?? token, letters);
+    return host.deadLetters.add(token, this.runner?.record.key ?? token, deadLetters);
   }
 
   /** Starts nothing new while ownership is in doubt. Running tasks continue, and their results wait. */

@@ -5,10 +5,11 @@
 import type { AnyEventObject } from 'xstate';
 import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
 import { decodeEntry, encodeValidEntry } from '../../../storage/entries.ts';
+import { shortLived } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
-import type { HandledBatch, KeyedRecord } from '../record.ts';
+import type { HandledBatch, KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedLog, emittedSuffix } from './emittedEvents.ts';
@@ -18,8 +19,6 @@ import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
 import { CrashMarks, marksSuffix } from './quarantine.ts';
 import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
-import { shortLived } from '../../../storage/slabs.ts';
-import { type RecordSnapshot } from '../record.ts';
 
 export interface RecordOptions {
   /** `<process>/<name>`, followed by `/<token>` for a keyed actor. */
@@ -31,9 +30,9 @@ export interface RecordOptions {
   /** It is undefined for a singleton, whose requests are only its resent dead letters. */
   readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
-  /** How many outbox senders are still remembered after they have settled. */
+  /** How many outbox senders stay in the deduplication table after they have confirmed that they will not retry. */
   readonly settledOriginsMax?: number | undefined;
-  /** Whether the record is stored even if no event has been handled, and advances with every batch. */
+  /** Whether the record is stored even if no event has been handled, and is committed after every batch. */
   readonly isPermanent?: boolean;
   /** It is undefined if no history is kept. */
   readonly openHistory?: ((stored: StoreValue | undefined) => ActorHistory) | undefined;
@@ -91,22 +90,22 @@ export class ActorRecord {
     this.senders = predecessor?.senders ?? new Map(Object.entries(stored?.senders ?? {}));
     if (predecessor !== undefined) this.#results = predecessor.#results;
     const entries = new Map(Object.entries(stored?.entries ?? {}));
-    const take = (suffix: string): StoreValue | undefined => {
+    const takeEntry = (suffix: string): StoreValue | undefined => {
       if (entries.size === 0) return undefined;
       const key = recordKeyOf(id) + suffix;
       const entry = entries.get(key);
       entries.delete(key);
       return entry && decodeEntry(key, entry, () => {});
     };
-    this.outbox = predecessor?.outbox ?? new Outbox({ onChange, ...options.outbox }, take(outboxSuffix));
-    const origins = take(originsSuffix);
-    const emitted = take(emittedSuffix);
+    this.outbox = predecessor?.outbox ?? new Outbox({ onChange, ...options.outbox }, takeEntry(outboxSuffix));
+    const origins = takeEntry(originsSuffix);
+    const emitted = takeEntry(emittedSuffix);
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
     else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
-    this.requests = predecessor?.requests ?? new StoredRequests(options.pages, take);
+    this.requests = predecessor?.requests ?? new StoredRequests(options.pages, takeEntry);
     if (predecessor !== undefined) this.#emitted = predecessor.#emitted;
     else if (emitted !== undefined) this.#emitted = new EmittedLog(options.ownership.clock, emitted);
-    this.history = options.openHistory?.(take(historySuffix));
+    this.history = options.openHistory?.(takeEntry(historySuffix));
     this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax);
     this.marks = new CrashMarks(this.store, this.stateKey, options.ownership);
     this.exists =
@@ -142,19 +141,19 @@ export class ActorRecord {
 
   /** Returns the outcomes of a batch that has already been handled. */
   outcomesOf(sender: string, number: number): readonly EventOutcome[] | undefined {
-    const last = this.senders.get(sender);
-    if (last !== undefined && last.number >= number) return decodeOutcomes(last);
+    const lastBatch = this.senders.get(sender);
+    if (lastBatch !== undefined && lastBatch.number >= number) return decodeOutcomes(lastBatch);
     const outcome = isRequest(sender) ? this.requests.table?.outcomeOf(sender) : undefined;
     return outcome === undefined ? undefined : [outcome];
   }
 
   /** Returns the results of the last batch of a sender, as far as they are still known. */
   resultsOf(sender: string): readonly EventResult[] {
-    const last = this.senders.get(sender);
-    const known = this.#results?.get(sender);
-    if (known !== undefined) return known;
+    const lastBatch = this.senders.get(sender);
+    const cachedResults = this.#results?.get(sender);
+    if (cachedResults !== undefined) return cachedResults;
     if (isRequest(sender)) return [{ reply: this.requests.table?.detailsOf(sender).reply }];
-    return last?.answer.map((_, index) => ({ reply: last.replies?.[index] })) ?? [];
+    return lastBatch?.answer.map((_, index) => ({ reply: lastBatch.replies?.[index] })) ?? [];
   }
 
   /** Whether a request with this id was made for another event. */
@@ -180,22 +179,23 @@ export class ActorRecord {
     this.#emitted?.failed();
   }
 
-  noteBatch(sender: string, handled: HandledBatch, own?: readonly EventResult[], fingerprint?: number): void {
-    const batch = own === undefined || isRequest(sender) ? handled : withReplies(handled, own);
+  noteBatch(sender: string, handledBatch: HandledBatch, results?: readonly EventResult[], fingerprint?: number): void {
+    const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
     // Deleting moves the sender to the end. Most actors have only one, and deleting that would reallocate the map.
     if (this.senders.size > 1) this.senders.delete(sender);
-    if (own === undefined) this.#results?.delete(sender);
+    if (results === undefined) this.#results?.delete(sender);
     else {
       this.#results ??= new Map();
-      this.#results.set(sender, own);
+      this.#results.set(sender, results);
     }
     this.senders.set(sender, batch);
     if (this.#options.isPermanent || batch.answer.includes(true)) this.#isChanged = this.exists = true;
     if (!isRequest(sender)) return;
     this.requests.table ??= new RequestTable();
-    this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: own?.[0]?.reply });
+    this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
     // The table deduplicates requests. Only the newest stays among the senders, for its time and its results.
-    for (const old of this.senders.keys()) if (old !== sender && isRequest(old)) this.#forgetSender(old);
+    for (const earlierSender of this.senders.keys())
+      if (earlierSender !== sender && isRequest(earlierSender)) this.#forgetSender(earlierSender);
     // A retry gets the same outcome, even if that was a refusal.
     if (this.exists) this.#isChanged = true;
   }
@@ -204,12 +204,12 @@ export class ActorRecord {
   deleted(erases: boolean): ActorRecord {
     this.history?.forget();
     this.requests.clear();
-    const next = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
+    const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
     // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
-    next.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
-    next.#isChanged = true;
-    next.#erasesOldVersions = (erases && (this.#isStored || !this.outbox.isEmpty)) || this.#erasesOldVersions;
-    return next;
+    successor.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
+    successor.#isChanged = true;
+    successor.#erasesOldVersions = (erases && (this.#isStored || !this.outbox.isEmpty)) || this.#erasesOldVersions;
+    return successor;
   }
 
   /**
@@ -248,17 +248,17 @@ export class ActorRecord {
   snapshot(): RecordSnapshot {
     const { id } = this.#options;
     const entries = this.store.encodeEntries();
-    const add = (suffix: string, value: StoreValue | undefined): void => {
+    const addEntry = (suffix: string, value: StoreValue | undefined): void => {
       if (value === undefined) return;
       const key = recordKeyOf(id) + suffix;
       // The size limit applies to the whole record, and is checked when that is written.
       entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLived));
     };
-    add(outboxSuffix, this.outbox.image());
-    add(originsSuffix, this.#deduplicationTable?.image());
-    add(historySuffix, this.history?.image());
-    this.requests.serialize(add);
-    add(emittedSuffix, this.#emitted?.image());
+    addEntry(outboxSuffix, this.outbox.image());
+    addEntry(originsSuffix, this.#deduplicationTable?.image());
+    addEntry(historySuffix, this.history?.image());
+    this.requests.serialize(addEntry);
+    addEntry(emittedSuffix, this.#emitted?.image());
     const { key, senders, version } = this;
     return { key, entries, senders, done: this.#finalState, version };
   }
@@ -286,10 +286,10 @@ export class ActorRecord {
   }
 }
 
-const withReplies = (batch: HandledBatch, own: readonly EventResult[]): HandledBatch => {
+const withReplies = (batch: HandledBatch, results: readonly EventResult[]): HandledBatch => {
   const replies: Record<string, Uint8Array> = {};
   let bytes = 0;
-  for (const [index, { reply }] of own.entries()) {
+  for (const [index, { reply }] of results.entries()) {
     if (reply === undefined) continue;
     bytes += reply.length;
     replies[index] = bytes > batchRepliesBytesMax ? expiredReply : reply;

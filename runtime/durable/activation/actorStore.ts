@@ -5,12 +5,18 @@
  * a later event cannot change it in place. The first state of a commit is usually its only one, so it is serialised at once,
  * which replaces the copy. Of any further states, only the last is serialised.
  */
-import { checkKey, decodeEntry, encodeEntry, encodeValidEntry, valueBytesMax } from '../../../storage/entries.ts';
+import {
+  checkKey,
+  decodeEntry,
+  encodeEntry,
+  encodeEntryIfPlain,
+  encodeValidEntry,
+  valueBytesMax,
+} from '../../../storage/entries.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
+import type { StateEntry } from '../evolution/matchStored.ts';
 import type { StagingStore } from '../state/durable.ts';
-import { encodeEntryIfPlain } from '../../../storage/entries.ts';
-import { type StateEntry } from '../evolution/matchStored.ts';
 
 /** An encoded entry, or a value that has not been serialised yet. */
 type Entry = Uint8Array | { readonly staged: StoreValue };
@@ -100,7 +106,8 @@ export class ActorStore implements StagingStore {
   }
 
   keys(prefix: string): readonly string[] {
-    const [start, recordKey] = [this.#toRecordKey(prefix), this.#recordKey];
+    const start = this.#toRecordKey(prefix);
+    const recordKey = this.#recordKey;
     return [...this.#entries.keys()]
       .filter((name) => name.startsWith(start))
       .sort()

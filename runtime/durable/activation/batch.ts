@@ -9,7 +9,7 @@ export interface Batch {
   readonly sender: string;
   /** It increases with each batch of the sender. A batch that is retried keeps its number. */
   readonly number: number;
-  /** The number of the first event among all events of the sender. Older releases omit it. */
+  /** The number of the first event among all events of the sender. Releases up to 0.3 omit it. */
   readonly first?: number | undefined;
   readonly events: readonly AnyEventObject[];
   /** Whether a process may have begun this batch and died. */

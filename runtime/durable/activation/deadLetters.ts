@@ -51,21 +51,21 @@ const deadLetterSchema = z.object({
   isInternal: z.boolean().optional(),
 });
 
-/** A full store stays full for longer than an actor should wait. */
+/** A full store is not retried, because it stays full for longer than an actor should wait. */
 const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable', 'missing');
 
 export class DeadLetterStore implements StoredDeadLetters {
   readonly #storage: DeadLetterLog;
   readonly #world: Pick<World, 'clock' | 'jetStream' | 'log' | 'metrics'>;
   readonly #actor: string;
-  readonly #release: () => void;
+  readonly #stopUpdatingGauge: () => void;
 
   constructor(storage: DeadLetterLog, world: Pick<World, 'clock' | 'jetStream' | 'log' | 'metrics'>, actor: string) {
     this.#storage = storage;
     this.#world = world;
     this.#actor = actor;
     // Other processes also add and remove dead letters. The count is asynchronous, so it appears in the next scrape.
-    this.#release = world.metrics.beforeRead(() => void this.#updateGauge());
+    this.#stopUpdatingGauge = world.metrics.beforeRead(() => void this.#updateGauge());
     void this.#updateGauge();
   }
 
@@ -93,10 +93,17 @@ export class DeadLetterStore implements StoredDeadLetters {
     if (storable.length === 0) return true;
     const limit = recordLimitOf(this.#world);
     const encoded = storable.map(({ id, event, reason, error, isInternal = false }) => {
-      const why = error === undefined ? {} : { error: error.slice(0, errorLengthMax) };
+      const errorField = error === undefined ? {} : { error: error.slice(0, errorLengthMax) };
       return {
         id,
-        data: encodeCbor({ atMs: clock.now(), key, event: encodedEvent(event, limit), reason, isInternal, ...why }),
+        data: encodeCbor({
+          atMs: clock.now(),
+          key,
+          event: encodeEvent(event, limit),
+          reason,
+          isInternal,
+          ...errorField,
+        }),
       };
     });
     try {
@@ -113,19 +120,19 @@ export class DeadLetterStore implements StoredDeadLetters {
     const total = await this.#storage.count(token);
     let bytes = 0;
     for (let number = after; letters.length < Math.min(limit, total); ) {
-      const found = await this.#storage.next(number, token);
-      if (found === undefined) break;
-      bytes += found.data.length;
+      const storedLetter = await this.#storage.next(number, token);
+      if (storedLetter === undefined) break;
+      bytes += storedLetter.data.length;
       if (letters.length > 0 && bytes > pageBytesMax) break;
-      number = found.number;
-      letters.push(decodeDeadLetter(found));
+      number = storedLetter.number;
+      letters.push(decodeDeadLetter(storedLetter));
     }
     return { total, letters };
   }
 
   async find(number: number): Promise<KeptLetter | undefined> {
-    const found = await this.#storage.next(number - 1);
-    return found?.number === number ? decodeDeadLetter(found) : undefined;
+    const storedLetter = await this.#storage.next(number - 1);
+    return storedLetter?.number === number ? decodeDeadLetter(storedLetter) : undefined;
   }
 
   /** Returns false if the dead letter was already gone. */
@@ -139,14 +146,14 @@ export class DeadLetterStore implements StoredDeadLetters {
   }
 
   close(): void {
-    this.#release();
+    this.#stopUpdatingGauge();
   }
 }
 
 /** A task's result may be any value. If it cannot be stored in full, the dead letter holds a readable summary. */
-const encodedEvent = (event: AnyEventObject, limit: number): unknown => {
-  const whole = isStorable(event) ? encodeValue(event, 'event') : undefined;
-  if (whole !== undefined && encodeCbor(whole).length <= limit) return whole;
+const encodeEvent = (event: AnyEventObject, limit: number): unknown => {
+  const encoded = isStorable(event) ? encodeValue(event, 'event') : undefined;
+  if (encoded !== undefined && encodeCbor(encoded).length <= limit) return encoded;
   return { ...(toBoundedPlainData(event, summaryBytesMax).value as object), type: event.type };
 };
 

@@ -50,21 +50,21 @@ export class DeduplicationTable {
 
   /** Returns the last event of each sender. */
   origins(): readonly EventOrigin[] {
-    return Array.from(this.#lastSequences, ([from, number]) => ({ from, number }));
+    return Array.from(this.#lastSequences, ([senderId, number]) => ({ from: senderId, number }));
   }
 
   /** @throws StaleFenceError */
   check(fences: Fences): void {
-    const higher = [...this.#fences].filter(([of, number]) => number > (fences[of] ?? number));
-    if (higher.length > 0) throw new StaleFenceError(Object.fromEntries(higher));
+    const newerFences = [...this.#fences].filter(([partition, number]) => number > (fences[partition] ?? number));
+    if (newerFences.length > 0) throw new StaleFenceError(Object.fromEntries(newerFences));
   }
 
   /** Returns for each origin whether its event has not been handled before. */
   areNew(origins: readonly EventOrigin[]): readonly boolean[] {
-    const before = new Map<string, number>();
-    return origins.map(({ from, number }) => {
-      const isNew = number > (before.get(from) ?? this.#lastSequences.get(from) ?? 0);
-      if (isNew) before.set(from, number);
+    const lastInBatch = new Map<string, number>();
+    return origins.map(({ from: senderId, number }) => {
+      const isNew = number > (lastInBatch.get(senderId) ?? this.#lastSequences.get(senderId) ?? 0);
+      if (isNew) lastInBatch.set(senderId, number);
       return isNew;
     });
   }
@@ -74,22 +74,23 @@ export class DeduplicationTable {
    * @param settled earlier origins that will never be resent
    */
   note(origins: readonly EventOrigin[], settled: readonly EventOrigin[] = [], fences: Fences = {}): void {
-    for (const [of, number] of Object.entries(fences)) this.#fences.set(of, number);
-    for (const { from, number } of origins) {
-      const last = Math.max(number, this.#lastSequences.get(from) ?? 0);
-      this.#forget(from);
-      this.#lastSequences.set(from, last);
+    for (const [partition, number] of Object.entries(fences)) this.#fences.set(partition, number);
+    for (const { from: senderId, number } of origins) {
+      const last = Math.max(number, this.#lastSequences.get(senderId) ?? 0);
+      this.#forget(senderId);
+      this.#lastSequences.set(senderId, last);
     }
-    for (const { from, number } of settled) if (this.#lastSequences.get(from) === number) this.#settled.add(from);
-    for (const from of this.#settled) {
+    for (const { from: senderId, number } of settled)
+      if (this.#lastSequences.get(senderId) === number) this.#settled.add(senderId);
+    for (const senderId of this.#settled) {
       if (this.#settled.size <= this.#settledMax) break;
-      this.#forget(from);
+      this.#forget(senderId);
     }
   }
 
-  #forget(from: string): void {
-    this.#settled.delete(from);
-    this.#lastSequences.delete(from);
+  #forget(senderId: string): void {
+    this.#settled.delete(senderId);
+    this.#lastSequences.delete(senderId);
   }
 
   /** Returns the value to store, or undefined if the table is empty. */

@@ -67,11 +67,11 @@ export class EmittedLog {
   image(): SerializedLog | undefined {
     const oldestMs = this.#clock.now() - retentionMs;
     let bytes = 0;
-    const lastDropped = this.#events.findLastIndex(([atMs, { length }]) => {
+    const lastDroppedIndex = this.#events.findLastIndex(([atMs, { length }]) => {
       bytes += length;
       return atMs < oldestMs || bytes > bytesMax;
     });
-    this.#events = this.#events.slice(lastDropped + 1);
+    this.#events = this.#events.slice(lastDroppedIndex + 1);
     return this.#count === 0 ? undefined : { sinceMs: this.#sinceMs, count: this.#count, events: this.#events };
   }
 }
@@ -93,15 +93,15 @@ export class EmittedCursor {
     this.#afterMs = undefined;
     if (stored === undefined) return { events: [], missed: 0 };
     const { sinceMs, count, events } = stored as SerializedLog;
-    const before = afterMs === undefined ? 0 : count - events.filter(([atMs]) => atMs > afterMs).length;
-    const seen = sinceMs === this.#sinceMs ? this.#count : before;
-    const unseen = Math.max(0, count - seen);
+    const skippedCount = afterMs === undefined ? 0 : count - events.filter(([atMs]) => atMs > afterMs).length;
+    const seenCount = sinceMs === this.#sinceMs ? this.#count : skippedCount;
+    const unseenCount = Math.max(0, count - seenCount);
     this.#sinceMs = sinceMs;
-    this.#count = seen + unseen;
-    const found = events.slice(Math.max(0, events.length - unseen));
+    this.#count = seenCount + unseenCount;
+    const newEntries = events.slice(Math.max(0, events.length - unseenCount));
     return {
-      events: found.map(([, data]) => valueFromBytes(data) as AnyEventObject),
-      missed: unseen - found.length,
+      events: newEntries.map(([, data]) => valueFromBytes(data) as AnyEventObject),
+      missed: unseenCount - newEntries.length,
     };
   }
 }

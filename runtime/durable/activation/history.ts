@@ -46,8 +46,8 @@ const keyBytes = 32;
 const nonceBytes = 12;
 const noAad = new Uint8Array();
 /** Steps move from the record to a segment once they reach this count or size. */
-const stepsMax = 20;
-const bytesMax = 16_384;
+const segmentStepsMax = 20;
+const segmentBytesMax = 16_384;
 /** While segments cannot be written, the oldest steps beyond this size are discarded. */
 const backlogBytesMax = 200_000;
 /** These limits match those of live observers (observers.ts). */
@@ -94,7 +94,11 @@ export class ActorHistory {
   #nextStepNumber: number;
   #steps: readonly Uint8Array[];
   /** The transitions of the current dispatch, which may still fail. */
-  #uncommitted: (readonly [AnyEventObject, MachineView, readonly TakenTransition[]])[] = [];
+  #uncommitted: {
+    readonly event: AnyEventObject;
+    readonly view: MachineView;
+    readonly taken: readonly TakenTransition[];
+  }[] = [];
   /** The context of the last step. It is undefined before the first step of a segment. */
   #lastContext: Fields | undefined;
   #isWritingSegment = false;
@@ -128,34 +132,35 @@ export class ActorHistory {
     taken: readonly TakenTransition[],
     isEmitted = false,
   ): void => {
-    if (!isEmitted) this.#uncommitted.push([event, view, taken]);
+    if (!isEmitted) this.#uncommitted.push({ event, view, taken });
   };
 
   /** Adds the transitions of a dispatch that succeeded. */
   recordSuccess(): void {
-    for (const [event, view, taken] of this.#uncommitted.splice(0)) this.#add({ ...this.#eventOf(event), taken }, view);
+    for (const { event, view, taken } of this.#uncommitted.splice(0))
+      this.#add({ ...this.#copyEvent(event), taken }, view);
   }
 
   /** Discards the transitions of a dispatch that failed, and records its event and error. */
   recordFailure(event?: AnyEventObject, error?: string): void {
     this.#uncommitted = [];
-    if (event !== undefined) this.#add({ ...this.#eventOf(event), taken: [], error });
+    if (event !== undefined) this.#add({ ...this.#copyEvent(event), taken: [], error });
   }
 
   /**
    * Called after each commit. It writes a segment if one is due, and the next commit omits those steps from the record.
    */
   async stored(): Promise<void> {
-    const moved = this.#steps;
-    if (this.#isWritingSegment || !fillsSegment(moved)) return;
-    const { segments: parts, random } = this.#options;
+    const segmentSteps = this.#steps;
+    if (this.#isWritingSegment || !fillsSegment(segmentSteps)) return;
+    const { segments, random } = this.#options;
     this.#isWritingSegment = true;
     this.#lastContext = undefined;
     try {
       const nonce = random.bytes(nonceBytes);
-      const sealed = aesGcmSeal(this.#encryptionKey, nonce, encodeCbor(moved), noAad);
-      await parts.add(this.#token, concatBytes(nonce, sealed));
-      this.#steps = this.#steps.filter((step) => !moved.includes(step));
+      const ciphertext = aesGcmSeal(this.#encryptionKey, nonce, encodeCbor(segmentSteps), noAad);
+      await segments.add(this.#token, concatBytes(nonce, ciphertext));
+      this.#steps = this.#steps.filter((step) => !segmentSteps.includes(step));
     } catch {
       // The steps stay in the record, and the next commit retries.
     } finally {
@@ -165,10 +170,10 @@ export class ActorHistory {
 
   /** Discards the steps in the record to free space for the state. Returns false if there were none. */
   discardSteps(): boolean {
-    const hasSome = this.#steps.length > 0;
+    const hadSteps = this.#steps.length > 0;
     this.#steps = [];
     this.#lastContext = undefined;
-    return hasSome;
+    return hadSteps;
   }
 
   forget(): void {
@@ -176,7 +181,7 @@ export class ActorHistory {
     this.removal = this.#options.segments.removeAll(this.#token).catch(() => undefined);
   }
 
-  #eventOf(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
+  #copyEvent(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
     const { plain, exact, isCut } = copyFields(this.#sanitize(event, 'event'), eventBytesMax);
     return { event: { ...plain, type: event.type, ...(isCut && { cut: true }) }, exactEvent: exact };
   }
@@ -193,39 +198,41 @@ export class ActorHistory {
 
   #add(step: Omit<Step, 'number' | 'atMs'>, view?: MachineView): void {
     const number = this.#nextStepNumber++;
-    const { exactEvent, exactFields, ...about } = {
+    const { exactEvent, exactFields, ...jsonFields } = {
       ...step,
       number,
       atMs: Math.round(this.#options.clock.now()),
-      ...(view && this.#stateOf(view)),
+      ...(view && this.#diffState(view)),
     };
     const exact = { ...(exactEvent && { exactEvent }), ...(exactFields && { exactFields }) };
-    this.#steps = [...this.#steps, encodeCbor({ ...JSON.parse(JSON.stringify(about)), ...exact })];
-    while (sizeOf(this.#steps) > backlogBytesMax && this.#steps.length > 1) this.#steps = this.#steps.slice(1);
+    this.#steps = [...this.#steps, encodeCbor({ ...JSON.parse(JSON.stringify(jsonFields)), ...exact })];
+    while (totalBytes(this.#steps) > backlogBytesMax && this.#steps.length > 1) this.#steps = this.#steps.slice(1);
     this.isChanged = true;
   }
 
-  #stateOf({ context, status, tags, value }: MachineView): Partial<Step> {
+  #diffState({ context, status, tags, value }: MachineView): Partial<Step> {
     const { definition } = this.#options;
     const { except = [] } = definition.durable ?? {};
-    const now = (context ?? {}) as Fields;
-    const before = this.#lastContext;
-    this.#lastContext = now;
-    const shown = this.#sanitize(now, 'context');
-    const changed = Object.keys(shown).filter(
+    const currentContext = (context ?? {}) as Fields;
+    const previous = this.#lastContext;
+    this.#lastContext = currentContext;
+    const sanitizedContext = this.#sanitize(currentContext, 'context');
+    const changedFields = Object.keys(sanitizedContext).filter(
       (field) =>
         !except.includes(field) &&
-        (before === undefined || !Object.is(now[field], before[field]) || !Object.hasOwn(before, field)),
+        (previous === undefined ||
+          !Object.is(currentContext[field], previous[field]) ||
+          !Object.hasOwn(previous, field)),
     );
-    const gone = Object.keys(before ?? {}).filter((field) => !Object.hasOwn(now, field));
-    const fields = Object.fromEntries(changed.map((field) => [field, shown[field]]));
+    const removedFields = Object.keys(previous ?? {}).filter((field) => !Object.hasOwn(currentContext, field));
+    const fields = Object.fromEntries(changedFields.map((field) => [field, sanitizedContext[field]]));
     const { plain, exact, isCut } = copyFields(fields, contextBytesMax);
     return {
       state: { value, tags: [...tags], status },
       fields: plain,
       exactFields: exact,
-      ...(before === undefined && { isWhole: true }),
-      ...(gone.length > 0 && { gone }),
+      ...(previous === undefined && { isWhole: true }),
+      ...(removedFields.length > 0 && { gone: removedFields }),
       ...(isCut && { isCut }),
     };
   }
@@ -264,29 +271,30 @@ const withExactFields = <T extends object>(plain: T, exact: Uint8Array | undefin
 
 /** The largest step does not count, because the first one holds the whole context, and would fill each segment alone. */
 const fillsSegment = (steps: readonly Uint8Array[]): boolean =>
-  steps.length >= stepsMax || sizeOf(steps) - Math.max(0, ...steps.map(({ length }) => length)) >= bytesMax;
+  steps.length >= segmentStepsMax ||
+  totalBytes(steps) - Math.max(0, ...steps.map(({ length }) => length)) >= segmentBytesMax;
 
 const noSanitize: SanitizeHistory = (value) => value;
-const sizeOf = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);
+const totalBytes = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);
 
 /**
  * Returns all retained steps, oldest first.
  * @param stored the history entry of the record
  */
-export const decodeSteps = (stored: StoreValue | undefined, parts: readonly Uint8Array[]): readonly PastStep[] => {
+export const decodeSteps = (stored: StoreValue | undefined, segments: readonly Uint8Array[]): readonly PastStep[] => {
   const { data } = serializedHistorySchema.safeParse(stored);
   if (data === undefined) return [];
-  const older = parts.flatMap((part) => decrypt(data.key, part));
+  const segmentSteps = segments.flatMap((part) => decrypt(data.key, part));
   // Steps that have just moved may be in both the record and a segment.
   const steps = new Map(
-    [...older, ...data.steps].map((bytes) => decodeCbor(bytes) as Step).map((step) => [step.number, step]),
+    [...segmentSteps, ...data.steps].map((bytes) => decodeCbor(bytes) as Step).map((step) => [step.number, step]),
   );
-  let before: PastStep | undefined;
+  let previous: PastStep | undefined;
   return [...steps.values()]
     .sort((a, b) => a.number - b.number)
     .map((step) => {
-      before = expandStep(before, step);
-      return before;
+      previous = expandStep(previous, step);
+      return previous;
     });
 };
 
@@ -299,16 +307,20 @@ const decrypt = (key: Uint8Array, part: Uint8Array): readonly Uint8Array[] => {
   }
 };
 
-const expandStep = (before: PastStep | undefined, step: Step): PastStep => {
+const expandStep = (previous: PastStep | undefined, step: Step): PastStep => {
   const event = step.event && withExactFields(step.event, step.exactEvent);
   const fields = withExactFields(step.fields ?? {}, step.exactFields);
-  const { number, atMs, taken, state, gone = [], isWhole = false, isCut = false, error } = step;
-  const last = before?.snapshot;
-  const known = isWhole ? {} : ((last?.context ?? {}) as Fields);
+  const { number, atMs, taken, state, gone: removedFields = [], isWhole = false, isCut = false, error } = step;
+  const previousSnapshot = previous?.snapshot;
+  const inheritedFields = isWhole ? {} : ((previousSnapshot?.context ?? {}) as Fields);
   const context = Object.fromEntries(
-    Object.entries({ ...known, ...fields }).filter(([field]) => !gone.includes(field)),
+    Object.entries({ ...inheritedFields, ...fields }).filter(([field]) => !removedFields.includes(field)),
   );
-  const { value = last?.value ?? null, tags = last?.tags ?? [], status = 'error' } = state ?? {};
+  const {
+    value = previousSnapshot?.value ?? null,
+    tags = previousSnapshot?.tags ?? [],
+    status = 'error',
+  } = state ?? {};
   const snapshot = {
     value,
     tags: [...tags],

@@ -4,7 +4,7 @@
  * sends nothing. The next owner may send an event again, so receivers deduplicate by origin (deduplication.ts).
  *
  * The outbox is an entry of the record, so it needs no second stream. Removing a delivered event takes a second write,
- * which only senders pay for. A release without an outbox preserves the entry but does not send its events. A paused
+ * which only senders pay for. Release 0.3 preserves the entry but does not send its events. A paused
  * former owner may send an event late, but its batch has a stale fencing token and is rejected.
  *
  * Trade-off: an event sent by an invoked task leaves at once, because the task awaits the outcome itself and may run
@@ -32,7 +32,7 @@ import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
   readonly reach: ActorRouter;
-  /** Whether this program still runs the actor. */
+  /** Whether this process still runs the actor. */
   readonly maySend: () => boolean;
   readonly fence: FencingToken | undefined;
   /** Called when the outbox has changed and must be committed. */
@@ -54,13 +54,13 @@ export class Outbox {
   /** The entries whose new phase is being committed. */
   #committing: readonly OutboxEntry[] = [];
   /** The receivers to which a delivery is in progress. */
-  #delivering: Set<string> | undefined;
+  #busyReceivers: Set<string> | undefined;
   /**
    * The sender id of this activation. Stored numbers cannot be continued, because a power cut may have rolled them
    * back.
    */
   #senderId: string | undefined;
-  #count = 0;
+  #lastSequence = 0;
   /** Whether the outbox has changed since the last commit began. */
   isChanged = false;
   #isClosed = false;
@@ -68,7 +68,7 @@ export class Outbox {
   /** @param stored a value that `image` returned */
   constructor(options: OutboxOptions, stored: StoreValue | undefined) {
     this.#options = options;
-    this.#entries = ((stored ?? []) as readonly StoredEntry[]).map((one) => new OutboxEntry(this, one, 'stored'));
+    this.#entries = ((stored ?? []) as readonly StoredEntry[]).map((entry) => new OutboxEntry(this, entry, 'stored'));
   }
 
   get mayLeave(): boolean {
@@ -94,41 +94,41 @@ export class Outbox {
    * @param effect returns the running effect, like `EngineHost.effect`
    */
   reach(effect: () => string | undefined): ActorRouter {
-    const { reach } = this.#options;
+    const { reach: router } = this.#options;
     const send = (id: string, event: AnyEventObject) => {
-      const to = reach.lastingPlace?.(id);
+      const to = router.lastingPlace?.(id);
       // A task bypasses the outbox, unless its event would overtake one that an action has sent.
       const isStored = to !== undefined && (effect() === '' || this.#hasPendingFor(to));
-      return (isStored && this.#add(to, event, effect() === undefined)) || reach.send(id, event);
+      return (isStored && this.#add(to, event, effect() === undefined)) || router.send(id, event);
     };
     const pool: PoolFinder = (job, name) => {
-      const found = (reach.pool as PoolFinder)(job, name);
-      const run: typeof found.run = async (input, options = {}) => {
+      const jobPool = (router.pool as PoolFinder)(job, name);
+      const run: typeof jobPool.run = async (input, options = {}) => {
         const { id } = options;
-        const to = id && effect() === '' && reach.lastingPlace?.(`${found.id}/${idPartOf(job.name, id)}`);
+        const to = id && effect() === '' && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
         if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), false);
         // If the actor has moved to another process, its code here must not continue with the result.
-        return this.#isClosed ? new Promise(() => {}) : found.run(input, options);
+        return this.#isClosed ? new Promise(() => {}) : jobPool.run(input, options);
       };
-      return { ...found, run };
+      return { ...jobPool, run };
     };
     const request: ActorRouter['request'] = async (id, event, options) => {
       // A request bypasses the outbox, so it waits for the events that it would overtake.
-      const to = reach.lastingPlace?.(id);
+      const to = router.lastingPlace?.(id);
       await Promise.all(
-        [...this.#entries, ...this.#uncommitted].filter((one) => one.to === to).map((one) => one.answer),
+        [...this.#entries, ...this.#uncommitted].filter((entry) => entry.to === to).map((entry) => entry.answer),
       );
       return this.#isClosed
         ? { outcome: 'failed', reason: 'stopped' }
-        : (reach.request ?? throwRequestUnavailable)(id, event, options);
+        : (router.request ?? throwRequestUnavailable)(id, event, options);
     };
     return {
       request,
-      idOf: (name) => reach.idOf(name),
-      idOfOwn: (name, own) => reach.idOfOwn(name, own),
-      lastingPlace: (id) => reach.lastingPlace?.(id),
+      idOf: (name) => router.idOf(name),
+      idOfOwn: (name, own) => router.idOfOwn(name, own),
+      lastingPlace: (id) => router.lastingPlace?.(id),
       send,
-      ...(reach.pool && { pool }),
+      ...(router.pool && { pool }),
     };
   }
 
@@ -141,7 +141,7 @@ export class Outbox {
     const data = tryEncodeEvent(event);
     if (data === undefined) return undefined;
     this.#senderId ??= randomId(this.#options.random);
-    const stored = [to, this.#senderId, ++this.#count, data] as const;
+    const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
     this.#uncommitted.push(entry);
@@ -189,30 +189,31 @@ export class Outbox {
   /** Delivers all committed entries, in order for each receiver. */
   flush(): void {
     for (const { to, phase } of this.#entries)
-      if (phase === 'stored' && !this.#delivering?.has(to)) void this.#deliverAll(to);
+      if (phase === 'stored' && !this.#busyReceivers?.has(to)) void this.#deliverAll(to);
   }
 
   async #deliverAll(to: string): Promise<void> {
-    const { clock, reach } = this.#options;
-    this.#delivering ??= new Set();
-    this.#delivering.add(to);
-    let knownMs = clock.elapsed();
+    const { clock, reach: router } = this.#options;
+    this.#busyReceivers ??= new Set();
+    this.#busyReceivers.add(to);
+    let receiverSeenMs = clock.elapsed();
     for (;;) {
-      const entries = this.#entries.filter((one) => one.to === to && one.phase === 'stored');
+      const entries = this.#entries.filter((entry) => entry.to === to && entry.phase === 'stored');
       if (entries.length === 0 || !this.mayLeave) break;
-      const answers = await reach.bring?.(to, entries).catch((error: unknown) => errorCode(error));
-      if (answers !== 'NOT_FOUND') knownMs = clock.elapsed();
-      const isUnknown = clock.elapsed() >= knownMs + unknownReceiverTimeoutMs;
+      const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
+      if (outcomes !== 'NOT_FOUND') receiverSeenMs = clock.elapsed();
+      const isUnknown = clock.elapsed() >= receiverSeenMs + unknownReceiverTimeoutMs;
       for (const [i, entry] of entries.entries()) {
-        const answer = isUnknown ? false : Array.isArray(answers) ? answers[i] : undefined;
+        const reportedOutcome = Array.isArray(outcomes) ? outcomes[i] : undefined;
+        const outcome = isUnknown ? false : reportedOutcome;
         // A direct send turns the event into a dead letter.
-        if (isUnknown) void reach.send(reach.idOf(to), entry.event);
-        if (answer !== undefined) entry.settle(answer);
+        if (isUnknown) void router.send(router.idOf(to), entry.event);
+        if (outcome !== undefined) entry.settle(outcome);
       }
       if (entries.some(({ phase }) => phase === 'arrived')) this.#markChanged();
       if (entries.some(({ phase }) => phase === 'stored')) await delay(clock, retryMs);
     }
-    this.#delivering.delete(to);
+    this.#busyReceivers.delete(to);
   }
 
   /** Stops delivering, because the activation has ended. The next activation delivers the committed entries. */

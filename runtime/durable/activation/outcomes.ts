@@ -5,26 +5,26 @@ import { decodeValue, isRefinement } from '../state/values.ts';
 import { tagOf } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 
-/** The stored form of a batch's outcomes. `why` holds the reasons by event index, and older releases omit it. */
+/** The stored form of a batch's outcomes. `why` holds the reasons by event index, and releases up to 0.3 omit it. */
 export interface EncodedOutcomes {
   readonly answer: readonly boolean[];
   readonly why?: Readonly<Record<string, string>> | undefined;
 }
 
-export const encodeOutcomes = (answers: readonly EventOutcome[]): EncodedOutcomes => {
-  if (answers.every((answer) => typeof answer === 'boolean')) return { answer: answers };
-  const why = answers.flatMap((answer, i) => (typeof answer === 'string' ? [[String(i), answer] as const] : []));
-  return { answer: answers.map((answer) => answer === true), why: Object.fromEntries(why) };
+export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcomes => {
+  if (outcomes.every((answer) => typeof answer === 'boolean')) return { answer: outcomes };
+  const reasons = outcomes.flatMap((answer, i) => (typeof answer === 'string' ? [[String(i), answer] as const] : []));
+  return { answer: outcomes.map((answer) => answer === true), why: Object.fromEntries(reasons) };
 };
 
-export const decodeOutcomes = ({ answer, why }: EncodedOutcomes): readonly EventOutcome[] =>
-  why === undefined ? answer : answer.map((one, i) => (why[i] as DeadReason | undefined) ?? one);
+export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): readonly EventOutcome[] =>
+  reasons === undefined ? answer : answer.map((isHandled, i) => (reasons[i] as DeadReason | undefined) ?? isHandled);
 
 /** The first character of the sender id. */
 const senderPrefixes = { request: '#', letter: '!' } as const;
 
 /**
- * Returns the sender id of a request or a resent dead letter. Each is a sender of its own, so that older releases
+ * Returns the sender id of a request or a resent dead letter. Each is a sender of its own, so that releases up to 0.3
  * deduplicate it too.
  */
 export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string): string =>

@@ -36,7 +36,7 @@ type CrashMark = {
 
 const digestOf = (event: AnyEventObject): string => toHex(sha256(encodeCbor(event))).slice(0, digestLength);
 
-/** The marks of one actor. They are an entry of its record, which older releases preserve. */
+/** The marks of one actor. They are an entry of its record, which releases up to 0.3 preserve. */
 export class CrashMarks {
   readonly #store: Store;
   readonly #key: string;
@@ -51,22 +51,24 @@ export class CrashMarks {
   /** Returns how many processes have died with a mark on this event, and whether it was last tried alone. */
   of(event: AnyEventObject): { readonly crashes: number; readonly wasAlone: boolean } {
     const digest = digestOf(event);
-    const { by = [], isAlone = false } = this.#marks.find((mark) => mark.event === digest) ?? {};
-    return { crashes: by.filter((processId) => this.#ownership.hasDied(processId)).length, wasAlone: isAlone };
+    const { by: processIds = [], isAlone = false } = this.#marks.find((mark) => mark.event === digest) ?? {};
+    return { crashes: processIds.filter((processId) => this.#ownership.hasDied(processId)).length, wasAlone: isAlone };
   }
 
   /** Whether an event is still suspected. */
   get hasSuspects(): boolean {
     const oldestMs = this.#ownership.clock.now() - markLifetimeMs;
-    return this.#marks.some(({ by, atMs }) => by.length > 0 && atMs > oldestMs);
+    return this.#marks.some(({ by: processIds, atMs }) => processIds.length > 0 && atMs > oldestMs);
   }
 
   add(event: AnyEventObject, isAlone: boolean): void {
     const { clock, processId } = this.#ownership;
-    const [digest, atMs, marks] = [digestOf(event), clock.now(), this.#marks];
-    const by = [...new Set([...(marks.find((mark) => mark.event === digest)?.by ?? []), processId])];
-    const others = marks.filter((mark) => mark.event !== digest && mark.atMs > atMs - markLifetimeMs);
-    this.#replace([...others, { event: digest, by, atMs, isAlone }]);
+    const digest = digestOf(event);
+    const atMs = clock.now();
+    const marks = this.#marks;
+    const processIds = [...new Set([...(marks.find((mark) => mark.event === digest)?.by ?? []), processId])];
+    const otherMarks = marks.filter((mark) => mark.event !== digest && mark.atMs > atMs - markLifetimeMs);
+    this.#replace([...otherMarks, { event: digest, by: processIds, atMs, isAlone }]);
   }
 
   remove(event: AnyEventObject): void {
@@ -78,8 +80,8 @@ export class CrashMarks {
   withdraw(): void {
     const { processId } = this.#ownership;
     const marks = this.#marks;
-    if (marks.some(({ by }) => by.includes(processId)))
-      this.#replace(marks.map((mark) => ({ ...mark, by: mark.by.filter((other) => other !== processId) })));
+    if (marks.some(({ by: processIds }) => processIds.includes(processId)))
+      this.#replace(marks.map((mark) => ({ ...mark, by: mark.by.filter((id) => id !== processId) })));
   }
 
   get #marks(): readonly CrashMark[] {
@@ -100,7 +102,7 @@ const suspectCollectionMs = 250;
 export class Probation {
   readonly #clock: Clock;
   #lastTurn: Promise<void> = Promise.resolve();
-  readonly #waiting: ((isAlone: boolean) => Promise<void>)[] = [];
+  readonly #waitingTrials: ((isAlone: boolean) => Promise<void>)[] = [];
   #isRunning = false;
 
   constructor(clock: Clock) {
@@ -109,7 +111,8 @@ export class Probation {
 
   /** Events take only milliseconds, so they run one at a time. Resolves with the function that ends the turn. */
   async takeTurn(): Promise<() => void> {
-    const [previous, turn] = [this.#lastTurn, deferred<void>()];
+    const previous = this.#lastTurn;
+    const turn = deferred<void>();
     this.#lastTurn = turn.promise;
     await previous;
     return () => turn.resolve();
@@ -120,16 +123,16 @@ export class Probation {
    * for any number of suspects, and each further crash clears three quarters of them.
    */
   admit(trial: (isAlone: boolean) => Promise<void>): void {
-    this.#waiting.push(trial);
+    this.#waitingTrials.push(trial);
     if (!this.#isRunning) void this.#runWaves();
   }
 
   async #runWaves(): Promise<void> {
     this.#isRunning = true;
     await delay(this.#clock, suspectCollectionMs);
-    for (let admitted = 0; this.#waiting.length > 0; ) {
-      const wave = this.#waiting.splice(0, Math.ceil((admitted + this.#waiting.length) / waveCount));
-      admitted += wave.length;
+    for (let admittedCount = 0; this.#waitingTrials.length > 0; ) {
+      const wave = this.#waitingTrials.splice(0, Math.ceil((admittedCount + this.#waitingTrials.length) / waveCount));
+      admittedCount += wave.length;
       await Promise.all(wave.map((trial) => trial(wave.length === 1)));
     }
     this.#isRunning = false;

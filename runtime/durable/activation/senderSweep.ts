@@ -34,11 +34,11 @@ export class SenderSweep {
 
   /** Returns the origins that a finished sweep has found to be settled, and starts a sweep if one is due. */
   takeSettled(receiver: string, table: DeduplicationTable): readonly EventOrigin[] {
-    const last = this.#sweeps.get(receiver) ?? { settled: [], keptCount: 0 };
-    const { settled, keptCount } = last;
-    last.settled = [];
+    const lastSweep = this.#sweeps.get(receiver) ?? { settled: [], keptCount: 0 };
+    const { settled, keptCount } = lastSweep;
+    lastSweep.settled = [];
     if (keptCount === undefined || settled.length > 0) return settled;
-    last.keptCount = Math.min(keptCount, table.size);
+    lastSweep.keptCount = Math.min(keptCount, table.size);
     if (table.size >= keptCount + sweepSenders && this.#world.clock.elapsed() >= this.#retryAtMs)
       void this.#sweep(receiver, table.origins());
     return settled;
@@ -50,8 +50,8 @@ export class SenderSweep {
     this.#sweeps.set(receiver, sweep);
     if (this.#sweeps.size > resultsMax) this.#sweeps.delete(this.#sweeps.keys().next().value ?? '');
     try {
-      const pending = await this.#findPending();
-      sweep.settled = origins.filter(({ from }) => !pending.has(from));
+      const pendingSenders = await this.#findPending();
+      sweep.settled = origins.filter(({ from }) => !pendingSenders.has(from));
       sweep.keptCount = origins.length - sweep.settled.length;
     } catch (error) {
       log.warn('storage_failed', { unit: receiver, operation: 'sweep', error: errorText(error) });

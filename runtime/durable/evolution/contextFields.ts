@@ -35,12 +35,16 @@ const createStandIn = (onRead: () => void): unknown => {
   return standIn;
 };
 
-const evaluate = (machine: AnyStateMachine, hasUnstoredFields: boolean): InitialContext => {
+const evaluateInitialContext = (machine: AnyStateMachine, hasUnstoredFields: boolean): InitialContext => {
   const context: unknown = originalOf(machine).config.context;
   const isFunction = typeof context === 'function';
-  const unknown = { values: undefined, usesArguments: true, signature: signatureOf(isFunction ? String(context) : '') };
+  const unknownContext = {
+    values: undefined,
+    usesArguments: true,
+    signature: signatureOf(isFunction ? String(context) : ''),
+  };
   // Unstored fields hold clients and connections, which must not be created from a stand-in.
-  if (isFunction && hasUnstoredFields) return unknown;
+  if (isFunction && hasUnstoredFields) return unknownContext;
   let reads = 0;
   const standIn = createStandIn(() => {
     if (++reads > readsMax) throw new RangeError('the context function does not end');
@@ -50,7 +54,7 @@ const evaluate = (machine: AnyStateMachine, hasUnstoredFields: boolean): Initial
     return { values, usesArguments: reads > 0, signature: namesSignature(Object.keys(values)) };
   } catch {
     // The function validates its input. `matchContext` reports that it could not compare the fields.
-    return unknown;
+    return unknownContext;
   }
 };
 
@@ -62,9 +66,9 @@ const caches = {
 const initialContextOf = (machine: AnyStateMachine, except: readonly string[]): InitialContext => {
   const cache = except.length === 0 ? caches.complete : caches.partial;
   const original = originalOf(machine);
-  const known = cache.get(original);
-  if (known !== undefined) return known;
-  const initial = evaluate(original, except.length > 0);
+  const cached = cache.get(original);
+  if (cached !== undefined) return cached;
+  const initial = evaluateInitialContext(original, except.length > 0);
   cache.set(original, initial);
   return initial;
 };
@@ -107,11 +111,14 @@ const doubtfulNamesMax = 8;
  */
 const findEarlierNames = (
   signature: string,
-  certain: readonly string[],
-  [name, ...others]: readonly string[],
+  certainNames: readonly string[],
+  [name, ...remainingNames]: readonly string[],
 ): readonly string[] | undefined => {
-  if (name === undefined) return namesSignature(certain) === signature ? certain : undefined;
-  return findEarlierNames(signature, certain, others) ?? findEarlierNames(signature, [...certain, name], others);
+  if (name === undefined) return namesSignature(certainNames) === signature ? certainNames : undefined;
+  return (
+    findEarlierNames(signature, certainNames, remainingNames) ??
+    findEarlierNames(signature, [...certainNames, name], remainingNames)
+  );
 };
 
 const isEmpty = (value: unknown): boolean => !value || (typeof value === 'object' && Object.keys(value).length === 0);
@@ -142,30 +149,30 @@ export const matchContext = (
     return {};
   }
   const names = Object.keys(values);
-  const absent = names.filter((name) => !Object.hasOwn(context, name) && !except.includes(name));
-  if (absent.length === 0) return fields === undefined ? {} : { fields: signature };
-  const present = names.filter((name) => !absent.includes(name));
-  const extra = Object.keys(context).filter((name) => !names.includes(name));
-  const doubtful = [...absent, ...extra].slice(0, doubtfulNamesMax);
-  const earlier = fields === undefined ? undefined : findEarlierNames(fields, present, doubtful);
-  const missing = absent.filter((name) => !earlier?.includes(name));
-  const removed = extra.find((name) => earlier?.includes(name) ?? true);
+  const absentNames = names.filter((name) => !Object.hasOwn(context, name) && !except.includes(name));
+  if (absentNames.length === 0) return fields === undefined ? {} : { fields: signature };
+  const presentNames = names.filter((name) => !absentNames.includes(name));
+  const extraNames = Object.keys(context).filter((name) => !names.includes(name));
+  const doubtfulNames = [...absentNames, ...extraNames].slice(0, doubtfulNamesMax);
+  const earlierNames = fields === undefined ? undefined : findEarlierNames(fields, presentNames, doubtfulNames);
+  const newNames = absentNames.filter((name) => !earlierNames?.includes(name));
+  const removedName = extraNames.find((name) => earlierNames?.includes(name) ?? true);
   // A value such as a random id must differ between actors.
-  const fresh = usesArguments ? values : (evaluate(machine, false).values ?? values);
-  const added: Record<string, unknown> = {};
-  for (const name of missing) {
-    const value = fresh[name];
+  const initialValues = usesArguments ? values : (evaluateInitialContext(machine, false).values ?? values);
+  const addedFields: Record<string, unknown> = {};
+  for (const name of newNames) {
+    const value = initialValues[name];
     const isConstant = !usesArguments || isLiteralField(machine, name);
     const field = `the context field '${name}'`;
     if (fields === undefined) {
       // Releases up to 0.4 omitted fields that were `undefined`, so the actor may have cleared this one.
-      if (isConstant && isEmpty(value)) added[name] = deepCopy(value);
+      if (isConstant && isEmpty(value)) addedFields[name] = deepCopy(value);
       else report('warning', `${field} is not stored: if it is new, set it in \`migrate\``);
-    } else if (removed !== undefined)
-      report('ambiguous', `${field} is new and may replace '${removed}': set it in \`migrate\``);
-    else if (isConstant) added[name] = deepCopy(value);
+    } else if (removedName !== undefined)
+      report('ambiguous', `${field} is new and may replace '${removedName}': set it in \`migrate\``);
+    else if (isConstant) addedFields[name] = deepCopy(value);
     else if (!hasInput) report('ambiguous', `${field} is new and may depend on the input: set it in \`migrate\``);
   }
-  const isComplete = fields !== undefined && Object.keys(added).length === missing.length;
-  return { context: { ...context, ...added }, ...(isComplete && { fields: signature }) };
+  const isComplete = fields !== undefined && Object.keys(addedFields).length === newNames.length;
+  return { context: { ...context, ...addedFields }, ...(isComplete && { fields: signature }) };
 };

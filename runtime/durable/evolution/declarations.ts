@@ -36,28 +36,28 @@ export const parseOrigin = (origin: string): Origin => ({
   path: origin.slice(2 * signatureLength),
 });
 
-const declaredBy = (node: AnyStateNode): readonly Declaration[] => {
+const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
   const path = node.path.join('.');
-  const on = (type: string): readonly AnyTransitionDefinition[] => node.transitions.get(type) ?? [];
+  const transitionsOn = (type: string): readonly AnyTransitionDefinition[] => node.transitions.get(type) ?? [];
   const originOf = (name: string, handlers: string) => ({ name, handlers, path, origin: name + handlers + path });
   const delays = new Map(node.after.map(({ eventType, delay }) => [eventType, String(delay)]));
   const timers = [...delays].map(([id, source]) => ({
     kind: 'timer' as const,
     id,
     source,
-    ...originOf(signatureOf(source), transitionsSignature(on(id))),
-    exitsState: alwaysExits(node, on(id)),
+    ...originOf(signatureOf(source), transitionsSignature(transitionsOn(id))),
+    exitsState: alwaysExits(node, transitionsOn(id)),
   }));
   const invokes = node.invoke.map(({ id, src, input, systemId, onSnapshot }) => {
     const source = String(src);
-    const inline = isInlineSource(source) ? findLogic(node.machine, source) : undefined;
-    const onDone = on(`xstate.done.actor.${id}`);
-    const handlers = transitionsSignature([...onDone, ...on(`xstate.error.actor.${id}`)], input);
+    const inlineLogic = isInlineSource(source) ? findLogic(node.machine, source) : undefined;
+    const onDone = transitionsOn(`xstate.done.actor.${id}`);
+    const handlers = transitionsSignature([...onDone, ...transitionsOn(`xstate.error.actor.${id}`)], input);
     return {
       kind: 'invoke' as const,
       id,
       source,
-      ...originOf(inline === undefined ? signatureOf(source) : logicSignature(inline), handlers),
+      ...originOf(inlineLogic === undefined ? signatureOf(source) : logicSignature(inlineLogic), handlers),
       exitsState: alwaysExits(node, onDone),
       systemId,
       syncSnapshot: onSnapshot !== undefined,
@@ -74,10 +74,10 @@ const cache = new WeakMap<AnyStateMachine, ReadonlyMap<string, readonly Declarat
 const noDeclarations: readonly Declaration[] = [];
 
 const declarationsByState = (machine: AnyStateMachine): ReadonlyMap<string, readonly Declaration[]> => {
-  const known = cache.get(machine);
-  if (known !== undefined) return known;
-  const states = stateNodesOf(originalOf(machine).root).map((node) => [node.id, declaredBy(node)] as const);
-  const byState = new Map(states.filter(([, declared]) => declared.length > 0));
+  const cached = cache.get(machine);
+  if (cached !== undefined) return cached;
+  const states = stateNodesOf(originalOf(machine).root).map((node) => [node.id, collectDeclarations(node)] as const);
+  const byState = new Map(states.filter(([, stateDeclarations]) => stateDeclarations.length > 0));
   cache.set(machine, byState);
   return byState;
 };
@@ -85,10 +85,11 @@ const declarationsByState = (machine: AnyStateMachine): ReadonlyMap<string, read
 /** Returns what these states declare. It runs after every event, and usually allocates nothing. */
 export const declarationsOf = (machine: AnyStateMachine, states: readonly AnyStateNode[]): readonly Declaration[] => {
   const byState = declarationsByState(machine);
-  let found = noDeclarations;
+  let declarations = noDeclarations;
   for (const { id } of states) {
-    const declared = byState.get(id);
-    if (declared !== undefined) found = found.length === 0 ? declared : [...found, ...declared];
+    const stateDeclarations = byState.get(id);
+    if (stateDeclarations !== undefined)
+      declarations = declarations.length === 0 ? stateDeclarations : [...declarations, ...stateDeclarations];
   }
-  return found;
+  return declarations;
 };

@@ -34,11 +34,12 @@ export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: n
   if (batch.origins?.[index] === undefined) return undefined;
   const { type = '' } = batch.events[index] ?? {};
   const id = eventIdOf(batch, index);
-  const lost = (error: string) => ({ outcome: 'invalid', error }) as const;
+  const deadLetterResult = (error: string) => ({ outcome: 'invalid', error }) as const;
   // A dead letter is removed as soon as it is in a singleton's inbox.
-  if (isResentDeadLetter(id)) return lost('the actor ignored this event when it was resent');
-  if (!hasEventType(machine, type)) return lost('the machine that received this event does not know its type');
-  const expected = batch.handlers?.[index];
-  const isSameVersion = expected === undefined || expected === handlersSignatureOf(machine, type);
-  return isSameVersion ? undefined : lost(otherVersionError);
+  if (isResentDeadLetter(id)) return deadLetterResult('the actor ignored this event when it was resent');
+  if (!hasEventType(machine, type))
+    return deadLetterResult('the machine that received this event does not know its type');
+  const senderSignature = batch.handlers?.[index];
+  const isSameVersion = senderSignature === undefined || senderSignature === handlersSignatureOf(machine, type);
+  return isSameVersion ? undefined : deadLetterResult(otherVersionError);
 };

@@ -124,27 +124,29 @@ class TreeMatcher {
   }
 
   /** Matches the timers and children of one machine, and returns the children. */
-  #matchWork(level: Level, stored: MachineParts, declared: readonly Declaration[]): readonly InvokedWork[] {
+  #matchWork(level: Level, stored: MachineParts, declarations: readonly Declaration[]): readonly InvokedWork[] {
     const timers = this.#stateTimersOf(level);
     const children = new Map(stored.children.map((child) => [{ ...child, isPending: !hasFinished(child) }, child]));
     const spent = (stored.spent ?? []).map((work) => ({ ...work, isPending: false }));
-    const recorded = spent.filter(({ origin }) => origin !== undefined);
-    const pairs = pairWork([...timers, ...children.keys(), ...recorded], declared, level.names);
-    const takenIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
+    const spentWithOrigin = spent.filter(({ origin }) => origin !== undefined);
+    const pairs = pairWork([...timers, ...children.keys(), ...spentWithOrigin], declarations, level.names);
+    const pairedIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
     // Work without an origin keeps its id, and a migration skips a declaration by listing its id as spent.
-    const keptIds = [...children.keys(), ...spent].flatMap((work) => (work.origin || pairs.get(work) ? [] : work.id));
+    const unchangedIds = [...children.keys(), ...spent].flatMap((work) =>
+      work.origin || pairs.get(work) ? [] : work.id,
+    );
     for (const [work, declaration] of pairs) if (declaration === undefined && work.isPending) reportOrphan(level, work);
-    for (const declaration of declared)
-      if (!takenIds.has(declaration.id) && !keptIds.includes(declaration.id)) reportUnstarted(level, declaration);
+    for (const declaration of declarations)
+      if (!pairedIds.has(declaration.id) && !unchangedIds.includes(declaration.id)) reportUnstarted(level, declaration);
     for (const timer of timers)
       this.#movedTimers.set(pathKey([...level.path, timer.id]), pairs.get(timer)?.id ?? timer.id);
     return [...children].flatMap(([work, child]) => {
       const declaration = pairs.get(work);
-      const isObsolete = declaration === undefined && !work.isPending && (work.origin || takenIds.has(work.id));
+      const isObsolete = declaration === undefined && !work.isPending && (work.origin || pairedIds.has(work.id));
       if (isObsolete) return [];
       if (declaration !== undefined) return this.#matchChild(level, asDeclared(child, declaration), child.id);
       // The result of a removed invoke must not reach the one that has taken its id.
-      const id = takenIds.has(child.id) ? `removed.${child.id}` : child.id;
+      const id = pairedIds.has(child.id) ? `removed.${child.id}` : child.id;
       return this.#matchChild(level, withSpawnedSource(level, { ...child, id }), child.id);
     });
   }
@@ -168,39 +170,40 @@ class TreeMatcher {
     const machine = findLogic(parent.machine, child.source);
     const snapshot = machineSnapshotOf(child);
     if (!hasFinished(child) && (machine === undefined || isMachine(machine) !== (snapshot !== undefined))) {
-      const why = `the logic '${child.source}' of a running child was removed or replaced: change \`invoked\` in \`migrate\``;
-      parent.report(parent.isLegacy ? 'warning' : 'ambiguous', why);
+      const reason = `the logic '${child.source}' of a running child was removed or replaced: change \`invoked\` in \`migrate\``;
+      parent.report(parent.isLegacy ? 'warning' : 'ambiguous', reason);
     }
     if (!isMachine(machine) || snapshot === undefined) return child;
     const names = new StateNames(machine, this.#options.renamed, child.source);
     if (hasFinished(child))
       return { ...child, snapshot: { ...snapshot, value: names.value(snapshot.value) ?? snapshot.value } };
-    const report: ReportFinding = (severity, why) => parent.report(severity, `in the child '${child.source}', ${why}`);
+    const report: ReportFinding = (severity, reason) =>
+      parent.report(severity, `in the child '${child.source}', ${reason}`);
     const level = { machine, names, storedPath, path, isLegacy: snapshot.fields === undefined, report };
     const stored = { ...snapshot, history: historyOf(snapshot), children: childrenOf(child) };
     const { history, children, ...parts } = this.#matchLevel(level, stored);
-    const remembered = Object.entries(history).map(([state, ids]) => [state, ids.map((id) => ({ id }))]);
-    const historyValue = Object.fromEntries(remembered);
+    const historyStates = Object.entries(history).map(([state, ids]) => [state, ids.map((id) => ({ id }))]);
+    const historyValue = Object.fromEntries(historyStates);
     return { ...child, snapshot: { ...parts, historyValue, children: nestChildren(children) } };
   }
 }
 
 const reportOrphan = ({ isLegacy, report }: Level, { id, source, origin }: StoredWork): void => {
-  const why =
+  const reason =
     source === undefined
       ? `the pending timer '${id}' matches no \`after\`: change or remove it in \`delayed\``
       : `the running child '${id}' (${source}) matches no \`invoke\`: change or remove it in \`invoked\``;
-  if (origin !== undefined) report('ambiguous', why);
-  else if (isLegacy) report('warning', why);
+  if (origin !== undefined) report('ambiguous', reason);
+  else if (isLegacy) report('warning', reason);
 };
 
 const reportUnstarted = ({ isLegacy, report }: Level, { kind, id, source, path, exitsState }: Declaration): void => {
   if (isLegacy && !exitsState) return;
-  const what = kind === 'timer' ? 'delay' : 'invoke';
-  const list = kind === 'timer' ? 'delayed' : 'invoked';
+  const kindName = kind === 'timer' ? 'delay' : 'invoke';
+  const listName = kind === 'timer' ? 'delayed' : 'invoked';
   report(
     isLegacy ? 'stalled' : 'ambiguous',
-    `the ${what} '${source}' of the state '${path}' would never end: it is new, so add it to \`${list}\`, or skip it in \`spent\`, with the id '${id}'`,
+    `the ${kindName} '${source}' of the state '${path}' would never end: it is new, so add it to \`${listName}\`, or skip it in \`spent\`, with the id '${id}'`,
   );
 };
 
@@ -227,11 +230,11 @@ const matchEntryOrder = (
   order: readonly string[],
   states: readonly AnyStateNode[],
 ): readonly string[] => {
-  const found = order.map((id) => names.byId(id));
-  const unlisted = states.filter((state) => !found.includes(state)).sort((a, b) => a.order - b.order);
+  const listedStates = order.map((id) => names.byId(id));
+  const unlistedStates = states.filter((state) => !listedStates.includes(state)).sort((a, b) => a.order - b.order);
   return order.map((id, index) => {
-    const sameKey = unlisted.findIndex(({ key }) => id.endsWith(`.${key}`));
-    return (found[index] ?? unlisted.splice(Math.max(sameKey, 0), 1)[0])?.id ?? id;
+    const sameKeyIndex = unlistedStates.findIndex(({ key }) => id.endsWith(`.${key}`));
+    return (listedStates[index] ?? unlistedStates.splice(Math.max(sameKeyIndex, 0), 1)[0])?.id ?? id;
   });
 };
 
@@ -245,12 +248,12 @@ const matchHistory = (
   const currentId = (id: string): readonly string[] => {
     const state = names.byId(id);
     if (state !== undefined) return [state.id];
-    const why = `the history refers to the missing state '${id}': list it in \`renamed\`, or remove it from \`history\``;
-    report(isLegacy ? 'warning' : 'ambiguous', why);
+    const reason = `the history refers to the missing state '${id}': list it in \`renamed\`, or remove it from \`history\``;
+    report(isLegacy ? 'warning' : 'ambiguous', reason);
     return [];
   };
-  const entries = Object.entries(history).flatMap(([id, remembered]) =>
-    currentId(id).map((current) => [current, remembered.flatMap(currentId)] as const),
+  const entries = Object.entries(history).flatMap(([id, historyStates]) =>
+    currentId(id).map((current) => [current, historyStates.flatMap(currentId)] as const),
   );
-  return Object.fromEntries(entries.filter(([, remembered]) => remembered.length > 0));
+  return Object.fromEntries(entries.filter(([, historyStates]) => historyStates.length > 0));
 };

@@ -58,7 +58,7 @@ export const matchStoredState = (
     const { version = Number.NaN } = stored;
     if (!Number.isSafeInteger(version)) throw new Error('the stored state has no version');
     const decoded = validateState(decodeState(stored.state));
-    const migrate = (old: PersistedState): PersistedState => migrateState(durable, version, old);
+    const migrate = (oldState: PersistedState): PersistedState => migrateState(durable, version, oldState);
     const migrated =
       keys === undefined ? migrate(decoded) : migrateWithKeys(attachKeys(decoded, keys), migrate, report);
     const state = matchMachine(machine, migrated, {
@@ -93,17 +93,17 @@ export const matchFinalState = (
     findings,
   });
   // A migration must not run twice. Without a version, only a missing state proves that the result is outdated.
-  const from = version ?? Math.max(1, durable.version - Number(names.value(value) === undefined));
-  if (from > durable.version) return resultOf({ value, context });
+  const fromVersion = version ?? Math.max(1, durable.version - Number(names.value(value) === undefined));
+  if (fromVersion > durable.version) return resultOf({ value, context });
   try {
-    const copy = from === durable.version ? context : deepCopy(context);
+    const copy = fromVersion === durable.version ? context : deepCopy(context);
     const stored = { value, context: copy, history: {}, delayed: [], invoked: [], ...(fields && { fields }) };
-    const state = migrateState(durable, from, stored);
-    const current = names.value(state.value);
-    if (current === undefined) throw new Error(`the machine has no state ${JSON.stringify(state.value)}`);
+    const state = migrateState(durable, fromVersion, stored);
+    const currentValue = names.value(state.value);
+    if (currentValue === undefined) throw new Error(`the machine has no state ${JSON.stringify(state.value)}`);
     return resultOf({
       ...state,
-      value: current,
+      value: currentValue,
       ...matchContext(machine, state, contextOptionsOf(definition), report),
     });
   } catch (error) {

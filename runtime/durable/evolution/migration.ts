@@ -19,21 +19,23 @@ const identityOf = (work: DelayedEvent | InvokedWork): string =>
  * @throws an Error that explains why that is not possible
  */
 export const migrateState = (options: DurableOptions, version: number, state: PersistedState): PersistedState => {
-  const { version: wanted, migrate, renamed } = options;
-  if (version === wanted || (migrate === undefined && renamed !== undefined && version < wanted)) return state;
-  const versions = `of version ${version}, not ${wanted}`;
-  if (migrate === undefined) throw new Error(`the stored state is ${versions}, and the definition has no \`migrate\``);
-  const unchanged = new Set([...collectTimers(state), ...collectChildren(state).values()].map(identityOf));
+  const { version: targetVersion, migrate, renamed } = options;
+  if (version === targetVersion || (migrate === undefined && renamed !== undefined && version < targetVersion))
+    return state;
+  const versionText = `of version ${version}, not ${targetVersion}`;
+  if (migrate === undefined)
+    throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);
+  const originalIdentities = new Set([...collectTimers(state), ...collectChildren(state).values()].map(identityOf));
   // Work to which the migration has given an id belongs there, whatever its origin was.
   const withCurrentOrigin = <T extends DelayedEvent | InvokedWork>(work: T): T => {
     const { origin: _, ...rest } = work;
-    return unchanged.has(identityOf(work)) ? work : (rest as T);
+    return originalIdentities.has(identityOf(work)) ? work : (rest as T);
   };
   let migrated: unknown;
   try {
     migrated = migrate(state, version);
   } catch (error) {
-    throw new Error(`the stored state is ${versions}, and its migration failed: ${errorText(error)}`);
+    throw new Error(`the stored state is ${versionText}, and its migration failed: ${errorText(error)}`);
   }
   return mapTimers(mapDescendants(validateState(migrated), withCurrentOrigin), withCurrentOrigin);
 };

@@ -7,18 +7,18 @@ import { findLogic, isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
 import { logicSignature } from './signature.ts';
 
-const declaredIn = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
+const activeDeclarations = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
   declarationsOf(snapshot.machine, activeStatesOf(snapshot));
 
 export const timerOriginIn = (receiver: Snapshot<unknown>, type: string): string | undefined => {
   if (!('machine' in receiver)) return undefined;
   const snapshot = receiver as AnyMachineSnapshot;
-  if (type.startsWith(afterEventPrefix)) return declaredIn(snapshot).find(({ id }) => id === type)?.origin;
+  if (type.startsWith(afterEventPrefix)) return activeDeclarations(snapshot).find(({ id }) => id === type)?.origin;
   return hasEventType(snapshot.machine, type) ? '' : undefined;
 };
 
 export const childOriginIn = (owner: AnyMachineSnapshot, child: InvokedWork): Pick<InvokedWork, 'origin' | 'logic'> => {
-  const declaration = declaredIn(owner).find(({ id, source }) => id === child.id && source === child.source);
+  const declaration = activeDeclarations(owner).find(({ id, source }) => id === child.id && source === child.source);
   if (declaration !== undefined) return { origin: declaration.origin };
   const logic = isInlineSource(child.source) ? findLogic(owner.machine, child.source) : undefined;
   return logic === undefined ? {} : { logic: logicSignature(logic) };
@@ -33,7 +33,7 @@ export const spentIn = (
   // Release 0.5 kept an actor running in a state that had become final, and that actor must stay readable.
   const isFinal = typeof value === 'string' && machine.states[value]?.type === 'final';
   let spent: PersistedState['spent'] = isFinal ? [{ id: value }] : undefined;
-  for (const { id, origin } of declaredIn(snapshot)) {
+  for (const { id, origin } of activeDeclarations(snapshot)) {
     const hasId = (work: { readonly id: string }): boolean => work.id === id;
     if (!lists.some((list) => list?.some(hasId)) && !spent?.some(hasId)) spent = [...(spent ?? []), { id, origin }];
   }

@@ -40,11 +40,11 @@ const toCandidate = (work: StoredWork, declared: readonly Declaration[], names: 
     const parsed = parseOrigin(origin);
     return { work, kind, ...parsed, path: names.byPath(parsed.path)?.path.join('.') };
   }
-  const [first = '', ...stateId] = id.replace(afterEventPrefix, '').split('.');
+  const [delayOrIndex = '', ...stateId] = id.replace(afterEventPrefix, '').split('.');
   const isGenerated = kind === 'timer' || generatedIdPattern.test(id);
   const state = isGenerated ? names.byId(stateId.join('.')) : undefined;
   const path = declared.find((declaration) => declaration.id === id)?.path ?? state?.path.join('.');
-  if (kind === 'timer') return { work, kind, path, name: signatureOf(first) };
+  if (kind === 'timer') return { work, kind, path, name: signatureOf(delayOrIndex) };
   return path === undefined ? undefined : { work, kind, path, name: signatureOf(source) };
 };
 
@@ -79,26 +79,31 @@ export const pairWork = (
 ): ReadonlyMap<StoredWork, Declaration | undefined> => {
   const candidates = work.flatMap((stored) => toCandidate(stored, declared, names) ?? []);
   const pairs = new Map<Candidate, Declaration>();
-  const free = new Set(declared);
+  const unpairedDeclarations = new Set(declared);
   const pairBy = (...rules: readonly Rule[]): void => {
-    if (free.size === 0) return;
-    const open = candidates.filter((stored) => !pairs.has(stored));
-    const fits: Rule = (stored, to) => isCompatible(stored, to) && rules.every((rule) => rule(stored, to));
-    const edges = open.flatMap((stored) => [...free].filter((to) => fits(stored, to)).map((to) => ({ stored, to })));
-    for (const { stored, to } of edges) {
-      if (edges.some((other) => (other.stored === stored) !== (other.to.id === to.id))) continue;
-      pairs.set(stored, to);
+    if (unpairedDeclarations.size === 0) return;
+    const unpairedWork = candidates.filter((stored) => !pairs.has(stored));
+    const matches: Rule = (stored, target) =>
+      isCompatible(stored, target) && rules.every((rule) => rule(stored, target));
+    const edges = unpairedWork.flatMap((stored) =>
+      [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, to: target })),
+    );
+    for (const { stored, to: target } of edges) {
+      if (edges.some((rival) => (rival.stored === stored) !== (rival.to.id === target.id))) continue;
+      pairs.set(stored, target);
       // Several states may declare the same id, but a machine has only one child for it.
-      for (const declaration of free) if (declaration.id === to.id) free.delete(declaration);
+      for (const declaration of unpairedDeclarations)
+        if (declaration.id === target.id) unpairedDeclarations.delete(declaration);
     }
   };
-  const storedWith = (to: Declaration) => candidates.filter((stored) => sameState(stored, to));
-  const declaredWith = (stored: Candidate) => declared.filter((to) => sameState(stored, to));
-  const isLayoutUnchanged: Rule = (stored, to) =>
-    storedWith(to).every((sibling) =>
-      declaredWith(stored).some((other) => samePosition(sibling, other) && (pairs.get(sibling) ?? other) === other),
+  const storedSiblings = (target: Declaration) => candidates.filter((stored) => sameState(stored, target));
+  const declaredSiblings = (stored: Candidate) => declared.filter((target) => sameState(stored, target));
+  const isLayoutUnchanged: Rule = (stored, target) =>
+    storedSiblings(target).every((sibling) =>
+      declaredSiblings(stored).some((rival) => samePosition(sibling, rival) && (pairs.get(sibling) ?? rival) === rival),
     );
-  const isOnlyOne: Rule = (stored, to) => storedWith(to).length === 1 && declaredWith(stored).length === 1;
+  const isOnlyOne: Rule = (stored, target) =>
+    storedSiblings(target).length === 1 && declaredSiblings(stored).length === 1;
 
   pairBy(sameId, hasNoOrigin, isPending);
   pairBy(sameState, sameName, sameHandlers, samePosition);

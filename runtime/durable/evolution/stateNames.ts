@@ -12,9 +12,9 @@ type StateIndex = Readonly<Record<'byPath' | 'byId', ReadonlyMap<string, AnyStat
 const defaultMachineId = '(machine)';
 const indexes = new WeakMap<AnyStateMachine, StateIndex>();
 
-const indexOf = (machine: AnyStateMachine): StateIndex => {
-  const known = indexes.get(machine);
-  if (known !== undefined) return known;
+const getStateIndex = (machine: AnyStateMachine): StateIndex => {
+  const cached = indexes.get(machine);
+  if (cached !== undefined) return cached;
   const nodes = stateNodesOf(machine.root);
   const index = {
     byPath: new Map(nodes.map((node) => [node.path.join('.'), node])),
@@ -33,15 +33,16 @@ const parseRenames = (renamed: RenamedStates) =>
 /** @throws DefinitionError unless each entry leads from a state that is gone to one that exists */
 export const checkRenamedStates = (actor: string, root: AnyStateMachine, renamed: RenamedStates = {}): void => {
   for (const { key, child, from, to } of parseRenames(renamed)) {
-    const all = [...withChildMachines(root)];
+    const allMachines = [...withChildMachines(root)];
     const isNamed = (machine: AnyStateMachine): boolean =>
-      machine.id === child || all.some(({ implementations }) => implementations.actors[child] === machine);
-    const machines = child === '' ? [root] : all.slice(1).filter(isNamed);
-    const invalid = (message: string) => new DefinitionError(actor, 'durable.renamed', `'${key}' ${message}`);
-    const has = (path: string) => (machine: AnyStateMachine) => indexOf(machine).byPath.has(path);
-    if (machines.length === 0) throw invalid('does not begin with the name or id of a child machine');
-    if (!machines.some(has(to))) throw invalid(`leads to '${to}', which is not the full path of a state`);
-    if (machines.every(has(from))) throw invalid('is still a state: use `migrate` to move actors between states');
+      machine.id === child || allMachines.some(({ implementations }) => implementations.actors[child] === machine);
+    const machines = child === '' ? [root] : allMachines.slice(1).filter(isNamed);
+    const renameError = (message: string) => new DefinitionError(actor, 'durable.renamed', `'${key}' ${message}`);
+    const hasState = (path: string) => (machine: AnyStateMachine) => getStateIndex(machine).byPath.has(path);
+    if (machines.length === 0) throw renameError('does not begin with the name or id of a child machine');
+    if (!machines.some(hasState(to))) throw renameError(`leads to '${to}', which is not the full path of a state`);
+    if (machines.every(hasState(from)))
+      throw renameError('is still a state: use `migrate` to move actors between states');
   }
 };
 
@@ -55,7 +56,7 @@ export class StateNames {
   constructor(machine: AnyStateMachine, renamed: RenamedStates = {}, source?: string) {
     const names = source === undefined ? [''] : [source, machine.id];
     this.#machine = machine;
-    this.#index = indexOf(machine);
+    this.#index = getStateIndex(machine);
     this.#renames = parseRenames(renamed)
       .filter(({ child }) => names.includes(child))
       .sort((a, b) => b.from.length - a.from.length);
@@ -66,8 +67,8 @@ export class StateNames {
     const node = this.#index.byPath.get(path);
     const rename = renames.find(({ from }) => `${path}.`.startsWith(`${from}.`));
     if (node !== undefined || rename === undefined) return node;
-    const others = renames.filter((other) => other !== rename);
-    return this.byPath(rename.to + path.slice(rename.from.length), others);
+    const remainingRenames = renames.filter((candidate) => candidate !== rename);
+    return this.byPath(rename.to + path.slice(rename.from.length), remainingRenames);
   }
 
   /** A generated id is the machine's id, which may have changed too, followed by the state's path. */
@@ -78,8 +79,8 @@ export class StateNames {
     const dot = id.startsWith(`${root.id}.`) ? root.id.length : id.indexOf('.');
     if (dot >= 0) return this.byPath(id.slice(dot + 1));
     // An explicit id often repeats the name of its state, and is renamed with it.
-    const [rename, another] = this.#renames.filter(({ from }) => `.${from}`.endsWith(`.${id}`));
-    return rename === undefined || another !== undefined ? undefined : this.byPath(rename.to);
+    const [rename, secondRename] = this.#renames.filter(({ from }) => `.${from}`.endsWith(`.${id}`));
+    return rename === undefined || secondRename !== undefined ? undefined : this.byPath(rename.to);
   }
 
   /** Returns a complete state value of the machine, or undefined if the stored value corresponds to none. */
@@ -102,13 +103,13 @@ const leafPathsOf = (value: unknown): readonly (readonly string[])[] => {
   if (typeof value === 'string') return [[value]];
   const regions = Object.entries(value ?? {});
   if (regions.length === 0) return [[]];
-  return regions.flatMap(([name, inner]) => leafPathsOf(inner).map((path) => [name, ...path]));
+  return regions.flatMap(([name, childValue]) => leafPathsOf(childValue).map((path) => [name, ...path]));
 };
 
 const stateValueOf = (node: AnyStateNode, active: ReadonlySet<AnyStateNode>): unknown => {
   const children = Object.values(node.states).filter((child) => active.has(child));
-  const only = node.type === 'compound' && children.length === 1 ? children[0] : undefined;
-  if (only !== undefined && Object.keys(only.states).length === 0) return only.key;
+  const onlyChild = node.type === 'compound' && children.length === 1 ? children[0] : undefined;
+  if (onlyChild !== undefined && Object.keys(onlyChild.states).length === 0) return onlyChild.key;
   return Object.fromEntries(children.map((child) => [child.key, stateValueOf(child, active)]));
 };
 
@@ -127,9 +128,9 @@ export const isCompleteStateValue = (node: StateNode, value: unknown): boolean =
   }
   if (typeof value !== 'object' || value === null) return false;
   const entries = Object.entries(value);
-  const wanted = node.type === 'parallel' ? names.length : Math.min(names.length, 1);
-  if (entries.length !== wanted) return false;
+  const expectedCount = node.type === 'parallel' ? names.length : Math.min(names.length, 1);
+  if (entries.length !== expectedCount) return false;
   return entries.every(
-    ([name, inner]) => names.includes(name) && isCompleteStateValue(node.states[name] as StateNode, inner),
+    ([name, childValue]) => names.includes(name) && isCompleteStateValue(node.states[name] as StateNode, childValue),
   );
 };

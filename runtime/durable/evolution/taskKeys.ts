@@ -1,5 +1,5 @@
 /**
- * Moves idempotency keys with their tasks. The keys are stored next to the state, by task path, where earlier releases
+ * Moves idempotency keys with their tasks. The keys are stored next to the state, by task path, where releases up to 0.5
  * expect them. While a state is migrated and matched, each task carries its own key.
  */
 import type { PersistedState } from '../../core/persistedState.ts';
@@ -14,7 +14,7 @@ export const taskKeysSuffix = '.works';
 export const attachKeys = (state: PersistedState, keys: TaskKeys): PersistedState =>
   mapDescendants(state, (task, path) => (Object.hasOwn(keys, path) ? { ...task, idempotencyKey: keys[path] } : task));
 
-const keysIn = (state: PersistedState): TaskKeys =>
+const collectKeys = (state: PersistedState): TaskKeys =>
   Object.fromEntries(
     [...collectChildren(state)].flatMap(([path, { idempotencyKey }]) =>
       idempotencyKey ? [[path, idempotencyKey]] : [],
@@ -23,9 +23,11 @@ const keysIn = (state: PersistedState): TaskKeys =>
 
 /** Returns the keys of a matched state. A child machine without a snapshot starts over, and its tasks keep their keys. */
 export const currentKeys = (state: PersistedState, stored: TaskKeys): TaskKeys => {
-  const restarted = [...collectChildren(state)].filter(([, { snapshot }]) => snapshot === undefined);
-  const inside = Object.entries(stored).filter(([task]) => restarted.some(([path]) => task.startsWith(`${path}/`)));
-  return { ...Object.fromEntries(inside), ...keysIn(state) };
+  const restartedChildren = [...collectChildren(state)].filter(([, { snapshot }]) => snapshot === undefined);
+  const nestedKeys = Object.entries(stored).filter(([task]) =>
+    restartedChildren.some(([path]) => task.startsWith(`${path}/`)),
+  );
+  return { ...Object.fromEntries(nestedKeys), ...collectKeys(state) };
 };
 
 /** Runs a migration, which may build its tasks from scratch. Such a task is recognised by its logic or its id. */
@@ -34,21 +36,27 @@ export const migrateWithKeys = (
   migrate: (state: PersistedState) => PersistedState,
   report: ReportFinding,
 ): PersistedState => {
-  const before = [...collectChildren(state)].map(([path, task]) => ({ ...task, path }));
+  const originalTasks = [...collectChildren(state)].map(([path, task]) => ({ ...task, path }));
   const migrated = migrate(state);
-  const keptKeys = Object.values(keysIn(migrated));
-  const lost = before.filter(({ idempotencyKey }) => idempotencyKey && !keptKeys.includes(idempotencyKey));
-  const keyless = [...collectChildren(migrated)].filter(([, task]) => task.idempotencyKey === undefined);
-  const recovered: Record<string, string> = {};
-  for (const { path, source, idempotencyKey = '' } of lost) {
-    const sameLogic = keyless.filter(([, task]) => task.source === source).map(([at]) => at);
-    const added = sameLogic.filter((at) => !before.some((task) => task.path === at && task.source === source));
-    const staysInPlace = sameLogic.includes(path) || (added.length === 0 && keyless.some(([at]) => at === path));
-    const [target, another] = staysInPlace ? [path] : added;
+  const survivingKeys = Object.values(collectKeys(migrated));
+  const tasksWithLostKeys = originalTasks.filter(
+    ({ idempotencyKey }) => idempotencyKey && !survivingKeys.includes(idempotencyKey),
+  );
+  const keylessTasks = [...collectChildren(migrated)].filter(([, task]) => task.idempotencyKey === undefined);
+  const recoveredKeys: Record<string, string> = {};
+  for (const { path, source, idempotencyKey = '' } of tasksWithLostKeys) {
+    const sameLogicPaths = keylessTasks.filter(([, task]) => task.source === source).map(([taskPath]) => taskPath);
+    const addedPaths = sameLogicPaths.filter(
+      (taskPath) => !originalTasks.some((task) => task.path === taskPath && task.source === source),
+    );
+    const staysInPlace =
+      sameLogicPaths.includes(path) ||
+      (addedPaths.length === 0 && keylessTasks.some(([taskPath]) => taskPath === path));
+    const [target, secondTarget] = staysInPlace ? [path] : addedPaths;
     if (target === undefined) continue;
-    if (another !== undefined || Object.hasOwn(recovered, target))
+    if (secondTarget !== undefined || Object.hasOwn(recoveredKeys, target))
       report('ambiguous', `the migration drops the \`idempotencyKey\` of a task '${source}': copy it to the new task`);
-    recovered[target] = idempotencyKey;
+    recoveredKeys[target] = idempotencyKey;
   }
-  return attachKeys(migrated, recovered);
+  return attachKeys(migrated, recoveredKeys);
 };

@@ -3,6 +3,7 @@
  * timers.
  */
 import type { Clock, Timer } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 
 /**
  * An actor is activated this long before its timer is due. Loading costs several times as much as handling the timer,
@@ -22,12 +23,13 @@ export class DueTimes {
   readonly #onDue: (token: string) => void;
   readonly #times = new Map<string, DueTime>();
   readonly #timers = new Map<string, Timer>();
-  #nextWindowTimer: Timer | undefined;
+  readonly #nextWindow: Timeout;
   #isClosed = false;
 
   constructor(clock: Clock, onDue: (token: string) => void) {
     this.#clock = clock;
     this.#onDue = onDue;
+    this.#nextWindow = new Timeout(clock);
   }
 
   /** Removes a due time and returns it. */
@@ -48,7 +50,7 @@ export class DueTimes {
       const due = { atMs, elapsedMs: atMs - this.#clock.now() + this.#clock.elapsed() };
       this.#times.set(token, due);
       this.#arm(token, due);
-      this.#nextWindowTimer ??= this.#clock.after(windowMs, () => this.#armAll());
+      if (!this.#nextWindow.isPending) this.#nextWindow.start(windowMs, () => this.#armAll());
     }
   }
 
@@ -67,15 +69,14 @@ export class DueTimes {
   }
 
   #armAll(): void {
-    this.#nextWindowTimer = undefined;
     for (const [token, due] of this.#times) this.#arm(token, due);
-    if (this.#times.size > 0) this.#nextWindowTimer = this.#clock.after(windowMs, () => this.#armAll());
+    if (this.#times.size > 0) this.#nextWindow.start(windowMs, () => this.#armAll());
   }
 
   close(): void {
     this.#isClosed = true;
     for (const timer of this.#timers.values()) this.#clock.cancel(timer);
-    if (this.#nextWindowTimer !== undefined) this.#clock.cancel(this.#nextWindowTimer);
+    this.#nextWindow.cancel();
     this.#timers.clear();
     this.#times.clear();
   }

@@ -32,21 +32,21 @@ export class HangWatchdog {
 
   /** Returns the hooks that an actor's instance calls around each dispatch. */
   around(
-    inner: DispatchHooks | undefined,
+    innerHooks: DispatchHooks | undefined,
     token: string,
-    current: () => { readonly id: string; readonly event: AnyEventObject } | undefined,
+    currentDispatch: () => { readonly id: string; readonly event: AnyEventObject } | undefined,
   ): DispatchHooks {
     return {
       begins: () => {
         if (enterWatchedDispatch()) {
-          const { id = '', event } = current() ?? {};
+          const { id = '', event } = currentDispatch() ?? {};
           board.enter(this.#watch?.number ?? 0, token, id, event?.type ?? '', isInspectorOpen());
         }
-        return inner?.begins() ?? 0;
+        return innerHooks?.begins() ?? 0;
       },
       ends: (...dispatch) => {
         if (leaveWatchedDispatch()) board.leave();
-        inner?.ends(...dispatch);
+        innerHooks?.ends(...dispatch);
       },
     };
   }

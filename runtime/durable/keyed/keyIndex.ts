@@ -31,37 +31,37 @@ export class KeyIndex implements RecordVisitor {
     this.#readListed = createListReader(definition);
   }
 
-  set(name: string, data: Uint8Array): void {
-    if (isPageToken(name)) return;
-    const found = this.#read(name, data);
-    const known = this.#byToken.get(name);
-    if (found === undefined) {
-      this.remove(name);
+  set(token: string, data: Uint8Array): void {
+    if (isPageToken(token)) return;
+    const actor = this.#read(token, data);
+    const existing = this.#byToken.get(token);
+    if (actor === undefined) {
+      this.remove(token);
       return;
     }
-    if (known !== undefined) {
-      Object.assign(known, found);
+    if (existing !== undefined) {
+      Object.assign(existing, actor);
       return;
     }
-    this.#byToken.set(name, found);
-    this.#sorted.push(found);
+    this.#byToken.set(token, actor);
+    this.#sorted.push(actor);
     this.#isSorted = false;
   }
 
-  remove(name: string): void {
-    const known = this.#byToken.get(name);
-    if (known === undefined) return;
-    this.#removed.add(known);
-    this.#byToken.delete(name);
+  remove(token: string): void {
+    const existing = this.#byToken.get(token);
+    if (existing === undefined) return;
+    this.#removed.add(existing);
+    this.#byToken.delete(token);
     this.#isSorted = false;
   }
 
-  #read(name: string, data: Uint8Array): KeyFound | undefined {
+  #read(token: string, data: Uint8Array): KeyFound | undefined {
     try {
-      return this.#readListed(name, data);
+      return this.#readListed(token, data);
     } catch {
       // A damaged record is still listed.
-      return { key: name, value: null, status: 'unreadable', fields: {}, atMs: undefined };
+      return { key: token, value: null, status: 'unreadable', fields: {}, atMs: undefined };
     }
   }
 
@@ -71,21 +71,23 @@ export class KeyIndex implements RecordVisitor {
     this.#sort();
     const text = search?.toLowerCase();
     const fields = Object.entries(where);
-    const matches = ({ key, value, fields: own, status: ownStatus }: KeyFound): boolean =>
-      (status === undefined || ownStatus === status) &&
+    const matches = ({ key, value, fields: actorFields, status: actorStatus }: KeyFound): boolean =>
+      (status === undefined || actorStatus === status) &&
       (text === undefined || key.toLowerCase().includes(text)) &&
       (state === undefined || isInState(state, value)) &&
       fields.every(
-        ([field, wanted]) =>
-          own[field] === wanted || (typeof wanted === 'object' && isDeepStrictEqual(own[field], wanted)),
+        ([field, expected]) =>
+          actorFields[field] === expected ||
+          (typeof expected === 'object' && isDeepStrictEqual(actorFields[field], expected)),
       );
-    const all =
+    const matchingActors =
       fields.length === 0 && (text ?? state ?? status) === undefined ? this.#sorted : this.#sorted.filter(matches);
-    if (all.length === 0 && state !== undefined) this.#checkState(state);
-    const ordered = order === undefined ? all : sortByLastEvent(all, order);
-    const first = after === undefined ? 0 : order === undefined ? firstAfter(all, after) : indexAfter(ordered, after);
-    const actors = ordered.slice(first, first + limit).map((found) => ({ ...found }));
-    return { total: all.length, actors };
+    if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
+    const ordered = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
+    const findStart = order === undefined ? binarySearchAfter : linearSearchAfter;
+    const startIndex = after === undefined ? 0 : findStart(ordered, after);
+    const actors = ordered.slice(startIndex, startIndex + limit).map((actor) => ({ ...actor }));
+    return { total: matchingActors.length, actors };
   }
 
   /** Counts the actors in each top-level state, or in each state of the parallel regions. */
@@ -105,29 +107,35 @@ export class KeyIndex implements RecordVisitor {
   #checkIndexedFields(where: object): void {
     const { name, durable } = this.#definition;
     const { index = [] } = durable ?? {};
-    const unknown = Object.keys(where).find((field) => !index.includes(field));
-    if (unknown === undefined) return;
-    const known = index.length === 0 ? 'no fields' : index.join(', ');
-    throw new DefinitionError(name, 'durable.index', `has ${known}: add '${unknown}' to find actors by it`);
+    const unindexedField = Object.keys(where).find((field) => !index.includes(field));
+    if (unindexedField === undefined) return;
+    const indexedFields = index.length === 0 ? 'no fields' : index.join(', ');
+    throw new DefinitionError(
+      name,
+      'durable.index',
+      `has ${indexedFields}: add '${unindexedField}' to find actors by it`,
+    );
   }
 
   /** A stored actor may be in a state that only an earlier version of the machine had. */
   #checkState(state: string): void {
     const { machine, name } = this.#definition;
-    const known = statePathsOf(machine);
-    if (known.includes(state) || [...this.#byToken.values()].some(({ value }) => isInState(state, value))) return;
-    const shown =
-      known.length === 0 ? 'its machine has none' : `its states are ${known.slice(0, statesShownMax).join(', ')}`;
+    const statePaths = statePathsOf(machine);
+    if (statePaths.includes(state) || [...this.#byToken.values()].some(({ value }) => isInState(state, value))) return;
+    const hint =
+      statePaths.length === 0
+        ? 'its machine has none'
+        : `its states are ${statePaths.slice(0, statesShownMax).join(', ')}`;
     throw new DefinitionError(
       name,
       'state',
-      `'${state}' does not exist: ${shown}${known.length > statesShownMax ? ' …' : ''}`,
+      `'${state}' does not exist: ${hint}${statePaths.length > statesShownMax ? ' …' : ''}`,
     );
   }
 
   #sort(): void {
     if (this.#isSorted) return;
-    if (this.#removed.size > 0) this.#sorted = this.#sorted.filter((one) => !this.#removed.has(one));
+    if (this.#removed.size > 0) this.#sorted = this.#sorted.filter((actor) => !this.#removed.has(actor));
     this.#removed.clear();
     this.#sorted.sort((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
     this.#isSorted = true;
@@ -152,7 +160,7 @@ const topLevelStates = (value: unknown): readonly string[] => {
   if (typeof value === 'string') return [value];
   const regions = Object.entries(value ?? {});
   if (regions.length < 2) return regions.map(([state]) => state);
-  return regions.flatMap(([region, inner]) => topLevelStates(inner).map((state) => `${region}.${state}`));
+  return regions.flatMap(([region, childValue]) => topLevelStates(childValue).map((state) => `${region}.${state}`));
 };
 
 const sortByLastEvent = (actors: readonly KeyFound[], order: 'oldest' | 'newest'): readonly KeyFound[] => {
@@ -160,10 +168,12 @@ const sortByLastEvent = (actors: readonly KeyFound[], order: 'oldest' | 'newest'
   return actors.toSorted((a, b) => sign * ((a.atMs ?? 0) - (b.atMs ?? 0)));
 };
 
-const indexAfter = (actors: readonly KeyFound[], key: string): number => actors.findIndex((one) => one.key === key) + 1;
+const linearSearchAfter = (actors: readonly KeyFound[], key: string): number =>
+  actors.findIndex((actor) => actor.key === key) + 1;
 
-const firstAfter = (sorted: readonly KeyFound[], key: string): number => {
-  let [low, high] = [0, sorted.length];
+const binarySearchAfter = (sorted: readonly KeyFound[], key: string): number => {
+  let low = 0;
+  let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >> 1;
     if ((sorted[middle]?.key ?? '') > key) high = middle;

@@ -43,7 +43,7 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
   readonly keepMs?: number;
   /**
    * How long each event and its resulting state are retained for `system.history`, in milliseconds. By default there is no
-   * history. A history adds up to 20 KB to each actor's record.
+   * history. A history adds about 20 KB and a copy of the context to each actor's record.
    */
   readonly historyMs?: number;
   /** Transforms an event or a context before it enters the history, for example to remove secrets. */
@@ -100,16 +100,20 @@ export const keyed = <M extends AnyStateMachine>(
   const { name, durable, restore } = definition;
   const { idleMs = defaultIdleMs, hungAfterMs = defaultHungAfterMs, runsHere = true } = options;
   const { historyMs, keepMs, sanitize, backoff, shutdown, subject, capacity } = options;
-  const invalid = (field: string, message: string) => new DefinitionError(name, field, message);
-  if (durable === undefined) throw invalid('durable', 'is missing: a passivated actor resumes from its stored state');
+  const definitionError = (field: string, message: string) => new DefinitionError(name, field, message);
+  if (durable === undefined)
+    throw definitionError('durable', 'is missing: a passivated actor resumes from its stored state');
   if (name.length > nameLengthMax)
-    throw invalid('name', `must have at most ${nameLengthMax} characters for keyed actors`);
+    throw definitionError('name', `must have at most ${nameLengthMax} characters for keyed actors`);
   if (historyMs !== undefined && sanitize !== undefined && typeof sanitize !== 'function')
-    throw invalid('sanitize', optionTable.keyed.sanitize.expected);
+    throw definitionError('sanitize', optionTable.keyed.sanitize.expected);
   if (subject !== undefined) checkCustomSubject(`${subject}.send`);
-  const unsupported = unsupportedFields.find((field) => definition[field] !== undefined);
-  if (unsupported !== undefined)
-    throw invalid(unsupported, 'is not supported: a passivated actor receives nothing except its own events');
+  const unsupportedField = unsupportedFields.find((field) => definition[field] !== undefined);
+  if (unsupportedField !== undefined)
+    throw definitionError(
+      unsupportedField,
+      'is not supported: a passivated actor receives nothing except its own events',
+    );
   const actor = {
     ...anyDefinition(definition),
     // Only the wall clock can count the delays of a passivated actor.
@@ -131,11 +135,11 @@ export const keyed = <M extends AnyStateMachine>(
     shards: options.shards,
     backoff: withBackoffDefaults(backoff),
   };
-  const start = (hooks: UnitHooks, _incarnation: number, site?: ProgramContext): Unit => {
+  const start = (hooks: UnitHooks, _incarnation: number, context?: ProgramContext): Unit => {
     const shutdownMs = rulesOf(child).shutdown;
     const tasksMs = tasksMsOf(shutdownMs);
     const drainMs = typeof shutdownMs === 'number' ? tasksMs : undefined;
-    return new KeyedUnit({ ...settings, drainMs, tasksMs }, site as ProgramContext, hooks);
+    return new KeyedUnit({ ...settings, drainMs, tasksMs }, context as ProgramContext, hooks);
   };
   const child = program({ name, start, hasKeys: true }, shutdown === undefined ? {} : { shutdown });
   return child;

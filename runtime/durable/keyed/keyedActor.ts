@@ -1,8 +1,9 @@
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
+import { isStoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { pageToken } from '../../../storage/tokens.ts';
-import type { Timer } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
@@ -14,7 +15,14 @@ import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
 import { damagedPageReason, type PageStorage } from '../activation/requests/storedRequests.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
-import { encodeRecord, recordBytesMax, recordLimitOf, tryDecodeRecord, UnreadableRecordError } from '../record.ts';
+import {
+  encodeRecord,
+  type RecordSnapshot,
+  recordBytesMax,
+  recordLimitOf,
+  tryDecodeRecord,
+  UnreadableRecordError,
+} from '../record.ts';
 import { decodeBatch } from './decodeBatch.ts';
 import type { DrainableActor } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
@@ -23,8 +31,6 @@ import { encodeError } from './pendingReply.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
 import { laterVersionText } from './storedActor.ts';
-import { isStoreError } from '../../../storage/errors.ts';
-import { type RecordSnapshot } from '../record.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */
@@ -62,8 +68,9 @@ export class KeyedActor implements DrainableActor {
   #committedDueMs: number | undefined;
   #committedVersion: number | undefined;
   #lastUsedMs: number;
-  #idleTimer: Timer | undefined;
-  #startTimer: Timer | undefined;
+  readonly #idleTimer: Timeout;
+  /** It is undefined until a start has been scheduled. */
+  #startTimer: Timeout | undefined;
 
   constructor(
     host: KeyedHost,
@@ -78,6 +85,7 @@ export class KeyedActor implements DrainableActor {
     this.#host = host;
     this.#id = `${host.id}/${token}`;
     this.#key = key;
+    this.#idleTimer = new Timeout(partition.clock);
     this.#committedDueMs = dueMs;
     this.#lastUsedMs = partition.clock.elapsed();
     this.activation = new Activation({
@@ -109,17 +117,17 @@ export class KeyedActor implements DrainableActor {
     return this.activation.isSettled ? undefined : this.activation.execute(() => undefined).catch(() => undefined);
   }
 
-  /** @param encoded a batch whose events are in their wire encoding */
-  handle(encoded: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
+  /** @param wireBatch a batch whose events are in their wire encoding */
+  handle(wireBatch: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
     this.#touch();
-    const { fingerprint, wantsResults, traces = noTraces } = encoded;
-    const { sender, events } = decodeBatch(encoded, this.#host.name, this.token);
+    const { fingerprint, wantsResults, traces = noTraces } = wireBatch;
+    const { sender, events } = decodeBatch(wireBatch, this.#host.name, this.token);
     // On Node.js 20, a field that is added after a spread costs a hidden class for each object.
-    const batch = Object.assign({}, encoded, { sender, traces, events });
+    const batch = Object.assign({}, wireBatch, { sender, traces, events });
     const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined, error?: Error): BatchResult => {
       // A duplicate batch activates the actor without starting its machine, and has taken the place of its wake-up.
       if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
-      if (encoded.origins !== undefined && answers.includes(false))
+      if (wireBatch.origins !== undefined && answers.includes(false))
         return {
           answers,
           handlers: events.map(({ type }) => handlersSignatureOf(this.#host.definition.machine, type)),
@@ -141,7 +149,7 @@ export class KeyedActor implements DrainableActor {
   /** Called before the due time: it starts the machine for its timers and tasks, or deletes a final state that has expired. */
   async wake(): Promise<void> {
     this.#touch();
-    const woken = this.activation.execute((machine) => {
+    const wakeUp = this.activation.execute((machine) => {
       const untilMs = machine.record.done && machine.dueMs;
       // Routine expiry skips the secure erasure, which writes megabytes.
       if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete(false);
@@ -149,7 +157,7 @@ export class KeyedActor implements DrainableActor {
       return machine.needsStart ? machine.prepare() : undefined;
     });
     // An unreadable state and a storage failure have both been reported, and no caller is waiting.
-    await woken.catch(() => undefined);
+    await wakeUp.catch(() => undefined);
   }
 
   /** Deletes everything that is stored of the actor, and returns false if there was nothing. */
@@ -178,8 +186,8 @@ export class KeyedActor implements DrainableActor {
     };
     const { data, aheadMs = 0 } =
       (await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error))) ?? {};
-    const decoded = data && tryDecodeRecord(data);
-    this.#committedVersion = decoded?.version;
+    const storedRecord = data && tryDecodeRecord(data);
+    this.#committedVersion = storedRecord?.version;
     const { openHistory, definition } = host;
     const options = {
       pages: this.#createPageStorage(loader, checkActive),
@@ -187,13 +195,13 @@ export class KeyedActor implements DrainableActor {
       openHistory: openHistory && ((stored: StoreValue | undefined) => openHistory(token, partition, stored)),
       ...activation.recordOptions(this.#key),
     };
-    const record = new ActorRecord(options, data && (decoded ?? { key: this.#key, entries: {}, senders: {} }));
+    const record = new ActorRecord(options, data && (storedRecord ?? { key: this.#key, entries: {}, senders: {} }));
     const scheduleStart = (delayMs: number): void => this.#scheduleStart(delayMs);
     const machine = new KeyedMachine({ host, activation, partition, id: this.#id, token, scheduleStart }, record);
     // Among thousands of actors, nobody would notice one that started from scratch, so that needs an explicit option.
     const { unreadable, version = 0 } = definition.durable ?? {};
     const mayDiscard = unreadable === 'restart';
-    if (data !== undefined && decoded === undefined) {
+    if (data !== undefined && storedRecord === undefined) {
       record.exists = true;
       // The machine rejects this entry, keeps a copy of it and starts from scratch.
       if (mayDiscard) record.store.put(record.stateKey, { damaged: data });
@@ -260,14 +268,13 @@ export class KeyedActor implements DrainableActor {
   }
 
   #scheduleStart(delayMs: number): void {
-    const { clock } = this.partition;
-    if (this.#startTimer !== undefined) clock.cancel(this.#startTimer);
-    if (!this.activation.hasEnded) this.#startTimer = clock.after(delayMs, () => void this.wake());
+    this.#startTimer ??= new Timeout(this.partition.clock);
+    if (!this.activation.hasEnded) this.#startTimer.start(delayMs, () => void this.wake());
   }
 
   #checkIdleAfter(delayMs: number): void {
     const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : expiringIdleMaxMs;
-    this.#idleTimer = this.partition.clock.after(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
+    this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
   }
 
   #checkIdle(): void {
@@ -308,8 +315,8 @@ export class KeyedActor implements DrainableActor {
   }
 
   #onEnded(dueMs: number | undefined): void {
-    for (const timer of [this.#idleTimer, this.#startTimer])
-      if (timer !== undefined) this.partition.clock.cancel(timer);
+    this.#idleTimer.cancel();
+    this.#startTimer?.cancel();
     this.#host.onEnded(this, dueMs);
   }
 }
@@ -318,8 +325,8 @@ export class KeyedActor implements DrainableActor {
 const resultsOf = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
   const { record } = machine;
   const results = record.resultsOf(sender);
-  const last = results.at(-1);
-  if (last === undefined || last.view !== undefined || isRequest(sender)) return results;
+  const lastResult = results.at(-1);
+  if (lastResult === undefined || lastResult.view !== undefined || isRequest(sender)) return results;
   const isCurrent = [...record.senders.keys()].at(-1) === sender && record.senders.get(sender)?.answer.at(-1) === true;
-  return isCurrent ? results.with(-1, { ...last, view: machine.encodedView() }) : results;
+  return isCurrent ? results.with(-1, { ...lastResult, view: machine.encodedView() }) : results;
 };

@@ -34,10 +34,9 @@ import { decodeValue, encodeValue, stateDepth } from '../state/values.ts';
 import type { HangWatchdog } from './hangWatch.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
-import { encodeView } from './remoteViews.ts';
+import { encodeSavedView, encodeView } from './remoteViews.ts';
 import { retentionOf } from './retention.ts';
 import { StoredMachine } from './storedMachine.ts';
-import { encodeSavedView } from './remoteViews.ts';
 
 /** What all machines of one definition share. */
 export interface MachineHost extends ActivationHost {
@@ -128,11 +127,11 @@ export class KeyedMachine implements Runner, UnitHooks {
       startMachine: () => this.#start(),
       onAdmitted: () => scheduleStart(0),
     });
-    const hung = partition.hungDispatch;
-    this.#hungAtStart = !this.record.exists && hung?.token === token && hung.eventId === '';
+    const hungDispatch = partition.hungDispatch;
+    this.#hungAtStart = !this.record.exists && hungDispatch?.token === token && hungDispatch.eventId === '';
   }
 
-  /** @throws StateWaitsError if this process cannot read the stored state */
+  /** @throws UnreadableRecordError if this process cannot read the stored state */
   prepare(batch?: Batch): Awaitable<void> {
     const restartsJob = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.done !== undefined;
     if (restartsJob && this.view().tags.has(restartableTag)) this.delete(false);
@@ -158,13 +157,13 @@ export class KeyedMachine implements Runner, UnitHooks {
     if (!wantsResult) return this.#dispatch(event, id, undefined);
     const reply = new PendingReply(this.#options.host.definition, event);
     const previousVersion = this.record.version;
-    const dispatched = this.#dispatch(event, id, reply);
-    if (dispatched.outcome === 'stopped') this.#refuseAfterEnd(reply);
-    const outcome = reply.isRefused && dispatched.outcome !== 'stopped' ? false : dispatched.outcome;
+    const dispatchResult = this.#dispatch(event, id, reply);
+    if (dispatchResult.outcome === 'stopped') this.#refuseAfterEnd(reply);
+    const outcome = reply.isRefused && dispatchResult.outcome !== 'stopped' ? false : dispatchResult.outcome;
     const isRunning = this.#instance !== undefined || this.record.done !== undefined;
     const hasView = isRunning && (outcome === true || this.record.exists);
     const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
-    return { outcome, error: dispatched.error, result: { reply: reply.data, view } };
+    return { outcome, error: dispatchResult.error, result: { reply: reply.data, view } };
   }
 
   #refuseAfterEnd(reply: PendingReply): void {
@@ -215,7 +214,9 @@ export class KeyedMachine implements Runner, UnitHooks {
     const view = this.view();
     const { version } = this.record;
     const context = isJustSaved ? this.stored.findEncodedContext(view.context) : undefined;
-    return context === undefined ? encodeView(view, this.#options.host.definition, version) : encodeSavedView(view, context, version);
+    return context === undefined
+      ? encodeView(view, this.#options.host.definition, version)
+      : encodeSavedView(view, context, version);
   }
 
   /** Deletes the actor's state, so that the next event starts it from scratch. */
@@ -228,7 +229,7 @@ export class KeyedMachine implements Runner, UnitHooks {
     this.#input = undefined;
   }
 
-  /** Returns undefined if the start fails. @throws StateWaitsError if this process cannot read the stored state */
+  /** Returns undefined if the start fails. @throws UnreadableRecordError if this process cannot read the stored state */
   #start(): Instance | undefined {
     const { record } = this;
     const { host, id, partition } = this.#options;
@@ -261,13 +262,14 @@ export class KeyedMachine implements Runner, UnitHooks {
         storesResult: (view) => this.#storeResult(view),
       });
       this.#instance = instance;
-      const [version, restored] = [record.version, record.store.encodedState];
+      const version = record.version;
+      const restoredState = record.store.encodedState;
       instance.start();
       // A restored machine saves its state again, which is no new version if nothing has changed.
       if (
-        restored !== undefined &&
+        restoredState !== undefined &&
         record.done === undefined &&
-        compareBytes(restored, record.store.encodedState ?? restored) === 0
+        compareBytes(restoredState, record.store.encodedState ?? restoredState) === 0
       )
         record.version = version;
       if (this.#instance === instance) record.history?.recordStart(instance.look());
@@ -378,14 +380,15 @@ export class KeyedMachine implements Runner, UnitHooks {
    * the stored state, so its key is random and is committed before the task receives it.
    */
   async #idempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
-    const current = this.#currentDispatch;
-    if (task === undefined && current !== undefined) return `${current.id}.${++current.keys}`;
+    const dispatch = this.#currentDispatch;
+    if (task === undefined && dispatch !== undefined) return `${dispatch.id}.${++dispatch.keys}`;
     const { host, activation } = this.#options;
     const { stored } = this;
-    const known =
+    const storedKey =
       task !== undefined && (isResumed || task === this.#keyPendingFor) ? stored.idempotencyKeys[task] : undefined;
-    const key = known ?? randomId(host.world.random);
-    if (task !== undefined && known === undefined) stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
+    const key = storedKey ?? randomId(host.world.random);
+    if (task !== undefined && storedKey === undefined)
+      stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
     this.#keyPendingFor = task;
     // The machine may be in the middle of a dispatch that no task of the activation has started.
     await Promise.resolve();

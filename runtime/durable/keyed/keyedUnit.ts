@@ -81,10 +81,10 @@ export class KeyedUnit implements Unit, ActorsByKey {
   readonly definition: AnyDefinition;
   readonly project: Projection | undefined;
   readonly #settings: KeyedSettings;
-  readonly #site: ProgramContext;
+  readonly #context: ProgramContext;
   readonly #hooks: UnitHooks;
   readonly #monitor: StorageMonitor;
-  readonly #failures: BurstLog;
+  readonly #failureLog: BurstLog;
   readonly #hangWatch: HangWatchdog;
   readonly #watchers: Watchers;
   readonly #router: KeyedRouter;
@@ -95,52 +95,52 @@ export class KeyedUnit implements Unit, ActorsByKey {
   readonly #cleanups: (() => void)[] = [];
   /** The requests that are waiting for a state. */
   readonly #waitingRequests = new Set<Promise<unknown>>();
-  #opened: OpenResources | undefined;
+  #openResources: OpenResources | undefined;
   #stopServing: (() => void) | undefined;
-  #exit: ExitReason | undefined;
+  #exitReason: ExitReason | undefined;
   #hasExited = false;
 
-  constructor(settings: KeyedSettings, site: ProgramContext, hooks: UnitHooks) {
-    const { clock, random, log } = site.world;
-    this.id = site.id;
+  constructor(settings: KeyedSettings, context: ProgramContext, hooks: UnitHooks) {
+    const { clock, random, log } = context.world;
+    this.id = context.id;
     this.definition = settings.definition;
     this.project = settings.project;
     this.#settings = settings;
-    this.#site = site;
+    this.#context = context;
     this.#hooks = hooks;
-    this.#monitor = new StorageMonitor(site.world, site.id, settings.definition.name);
-    this.#failures = createBurstLog(log, clock, failureBurstMs);
-    this.#hangWatch = new HangWatchdog(site.id);
+    this.#monitor = new StorageMonitor(context.world, context.id, settings.definition.name);
+    this.#failureLog = createBurstLog(log, clock, failureBurstMs);
+    this.#hangWatch = new HangWatchdog(context.id);
     this.#watchers = new Watchers({
       definition: settings.definition,
       reporter: this.#monitor,
       onMissed: (token, count) =>
-        this.#failures.warn('events_missed', { unit: `${site.id}/${token}`, count, reason: missedReason }),
+        this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedReason }),
     });
     const undelivered = (event: AnyEventObject, reason: DeadReason) =>
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
-    const bring: DeliverBatch = (batch, queueing) => this.#route(batch, queueing) as Promise<BatchResult>;
-    this.#router = new KeyedRouter(randomId(random), clock, bring, undelivered, settings.capacity);
-    this.#outboxRouter = new KeyedRouter(randomId(random), clock, keepingIgnoredEvents(bring, this), undelivered);
+    const deliver: DeliverBatch = (batch, queueing) => this.#route(batch, queueing) as Promise<BatchResult>;
+    this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity);
+    this.#outboxRouter = new KeyedRouter(randomId(random), clock, keepingIgnoredEvents(deliver, this), undelivered);
   }
 
   start(): void {
     const opening = openKeyedStorage(this.#settings, {
       id: this.id,
-      world: this.#site.world,
+      world: this.#context.world,
       monitor: this.#monitor,
-      isWanted: () => this.#exit === undefined,
+      isWanted: () => this.#exitReason === undefined,
       onCleanup: (cleanup) => this.#cleanups.push(cleanup),
       join: (storage) => this.#join(storage),
     });
     opening.then(
-      (opened) => this.#onStarted(opened),
-      (error: unknown) => this.#reportExit(this.#exit ?? toExitReason(error)),
+      (resources) => this.#onStarted(resources),
+      (error: unknown) => this.#reportExit(this.#exitReason ?? toExitReason(error)),
     );
   }
 
   async #join(storage: ActorStorage): Promise<OpenResources> {
-    const { world, reach } = this.#site;
+    const { world, reach } = this.#context;
     const { definition, historyMs, sanitize, runsHere, subject } = this.#settings;
     const deadLetters = new DeadLetterStore(storage.deadLetters, world, definition.name);
     this.#cleanups.push(() => deadLetters.close());
@@ -164,7 +164,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
         undelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
         onChanged: subject === undefined ? undefined : createChangePublisher(this, subject, world),
         reportUnreadable: (unit, reason) => this.#reportUnreadable(unit, reason),
-        reportInterrupted: (unit) => this.#failures.warn('task_interrupted', { unit, reason: interruptedReason }),
+        reportInterrupted: (unit) => this.#failureLog.warn('task_interrupted', { unit, reason: interruptedReason }),
         reportFailure: (unit, error) => this.#reportFailure(unit, error),
       },
       this.#monitor,
@@ -187,15 +187,15 @@ export class KeyedUnit implements Unit, ActorsByKey {
     };
   }
 
-  #onStarted(opened: OpenResources): void {
-    const { placement } = opened;
-    const { world } = this.#site;
-    if (this.#exit !== undefined) {
+  #onStarted(resources: OpenResources): void {
+    const { placement } = resources;
+    const { world } = this.#context;
+    if (this.#exitReason !== undefined) {
       placement.kill();
       for (const cleanup of this.#cleanups.splice(0)) cleanup();
       return;
     }
-    this.#opened = opened;
+    this.#openResources = resources;
     this.#watchers.attach(placement.records);
     if (this.#settings.runsHere || !hasBroker(world))
       this.#hangWatch.start(this.#settings.hungAfterMs, placement.standIn, world.log);
@@ -204,12 +204,12 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   get #resources(): OpenResources {
-    if (this.#opened === undefined) throw new UnitStateError(this.id, 'is not running');
-    return this.#opened;
+    if (this.#openResources === undefined) throw new UnitStateError(this.id, 'is not running');
+    return this.#openResources;
   }
 
   get lives(): ActorsByKey['lives'] {
-    const placement = this.#opened?.placement;
+    const placement = this.#openResources?.placement;
     if (placement === undefined) return undefined;
     const { processId } = placement;
     const hasDied = (id: string): boolean => placement.hasDied(id);
@@ -225,10 +225,13 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   view(): UnitView {
-    const active = this.#opened?.actors.active ?? [];
-    const blocked = active.flatMap(({ unreadable }) => unreadable ?? []);
+    const active = this.#openResources?.actors.active ?? [];
+    const unreadableReasons = active.flatMap(({ unreadable }) => unreadable ?? []);
     const text = `${active.length} awake`;
-    const state = blocked[0] === undefined ? text : `${text}; ${unreadableStatusText(blocked.length, blocked[0])}`;
+    const state =
+      unreadableReasons[0] === undefined
+        ? text
+        : `${text}; ${unreadableStatusText(unreadableReasons.length, unreadableReasons[0])}`;
     return { state, mailbox: 0, isolation: 'inline', pid: null };
   }
 
@@ -286,13 +289,13 @@ export class KeyedUnit implements Unit, ActorsByKey {
     this.#watchers.set(token, observer, wantsEmitted);
   }
 
-  #enqueue(...[token, key, encoded, given]: Parameters<KeyedRouter['send']>): Promise<EventOutcome> {
-    const traceparent = currentCarrier(this.#site.world.tracing);
-    const options = traceparent === undefined ? given : { ...given, traceparent };
+  #enqueue(...[token, key, encoded, sendOptions]: Parameters<KeyedRouter['send']>): Promise<EventOutcome> {
+    const traceparent = currentCarrier(this.#context.world.tracing);
+    const options = traceparent === undefined ? sendOptions : { ...sendOptions, traceparent };
     // The receiver must not run inside the sender's dispatch, where its time would be charged to the sender.
-    const before = this.#watchers.positioning(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
-    if (before === undefined) return this.#router.send(token, key, encoded, options);
-    return before.then(() => this.#router.send(token, key, encoded, options));
+    const precondition = this.#watchers.positioning(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
+    if (precondition === undefined) return this.#router.send(token, key, encoded, options);
+    return precondition.then(() => this.#router.send(token, key, encoded, options));
   }
 
   /** Encodes an event, or a value that travels with it. Returns undefined if that is not plain data, or is too large. */
@@ -300,7 +303,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     try {
       return encodeWithin(value, name, recordBytesMax) as AnyEventObject;
     } catch (error) {
-      this.#site.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
+      this.#context.world.log.warn('event_unsendable', { unit: this.id, error: errorText(error) });
       this.#hooks.undelivered?.(event, 'unsendable');
       return undefined;
     }
@@ -308,7 +311,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
 
   /** During a failover, a partition has no owner for a few seconds. */
   #retry<T>(request: () => Promise<T>): Promise<T> {
-    return retryRequest(this.#site.world.clock, request, () => this.#exit === undefined);
+    return retryRequest(this.#context.world.clock, request, () => this.#exitReason === undefined);
   }
 
   /** @throws synchronously if the storage is not open */
@@ -319,13 +322,13 @@ export class KeyedUnit implements Unit, ActorsByKey {
     return forwardRequest(this.#resources, `${this.id}/${request.token}`, request, queueing);
   }
 
-  #reportUnreadable(unit: string, why: string): void {
-    if (!this.#loggedReasons.has(why)) this.#site.world.log.error('state_waits', { unit, why });
-    this.#loggedReasons.add(why);
+  #reportUnreadable(unit: string, reason: string): void {
+    if (!this.#loggedReasons.has(reason)) this.#context.world.log.error('state_waits', { unit, why: reason });
+    this.#loggedReasons.add(reason);
   }
 
   #reportFailure(unit: string, error: unknown): void {
-    const { log, metrics } = this.#site.world;
+    const { log, metrics } = this.#context.world;
     const reason = errorText(error);
     // It is no failure that another process owns the actor now.
     if (error instanceof UnitStateError || (error instanceof IsochronError && error.code === 'LEASE_LOST')) {
@@ -334,7 +337,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     }
     metrics.count('storage_errors_total', { actor: this.definition.name, operation: 'commit' });
     // A full server rejects the records of all actors.
-    this.#failures.warn('actor_not_stored', { unit, reason });
+    this.#failureLog.warn('actor_not_stored', { unit, reason });
   }
 
   stop(): void {
@@ -344,53 +347,53 @@ export class KeyedUnit implements Unit, ActorsByKey {
   }
 
   async #stop(): Promise<void> {
-    if (this.#opened !== undefined) await this.#drain(this.#opened);
+    if (this.#openResources !== undefined) await this.#drain(this.#openResources);
     const reason = this.#close({ type: 'shutdown' });
-    await this.#opened?.placement.close();
+    await this.#openResources?.placement.close();
     this.#reportExit(reason);
   }
 
   /** Finishes the accepted events, then the running tasks, and then the requests that those or the application have made. */
   async #drain({ actors, placement }: OpenResources): Promise<void> {
-    const { clock } = this.#site.world;
+    const { clock } = this.#context.world;
     const { drainMs, tasksMs } = this.#settings;
     const beganMs = clock.elapsed();
     const stalled = deferred<void>();
-    const within = async (limitMs: number | undefined, work: Promise<unknown> | undefined): Promise<void> => {
+    const waitWithin = async (limitMs: number | undefined, work: Promise<unknown> | undefined): Promise<void> => {
       if (work === undefined) return;
-      const either = Promise.race([work, stalled.promise]);
+      const workOrStall = Promise.race([work, stalled.promise]);
       await (limitMs === undefined
-        ? either
-        : settlesWithin(clock, Math.max(0, beganMs + limitMs - clock.elapsed()), either));
+        ? workOrStall
+        : settlesWithin(clock, Math.max(0, beganMs + limitMs - clock.elapsed()), workOrStall));
     };
     const stopWatching = whenStalled(clock, stalledStopMs, () => {
       actors.stopBy(beganMs);
       stalled.resolve();
     });
     actors.stopBy(beganMs + tasksMs);
-    await within(drainMs, this.#router.drained());
-    await within(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
+    await waitWithin(drainMs, this.#router.drained());
+    await waitWithin(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
     // Without another process, nothing would serve them any more.
-    if (placement.handOver !== undefined) await within(drainMs, this.#router.drained());
-    await within(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
+    if (placement.handOver !== undefined) await waitWithin(drainMs, this.#router.drained());
+    await waitWithin(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
     stopWatching();
   }
 
   kill(): void {
     const reason: ExitReason = { type: 'killed', signal: 'SIGKILL' };
     this.#close(reason);
-    this.#opened?.placement.kill();
+    this.#openResources?.placement.kill();
     this.#reportExit(reason);
   }
 
   #close(reason: ExitReason): ExitReason {
-    const { log, metrics } = this.#site.world;
-    const count = this.#exit === undefined ? this.#router.pending : 0;
+    const { log, metrics } = this.#context.world;
+    const count = this.#exitReason === undefined ? this.#router.pending : 0;
     if (count > 0) {
       log.warn('events_dropped', { unit: this.id, count });
       metrics.count('events_dropped_total', { actor: this.definition.name }, count);
     }
-    this.#exit ??= reason;
+    this.#exitReason ??= reason;
     this.#router.close();
     this.#outboxRouter.close();
     this.#watchers.close();
@@ -403,7 +406,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     this.#stopServing?.();
     for (const cleanup of this.#cleanups.splice(0)) cleanup();
     this.#hangWatch.stop();
-    this.#failures.end();
+    this.#failureLog.end();
     this.#hooks.exited(reason);
   }
 }

@@ -22,38 +22,39 @@ export const migrateLegacyTokens = (store: Store, actor: string): void => {
 };
 
 /** The old record is deleted last, so an interrupted move is repeated at the next start. */
-const moveActor = (store: Store, actor: string, from: string, to: string): void => {
-  const recordKey = `${recordPrefix}${actor}.${from}`;
-  const segmentPrefix = `${historyPrefix}${actor}.${from}.`;
+const moveActor = (store: Store, actor: string, oldToken: string, newToken: string): void => {
+  const recordKey = `${recordPrefix}${actor}.${oldToken}`;
+  const segmentPrefix = `${historyPrefix}${actor}.${oldToken}.`;
   const keys = [
     ...store.keys(segmentPrefix).filter((key) => !key.includes('.', segmentPrefix.length)),
-    ...store.keys(`${deadLetterPrefix}${actor}.`).filter((key) => splitWithToken(key).at(-1) === from),
-    `${duePrefix}${actor}.${from}`,
+    ...store.keys(`${deadLetterPrefix}${actor}.`).filter((key) => splitWithToken(key).at(-1) === oldToken),
+    `${duePrefix}${actor}.${oldToken}`,
     recordKey,
   ];
-  const moved: Record<string, StoreValue> = {};
+  const movedEntries: Record<string, StoreValue> = {};
   for (const key of keys) {
     const value = store.get(key);
     if (value === undefined) continue;
-    moved[key.replace(from, to)] = key === recordKey ? withToken(value as Uint8Array, from, to) : value;
+    movedEntries[key.replace(oldToken, newToken)] =
+      key === recordKey ? withToken(value as Uint8Array, oldToken, newToken) : value;
   }
   // The CLI of release 0.5 could create a second actor for this key, under its hash. That actor must not be overwritten.
-  const newKey = recordKey.replace(from, to);
+  const newKey = recordKey.replace(oldToken, newToken);
   const existing = store.get(newKey) as Uint8Array | undefined;
-  const record = moved[newKey] as Uint8Array | undefined;
+  const record = movedEntries[newKey] as Uint8Array | undefined;
   if (record === undefined || (existing !== undefined && Buffer.compare(existing, record) !== 0)) return;
-  store.putAll(moved);
+  store.putAll(movedEntries);
   for (const key of keys) store.delete(key);
 };
 
 /** The names of a record's entries contain its token, and their checksums cover those names. */
-const withToken = (data: Uint8Array, from: string, to: string): Uint8Array => {
+const withToken = (data: Uint8Array, oldToken: string, newToken: string): Uint8Array => {
   const record = decodeRecord(data);
   const entries = Object.entries(record.entries).map(([name, entry]) => {
-    const newName = name.replace(`/${from}`, `/${to}`);
+    const newName = name.replace(`/${oldToken}`, `/${newToken}`);
     // A damaged entry stays as it is, and is reported when the actor starts.
     const value = decodeEntry(name, entry, () => {});
-    return [newName, value === undefined ? entry : encodeEntry(to, newName, value)];
+    return [newName, value === undefined ? entry : encodeEntry(newToken, newName, value)];
   });
   return encodeRecord({ ...record, entries: Object.fromEntries(entries) });
 };

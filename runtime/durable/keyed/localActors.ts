@@ -32,12 +32,12 @@ export class LocalActors implements PlacementListener {
   readonly #host: KeyedHost;
   readonly #reporter: FailureReporter;
   readonly #partitions = new Map<Partition, OwnedActors>();
-  readonly #due = new Fifo<readonly [Partition, string]>();
+  readonly #wakeQueue = new Fifo<{ readonly partition: Partition; readonly token: string }>();
   readonly #mayStartTask: (type: string) => boolean;
   /** When this process has to be done with all tasks, because it is stopping. */
   #stopDeadlineMs = Number.POSITIVE_INFINITY;
   #runningWakeCount = 0;
-  #sweep: RetentionSweep | undefined;
+  #retentionSweep: RetentionSweep | undefined;
 
   constructor(host: Omit<KeyedHost, 'onEnded'>, reporter: FailureReporter) {
     this.#host = { ...host, onEnded: (actor, dueMs) => this.#onActorEnded(actor, dueMs) };
@@ -84,7 +84,7 @@ export class LocalActors implements PlacementListener {
     }
     // The reply to a bundle waits for the commits, because replying early would cost an acknowledgement for each actor.
     const runToCommit = (request: Request) => run(request);
-    const serve: ServeBundled = (one, reply) => void serveForwarded(one, reply, runToCommit);
+    const serve: ServeBundled = (requestData, reply) => void serveForwarded(requestData, reply, runToCommit);
     void serveBundle(bundled, owner.processId, this.#host.world.clock, serve).then(respond);
   }
 
@@ -96,7 +96,7 @@ export class LocalActors implements PlacementListener {
   startRetentionSweep(placement: Placement): void {
     const { keepMs = Number.POSITIVE_INFINITY, world } = this.#host;
     if (keepMs === Number.POSITIVE_INFINITY) return;
-    this.#sweep = new RetentionSweep({
+    this.#retentionSweep = new RetentionSweep({
       keepMs,
       clock: world.clock,
       reporter: this.#reporter,
@@ -104,27 +104,32 @@ export class LocalActors implements PlacementListener {
       scan: (visitor) => placement.records.scanOnce(visitor),
       onDue: (token, dueMs) => {
         const partition = placement.owned(token);
-        const owned = partition && this.#partitions.get(partition);
-        if (owned?.active.has(token) === false) owned.due.setIfEarlier(token, dueMs);
+        const partitionActors = partition && this.#partitions.get(partition);
+        if (partitionActors?.active.has(token) === false) partitionActors.due.setIfEarlier(token, dueMs);
       },
     });
-    if (this.#partitions.size > 0) this.#sweep.request();
+    if (this.#partitions.size > 0) this.#retentionSweep.request();
   }
 
   acquired(partition: Partition): void {
-    this.#sweep?.request();
+    this.#retentionSweep?.request();
     const due = new DueTimes(partition.clock, (token) => {
-      this.#due.put([partition, token]);
+      this.#wakeQueue.put({ partition, token });
       if (this.#runningWakeCount < concurrentWakesMax) void this.#wakeAll();
     });
     const active = new Map<string, KeyedActor>();
-    const owned = { active, due, loader: new RecordLoader(partition), nextDueScan: new Timeout(partition.clock) };
-    this.#partitions.set(partition, owned);
-    this.#scanDueTimes(partition, owned);
+    const partitionActors = {
+      active,
+      due,
+      loader: new RecordLoader(partition),
+      nextDueScan: new Timeout(partition.clock),
+    };
+    this.#partitions.set(partition, partitionActors);
+    this.#scanDueTimes(partition, partitionActors);
   }
 
-  #scanDueTimes(partition: Partition, owned: OwnedActors): void {
-    const { active, due, nextDueScan } = owned;
+  #scanDueTimes(partition: Partition, partitionActors: OwnedActors): void {
+    const { active, due, nextDueScan } = partitionActors;
     const isWanted = (): boolean => this.#partitions.has(partition);
     const options = {
       clock: partition.clock,
@@ -137,7 +142,7 @@ export class LocalActors implements PlacementListener {
       (times) => {
         for (const [token, dueMs] of times) if (!active.has(token)) due.setIfEarlier(token, dueMs - preloadMs);
         if (partition.hasLaterDueTimes === true && isWanted())
-          nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, owned));
+          nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, partitionActors));
       },
       // The scan ends only when the partition is gone, and its next owner scans it again.
       () => undefined,
@@ -155,11 +160,14 @@ export class LocalActors implements PlacementListener {
   }
 
   async finishTasks(partition: Partition): Promise<void> {
-    const owned = this.#partitions.get(partition);
-    if (owned === undefined) return;
+    const partitionActors = this.#partitions.get(partition);
+    if (partitionActors === undefined) return;
     const { world, tasksMs } = this.#host;
-    owned.draining = new TaskDrainer(world.clock, Math.min(tasksMs, this.#stopDeadlineMs - world.clock.elapsed()));
-    await owned.draining.run(() => [...owned.active.values()]);
+    partitionActors.draining = new TaskDrainer(
+      world.clock,
+      Math.min(tasksMs, this.#stopDeadlineMs - world.clock.elapsed()),
+    );
+    await partitionActors.draining.run(() => [...partitionActors.active.values()]);
   }
 
   #isClosed(partition: Partition): boolean {
@@ -180,7 +188,7 @@ export class LocalActors implements PlacementListener {
 
   lost(partition: Partition): void {
     for (const actor of this.#remove(partition)) actor.abort();
-    for (const actor of this.#draining.get(partition) ?? []) actor.abort();
+    for (const actor of this.#releasingActors.get(partition) ?? []) actor.abort();
   }
 
   paused(partition: Partition): void {
@@ -192,24 +200,24 @@ export class LocalActors implements PlacementListener {
   }
 
   /** The actors of partitions that are being released. They are aborted if the partition is lost before that is done. */
-  readonly #draining = new WeakMap<Partition, readonly KeyedActor[]>();
+  readonly #releasingActors = new WeakMap<Partition, readonly KeyedActor[]>();
 
   #remove(partition: Partition): readonly KeyedActor[] {
-    const owned = this.#partitions.get(partition);
-    if (owned === undefined) return [];
+    const partitionActors = this.#partitions.get(partition);
+    if (partitionActors === undefined) return [];
     this.#partitions.delete(partition);
-    if (this.#partitions.size === 0) this.#sweep?.cancel();
-    owned.due.close();
-    owned.nextDueScan.cancel();
-    const actors = [...owned.active.values()];
-    this.#draining.set(partition, actors);
+    if (this.#partitions.size === 0) this.#retentionSweep?.cancel();
+    partitionActors.due.close();
+    partitionActors.nextDueScan.cancel();
+    const actors = [...partitionActors.active.values()];
+    this.#releasingActors.set(partition, actors);
     return actors;
   }
 
   async #wakeAll(): Promise<void> {
     this.#runningWakeCount++;
-    for (let next = this.#due.take(); next !== undefined; next = this.#due.take()) {
-      const [partition, token] = next;
+    for (let next = this.#wakeQueue.take(); next !== undefined; next = this.#wakeQueue.take()) {
+      const { partition, token } = next;
       if (partition.isHeld && !this.#isClosed(partition)) await this.#activate(partition, token, keyOf(token))?.wake();
       else this.#partitions.get(partition)?.due.set(token, partition.clock.now() + pausedRetryMs);
     }
@@ -217,18 +225,25 @@ export class LocalActors implements PlacementListener {
   }
 
   #activate(partition: Partition, token: string, key: string): KeyedActor | undefined {
-    const owned = this.#partitions.get(partition);
-    const active = owned?.active.get(token);
-    if (owned === undefined || active !== undefined) return active;
-    const actor = new KeyedActor(this.#host, partition, owned.loader, token, key, owned.due.take(token));
-    owned.active.set(token, actor);
+    const partitionActors = this.#partitions.get(partition);
+    const active = partitionActors?.active.get(token);
+    if (partitionActors === undefined || active !== undefined) return active;
+    const actor = new KeyedActor(
+      this.#host,
+      partition,
+      partitionActors.loader,
+      token,
+      key,
+      partitionActors.due.take(token),
+    );
+    partitionActors.active.set(token, actor);
     return actor;
   }
 
   #onActorEnded(actor: KeyedActor, dueMs: number | undefined): void {
-    const owned = this.#partitions.get(actor.partition);
-    if (owned?.active.get(actor.token) !== actor) return;
-    owned.active.delete(actor.token);
-    owned.due.set(actor.token, dueMs);
+    const partitionActors = this.#partitions.get(actor.partition);
+    if (partitionActors?.active.get(actor.token) !== actor) return;
+    partitionActors.active.delete(actor.token);
+    partitionActors.due.set(actor.token, dueMs);
   }
 }

@@ -5,7 +5,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
-import { delay } from '../../../timing/waiting.ts';
+import { delay, pollUntil } from '../../../timing/waiting.ts';
 import type { Activation, Runner } from '../activation/activation.ts';
 import { markedCrashesMax, type Probation } from '../activation/quarantine.ts';
 import { taskEventPrefix } from '../state/storedTree.ts';
@@ -100,9 +100,8 @@ export class Recovery<R extends Runner> {
   async #awaitProbation(): Promise<void> {
     const { activation, runner, stored, ownership } = this.#options;
     const { marks } = runner.record;
-    const endMs = ownership.clock.elapsed() + probationMs;
-    while (!activation.hasEnded && stored.taskEvent?.type === this.#event.type && ownership.clock.elapsed() < endMs)
-      await delay(ownership.clock, pollMs);
+    const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
+    if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: probationMs });
     marks.remove(this.#event);
     // If the activation has ended instead, its wave must still continue.
     await activation.execute(() => undefined).catch(() => undefined);

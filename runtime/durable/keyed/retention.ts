@@ -7,7 +7,9 @@ import type { AppliedRetention, RecordSource } from '../../../storage/actorStora
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import { isPageToken } from '../../../storage/tokens.ts';
-import type { Clock, Timer } from '../../../timing/clock.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 
 export interface Retention {
   /** When the actor finished. Releases up to 0.5 did not store it. */
@@ -32,8 +34,7 @@ export const retentionOf = (
 };
 
 /** Partitions arrive in bursts, which share a scan. The delay doubles, so that frequent takeovers cause few scans. */
-const firstDelayMs = 1_000;
-const delayMaxMs = 300_000;
+const scanBackoff = { minMs: 1_000, maxMs: 300_000 };
 
 export interface SweepOptions {
   readonly keepMs: number;
@@ -47,32 +48,31 @@ export interface SweepOptions {
 
 export class RetentionSweep {
   readonly #options: SweepOptions;
-  #delayMs = firstDelayMs;
-  #timer: Timer | undefined;
-  #isWanted = false;
+  #runCount = 0;
+  readonly #nextScan: Timeout;
+  #isActive = false;
   #isScanning = false;
   /** Whether the running scan covers all owned partitions, and has found no expiry to shorten. */
   #isScanClean = false;
 
   constructor(options: SweepOptions) {
     this.#options = options;
+    this.#nextScan = new Timeout(options.clock);
   }
 
   request(): void {
-    this.#isWanted = true;
+    this.#isActive = true;
     this.#isScanClean = false;
-    this.#timer ??= this.#options.clock.after(this.#delayMs, () => void this.#run());
+    if (!this.#nextScan.isPending) this.#nextScan.start(backoffMs(this.#runCount, scanBackoff), () => void this.#run());
   }
 
   cancel(): void {
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
-    this.#timer = undefined;
-    this.#isWanted = false;
+    this.#nextScan.cancel();
+    this.#isActive = false;
   }
 
   async #run(): Promise<void> {
-    this.#timer = undefined;
-    this.#delayMs = Math.min(2 * this.#delayMs, delayMaxMs);
+    this.#runCount++;
     // The running scan may already have passed the records of a partition that has arrived since.
     if (this.#isScanning) return this.request();
     const { retention, scan } = this.#options;
@@ -81,9 +81,9 @@ export class RetentionSweep {
     this.#isScanClean = true;
     try {
       await scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
-      if (this.#isScanClean && this.#isWanted) retention?.markApplied();
+      if (this.#isScanClean && this.#isActive) retention?.markApplied();
     } catch (error) {
-      if (!this.#isWanted) return;
+      if (!this.#isActive) return;
       this.#options.reporter.failed('scan', error);
       this.request();
     } finally {
@@ -105,11 +105,11 @@ export class RetentionSweep {
 const readRetention = (data: Uint8Array): Retention | undefined => {
   try {
     const done = new CborItem(data).field('done');
-    const timeOf = (name: string): number | undefined => {
+    const readTime = (name: string): number | undefined => {
       const value = done?.field(name)?.decode();
       return Number.isFinite(value) ? Number(value) : undefined;
     };
-    return done && { atMs: timeOf('atMs'), untilMs: timeOf('untilMs') };
+    return done && { atMs: readTime('atMs'), untilMs: readTime('untilMs') };
   } catch {
     // A damaged record is preserved, and queries list it as unreadable.
     return undefined;

@@ -64,8 +64,9 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
       ? unreadable('the stored state is damaged')
       : { findings: [] };
   const keys = entryOf(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
-  const later = laterVersionText(definition, entry.version ?? 0);
-  const { state, findings } = later === undefined ? matchStoredState(definition, entry, keys) : unreadable(later);
+  const versionProblem = laterVersionText(definition, entry.version ?? 0);
+  const { state, findings } =
+    versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadable(versionProblem);
   // A failed migration may have changed the entry in place, so it is decoded again.
   return { running: state ?? decodeState(readEntry()?.state), findings };
 };
@@ -121,7 +122,8 @@ export const createListReader = (
   const names = index.map((field) => [field, toByteString(field)] as const);
   return (token, data) => {
     const record = new CborItem(data);
-    const [done, entries] = [record.field('done'), record.field('entries')];
+    const done = record.field('done');
+    const entries = record.field('entries');
     if (entries === undefined) throw new Error('this is not the record of an actor');
     const entry = done ?? entries.field(prefix, token)?.within(checksumBytes);
     const state = done ?? entry?.field('state');
@@ -132,15 +134,15 @@ export const createListReader = (
     const value = state.field('value')?.decode();
     const status = done === undefined ? 'active' : 'done';
     const context = state.field('context');
-    for (const [field, inRecord] of names)
-      fields[field] = decodeContextField(state, field, context?.field(inRecord)?.decode());
-    const listed: ListedActor = { key, value, status, fields, atMs };
-    const outline = outlineOf(entry, state, listed);
-    if (unchangedOutlines.has(outline)) return listed;
-    const matched = { ...listed, ...matchListed(definition, token, data) };
-    const isUnchanged = isCurrent(definition, entry, state) && isDeepStrictEqual(matched, listed);
+    for (const [field, encodedName] of names)
+      fields[field] = decodeContextField(state, field, context?.field(encodedName)?.decode());
+    const listedActor: ListedActor = { key, value, status, fields, atMs };
+    const outline = outlineOf(entry, state, listedActor);
+    if (unchangedOutlines.has(outline)) return listedActor;
+    const matchedActor = { ...listedActor, ...matchListed(definition, token, data) };
+    const isUnchanged = isCurrent(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
     if (isUnchanged && unchangedOutlines.size < outlinesMax) unchangedOutlines.add(outline);
-    return matched;
+    return matchedActor;
   };
 };
 
@@ -156,12 +158,12 @@ const matchListed = (definition: AnyDefinition, token: string, data: Uint8Array)
 
 const outlinesMax = 10_000;
 const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
-const actorData = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
+const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
 
 /** Returns everything in a state on which its match depends, provided that `isCurrent` holds. */
 const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
-  const absent = Object.keys(fields).filter((field) => fields[field] === undefined);
-  let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absent}`;
+  const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
+  let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absentFields}`;
   outline += state.field('fields')?.decode() ?? '';
   // Most actors have nothing but timers, and decoding those in full would take several times as long.
   for (const timer of state.field('delayed')?.items() ?? [])
@@ -176,7 +178,7 @@ const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: 
 const withoutActorData = (name: string, part: unknown): unknown => {
   if (name === 'event') return (part as Fields).type;
   if (name === 'context') return Object.keys(part ?? {});
-  return actorData.has(name) || typeof part === 'bigint' ? undefined : part;
+  return perActorFields.has(name) || typeof part === 'bigint' ? undefined : part;
 };
 
 /** Whether neither a migration nor a new field makes the match depend on the actor's context. */

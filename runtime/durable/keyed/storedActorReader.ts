@@ -66,8 +66,8 @@ export class StoredActorReader implements StoredActors {
     return this.#index.statuses();
   }
 
-  async keys(wanted: KeysWanted): Promise<KeysFound> {
+  async keys(query: KeysWanted): Promise<KeysFound> {
     await this.#scan();
-    return this.#index.find(wanted);
+    return this.#index.find(query);
   }
 }

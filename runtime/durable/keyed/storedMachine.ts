@@ -4,6 +4,8 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
+import { CborItem } from '../../../storage/cborItem.ts';
+import { checksumBytes } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/define.ts';
@@ -25,8 +27,6 @@ import {
 } from '../state/storedTree.ts';
 import { decodeState, decodeValue, encodeState } from '../state/values.ts';
 import { retentionOf } from './retention.ts';
-import { CborItem } from '../../../storage/cborItem.ts';
-import { checksumBytes } from '../../../storage/entries.ts';
 
 const inputSuffix = '.input';
 /** Clocks that differ by less than this count as equal. */
@@ -144,8 +144,9 @@ export class StoredMachine {
       };
     if (this.#stateDueMs) this.#stateDueMs -= aheadMs;
     const { state, ...rest } = this.#entry;
-    const shifted = state && mapTimers(state, (timer) => ({ ...timer, dueMs: timer.dueMs - aheadMs }));
-    if (shifted !== undefined) record.store.put(record.stateKey, { ...rest, state: shifted } as unknown as StoreValue);
+    const shiftedState = state && mapTimers(state, (timer) => ({ ...timer, dueMs: timer.dueMs - aheadMs }));
+    if (shiftedState !== undefined)
+      record.store.put(record.stateKey, { ...rest, state: shiftedState } as unknown as StoreValue);
   }
 
   /** When the machine must run, or when its final state expires. */
@@ -174,10 +175,10 @@ export class StoredMachine {
     this.#adjustForClockJump();
     const { every } = this.#definition;
     const nowMs = this.#clock.now();
-    const scheduled = every && dueScheduledEvent(every as Times, this.store, this.#id, nowMs);
+    const scheduledEvent = every && dueScheduledEvent(every as Times, this.store, this.#id, nowMs);
     const { state } = this.#entry;
     const timer = state && collectTimers(state).find(({ dueMs }) => dueMs <= nowMs);
-    return scheduled ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
+    return scheduledEvent ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
   }
 
   /** One pseudo-event for all tasks that restart with the machine. A durable job counts its attempts itself. */
@@ -194,10 +195,10 @@ export class StoredMachine {
     const { state: encoded, version = 0 } = this.#entry;
     if (encoded === undefined) return;
     const state = decodeState(encoded);
-    const amended = type.startsWith(taskEventPrefix)
+    const newState = type.startsWith(taskEventPrefix)
       ? withTasksMarkedFailed(state, this.#isRestartable, type)
       : withoutTimers(state, (timer) => timer.dueMs <= nowMs && timer.event.type === type);
-    this.store.put(this.#record.stateKey, { version, state: encodeState(amended) });
+    this.store.put(this.#record.stateKey, { version, state: encodeState(newState) });
   }
 
   /** The idempotency keys of tasks, by task path. */
@@ -210,8 +211,8 @@ export class StoredMachine {
   }
 
   forgetIdempotencyKey(task: string): void {
-    const { [task]: key, ...others } = this.idempotencyKeys;
-    if (key !== undefined) this.idempotencyKeys = others;
+    const { [task]: key, ...remainingKeys } = this.idempotencyKeys;
+    if (key !== undefined) this.idempotencyKeys = remainingKeys;
   }
 
   /** The encoded input of the request that created the actor. */

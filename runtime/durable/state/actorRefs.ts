@@ -14,16 +14,16 @@ export const pathKey = (path: ActorPath): string => JSON.stringify(path);
 export interface StoredRef {
   readonly xstate$$type: 1;
   readonly id: string;
-  /** Earlier releases left it out, and meant a child of the machine whose context has the ref. */
+  /** Releases up to 0.4 left it out, and meant a child of the machine whose context has the ref. */
   readonly path?: ActorPath;
   /** Whether the actor was stopped. Another actor may have its path by now. */
   readonly isStopped?: boolean;
 }
 
-export const toStoredRef = ({ id }: AnyActorRef, about: Pick<StoredRef, 'path' | 'isStopped'> = {}): StoredRef => ({
+export const toStoredRef = ({ id }: AnyActorRef, location: Pick<StoredRef, 'path' | 'isStopped'> = {}): StoredRef => ({
   xstate$$type: 1,
   id,
-  ...about,
+  ...location,
 });
 
 const isStoredRef = (value: object): value is StoredRef => (value as Partial<StoredRef>).xstate$$type === 1;
@@ -50,16 +50,16 @@ const deepReplace = <T>(root: T, replace: (value: object) => object | undefined)
     if (Array.isArray(value) || isPlainObject(value)) return mapChildren(value, visit);
     if (!(value instanceof Map || value instanceof Set)) return value;
     const items = [...value];
-    const replaced = mapChildren(items, visit);
-    if (replaced === items) return value;
-    return value instanceof Map ? new Map(replaced as [unknown, unknown][]) : new Set(replaced as unknown[]);
+    const newItems = mapChildren(items, visit);
+    if (newItems === items) return value;
+    return value instanceof Map ? new Map(newItems as [unknown, unknown][]) : new Set(newItems as unknown[]);
   };
   return visit(root) as T;
 };
 
 /** Replaces live refs. A ref for which `store` returns undefined stays, and makes the value unstorable. */
 export const serializeRefs = <T>(value: T, store: (ref: AnyActorRef) => StoredRef | undefined): T =>
-  deepReplace(value, (one) => (isActorRef(one) ? store(one) : undefined));
+  deepReplace(value, (object) => (isActorRef(object) ? store(object) : undefined));
 
 /** For a view that leaves its process: each ref keeps only its id. */
 export const withoutLiveRefs = <T>(value: T): T => serializeRefs(value, (ref) => toStoredRef(ref));
@@ -73,4 +73,4 @@ export const moveRefs = <T>(value: T, move: (path: ActorPath) => ActorPath): T =
   });
 
 export const restoreRefs = <T>(value: T, restore: (ref: StoredRef) => AnyActorRef): T =>
-  deepReplace(value, (one) => (isStoredRef(one) ? restore(one) : undefined));
+  deepReplace(value, (object) => (isStoredRef(object) ? restore(object) : undefined));

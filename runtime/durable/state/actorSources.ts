@@ -19,18 +19,18 @@ const logicByNameCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, AnyAct
 
 /** The registered actors, and the inline logic of `invoke` and `spawnChild`, which is named after its position. */
 export const logicByName = (machine: AnyStateMachine): ReadonlyMap<string, AnyActorLogic> => {
-  const known = logicByNameCache.get(machine);
-  if (known !== undefined) return known;
-  const named = new Map(Object.entries(machine.implementations.actors as Record<string, AnyActorLogic>));
+  const cached = logicByNameCache.get(machine);
+  if (cached !== undefined) return cached;
+  const logics = new Map(Object.entries(machine.implementations.actors as Record<string, AnyActorLogic>));
   const addSpawned = (position: string, actions: readonly unknown[]): void => {
     for (const [index, logic] of actions.flatMap((action) => spawnedLogicOf(action) ?? []).entries())
-      named.set(`xstate.spawn.${index}.${position}`, logic);
+      logics.set(`xstate.spawn.${index}.${position}`, logic);
   };
   for (const [name, action] of Object.entries(machine.implementations.actions)) addSpawned(name, [action]);
   for (const { id, config, entry, exit, transitions, always = [] } of stateNodesOf(machine.root)) {
     // XState itself gives an inline `invoke` this name.
     for (const [index, { src }] of [config.invoke ?? []].flat().entries())
-      if (typeof src !== 'string') named.set(`xstate.invoke.${index}.${id}`, src);
+      if (typeof src !== 'string') logics.set(`xstate.invoke.${index}.${id}`, src);
     addSpawned(`${id}.entry`, entry);
     addSpawned(`${id}.exit`, exit);
     for (const [type, branches] of [...transitions, ['always', always] as const])
@@ -39,8 +39,8 @@ export const logicByName = (machine: AnyStateMachine): ReadonlyMap<string, AnyAc
         branches.flatMap(({ actions }) => actions),
       );
   }
-  logicByNameCache.set(machine, named);
-  return named;
+  logicByNameCache.set(machine, logics);
+  return logics;
 };
 
 export const findLogic = (machine: AnyStateMachine, source: string): AnyActorLogic | undefined =>

@@ -37,27 +37,30 @@ export const isActive = ({ snapshot }: Pick<CapturedChild, 'snapshot'>): boolean
 /** Whether `idempotent` covers a child, by its own name or by that of an invoked machine around it. */
 export const isIdempotent = (
   child: CapturedChild,
-  taken: Pick<CapturedState, 'snapshot'>,
+  captured: Pick<CapturedState, 'snapshot'>,
   idempotent: IdempotentTasks,
 ): boolean => {
   if (idempotent === true) return true;
-  for (let one: CapturedChild | undefined = child; one !== undefined; one = one.parent) {
-    const owner = (one.parent ?? taken).snapshot as AnyMachineSnapshot;
-    const counts = one === child || isInvokedIn(owner, one.actor.id);
-    if (counts && idempotent.includes(sourceOfChild(owner.machine, one.actor))) return true;
+  for (let ancestor: CapturedChild | undefined = child; ancestor !== undefined; ancestor = ancestor.parent) {
+    const owner = (ancestor.parent ?? captured).snapshot as AnyMachineSnapshot;
+    const coversChild = ancestor === child || isInvokedIn(owner, ancestor.actor.id);
+    if (coversChild && idempotent.includes(sourceOfChild(owner.machine, ancestor.actor))) return true;
   }
   return false;
 };
 
 /** Whether two states differ only in these context fields. */
 export const differOnlyIn = (fields: readonly string[], a: CapturedState, b: CapturedState): boolean => {
-  const before = a.snapshot;
-  const now = b.snapshot;
-  const names = new Set([...Object.keys(before.context), ...Object.keys(now.context)]);
+  const previous = a.snapshot;
+  const current = b.snapshot;
+  const names = new Set([...Object.keys(previous.context), ...Object.keys(current.context)]);
   return (
-    [...names].every((name) => fields.includes(name) || before.context[name] === now.context[name]) &&
-    isDeepStrictEqual([before.value, Object.keys(before.historyValue)], [now.value, Object.keys(now.historyValue)]) &&
-    sameItems(Object.values(before.historyValue).flat(), Object.values(now.historyValue).flat(), Object.is) &&
+    [...names].every((name) => fields.includes(name) || previous.context[name] === current.context[name]) &&
+    isDeepStrictEqual(
+      [previous.value, Object.keys(previous.historyValue)],
+      [current.value, Object.keys(current.historyValue)],
+    ) &&
+    sameItems(Object.values(previous.historyValue).flat(), Object.values(current.historyValue).flat(), Object.is) &&
     hasSameTimersAndChildren(a, b)
   );
 };

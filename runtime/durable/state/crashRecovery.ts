@@ -48,36 +48,40 @@ const timerAttemptsMax = 8;
  */
 export const assignBlame = (
   state: MachineState,
-  taken: CapturedState,
+  captured: CapturedState,
   crash: Crash,
   { idempotent = [], attempts = defaultTaskAttempts, backoff }: RestoreOptions = {},
 ): CrashVerdict | undefined => {
   const { cause, isUnstorable, nowMs } = crash;
-  const timer = taken.delayed.find(({ send }) => send.event === cause.event && send.source === cause.source);
+  const timer = captured.delayed.find(({ send }) => send.event === cause.event && send.source === cause.source);
   if (timer !== undefined) {
     const { event } = timer.send;
     const retry = nextRetry(state.retries.get(event), nowMs);
     state.retries.set(event, retry);
-    if (!isUnstorable && retry.failures < timerAttemptsMax) return { taken };
-    return { taken: { ...taken, delayed: taken.delayed.filter((other) => other !== timer) }, deadLetter: event };
+    if (!isUnstorable && retry.failures < timerAttemptsMax) return { taken: captured };
+    return { taken: { ...captured, delayed: captured.delayed.filter((delay) => delay !== timer) }, deadLetter: event };
   }
-  const child = taken.children.find(
-    (one) => isRunningTask(one) && (one.actor === cause.source || one.actor === cause.target),
+  const child = captured.children.find(
+    (candidate) => isRunningTask(candidate) && (candidate.actor === cause.source || candidate.actor === cause.target),
   );
   if (child === undefined) return undefined;
   const { actor } = child;
-  const last = state.retries.get(actor);
-  const taskRetry = nextTaskRetry(last, nowMs, backoff);
-  const fate = chooseRecovery(child, crash, isIdempotent(child, taken, idempotent) && taskRetry.failures < attempts);
+  const lastRetry = state.retries.get(actor);
+  const taskRetry = nextTaskRetry(lastRetry, nowMs, backoff);
+  const recovery = chooseRecovery(
+    child,
+    crash,
+    isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts,
+  );
   const deadLetter = deadLetterOf(child, crash);
-  if (fate === 'report' || fate === 'drop') {
-    state.fail(taken, child, fate, deadLetter.type);
-    return { taken, deadLetter };
+  if (recovery === 'report' || recovery === 'drop') {
+    state.fail(captured, child, recovery, deadLetter.type);
+    return { taken: captured, deadLetter };
   }
-  const retry = fate === 'retry' ? taskRetry : nextRetry(last, nowMs);
+  const retry = recovery === 'retry' ? taskRetry : nextRetry(lastRetry, nowMs);
   state.retries.set(actor, retry);
   // A subscription is never given up, so only the first of its consecutive failures becomes a dead letter.
-  return fate === 'retry' || retry.failures > 1 ? { taken } : { taken, deadLetter };
+  return recovery === 'retry' || retry.failures > 1 ? { taken: captured } : { taken: captured, deadLetter };
 };
 
 const deadLetterOf = ({ actor, path }: CapturedChild, { error, handling, isUnstorable }: Crash): AnyEventObject => {

@@ -4,7 +4,7 @@
  * keeps the old state under another key.
  *
  * Format: the entry `actor.<id>` holds `{version, state}`. `version` is that of the definition, and `state` is a
- * `PersistedState` (restore.ts), encoded as values.ts describes. Earlier releases wrote only its fields `value`,
+ * `PersistedState` (restore.ts), encoded as values.ts describes. Releases up to 0.4 wrote only its fields `value`,
  * `context`, `history`, `delayed` and `invoked`. `actor.<id>.v<version>` holds the state of a later version after a
  * rollback, and setAside.ts describes the states that were set aside. `actor.<id>.deferred` lists the deferred
  * events, each as `{event, attempts}` and encoded like a state.
@@ -29,8 +29,8 @@ import { copyState, type StateCopy, UnstorableError } from './values.ts';
 
 /** An actor's stored state is unusable, and its definition forbids starting from scratch. */
 class StateUnreadableError extends IsochronError {
-  constructor(id: string, why: string) {
-    super('STATE_UNREADABLE', 500, `'${id}' does not start without its state: ${why}`, { details: { id } });
+  constructor(id: string, reason: string) {
+    super('STATE_UNREADABLE', 500, `'${id}' does not start without its state: ${reason}`, { details: { id } });
   }
 }
 
@@ -64,11 +64,11 @@ const storedVersionOf = (stored: StoreValue): number => (stored as Partial<State
 
 const reportedFindings = new WeakMap<object, Set<string>>();
 
-/** One finding may apply to thousands of actors. */
-const isFirstReport = ({ machine }: AnyDefinition, why: string): boolean => {
-  const reported = reportedFindings.get(machine) ?? new Set();
-  const isFirst = !reported.has(why);
-  reportedFindings.set(machine, reported.add(why));
+/** One finding may apply to thousands of actors, so it is logged only once for each machine. */
+const isFirstReport = ({ machine }: AnyDefinition, reason: string): boolean => {
+  const reportedReasons = reportedFindings.get(machine) ?? new Set();
+  const isFirst = !reportedReasons.has(reason);
+  reportedFindings.set(machine, reportedReasons.add(reason));
   return isFirst;
 };
 
@@ -100,7 +100,8 @@ export class DurableState {
     const { state, findings } = this.#read(keys);
     const blocker = blockerOf(findings);
     if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
-    for (const { why } of findings) if (isFirstReport(this.#definition, why)) log.warn('state_mismatch', { why });
+    for (const { why: reason } of findings)
+      if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });
     if (state !== undefined && keys !== undefined) this.#stagedKeys = currentKeys(state, keys);
     return this.#recoverRejectedState(state) ?? state;
   }
@@ -109,24 +110,24 @@ export class DurableState {
    * After a rollback, the state that the faulty version set aside is usable again, and must not be overwritten.
    * @throws StateUnreadableError unless the actor may start from scratch
    */
-  #replaceIncompatibleState({ severity, why }: Finding): PersistedState | undefined {
+  #replaceIncompatibleState({ severity, why: reason }: Finding): PersistedState | undefined {
     const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart' } = this.#options;
-    if (unreadable === 'refuse') throw this.#unreadableError(why);
-    const usable = this.#findUsableState();
-    this.reject(why, true, usable);
-    return usable?.state;
+    if (unreadable === 'refuse') throw this.#unreadableError(reason);
+    const usableState = this.#findUsableState();
+    this.reject(reason, true, usableState);
+    return usableState?.state;
   }
 
   /** Returns the state from before the faulty deployments if this is a rollback, and otherwise the newest that fits. */
   #findUsableState(): UsableState | undefined {
-    const usable = readSetAside(this.#world.store, this.#key)
+    const usableState = readSetAside(this.#world.store, this.#key)
       .filter(isRecoverable)
       .flatMap((entry) => {
         // A migration may change its argument, and the entry may be written again.
         const { state } = matchStoredState(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
         return state === undefined ? [] : { entry, state };
       });
-    return usable.find(({ entry }) => this.#isRollbackTo(entry)) ?? usable.at(-1);
+    return usableState.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableState.at(-1);
   }
 
   #isRollbackTo({ isOriginal = false, stored, atMs }: SetAsideState): boolean {
@@ -139,20 +140,20 @@ export class DurableState {
    * @throws what `recover` throws, in which case nothing is changed
    */
   #recoverRejectedState(current: PersistedState | undefined): PersistedState | undefined {
-    const usable = this.#findUsableState();
-    if (usable === undefined) return undefined;
+    const usableState = this.#findUsableState();
+    if (usableState === undefined) return undefined;
     const { recover, unreadable } = this.#options;
     if (recover !== undefined) {
-      const state = recover(usable.state, current);
+      const state = recover(usableState.state, current);
       const fault = findInvalidStateField(state);
       if (fault !== undefined)
         throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
-      this.#setAside('replaced by `recover`', false, { ...usable, state });
+      this.#setAside('replaced by `recover`', false, { ...usableState, state });
       return state;
     }
-    if (unreadable !== 'restart' && this.#isRollbackTo(usable.entry)) {
-      this.#setAside('replaced in a rollback', true, usable);
-      return usable.state;
+    if (unreadable !== 'restart' && this.#isRollbackTo(usableState.entry)) {
+      this.#setAside('replaced in a rollback', true, usableState);
+      return usableState.state;
     }
     this.#world.log.warn('state_recoverable', { key: `${this.#key}.rejected` });
     return undefined;
@@ -162,21 +163,27 @@ export class DurableState {
    * Moves the current state aside. The state of a later version is also kept for that version, because the application
    * may have been rolled back.
    */
-  #setAside(why: string, mayRecover: boolean, replacement: UsableState | undefined): void {
+  #setAside(reason: string, mayRecover: boolean, replacement: UsableState | undefined): void {
     const { clock, log, store } = this.#world;
     const { version } = this.#options;
     const stored = store.get(this.#key) ?? null;
-    const isLater = storedVersionOf(stored) > version;
+    const isLaterVersion = storedVersionOf(stored) > version;
     const isFromScratch = replacement?.entry.isOriginal === true;
-    const isRecoverable = mayRecover && !isLater;
-    const newest = { why, atMs: clock.now(), stored, isRecoverable, isOriginal: isRecoverable && !isFromScratch };
+    const isRecoverable = mayRecover && !isLaterVersion;
+    const newestState = {
+      why: reason,
+      atMs: clock.now(),
+      stored,
+      isRecoverable,
+      isOriginal: isRecoverable && !isFromScratch,
+    };
     // What the actor has reached since the recovered state must not replace that state at the next start.
-    const earlier = readSetAside(store, this.#key)
+    const earlierStates = readSetAside(store, this.#key)
       .filter((entry) => !isDeepStrictEqual(entry, replacement?.entry))
       .map((entry) => (replacement && entry.atMs >= replacement.entry.atMs ? { ...entry, isOriginal: false } : entry));
     store.putAll({
-      ...setAsideEntries(this.#key, earlier, newest),
-      ...(isLater && {
+      ...setAsideEntries(this.#key, earlierStates, newestState),
+      ...(isLaterVersion && {
         [this.#versionedKey(storedVersionOf(stored))]: {
           ...(stored as object),
           ...(isFromScratch && { isFromScratch }),
@@ -191,11 +198,12 @@ export class DurableState {
   /** @throws DefinitionError if part of the state cannot be stored, or the state is too large */
   save(state: PersistedState): void {
     const { version, except = [] } = this.#options;
-    const kept = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
+    const keptState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
     const { store } = this.#world;
-    const isStored = this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: kept });
+    const isStored =
+      this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: keptState });
     if (!isStored) {
-      const { value, bytesMax } = this.#copy(kept);
+      const { value, bytesMax } = this.#copy(keptState);
       this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
     }
     if (this.#stagedKeys === undefined) return;
@@ -279,9 +287,9 @@ export class DurableState {
    * @throws StateUnreadableError if the definition forbids starting from scratch
    * @throws StoreError if the state cannot be set aside, because the actor would then overwrite the only copy
    */
-  reject(why: unknown, mayRecover = false, replacement?: UsableState): void {
+  reject(reason: unknown, mayRecover = false, replacement?: UsableState): void {
     const { log, metrics } = this.#world;
-    const text = errorText(why);
+    const text = errorText(reason);
     if (this.#options.unreadable === 'refuse') throw this.#unreadableError(text);
     log.warn('restore_failed', { why: text, key: `${this.#key}.rejected` });
     metrics.count('restore_failures_total', { actor: this.#definition.name });
@@ -290,8 +298,8 @@ export class DurableState {
     else setAside();
   }
 
-  #unreadableError(why: string): StateUnreadableError {
-    return new StateUnreadableError(this.#key.slice(keyPrefix.length), why);
+  #unreadableError(reason: string): StateUnreadableError {
+    return new StateUnreadableError(this.#key.slice(keyPrefix.length), reason);
   }
 
   #read(keys: TaskKeys | undefined): StateMatch {
@@ -320,21 +328,27 @@ export class DurableState {
     const key = this.#versionedKey(this.#options.version);
     const entry = store.get(key) as Readonly<Record<string, StoreValue>> | undefined;
     if (entry === undefined) return undefined;
-    const { isFromScratch, ...kept } = entry;
-    const between = store.get(this.#key) ?? null;
+    const { isFromScratch, ...keptState } = entry;
+    const interimState = store.get(this.#key) ?? null;
     const isMigrated =
       isFromScratch === true &&
-      matchStoredState(this.#definition, deepCopy(between) as Partial<StateEntry>).state !== undefined;
-    const [resumed, stored] = isMigrated ? [between, kept] : [kept, between];
+      matchStoredState(this.#definition, deepCopy(interimState) as Partial<StateEntry>).state !== undefined;
+    const [resumedState, stored] = isMigrated ? [interimState, keptState] : [keptState, interimState];
     const isOriginal = isFromScratch === true && !isMigrated;
-    const newest = { why: 'an earlier version ran', atMs: clock.now(), stored, isRecoverable: isOriginal, isOriginal };
+    const newestState = {
+      why: 'an earlier version ran',
+      atMs: clock.now(),
+      stored,
+      isRecoverable: isOriginal,
+      isOriginal,
+    };
     if (!isMigrated) log.warn('state_resumed', { version: this.#options.version, key: `${this.#key}.rejected` });
     store.putAll({
-      [this.#key]: resumed,
-      ...(stored !== null && setAsideEntries(this.#key, readSetAside(store, this.#key), newest)),
+      [this.#key]: resumedState,
+      ...(stored !== null && setAsideEntries(this.#key, readSetAside(store, this.#key), newestState)),
     });
     store.delete(key);
-    return resumed as Partial<StateEntry>;
+    return resumedState as Partial<StateEntry>;
   }
 
   #copy(state: object): StateCopy {
@@ -345,8 +359,8 @@ export class DurableState {
     }
   }
 
-  #unstorableError(why: string | undefined): DefinitionError {
-    return new DefinitionError(this.#definition.name, 'durable', `state cannot be stored: ${why}`);
+  #unstorableError(reason: string | undefined): DefinitionError {
+    return new DefinitionError(this.#definition.name, 'durable', `state cannot be stored: ${reason}`);
   }
 
   #reportStoreFailure(error: unknown): void {

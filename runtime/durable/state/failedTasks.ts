@@ -42,55 +42,56 @@ const resultPattern = /^xstate\.(done|error)\.actor\.(.+)$/s;
 /** Returns undefined if the machine is no longer waiting for this event. */
 export const planRepair = (event: AnyEventObject, options: RepairOptions): Repair | undefined => {
   const { root, state } = options;
-  const taken = state.capture(undefined);
-  if (taken === undefined) return undefined;
-  const failed = taken.children.filter(({ snapshot }) => snapshot.status === 'error');
-  const recorded = failed.filter(({ actor }) => state.failures.get(actor)?.letter === event.type);
+  const captured = state.capture(undefined);
+  if (captured === undefined) return undefined;
+  const failedTasks = captured.children.filter(({ snapshot }) => snapshot.status === 'error');
+  const tasksWithLetter = failedTasks.filter(({ actor }) => state.failures.get(actor)?.letter === event.type);
   // Releases up to 0.5 did not record which dead letter belongs to a task.
-  const unrecorded = failed.filter(({ actor }) => options.matchesById || !state.failures.has(actor));
-  if (event.type.startsWith(taskEventPrefix) && !isHandledIn(taken.snapshot, event.type))
-    return planRerun(recorded, taken, options);
+  const tasksWithoutLetter = failedTasks.filter(({ actor }) => options.matchesById || !state.failures.has(actor));
+  if (event.type.startsWith(taskEventPrefix) && !isHandledIn(captured.snapshot, event.type))
+    return planRerun(tasksWithLetter, captured, options);
   const [, outcome, storedId = ''] = resultPattern.exec(event.type) ?? [];
-  if (outcome === undefined) return planDelivery(event, taken, root);
+  if (outcome === undefined) return planDelivery(event, captured, root);
   const tasks =
-    recorded.length > 0
-      ? recorded
-      : unrecorded.filter(({ path }) => path[0] === storedId || path.join('/') === storedId);
+    tasksWithLetter.length > 0
+      ? tasksWithLetter
+      : tasksWithoutLetter.filter(({ path }) => path[0] === storedId || path.join('/') === storedId);
   const [task] = tasks;
   // The event concerns either the task, or the child of the root that contains it. Both ids may have changed since.
   const isOwnResult = outcome === 'done' && storedId.split('/').length === task?.path.join('/').split('/').length;
   const target = (isOwnResult && task.parent?.actor) || root;
   const actorId = task?.path.at(isOwnResult ? -1 : 0) ?? storedId;
-  const current = { ...event, type: `xstate.${outcome}.actor.${actorId}`, actorId };
-  if (outcome === 'error' && !handlesErrorIn(taken.snapshot, current)) return planRerun(tasks, taken, options, 1);
+  const currentEvent = { ...event, type: `xstate.${outcome}.actor.${actorId}`, actorId };
+  if (outcome === 'error' && !handlesErrorIn(captured.snapshot, currentEvent))
+    return planRerun(tasks, captured, options, 1);
   // A child that is running belongs to a later visit of the state, and will have a result of its own.
-  const isSuperseded = task === undefined && taken.snapshot.children[actorId]?.getSnapshot().status === 'active';
-  if (isSuperseded || !hasTransitionIn(target.getSnapshot(), current.type)) return undefined;
-  return { target, event: current, completes: isOwnResult ? task.actor : undefined };
+  const isSuperseded = task === undefined && captured.snapshot.children[actorId]?.getSnapshot().status === 'active';
+  if (isSuperseded || !hasTransitionIn(target.getSnapshot(), currentEvent.type)) return undefined;
+  return { target, event: currentEvent, completes: isOwnResult ? task.actor : undefined };
 };
 
 /** A timer's dead letter does not name its machine, so a child gets it only if no other machine could be meant. */
-const planDelivery = (event: AnyEventObject, taken: CapturedState, root: AnyActorRef): Repair | undefined => {
+const planDelivery = (event: AnyEventObject, captured: CapturedState, root: AnyActorRef): Repair | undefined => {
   const isPendingIn = (actor: AnyActorRef): boolean =>
     event.type.startsWith(afterEventPrefix) &&
-    taken.delayed.some(({ send }) => send.source === actor && send.event.type === event.type);
-  const machines = taken.children.filter((child) => isActive(child) && isMachine(logicOf(child.actor)));
-  const [target, another] = [root, ...machines.map(({ actor }) => actor)].filter(
+    captured.delayed.some(({ send }) => send.source === actor && send.event.type === event.type);
+  const machines = captured.children.filter((child) => isActive(child) && isMachine(logicOf(child.actor)));
+  const [target, secondTarget] = [root, ...machines.map(({ actor }) => actor)].filter(
     (actor) => hasTransitionIn(actor.getSnapshot(), event.type) && !isPendingIn(actor),
   );
-  return target === root || (target !== undefined && another === undefined) ? { target, event } : undefined;
+  return target === root || (target !== undefined && secondTarget === undefined) ? { target, event } : undefined;
 };
 
 const planRerun = (
-  failed: readonly CapturedChild[],
-  taken: CapturedState,
+  failedTasks: readonly CapturedChild[],
+  captured: CapturedState,
   { root, state, idempotent }: RepairOptions,
-  limit = failed.length,
+  limit = failedTasks.length,
 ): Repair | undefined => {
   // A task that succeeded, but whose result was lost, must not repeat its effect unless that is safe.
   const mayRun = (task: CapturedChild): boolean =>
-    state.failures.get(task.actor)?.isIncomplete === true || isIdempotent(task, taken, idempotent);
-  const tasks = failed.filter(mayRun).slice(0, limit);
+    state.failures.get(task.actor)?.isIncomplete === true || isIdempotent(task, captured, idempotent);
+  const tasks = failedTasks.filter(mayRun).slice(0, limit);
   const start = ({ actor, parent }: CapturedChild): boolean => {
     const owner = parent?.actor ?? root;
     const failure = state.failures.get(actor);

@@ -41,15 +41,15 @@ export const withoutOutput = ({ value, context }: VisibleState): VisibleState =>
  * @throws the last error
  */
 export const storeFirstStorable = (
-  [state, ...others]: readonly VisibleState[],
+  [state, ...fallbacks]: readonly VisibleState[],
   store: (state: VisibleState) => void,
 ): unknown => {
   try {
     if (state !== undefined) store(state);
     return undefined;
   } catch (error) {
-    if (others.length === 0) throw error;
-    storeFirstStorable(others, store);
+    if (fallbacks.length === 0) throw error;
+    storeFirstStorable(fallbacks, store);
     return error;
   }
 };
@@ -80,12 +80,12 @@ export const applyCompletionPolicy = (
     store.delete(finishedKey(id));
     return undefined;
   }
-  const end = (): void => hooks.exited({ type: 'normal' });
+  const exit = (): void => hooks.exited({ type: 'normal' });
   return {
     id,
     view: () => ({ state: 'done', mailbox: 0, isolation: 'inline', pid: null }),
-    start: end,
-    stop: end,
-    kill: end,
+    start: exit,
+    stop: exit,
+    kill: exit,
   };
 };

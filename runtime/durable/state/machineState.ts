@@ -62,29 +62,37 @@ export class MachineState {
     if (snapshot.status !== 'active') return undefined;
     const children = this.#captureChildren(snapshot);
     this.#mayHaveRefs ||= children.length > 0;
-    const known = before?.delayed ?? [];
+    const previousDelays = before?.delayed ?? [];
     const delayed = delayedSendsOf(this.#root).map(
-      (send) => known.find((one) => one.send === send) ?? this.#captureDelay(send),
+      (send) => previousDelays.find((delay) => delay.send === send) ?? this.#captureDelay(send),
     );
-    const taken = { snapshot, delayed, children };
-    return before?.snapshot === snapshot && hasSameTimersAndChildren(before, taken) ? before : taken;
+    const captured = { snapshot, delayed, children };
+    return before?.snapshot === snapshot && hasSameTimersAndChildren(before, captured) ? before : captured;
   }
 
   #captureChildren(root: AnyMachineSnapshot): readonly CapturedChild[] {
     const running = runningActorsOf(this.#root);
     if (running.length === 0 && Object.keys(root.children).length === 0) return noChildren;
-    const below = (owner: AnyActorRef, { children }: AnyMachineSnapshot, parent?: CapturedChild): CapturedChild[] => {
+    const captureDescendants = (
+      owner: AnyActorRef,
+      { children }: AnyMachineSnapshot,
+      parent?: CapturedChild,
+    ): CapturedChild[] => {
       // XState lists all children of `spawnChild` without an `id` under one key, so only the last one is in `children`.
-      const unlisted = running.filter((actor) => parentActorOf(actor) === owner);
-      const listed = (Object.values(children) as (AnyActorRef | undefined)[]).filter((actor) => actor !== undefined);
-      const byId = new Map([...listed, ...unlisted, ...listed].map((actor) => [actor.id, actor]));
+      const unlistedChildren = running.filter((actor) => parentActorOf(actor) === owner);
+      const listedChildren = (Object.values(children) as (AnyActorRef | undefined)[]).filter(
+        (actor) => actor !== undefined,
+      );
+      const byId = new Map(
+        [...listedChildren, ...unlistedChildren, ...listedChildren].map((actor) => [actor.id, actor]),
+      );
       return [...byId.values()].flatMap((actor) => {
         const child = { actor, snapshot: actor.getSnapshot(), parent, path: [...(parent?.path ?? []), actor.id] };
         const hasChildren = child.snapshot.status === 'active' && isMachine(logicOf(actor));
-        return hasChildren ? [child, ...below(actor, child.snapshot, child)] : [child];
+        return hasChildren ? [child, ...captureDescendants(actor, child.snapshot, child)] : [child];
       });
     };
-    return below(this.#root, root);
+    return captureDescendants(this.#root, root);
   }
 
   #captureDelay(send: DelayedSend): CapturedDelay {
@@ -101,30 +109,30 @@ export class MachineState {
    * @param letter the event type of its dead letter
    */
   fail(
-    taken: CapturedState,
+    captured: CapturedState,
     { actor, parent, snapshot }: CapturedChild,
-    fate: 'report' | 'drop',
+    recovery: 'report' | 'drop',
     letter: string,
   ): void {
     const { input } = snapshot as { readonly input?: unknown };
     const hasInput = !this.records.has(actor);
     const isIncomplete = actor.getSnapshot().status === 'error';
     if (!this.failures.has(actor)) this.failures.set(actor, { letter, isIncomplete, hasInput, input });
-    const { machine } = (parent ?? taken).snapshot as AnyMachineSnapshot;
-    const about = { id: actor.id, source: sourceOfChild(machine, actor) };
+    const { machine } = (parent ?? captured).snapshot as AnyMachineSnapshot;
+    const identity = { id: actor.id, source: sourceOfChild(machine, actor) };
     this.records.set(actor, {
-      ...about,
-      ...(fate === 'report' ? { hasFailed: true } : { snapshot: { status: 'error' } }),
+      ...identity,
+      ...(recovery === 'report' ? { hasFailed: true } : { snapshot: { status: 'error' } }),
     });
   }
 
   /** The result is storable if the contexts, inputs and events in it are. */
-  persisted(taken: CapturedState, options: PersistOptions): PersistedState {
+  persisted(captured: CapturedState, options: PersistOptions): PersistedState {
     const hasRefs = this.#mayHaveRefs || options.fits !== undefined;
     // Most states have neither timers nor children, and this runs after every event.
-    if (!hasRefs && taken.delayed.length === 0)
-      return rootStateOf(taken.snapshot, { context: taken.snapshot.context, delayed: [], invoked: [] }, options);
-    return new StateWriter(this.#root, taken, {
+    if (!hasRefs && captured.delayed.length === 0)
+      return rootStateOf(captured.snapshot, { context: captured.snapshot.context, delayed: [], invoked: [] }, options);
+    return new StateWriter(this.#root, captured, {
       idempotent: options.idempotent,
       fits: options.fits,
       except: options.except,

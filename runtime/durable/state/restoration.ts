@@ -93,10 +93,10 @@ export class Restoration {
    * @param root an actor that was created from `rootSnapshotOf` and has not started
    * @throws UnrestorableError when a child machine does not have its stored state
    */
-  constructor(root: AnyActor, restoring: StateToRestore) {
-    const { context, invoked, finished = [], entryOrder } = restoring.state;
+  constructor(root: AnyActor, stateToRestore: StateToRestore) {
+    const { context, invoked, finished = [], entryOrder } = stateToRestore.state;
     this.#root = root;
-    this.#stateToRestore = restoring;
+    this.#stateToRestore = stateToRestore;
     this.#byPath.set(pathKey([]), root);
     for (const stored of [...invoked, ...finished]) this.#createChild(stored, undefined);
     if (this.#children.length > 0) reserveIds(root, new Set(this.#children.map(({ stored }) => stored.id)));
@@ -117,12 +117,12 @@ export class Restoration {
   #createChild(stored: InvokedWork, parent: RestoredChild | undefined): void {
     const owner = parent?.actor ?? this.#root;
     const path = [...(parent?.path ?? []), stored.id];
-    const usable = resolveRestorableChild(snapshotOf(owner).machine, stored);
+    const restorable = resolveRestorableChild(snapshotOf(owner).machine, stored);
     const { id, source: src, systemId } = stored;
     // Work starts from its beginning, so XState may report its first snapshot as usual.
     const syncSnapshot = stored.syncSnapshot === true && isRunningTask(stored);
-    const snapshot = usable?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);
-    const actor = createActor(usable?.logic ?? inertLogic, {
+    const snapshot = restorable?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);
+    const actor = createActor(restorable?.logic ?? inertLogic, {
       id,
       src,
       parent: owner,
@@ -132,11 +132,11 @@ export class Restoration {
     });
     const { status, error } = actor.getSnapshot();
     if (status === 'error' && !hasFinished(stored)) throw new UnrestorableError(errorText(error), { cause: error });
-    const child = { stored, actor, owner, parent, path, isPlaceholder: usable === undefined };
+    const child = { stored, actor, owner, parent, path, isPlaceholder: restorable === undefined };
     this.#children.push(child);
     this.#byPath.set(pathKey(path), actor);
-    if (usable !== undefined && !hasFinished(stored))
-      for (const one of childrenOf(stored)) this.#createChild(one, child);
+    if (restorable !== undefined && !hasFinished(stored))
+      for (const candidate of childrenOf(stored)) this.#createChild(candidate, child);
   }
 
   #resolveRefs<T>(value: T, owner: ActorPath): T {
@@ -193,7 +193,7 @@ export class Restoration {
     );
     for (const child of work)
       if (child.stored.hasFailed === true || !this.#isIdempotent(child)) this.#reportInterruption(child, host);
-    for (const child of work.filter((one) => this.#isCurrent(one))) {
+    for (const child of work.filter((candidate) => this.#isCurrent(candidate))) {
       const waitMs =
         child.stored.hasFailed === true ? 0 : retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff);
       const cause = { target: child.actor, step: 'restart' } as const;
@@ -206,9 +206,9 @@ export class Restoration {
   #isIdempotent(child: RestoredChild): boolean {
     const { idempotent } = this.#stateToRestore;
     if (idempotent === true) return true;
-    for (let one: RestoredChild | undefined = child; one !== undefined; one = one.parent) {
-      const counts = one === child || isInvokedIn(snapshotOf(one.owner), one.stored.id);
-      if (counts && idempotent.includes(one.stored.source)) return true;
+    for (let candidate: RestoredChild | undefined = child; candidate !== undefined; candidate = candidate.parent) {
+      const coversChild = candidate === child || isInvokedIn(snapshotOf(candidate.owner), candidate.stored.id);
+      if (coversChild && idempotent.includes(candidate.stored.source)) return true;
     }
     return false;
   }
@@ -216,7 +216,7 @@ export class Restoration {
   /** An earlier step may have left the state that the child belongs to, or ended the whole machine. */
   #isCurrent({ actor, owner }: RestoredChild): boolean {
     return (
-      [this.#root, owner, actor].every((one) => one.getSnapshot().status === 'active') &&
+      [this.#root, owner, actor].every((candidate) => candidate.getSnapshot().status === 'active') &&
       snapshotOf(owner).children[actor.id] === actor
     );
   }
@@ -265,14 +265,19 @@ const resolveRestorableChild = (
 ): { readonly logic: AnyActorLogic; readonly snapshot: object } | undefined => {
   const logic = findLogic(machine, stored.source);
   if (logic === undefined || stored.snapshot === undefined || stored.hasFailed === true) return undefined;
-  const nested = machineSnapshotOf(stored);
+  const machineSnapshot = machineSnapshotOf(stored);
   // A new version may have replaced a promise with a machine, or the reverse.
-  if (isMachine(logic) !== (nested !== undefined)) return undefined;
-  if (!isMachine(logic) || nested === undefined) return { logic, snapshot: { ...(stored.snapshot as object) } };
-  const { value, historyValue: _history, children: _, ...rest } = nested;
+  if (isMachine(logic) !== (machineSnapshot !== undefined)) return undefined;
+  if (!isMachine(logic) || machineSnapshot === undefined)
+    return { logic, snapshot: { ...(stored.snapshot as object) } };
+  const { value, historyValue: _history, children: _, ...rest } = machineSnapshot;
   if (hasFinished(stored) && !isCompleteStateValue(logic.root, value)) return undefined;
-  const bare = rootSnapshotOf(logic, { value, history: historyOf(nested) }, `its child '${stored.id}'`);
-  return { logic, snapshot: { ...bare, ...rest, context: {} } };
+  const baseSnapshot = rootSnapshotOf(
+    logic,
+    { value, history: historyOf(machineSnapshot) },
+    `its child '${stored.id}'`,
+  );
+  return { logic, snapshot: { ...baseSnapshot, ...rest, context: {} } };
 };
 
 /**
@@ -286,16 +291,16 @@ export const reinvoke = (
 ): AnyActorRef | undefined => {
   const { id } = actor;
   const snapshot = snapshotOf(owner);
-  const declared = invocationIn(snapshot, id);
-  const invocation = stored === undefined ? declared : { ...declared, ...stored };
+  const declaredInvocation = invocationIn(snapshot, id);
+  const invocation = stored === undefined ? declaredInvocation : { ...declaredInvocation, ...stored };
   const logic = invocation && findLogic(snapshot.machine, invocation.src);
   if (invocation === undefined || logic === undefined) return undefined;
-  const missingEvent = new Error('the event that entered this state is not stored');
+  const missingEventError = new Error('the event that entered this state is not stored');
   const args = {
     context: snapshot.context,
     self: owner,
     get event(): never {
-      throw missingEvent;
+      throw missingEventError;
     },
   };
   try {
@@ -307,7 +312,7 @@ export const reinvoke = (
     snapshot.children[id] = child;
     return child;
   } catch (error) {
-    if (error === missingEvent) return undefined;
+    if (error === missingEventError) return undefined;
     throw error;
   }
 };
@@ -323,14 +328,14 @@ export const rootSnapshotOf = (
 ): Snapshot<unknown> => {
   if (!isCompleteStateValue(machine.root, value))
     throw new UnrestorableError(`${name} has no state ${JSON.stringify(value)}`);
-  const known = (ids: readonly string[]) => ids.filter((id) => hasStateId(machine, id)).map((id) => ({ id }));
+  const existingStates = (ids: readonly string[]) => ids.filter((id) => hasStateId(machine, id)).map((id) => ({ id }));
   return {
     status: 'active',
     output: undefined,
     error: undefined,
     value,
     context: {},
-    historyValue: Object.fromEntries(Object.entries(history).map(([id, ids]) => [id, known(ids)])),
+    historyValue: Object.fromEntries(Object.entries(history).map(([id, ids]) => [id, existingStates(ids)])),
     children: {},
   } as unknown as Snapshot<unknown>;
 };
@@ -338,22 +343,22 @@ export const rootSnapshotOf = (
 /** Adds the context fields that are not stored, and applies `restore.renew` with the new input. */
 export const withRenewedContext = (
   { machine, durable, restore }: AnyDefinition,
-  restoring: StateToRestore,
+  stateToRestore: StateToRestore,
   input: unknown,
 ): StateToRestore => {
   const { except = [] } = durable ?? {};
-  const { state } = restoring;
+  const { state } = stateToRestore;
   let context = state.context as Readonly<Record<string, unknown>>;
   // Matching leaves the signature outdated if only the real input can supply the new fields.
   const mayLackFields = state.fields !== undefined && state.fields !== fieldsSignatureOf(machine, except);
   if (except.length > 0 || mayLackFields) {
-    const fresh: Readonly<Record<string, unknown>> = getInitialSnapshot(machine, input).context;
+    const initialContext: Readonly<Record<string, unknown>> = getInitialSnapshot(machine, input).context;
     context = {
-      ...(mayLackFields && fresh),
+      ...(mayLackFields && initialContext),
       ...context,
-      ...Object.fromEntries(except.map((field) => [field, fresh[field]])),
+      ...Object.fromEntries(except.map((field) => [field, initialContext[field]])),
     };
   }
   if (restore?.renew !== undefined) context = restore.renew(context, input);
-  return context === state.context ? restoring : { ...restoring, state: { ...state, context } };
+  return context === state.context ? stateToRestore : { ...stateToRestore, state: { ...state, context } };
 };

@@ -3,6 +3,7 @@
  * XState itself loses `after` timers on a restore.
  */
 import type { AnyStateMachine, MachineContext } from 'xstate';
+import { backoffMs } from '../../../timing/backoff.ts';
 import { DefinitionError } from '../../core/errors.ts';
 import { eventTypesOf, stateNodesOf, withChildMachines } from '../../core/machineNames.ts';
 import type { DelayedEvent, PersistedState, RetryState } from '../../core/persistedState.ts';
@@ -97,25 +98,27 @@ export const checkRestoreOptions = (
 ): void => {
   if (restore === undefined) return;
   const { delays = {}, idempotent = [] } = restore;
-  const bad = (field: string, message: string) => new DefinitionError(actor, `restore.${field}`, message);
+  const optionError = (field: string, message: string) => new DefinitionError(actor, `restore.${field}`, message);
   const machines = [...withChildMachines(machine)];
-  const delayNames = machines.flatMap((one) => [
-    ...Object.keys(one.implementations.delays),
-    ...stateNodesOf(one.root).flatMap(({ config }) => Object.keys(config.after ?? {})),
-    ...eventTypesOf(one),
+  const delayNames = machines.flatMap((chart) => [
+    ...Object.keys(chart.implementations.delays),
+    ...stateNodesOf(chart.root).flatMap(({ config }) => Object.keys(config.after ?? {})),
+    ...eventTypesOf(chart),
   ]);
   for (const [name, policy] of Object.entries(delays)) {
     if (name !== '*' && !delayNames.includes(name))
-      throw bad('delays', `'${name}' is neither a delay nor an event of its machine`);
-    if (!restorePolicies.includes(policy)) throw bad('delays', `${name} must be one of ${restorePolicies.join(', ')}`);
+      throw optionError('delays', `'${name}' is neither a delay nor an event of its machine`);
+    if (!restorePolicies.includes(policy))
+      throw optionError('delays', `${name} must be one of ${restorePolicies.join(', ')}`);
   }
   if (idempotent === true) return;
-  const unused = (['attempts', 'backoff', 'concurrency'] as const).find((field) => restore[field] !== undefined);
-  if (unused !== undefined && restore.idempotent === undefined)
-    throw bad(unused, 'applies only to the tasks in `restore.idempotent`, which is missing');
-  const isKnown = (name: string): boolean => machines.some((one) => Object.hasOwn(one.implementations.actors, name));
-  const unknown = idempotent.find((name) => !isKnown(name));
-  if (unknown !== undefined) throw bad('idempotent', `'${unknown}' is not invoked by its machine`);
+  const unusedOption = (['attempts', 'backoff', 'concurrency'] as const).find((field) => restore[field] !== undefined);
+  if (unusedOption !== undefined && restore.idempotent === undefined)
+    throw optionError(unusedOption, 'applies only to the tasks in `restore.idempotent`, which is missing');
+  const isKnown = (name: string): boolean =>
+    machines.some((chart) => Object.hasOwn(chart.implementations.actors, name));
+  const unknownTask = idempotent.find((name) => !isKnown(name));
+  if (unknownTask !== undefined) throw optionError('idempotent', `'${unknownTask}' is not invoked by its machine`);
 };
 
 /**
@@ -127,8 +130,8 @@ export const policiesOf = ({ delays = {}, idempotent }: RestoreOptions = {}): Re
 
 /** XState names such an event `xstate.after.<delay>.<state id>`. Both may contain dots, so each known name is tried. */
 const policyOf = (type: string, policies: RestorePolicies): RestorePolicy => {
-  const named = Object.keys(policies).find((name) => type === name || type.startsWith(`xstate.after.${name}.`));
-  return policies[named ?? '*'] ?? 'restart';
+  const matchingName = Object.keys(policies).find((name) => type === name || type.startsWith(`xstate.after.${name}.`));
+  return policies[matchingName ?? '*'] ?? 'restart';
 };
 
 /** Whether the saved state must contain the exact remainder of each delay. */
@@ -157,24 +160,23 @@ const retryMaxMs = 30_000;
 const retryResetMs = 60_000;
 
 /** The first retry waits only for the restart of the actor. */
-export const nextRetry = (last: RetryState | undefined, nowMs: number): RetryState => {
-  const before = last === undefined || nowMs - last.atMs > retryResetMs ? 0 : last.failures;
+export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): RetryState => {
+  const earlierFailures = lastRetry === undefined || nowMs - lastRetry.atMs > retryResetMs ? 0 : lastRetry.failures;
   return {
-    failures: before + 1,
-    atMs: nowMs + (before === 0 ? 0 : Math.min(retryBaseMs * 2 ** (before - 1), retryMaxMs)),
+    failures: earlierFailures + 1,
+    atMs:
+      nowMs + (earlierFailures === 0 ? 0 : backoffMs(earlierFailures - 1, { minMs: retryBaseMs, maxMs: retryMaxMs })),
   };
 };
 
 const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, retryMaxMs) }: TaskBackoff = {}): number => maxMs;
-/** Beyond this, the doubled delay is no longer a finite number. */
-const doublingsMax = 64;
 
 /** The failures of a task always add up, however long it has run or waited for its turn. */
-export const nextTaskRetry = (last: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): RetryState => {
-  if (backoff === undefined) return nextRetry(last && { ...last, atMs: nowMs }, nowMs);
-  const before = last?.failures ?? 0;
-  const delayMs = (backoff.minMs ?? retryBaseMs) * 2 ** Math.min(before, doublingsMax);
-  return { failures: before + 1, atMs: nowMs + Math.min(delayMs, longestDelayMs(backoff)) };
+export const nextTaskRetry = (lastRetry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): RetryState => {
+  if (backoff === undefined) return nextRetry(lastRetry && { ...lastRetry, atMs: nowMs }, nowMs);
+  const earlierFailures = lastRetry?.failures ?? 0;
+  const delayMs = backoffMs(earlierFailures, { minMs: backoff.minMs ?? retryBaseMs, maxMs: longestDelayMs(backoff) });
+  return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
 };
 
 /** The wait is limited, because the wall clock may have been set back. */
@@ -228,7 +230,7 @@ export const findInvalidStateField = (state: unknown): string | undefined => {
 
 /** @throws DefinitionError on options that belong in `restore`, and would be ignored in `durable` */
 export const checkMisplacedOptions = (actor: string, durable: DurableOptions | undefined): void => {
-  const misplaced = ['delays', 'idempotent'].find((field) => field in Object(durable));
-  if (misplaced !== undefined)
-    throw new DefinitionError(actor, `durable.${misplaced}`, 'belongs in `restore`, next to `durable`');
+  const misplacedOption = ['delays', 'idempotent'].find((field) => field in Object(durable));
+  if (misplacedOption !== undefined)
+    throw new DefinitionError(actor, `durable.${misplacedOption}`, 'belongs in `restore`, next to `durable`');
 };

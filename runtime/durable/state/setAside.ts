@@ -18,7 +18,7 @@ export type SetAsideState = {
   readonly isOriginal?: boolean;
 };
 
-/** Matches the reason with which earlier releases set a whole state aside if an interrupted task had no `onError`. */
+/** Matches the reason with which releases up to 0.4 set a whole state aside if an interrupted task had no `onError`. */
 const interruptedPattern = /was interrupted when its actor ended/;
 /** A singleton writes all its entries with each commit, and they must fit into one message. */
 const earlierBytesMax = 256_000;
@@ -37,8 +37,8 @@ export const setAsideEntries = (
   earlier: readonly SetAsideState[],
   newest: SetAsideState,
 ): Record<string, StoreValue> => {
-  const kept = earlier.filter(isRecoverable).slice(-earlierStatesMax);
+  const retainedStates = earlier.filter(isRecoverable).slice(-earlierStatesMax);
   // An estimate is enough, and threads and processes do not load CBOR.
-  while (serialize(kept).length > earlierBytesMax) kept.shift();
-  return { [`${key}.rejected`]: newest, [`${key}.rejected.earlier`]: kept };
+  while (serialize(retainedStates).length > earlierBytesMax) retainedStates.shift();
+  return { [`${key}.rejected`]: newest, [`${key}.rejected.earlier`]: retainedStates };
 };

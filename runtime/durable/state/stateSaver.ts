@@ -65,24 +65,24 @@ export class StateSaver {
   }
 
   /** Reports that the actor cannot start from that state. */
-  reject(why: unknown): void {
+  reject(reason: unknown): void {
     if (this.durable !== undefined) {
-      this.durable.reject(why);
+      this.durable.reject(reason);
       return;
     }
-    this.#world.log.warn('restore_failed', { why: errorText(why) });
+    this.#world.log.warn('restore_failed', { why: errorText(reason) });
     this.#world.metrics.count('restore_failures_total', { actor: this.#definition.name });
   }
 
   /** Saves a changed state after a dispatch. @throws DefinitionError when the state cannot be stored */
   dispatched(engine: Engine): void {
-    const taken = engine.state.capture(this.#lastGoodState);
-    if (taken === undefined || taken === this.#lastGoodState) return;
+    const captured = engine.state.capture(this.#lastGoodState);
+    if (captured === undefined || captured === this.#lastGoodState) return;
     const { except = [] } = this.#definition.durable ?? {};
     const isStored =
-      except.length > 0 && this.#lastGoodState !== undefined && differOnlyIn(except, this.#lastGoodState, taken);
-    this.#save(engine, taken, isStored);
-    this.#lastGoodState = taken;
+      except.length > 0 && this.#lastGoodState !== undefined && differOnlyIn(except, this.#lastGoodState, captured);
+    this.#save(engine, captured, isStored);
+    this.#lastGoodState = captured;
   }
 
   /** Records the error with which the caller failed to store the final state. */
@@ -124,27 +124,27 @@ export class StateSaver {
    * A child that can be invoked again must not keep its parent from being stored. So if the whole state does not fit, this
    * leaves out the children that hold unstorable values, and as a last resort all of them.
    */
-  #save(engine: Engine, taken: CapturedState, isStored = false): void {
+  #save(engine: Engine, captured: CapturedState, isStored = false): void {
     if ((isStored || this.durable === undefined) && this.#notifySupervisor === undefined) return;
     let firstError: unknown;
-    for (const fits of snapshotFilterFallbacks) {
-      const omitted: string[] = [];
-      const noting: PersistOptions['fits'] =
-        fits &&
+    for (const snapshotFilter of snapshotFilterFallbacks) {
+      const omittedChildren: string[] = [];
+      const recordingFilter: PersistOptions['fits'] =
+        snapshotFilter &&
         ((snapshot, path) => {
-          const isIncluded = fits(snapshot, path);
-          if (!isIncluded) omitted.push(path.join('/'));
+          const isIncluded = snapshotFilter(snapshot, path);
+          if (!isIncluded) omittedChildren.push(path.join('/'));
           return isIncluded;
         });
       try {
-        const state = engine.state.persisted(taken, {
+        const state = engine.state.persisted(captured, {
           except: this.#except,
           idempotent: this.#idempotent,
-          fits: noting,
+          fits: recordingFilter,
         });
         if (!isStored) this.durable?.save(state);
         this.#notifySupervisor?.(state);
-        for (const child of omitted) this.#reportOmitted(child, firstError);
+        for (const child of omittedChildren) this.#reportOmitted(child, firstError);
         return;
       } catch (error) {
         if (!(error instanceof DefinitionError)) throw error;

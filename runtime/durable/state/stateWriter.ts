@@ -46,31 +46,31 @@ export class StateWriter {
   readonly #options: WriterOptions;
   readonly #byActor: ReadonlyMap<AnyActorRef, CapturedChild>;
   /** The children that a stored value refers to. */
-  readonly #referenced = new Set<CapturedChild>();
+  readonly #referencedChildren = new Set<CapturedChild>();
 
-  constructor(root: AnyActor, taken: CapturedState, options: WriterOptions) {
+  constructor(root: AnyActor, captured: CapturedState, options: WriterOptions) {
     this.#root = root;
-    this.#captured = taken;
+    this.#captured = captured;
     this.#options = options;
-    this.#byActor = new Map(taken.children.map((child) => [child.actor, child]));
+    this.#byActor = new Map(captured.children.map((child) => [child.actor, child]));
   }
 
   write(clock: Clock): PersistedState {
     const { snapshot } = this.#captured;
     const context = this.#withStoredRefs(snapshot.context);
-    // Earlier releases read the timers that the root and its direct children send to themselves, in their own lists.
-    const own = new Map<string | undefined, DelayedEvent[]>();
+    // Releases up to 0.4 read the timers that the root and its direct children send to themselves, in their own lists.
+    const selfTimers = new Map<string | undefined, DelayedEvent[]>();
     const timers: NonNullable<PersistedState['timers']>[number][] = [];
     for (const { from, to, ...timer } of this.#serializeTimers(clock))
-      if (from === to && from.length <= 1) own.set(from[0], [...(own.get(from[0]) ?? []), timer]);
+      if (from === to && from.length <= 1) selfTimers.set(from[0], [...(selfTimers.get(from[0]) ?? []), timer]);
       else timers.push({ ...timer, from, to });
     const { running, finished } = this.#serializeChildren(undefined);
     const invoked = running.map((child) =>
-      machineSnapshotOf(child) ? { ...child, delayed: own.get(child.id) ?? [] } : child,
+      machineSnapshotOf(child) ? { ...child, delayed: selfTimers.get(child.id) ?? [] } : child,
     );
     const state = rootStateOf(
       snapshot,
-      { context, delayed: own.get(undefined) ?? [], invoked, finished },
+      { context, delayed: selfTimers.get(undefined) ?? [], invoked, finished },
       this.#options,
     );
     if (finished.length + timers.length === 0) return state;
@@ -108,28 +108,31 @@ export class StateWriter {
   #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly InvokedWork[]> {
     const children = this.#captured.children.filter((child) => child.parent === parent);
     const active = children.filter(isActive).map((child) => ({
-      ...this.#annotated(child, this.#serializeRunningChild(child)),
+      ...this.#annotate(child, this.#serializeRunningChild(child)),
       ...this.#retryOf(child.actor),
     }));
     // The running children come first, because their contexts may refer to finished siblings.
     const finished = children
       .filter((child) => !isActive(child))
-      .filter((child, index, all) => this.#isNeeded(child) || index >= all.length - finishedChildrenMax);
+      .filter(
+        (child, index, finishedChildren) =>
+          this.#isNeeded(child) || index >= finishedChildren.length - finishedChildrenMax,
+      );
     return {
       running: active.filter((child) => !hasFinished(child)),
       finished: [
-        ...finished.map((child) => this.#annotated(child, this.#serializeFinishedChild(child))),
+        ...finished.map((child) => this.#annotate(child, this.#serializeFinishedChild(child))),
         ...active.filter(hasFinished),
       ],
     };
   }
 
   #isNeeded(child: CapturedChild): boolean {
-    return this.#referenced.has(child) || isInvokedIn(this.#parentSnapshotOf(child), child.actor.id);
+    return this.#referencedChildren.has(child) || isInvokedIn(this.#parentSnapshotOf(child), child.actor.id);
   }
 
   /** Adds the child's origin and failure. Those of a restored record are outdated, and its key is stored elsewhere. */
-  #annotated(child: CapturedChild, stored: InvokedWork): InvokedWork {
+  #annotate(child: CapturedChild, stored: InvokedWork): InvokedWork {
     const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
     const work = { ...rest, ...childOriginIn(this.#parentSnapshotOf(child), stored) };
     const failure = this.#withStoredRefs(this.#options.failures?.get(child.actor));
@@ -145,24 +148,29 @@ export class StateWriter {
     const { id, systemId } = actor as AnyActor;
     const owner = this.#parentSnapshotOf(child);
     const source = sourceOfChild(owner.machine, actor);
-    const about = { id, source, ...(systemId && { systemId }), ...(syncsSnapshots(actor) && { syncSnapshot: true }) };
-    if (source === unnamedSource) return about;
+    const identity = {
+      id,
+      source,
+      ...(systemId && { systemId }),
+      ...(syncsSnapshots(actor) && { syncSnapshot: true }),
+    };
+    if (source === unnamedSource) return identity;
     const logic = logicOf(actor);
     const isState = isMachine(logic) || logic.start === undefined;
     // The input of a task that will not run again is not needed, and may be large or secret.
     if (!isState && hasOnErrorIn(owner, id) && !isIdempotent(child, this.#captured, this.#options.idempotent))
-      return about;
+      return identity;
     const snapshot = this.#snapshotOf(child);
     const isRequired = isMachine(logic) && !isInvokedIn(owner, id);
-    if (!isRequired && this.#options.fits?.(snapshot, path) === false) return about;
-    if (!isMachine(logic)) return { ...about, snapshot, ...(isState && { isPassive: true }) };
+    if (!isRequired && this.#options.fits?.(snapshot, path) === false) return identity;
+    if (!isMachine(logic)) return { ...identity, snapshot, ...(isState && { isPassive: true }) };
     const { running, finished } = this.#serializeChildren(child);
     const children = [...running, ...finished];
     const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
     const spent = spentIn(child.snapshot as AnyMachineSnapshot, timers, children);
     const fields = this.#options.except && childFieldsSignatureOf(logic, (snapshot as StoredContext).context);
     return {
-      ...about,
+      ...identity,
       snapshot: { ...snapshot, ...(fields && { fields }), ...(spent && { spent }), children: nestChildren(children) },
     };
   }
@@ -170,29 +178,31 @@ export class StateWriter {
   /** The result of a finished child is stored only if the machine can still reach it through a ref. */
   #serializeFinishedChild(child: CapturedChild): InvokedWork {
     const { actor, path } = child;
-    const about = { id: actor.id, source: sourceOfChild(this.#parentSnapshotOf(child).machine, actor) };
-    const snapshot = this.#referenced.has(child) ? this.#snapshotOf(child) : undefined;
+    const identity = { id: actor.id, source: sourceOfChild(this.#parentSnapshotOf(child).machine, actor) };
+    const snapshot = this.#referencedChildren.has(child) ? this.#snapshotOf(child) : undefined;
     const isIncluded = snapshot !== undefined && this.#options.fits?.(snapshot, path) !== false;
-    return { ...about, snapshot: isIncluded ? snapshot : { status: child.snapshot.status } };
+    return { ...identity, snapshot: isIncluded ? snapshot : { status: child.snapshot.status } };
   }
 
   /** The persisted snapshot of a child, without that child's own children. */
   #snapshotOf({ actor, snapshot }: CapturedChild): object {
     const logic = logicOf(actor);
-    const bare = isMachine(logic) ? { ...snapshot, context: {}, children: {} } : snapshot;
-    const persisted = logic.getPersistedSnapshot(bare) as object;
-    const whole = isMachine(logic)
+    const strippedSnapshot = isMachine(logic) ? { ...snapshot, context: {}, children: {} } : snapshot;
+    const persisted = logic.getPersistedSnapshot(strippedSnapshot) as object;
+    const fullSnapshot = isMachine(logic)
       ? {
           ...persisted,
           context: (snapshot as AnyMachineSnapshot).context,
           ...entryOrderIn(snapshot as AnyMachineSnapshot),
         }
       : persisted;
-    return this.#withStoredRefs(Object.fromEntries(Object.entries(whole).filter(([, part]) => part !== undefined)));
+    return this.#withStoredRefs(
+      Object.fromEntries(Object.entries(fullSnapshot).filter(([, part]) => part !== undefined)),
+    );
   }
 
-  #retryOf(failed: AnyActorRef | AnyEventObject): { readonly retry?: RetryState } {
-    const retry = this.#options.retries?.get(failed);
+  #retryOf(taskOrTimer: AnyActorRef | AnyEventObject): { readonly retry?: RetryState } {
+    const retry = this.#options.retries?.get(taskOrTimer);
     return retry === undefined ? {} : { retry };
   }
 
@@ -214,7 +224,7 @@ export class StateWriter {
     }
     if (isActive(child) && sourceOfChild(this.#parentSnapshotOf(child).machine, ref) === unnamedSource)
       return undefined;
-    this.#referenced.add(child);
+    this.#referencedChildren.add(child);
     return toStoredRef(ref, { path: child.path });
   }
 }

@@ -53,12 +53,12 @@ export const runningTasksOf = ({ invoked }: PersistedState): readonly InvokedWor
 
 /** Returns all descendants, running or finished, by their ids joined with slashes. A parent precedes its children. */
 export const collectChildren = ({ invoked, finished = [] }: PersistedState): ReadonlyMap<string, InvokedWork> => {
-  const below = (children: readonly InvokedWork[], prefix: string): (readonly [string, InvokedWork])[] =>
+  const visitChildren = (children: readonly InvokedWork[], prefix: string): (readonly [string, InvokedWork])[] =>
     children.flatMap((child) => [
       [prefix + child.id, child] as const,
-      ...below(childrenOf(child), `${prefix}${child.id}/`),
+      ...visitChildren(childrenOf(child), `${prefix}${child.id}/`),
     ]);
-  return new Map(below([...invoked, ...finished], ''));
+  return new Map(visitChildren([...invoked, ...finished], ''));
 };
 
 /** Changes each descendant. `path` is its key in `collectChildren`. */
@@ -66,18 +66,18 @@ export const mapDescendants = (
   state: PersistedState,
   change: (child: InvokedWork, path: string) => InvokedWork,
 ): PersistedState => {
-  const below = (children: readonly InvokedWork[], prefix: string): readonly InvokedWork[] =>
+  const visitChildren = (children: readonly InvokedWork[], prefix: string): readonly InvokedWork[] =>
     children.map((stored) => {
       const child = change(stored, prefix + stored.id);
       const machine = machineSnapshotOf(child);
       if (machine === undefined) return child;
-      const nested = nestChildren(below(childrenOf(child), `${prefix}${stored.id}/`));
+      const nested = nestChildren(visitChildren(childrenOf(child), `${prefix}${stored.id}/`));
       return { ...child, snapshot: { ...machine, children: nested } };
     });
   return {
     ...state,
-    invoked: below(state.invoked, ''),
-    ...(state.finished && { finished: below(state.finished, '') }),
+    invoked: visitChildren(state.invoked, ''),
+    ...(state.finished && { finished: visitChildren(state.finished, '') }),
   };
 };
 
@@ -87,12 +87,12 @@ export const taskEventPrefix = 'invoke.';
 /** Marks the chosen work as failed, so that it runs again only if the dead letter of the type `letter` is resent. */
 export const withTasksMarkedFailed = (
   state: PersistedState,
-  isChosen: (work: InvokedWork) => boolean,
+  predicate: (work: InvokedWork) => boolean,
   letter: string,
 ): PersistedState =>
   mapDescendants(state, (child) => {
-    if (!isRunningTask(child) || !isChosen(child)) return child;
-    // Without a snapshot, earlier releases do not run it again either.
+    if (!isRunningTask(child) || !predicate(child)) return child;
+    // Without a snapshot, releases up to 0.4 do not run it again either.
     const { snapshot, ...rest } = child;
     const { input } = (snapshot ?? {}) as { readonly input?: unknown };
     return {
@@ -103,13 +103,15 @@ export const withTasksMarkedFailed = (
   });
 
 /** Removes the chosen timers, and lists them as spent so that they are not mistaken for new ones. */
-export const withoutTimers = (state: PersistedState, isChosen: (timer: DelayedEvent) => boolean): PersistedState => {
-  const removed = collectTimers(state).filter(isChosen);
+export const withoutTimers = (state: PersistedState, predicate: (timer: DelayedEvent) => boolean): PersistedState => {
+  const removedTimers = collectTimers(state).filter(predicate);
   const withSpent = <T extends Pick<PersistedState, 'spent'>>(machine: T, path: string): T => {
-    const own = removed.flatMap(({ id, origin, from }) => (origin && from.join('/') === path ? { id, origin } : []));
-    return own.length === 0 ? machine : { ...machine, spent: [...(machine.spent ?? []), ...own] };
+    const ownTimers = removedTimers.flatMap(({ id, origin, from }) =>
+      origin && from.join('/') === path ? { id, origin } : [],
+    );
+    return ownTimers.length === 0 ? machine : { ...machine, spent: [...(machine.spent ?? []), ...ownTimers] };
   };
-  const remaining = mapTimers(state, (timer) => (isChosen(timer) ? undefined : timer));
+  const remaining = mapTimers(state, (timer) => (predicate(timer) ? undefined : timer));
   return mapDescendants(withSpent(remaining, ''), (child, path) => {
     const machine = machineSnapshotOf(child);
     return machine === undefined ? child : { ...child, snapshot: withSpent(machine, path) };
@@ -123,7 +125,9 @@ export const collectTimers = ({
   timers = [],
 }: PersistedState): NonNullable<PersistedState['timers']> => [
   ...delayed.map((timer) => ({ ...timer, from: [], to: [] })),
-  ...invoked.flatMap(({ id, delayed: own = [] }) => own.map((timer) => ({ ...timer, from: [id], to: [id] }))),
+  ...invoked.flatMap(({ id, delayed: ownTimers = [] }) =>
+    ownTimers.map((timer) => ({ ...timer, from: [id], to: [id] })),
+  ),
   ...timers,
 ];
 
@@ -132,13 +136,13 @@ export const mapTimers = (
   state: PersistedState,
   change: <T extends DelayedEvent>(timer: T, from: readonly string[]) => T | undefined,
 ): PersistedState => {
-  const changed = <T extends DelayedEvent>(timers: readonly T[], from: readonly string[]): T[] =>
+  const changeAll = <T extends DelayedEvent>(timers: readonly T[], from: readonly string[]): T[] =>
     timers.flatMap((timer) => change(timer, from) ?? []);
   return {
     ...state,
-    delayed: changed(state.delayed, []),
+    delayed: changeAll(state.delayed, []),
     invoked: state.invoked.map((child) =>
-      child.delayed ? { ...child, delayed: changed(child.delayed, [child.id]) } : child,
+      child.delayed ? { ...child, delayed: changeAll(child.delayed, [child.id]) } : child,
     ),
     ...(state.timers && { timers: state.timers.flatMap((timer) => change(timer, timer.from) ?? []) }),
   };

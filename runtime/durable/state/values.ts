@@ -1,8 +1,8 @@
 /**
  * Converts the values in contexts and events to plain data for the store and the bus, and back.
  *
- * Format: plain data is unchanged, so earlier releases read it as before. A `Date`, `Map`, `Set` or `Error`, and `undefined`
- * in a list, becomes an object whose field `$isochron` names its type. Earlier releases dropped fields whose value is
+ * Format: plain data is unchanged, so releases up to 0.4 read it as before. A `Date`, `Map`, `Set` or `Error`, and `undefined`
+ * in a list, becomes an object whose field `$isochron` names its type. Releases up to 0.4 dropped fields whose value is
  * `undefined`, and would take such an object for a value. A stored state therefore lists the paths of those fields in its
  * top-level field `$undefined`, and an event uses CBOR's own `undefined`.
  *
@@ -69,13 +69,14 @@ const refinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Obje
 
 export const isRefinement = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
 
+/** `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this class would change or reject. */
 class Encoder {
   /** An upper bound of the copy's size in CBOR. It is infinite if the size is unknown. */
   bytesMax = 0;
   readonly #path: (string | number)[];
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
-  /** Whether the value is inside a tagged object, which no earlier release reads. */
+  /** Whether the value is inside a tagged object, which no release up to 0.4 reads. */
   #isTagged = false;
   /** The errors that enclose the current value. */
   #errors: readonly Error[] | undefined;
@@ -186,11 +187,11 @@ class Encoder {
   }
 
   #encodeError(error: Error, depth: number): Fields {
-    const enclosing = this.#errors ?? [];
+    const enclosingErrors = this.#errors ?? [];
     // The depth limit would end this cycle too, but only after a time that grows exponentially with the fields.
-    if (enclosing.includes(error)) throw this.#unstorableError('is circular');
-    this.#errors = [...enclosing, error];
-    const [type = 'Error'] = Object.entries(errorClasses).find(([, known]) => error instanceof known) ?? [];
+    if (enclosingErrors.includes(error)) throw this.#unstorableError('is circular');
+    this.#errors = [...enclosingErrors, error];
+    const [type = 'Error'] = Object.entries(errorClasses).find(([, errorClass]) => error instanceof errorClass) ?? [];
     this.bytesMax = Number.POSITIVE_INFINITY;
     const fields: Fields = {};
     const hidden: Fields = {};
@@ -199,7 +200,7 @@ class Encoder {
       const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hidden;
       if (value !== undefined) group[name] = value;
     }
-    this.#errors = enclosing;
+    this.#errors = enclosingErrors;
     const message = String(error.message);
     if (!isWellFormed(message)) hidden.message = this.#encodeChild('message', message, depth);
     return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden };
@@ -313,7 +314,7 @@ const decodeTagged = (tagged: Fields): unknown => {
     case 'Error':
       return decodeError(tagged as unknown as EncodedError);
     default:
-      // An earlier release stored the user's own object with such a field.
+      // Release 0.4 or earlier stored the user's own object with such a field.
       return mapChildren(tagged, decodeValue);
   }
 };
@@ -371,7 +372,7 @@ export const decodeState = <T>(stored: T): T => {
   return decodeValue(state) as T;
 };
 
-/** An earlier release may have changed the state without updating the paths, so a path may lead nowhere. */
+/** Release 0.4 or earlier may have changed the state without updating the paths, so a path may lead nowhere. */
 const restoreUndefined = (container: unknown, [name = '', ...rest]: Path): void => {
   if (typeof container !== 'object' || container === null) return;
   const fields = container as Fields;
