@@ -20,7 +20,7 @@ export interface Commands {
    * (any), each followed by `?` if it is nullable.
    */
   readonly commands: Readonly<Record<string, readonly [types: string, sql: string]>>;
-  /** The SQL statements that only earlier releases write. */
+  /** The SQL statements that only releases up to 0.3 write. */
   readonly former: readonly string[];
   readonly checks: CommandChecks;
 }

@@ -1,6 +1,6 @@
 /**
  * Encodes the entries of the replicated log and applies them to this node's tables. An entry contains command names
- * (commands.ts). During a rolling upgrade from a release without named commands, it contains their SQL instead.
+ * (commands.ts). During a rolling upgrade from release 0.3 or earlier, it contains their SQL instead.
  */
 import { decode, encode } from 'cbor-x';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -101,7 +101,7 @@ export class LogEntries {
         'the log',
         'an entry contains raw SQL, although all nodes support named commands',
       );
-    // SQL entries come from earlier releases, which validated them before writing. They lack the data for the current
+    // SQL entries come from releases up to 0.3, which validated them before writing. They lack the data for the current
     // checks.
     return changes.map(([sql, cells]) => ({ ...registry.ofSql(sql, cells), name: '' }));
   }

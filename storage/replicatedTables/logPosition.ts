@@ -62,7 +62,7 @@ export const nextPosition = (previous: LogPosition | undefined, random?: Pick<Bu
 export const formatPosition = ({ entry, terms }: LogPosition): string =>
   [entry, ...terms.map((term) => term.join(':'))].join(' ');
 
-/** Parses a position. Returns undefined for entries from earlier releases, which have none. */
+/** Parses a position. Returns undefined for entries from releases up to 0.2, which have none. */
 export const parsePosition = (text: string | undefined): LogPosition | undefined => {
   if (text === undefined || !/^\d+( \w+:\d+)+$/.test(text)) return undefined;
   const [entry, ...terms] = text.split(' ');

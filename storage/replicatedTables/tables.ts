@@ -127,8 +127,8 @@ export class ReplicatedTables implements Tables {
   }
 
   /**
-   * The position of the local tables. Undefined before they are first replicated, and after a write by an earlier
-   * release.
+   * The position of the local tables. Undefined before they are first replicated, and after a write by release 0.2
+   * or earlier.
    */
   get position(): LogPosition | undefined {
     const text = this.row("SELECT value FROM meta WHERE name = 'log_position'")?.[0];
