@@ -13,7 +13,6 @@
 import type { BusRandom } from '../../bus/bus.ts';
 import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../bus/errors.ts';
 import { randomId } from '../../protocol/bytes.ts';
-import type { Parameters } from '../../protocol/parameters.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import type {

@@ -35,7 +35,6 @@ import type { QuorumWatch } from './quorumWatch.ts';
 import { fetchConfirmedInfo } from './readIndex.ts';
 import { isConsumerLimit, isDenied } from './refusals.ts';
 import { readStream } from './streamReader.ts';
-import type { Parameters } from '../../protocol/parameters.ts';
 
 /** The replies to a scan's requests may be queued behind many messages. */
 const scanTimeoutMs = 10_000;

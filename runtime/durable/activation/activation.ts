@@ -18,7 +18,7 @@ import type { ActorRouter, EventOrigin } from '../../core/recipient.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { lostEventResult } from '../evolution/eventHandlers.ts';
-import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
+import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
 import type { ActorRecord, PendingRecord, RecordOptions } from './actorRecord.ts';
 import { type Awaitable, andThen, forEachSequentially } from './awaitable.ts';
 import { type Batch, eventIdOf } from './batch.ts';
@@ -26,6 +26,7 @@ import type { DeadLetterStore } from './deadLetters.ts';
 import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
+import { commitWaiterOf, runTask, settle, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
 
 /** `error` is the message of what the actor threw. */
@@ -78,19 +79,9 @@ export interface ActivationOptions<R extends Runner> {
   readonly ownership: Ownership;
   readonly load: () => Awaitable<R>;
   /** @throws RecordTooLargeError synchronously, before anything is written */
-  readonly write: (pending: PendingRecord, details: CommitDetails) => Awaitable<void>;
+  readonly write: (pending: PendingRecord<RecordSnapshot>, details: CommitDetails) => Awaitable<void>;
   /** Called when loading or committing has failed, and the activation has therefore ended. */
   readonly onFailure: (error: unknown) => void;
-}
-
-interface Task<R> {
-  readonly run: (runner: R) => Awaitable<unknown>;
-  readonly resolve: (result: unknown) => void;
-  readonly reject: (error: unknown) => void;
-  /** Returns the process that waits for this task's commit. */
-  readonly waiter?: ((result: unknown) => CommitWaiter) | undefined;
-  /** Whether it shares its commit with no other task, because together their record was too large. */
-  readonly isAlone?: boolean;
 }
 
 export interface HandleOptions<R, T> {
@@ -109,7 +100,7 @@ export class Activation<R extends Runner> {
   #pause: Deferred<void> | undefined;
   /** Whether a batch has been handled without killing this process. */
   #hasSurvivedBatch = false;
-  /** Ends this activation's turn on probation. */
+  /** Lets the next suspected poison message run (see `Probation`). */
   #releaseProbationLock: (() => void) | undefined;
 
   constructor(options: ActivationOptions<R>) {
@@ -130,7 +121,7 @@ export class Activation<R extends Runner> {
     const { id, host, ownership } = this.#options;
     const { clock, fence } = ownership;
     const { random, tracing } = host.world;
-    const mayLeave = (): boolean => !this.hasEnded && ownership.isHeld;
+    const maySend = (): boolean => !this.hasEnded && ownership.isHeld;
     // An effect may be in the middle of several writes, so the commit waits for the current work to finish.
     const onChange = (): void => {
       // A running loop commits every change before it ends.
@@ -141,17 +132,19 @@ export class Activation<R extends Runner> {
       key,
       ownership,
       onChange,
-      outbox: { clock, random, tracing, reach: host.reach, maySend: mayLeave, fence },
+      outbox: { clock, random, tracing, reach: host.reach, maySend, fence },
     };
   }
 
   /** Runs a function between two dispatches, and resolves with its result once everything up to then is committed. */
   execute<T>(run: (runner: R) => Awaitable<T>, waiter?: (result: T) => CommitWaiter): Promise<T> {
-    return new Promise<T>((resolve, reject) => {
-      if (this.hasEnded) return reject(this.#movedError);
-      this.#tasks.push({ run, resolve, reject, waiter } as Task<R>);
-      this.flush();
-    });
+    return new Promise<T>((resolve, reject) => this.#enqueue({ run, resolve, reject, waiter } as Task<R>));
+  }
+
+  #enqueue(task: Task<R>): void {
+    if (this.hasEnded) task.reject(this.#movedError);
+    else this.#tasks.push(task);
+    this.flush();
   }
 
   /** Commits pending changes, unless the loop is already running and will do so. */
@@ -160,32 +153,31 @@ export class Activation<R extends Runner> {
   }
 
   /** Dispatches the events that have not been handled before, and resolves once their effect is committed. */
-  async handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
-    try {
-      return await this.execute(
-        (runner) => andThen(this.#handle(runner, batch), (outcomes) => reply(outcomes, runner)),
-        waiter,
-      );
-    } catch (error) {
-      if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) throw error;
-      return reply(await this.#rejectOversized(batch, error), undefined, error);
-    }
+  handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
+    return new Promise<T>((resolve, reject) => {
+      const run = (runner: R) => andThen(this.#handle(runner, batch), (outcomes) => reply(outcomes, runner));
+      const fail = (error: unknown): void => {
+        if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
+        else resolve(this.#rejectOversized(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
+      };
+      this.#enqueue({ run, resolve, reject: fail, waiter } as Task<R>);
+    });
   }
 
-  /** A retry would fail in the same way, and would repeat the event's effects. */
+  /** Turns the events into dead letters. A retry would make the record too large again, and repeat their effects. */
   async #rejectOversized(batch: Batch, error: RecordTooLargeError): Promise<readonly EventOutcome[]> {
     const { host, id } = this.#options;
     host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
     const reason = 'crashed' as const;
-    const letters = batch.events.map((event, index) => ({
+    const deadLetters = batch.events.map((event, index) => ({
       event,
       id: eventIdOf(batch, index),
       reason,
       error: error.message,
     }));
-    for (const { event } of letters) host.undelivered(event, reason);
-    if (!isResentDeadLetter(batch.sender)) await this.#storeDeadLetters(letters);
-    return letters.map(() => reason);
+    for (const { event } of deadLetters) host.undelivered(event, reason);
+    if (!isResentDeadLetter(batch.sender)) await this.#storeDeadLetters(deadLetters);
+    return deadLetters.map(() => reason);
   }
 
   async #loop(): Promise<void> {
@@ -202,8 +194,20 @@ export class Activation<R extends Runner> {
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
         round = this.#tasks.splice(0, this.#tasks[0]?.isAlone ? 1 : this.#tasks.length);
-        const finished = this.#runRound(this.runner, round);
-        if (finished instanceof Promise) await finished.catch((error: unknown) => this.#retrySeparately(round, error));
+        const { runner } = this;
+        try {
+          const running = this.#runRound(runner, round);
+          if (running instanceof Promise) await running;
+          for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
+          const writing = this.#beginCommit(runner, round);
+          if (writing instanceof Promise) await writing;
+          if (writing !== false) runner.record.committed();
+          for (const task of round) settle(task);
+        } catch (error) {
+          // The failure is handled after the sender's call has returned, even with a synchronous store.
+          await undefined;
+          this.#retrySeparately(round, error);
+        }
         round = [];
         this.#releaseTurn();
       }
@@ -222,34 +226,9 @@ export class Activation<R extends Runner> {
     else if (runner.record.unreadable === undefined) runner.record.outbox.flush();
   }
 
-  /** Runs some tasks, commits once, and only then settles them. */
+  /** Runs the tasks that share a commit. They are settled only after it. */
   #runRound(runner: R, round: readonly Task<R>[]): Awaitable<void> {
-    const settlements: (() => void)[] = [];
-    let waiter: CommitWaiter | undefined;
-    const runTask = (task: Task<R>): Awaitable<void> => {
-      const succeeded = (result: unknown): void => {
-        settlements.push(() => task.resolve(result));
-        // The server can notify only one process besides this one.
-        if (round.length === 1) waiter = task.waiter?.(result);
-      };
-      // A task that throws has changed nothing. A failure of storage, in contrast, has already ended the activation.
-      const failed = (error: unknown): void => void settlements.push(() => task.reject(error));
-      try {
-        const result = task.run(runner);
-        return result instanceof Promise ? result.then(succeeded, failed) : succeeded(result);
-      } catch (error) {
-        return failed(error);
-      }
-    };
-    const ran = forEachSequentially(round, (task) => andThen(this.#whenActive(), () => runTask(task)));
-    try {
-      const committed = andThen(ran, () => andThen(this.#whenActive(), () => this.#commit(runner, waiter)));
-      return andThen(committed, () => {
-        for (const settle of settlements) settle();
-      });
-    } catch (error) {
-      return Promise.reject(error);
-    }
+    return forEachSequentially(round, (task) => andThen(this.#whenActive(), () => runTask(task, runner)));
   }
 
   /** Reloads the record, and gives each task a commit of its own to find out which one makes the record too large. */
@@ -260,31 +239,28 @@ export class Activation<R extends Runner> {
     this.#tasks.unshift(...round.map((task) => ({ ...task, isAlone: true })));
   }
 
-  #commit(runner: R, waiter: CommitWaiter | undefined): Awaitable<void> {
-    if (this.hasEnded) throw this.#movedError;
+  /** Returns false if there is nothing to write. */
+  #beginCommit(runner: R, round: readonly Task<R>[]): Awaitable<void> | false {
     const { record } = runner;
-    if (!record.isChanged) return;
+    if (!record.isChanged) return false;
     const { dueMs } = runner;
     const pending = record.beginCommit(dueMs !== undefined);
-    if (pending === undefined) return;
-    const details = { dueMs: pending.record && effectiveDueMs(record, dueMs), waiter };
-    const write = (): Awaitable<void> => {
-      try {
-        return this.#options.write(pending, details);
-      } catch (error) {
-        // The state takes priority over the history steps in the same record.
-        if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
-        return this.#options.write({ ...pending, record: record.snapshot() }, details);
-      }
-    };
-    return andThen(write(), () => record.committed());
+    if (pending === undefined) return false;
+    const details = { dueMs: pending.record && effectiveDueMs(record, dueMs), waiter: commitWaiterOf(round) };
+    try {
+      return this.#options.write(pending, details);
+    } catch (error) {
+      // The state takes priority over the history steps in the same record.
+      if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
+      return this.#options.write({ ...pending, record: record.snapshot() }, details);
+    }
   }
 
   #handle(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const loading = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
     if (loading !== undefined) return loading.then(() => this.#whenActive()).then(() => this.#handle(runner, batch));
-    const earlier = runner.record.outcomesOf(batch.sender, batch.number);
-    if (earlier !== undefined) return earlier;
+    const storedOutcomes = runner.record.outcomesOf(batch.sender, batch.number);
+    if (storedOutcomes !== undefined) return storedOutcomes;
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
     // The loop runs in the context of whichever sender started it, so tasks that start here need the right one.
@@ -309,19 +285,19 @@ export class Activation<R extends Runner> {
     const { host, ownership } = this.#options;
     const { record } = runner;
     const { sender, number, events, origins = [], settled = [], fences = {} } = batch;
-    const known = origins.length === 0 ? undefined : record.origins;
-    known?.check(fences);
-    const isNew = known?.areNew(origins) ?? [];
+    const deduplication = origins.length === 0 ? undefined : record.origins;
+    deduplication?.check(fences);
+    const isNew = deduplication?.areNew(origins) ?? [];
     const isSuspect = batch.isRepeated === true || (ownership.followsCrash && !this.#hasSurvivedBatch);
-    const before = isSuspect ? this.checkpoint(runner) : undefined;
+    const checkpoint = isSuspect ? this.checkpoint(runner) : undefined;
     const outcomes = events.map((): EventOutcome => true);
-    const letters: FailedEvent[] = [];
+    const deadLetters: FailedEvent[] = [];
     const results = batch.wantsResults === true ? events.map((): EventResult => ({})) : undefined;
     const dispatched = forEachSequentially(events, (event, index) => {
       if (isNew[index] === false) return;
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatch(runner, event, id, batch, index);
-      const attempt = before === undefined ? run() : this.#markOrQuarantine(runner, event, id, before, run);
+      const attempt = checkpoint === undefined ? run() : this.#markOrQuarantine(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
         const { outcome, error, result }: DispatchResult =
           (dispatch.outcome === false && lostEventResult(host.definition.machine, batch, index)) || dispatch;
@@ -331,19 +307,23 @@ export class Activation<R extends Runner> {
         if (results !== undefined && result !== undefined) results[index] = result;
         if (typeof outcome !== 'string') return undefined;
         host.undelivered(event, outcome);
-        letters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
-        if (outcome !== 'invalid' || known === undefined) return undefined;
-        return this.#storeBeforeContinuing(record, letters.splice(0), origins.slice(0, index));
+        deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
+        if (outcome !== 'invalid' || deduplication === undefined) return undefined;
+        return this.#storeBeforeContinuing(record, deadLetters.splice(0), origins.slice(0, index));
       });
     });
     return andThen(dispatched, () => {
       this.#hasSurvivedBatch = true;
-      known?.note(origins, settled.concat(host.senderSweep.takeSettled(this.#options.id, known)), fences);
+      deduplication?.note(
+        origins,
+        settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
+        fences,
+      );
       // A dead letter that fails again stays as it is, so that it can be resent once more.
       if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
       const handled = { number, atMs: ownership.clock.now(), ...encodeOutcomes(outcomes) };
       record.noteBatch(sender, handled, results, batch.fingerprint);
-      return letters.length === 0 ? outcomes : this.#storeDeadLetters(letters).then(() => outcomes);
+      return deadLetters.length === 0 ? outcomes : this.#storeDeadLetters(deadLetters).then(() => outcomes);
     });
   }
 
@@ -353,12 +333,12 @@ export class Activation<R extends Runner> {
    */
   async #storeBeforeContinuing(
     record: ActorRecord,
-    letters: readonly FailedEvent[],
+    deadLetters: readonly FailedEvent[],
     handled: readonly EventOrigin[],
   ): Promise<void> {
     const { host, token } = this.#options;
     record.origins.note(handled);
-    await host.deadLetters.addOrThrow(token, record.key, letters);
+    await host.deadLetters.addOrThrow(token, record.key, deadLetters);
     await this.#whenActive();
   }
 
@@ -367,7 +347,7 @@ export class Activation<R extends Runner> {
     runner: R,
     event: AnyEventObject,
     id: string,
-    before: Checkpoint,
+    checkpoint: Checkpoint,
     run: () => Awaitable<DispatchResult>,
   ): Promise<DispatchResult> {
     const { host, ownership, token } = this.#options;
@@ -382,7 +362,7 @@ export class Activation<R extends Runner> {
     if (done === undefined) {
       if (crashes > 0) this.#releaseProbationLock ??= await host.probation.takeTurn();
       marks.add(event, crashes > 0);
-      await this.commitMarks(runner.record, before);
+      await this.commitMarks(runner.record, checkpoint);
     }
     try {
       return await run();
@@ -404,7 +384,10 @@ export class Activation<R extends Runner> {
 
   /** Captures the record between two batches, where its state and its deduplication tables agree. */
   checkpoint({ record, dueMs }: R): Checkpoint {
-    return { snapshot: record.snapshot(), dueMs: effectiveDueMs(record, dueMs) };
+    return {
+      snapshot: { ...record.snapshot(), senders: new Map(record.senders) },
+      dueMs: effectiveDueMs(record, dueMs),
+    };
   }
 
   /** Commits the crash marks, without the changes made since the checkpoint. It must be called from a task. */
@@ -440,9 +423,9 @@ export class Activation<R extends Runner> {
     void this.#storeDeadLetters([{ ...letter, isInternal: letter.reason !== 'invalid' }]);
   }
 
-  #storeDeadLetters(letters: readonly FailedEvent[]): Promise<void> {
+  #storeDeadLetters(deadLetters: readonly FailedEvent[]): Promise<void> {
     const { host, token } = this.#options;
-    return host.deadLetters.add(token, this.runner?.record.key ?? token, letters);
+    return host.deadLetters.add(token, this.runner?.record.key ?? token, deadLetters);
   }
 
   /** Starts nothing new while ownership is in doubt. Running tasks continue, and their results wait. */
@@ -508,7 +491,7 @@ export class Activation<R extends Runner> {
 }
 
 export interface Checkpoint {
-  readonly snapshot: KeyedRecord;
+  readonly snapshot: RecordSnapshot;
   readonly dueMs: number | undefined;
 }
 
