@@ -10,8 +10,9 @@
  * - After a failed sync, a successful one proves nothing, because Linux reports the failure only once and then treats
  * the pages as clean.
  *
- * This code works around four quirks of libsql 0.5.29:
+ * This code works around five quirks of libsql 0.5.29:
  * - `.get()` adds a field unless `.raw()` is used.
+ * - A failed `.get()` does not reset its statement, so the next call would run with the old parameters.
  * - Binding a lone Buffer aborts the process, so parameters are always passed in an array.
  * - Prepared statements keep the file open and locked after `close()`, so `closeDatabase` first leaves exclusive mode.
  * - `transaction` rolls back twice on a full disk and hides the cause.
@@ -86,6 +87,18 @@ export const throwUnusableFile = (file: string, reason: string): never => {
 /** Runs a query and returns the values of all rows as one flat list. */
 export const queryValues = (db: Database.Database, sql: string): readonly unknown[] =>
   db.prepare(sql).raw().all([]).flat();
+
+const failedStatements = new WeakSet<Database.Statement>();
+
+/** Returns the first row of a query. After a failure, it uses the slower `all`, which resets the statement first. */
+export const getRow = (statement: Database.Statement, parameters: readonly unknown[]): unknown => {
+  try {
+    return failedStatements.has(statement) ? statement.all(parameters)[0] : statement.get(parameters);
+  } catch (error) {
+    failedStatements.add(statement);
+    throw error;
+  }
+};
 
 export interface SchemaHooks {
   /**

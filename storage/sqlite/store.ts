@@ -15,6 +15,7 @@ import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { applicationSchema, checkedSchema, inTransaction, schemaVersions } from './storeSchema.ts';
 import { shortLived } from '../slabs.ts';
 import { valueBytesMax } from '../entries.ts';
+import { getRow } from './database.ts';
 
 /** The smallest size limit that can hold the empty tables. */
 const fileBytesMin = 65_536;
@@ -81,8 +82,6 @@ class SqliteStore implements Store {
   readonly dueIndex: DueIndex | undefined;
   readonly #followPauseRequests: () => void;
   #writeFailure: StoreError | undefined;
-  /** It is set once SQLite has found a damaged page, which no later write repairs. */
-  #damage: StoreError | undefined;
   #isMarkedAsPaged = false;
   #isOpen = true;
 
@@ -97,7 +96,7 @@ class SqliteStore implements Store {
   }
 
   get failure(): StoreError | undefined {
-    return this.loss ?? this.#damage ?? this.#writeFailure;
+    return this.loss ?? this.#writeFailure;
   }
 
   get loss(): StoreError | undefined {
@@ -114,7 +113,7 @@ class SqliteStore implements Store {
 
   getOr(key: string, ifDamaged: StoreValue | undefined): StoreValue | undefined {
     checkKey(this.#file, key);
-    const row = this.#withDatabase(() => this.#statements.get.get([key]));
+    const row = this.#withDatabase(() => getRow(this.#statements.get, [key]));
     if (!Array.isArray(row)) return undefined;
     const value = this.#decode(key, row[0]);
     return value === undefined ? ifDamaged : value;
@@ -220,10 +219,8 @@ class SqliteStore implements Store {
     if (!this.#isOpen) throw closedError(this.#file);
     try {
       return work();
-    } catch (cause) {
-      const error = toStoreError(this.#file, cause);
-      if (error.code === 'STORE_UNREADABLE') this.#damage = error;
-      throw error;
+    } catch (error) {
+      throw toStoreError(this.#file, error);
     }
   }
 }

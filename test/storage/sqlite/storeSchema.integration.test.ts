@@ -83,11 +83,12 @@ test('a start does not read a damaged page, but an access, a backup and a check 
   expect(() => openStoreCopy(file)).toThrow(unreadable);
   const store = openApplicationStore(file);
   onTestFinished(() => store.close());
-  expect(store.failure).toBeUndefined();
   expect(() => store.get('keyed.order.145')).toThrow(unreadable);
   expect(() => store.next?.('keyed.', '', 300)).toThrow(unreadable);
   expect(store.get('keyed.order.0')).toBe(valueFor('keyed.order.0'));
-  expect(store.failure).toEqual(unreadable);
+  expect(() => store.put('keyed.order.145', 1)).toThrow(unreadable);
+  store.put('keyed.order.0', 2);
+  expect(store.get('keyed.order.0')).toBe(2);
 });
 
 test.each([
