@@ -1,7 +1,8 @@
 /** Commands for upgrades, backups and disaster recovery. */
 import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
-import { countBetween, text, type UngroupedSpec } from '../command.ts';
+import { choice, countBetween, text, type UngroupedSpec } from '../command.ts';
 import { deputyOption, maxBytesOption } from './shared.ts';
+import { shardCounts } from '../../storage/shardCounts.ts';
 
 export const maintenanceCommands: readonly UngroupedSpec[] = [
   {
@@ -108,18 +109,25 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
   },
   {
     name: 'migrate',
-    summary: 'move keyed actors on a NATS server to the current storage layout',
+    summary: 'move keyed actors on a NATS server to the current storage layout or another shard count',
     description:
-      'Versions 0.3 and 0.4 used 32 streams for each keyed definition and job pool. This command copies their data to six streams for each namespace, verifies it, and deletes the old streams. Stop the applications first. If the command is interrupted, run it again. Earlier versions cannot open a migrated namespace.',
-    json: '{migrated: [{actor, records, historySegments, deadLetters}]}',
+      'Versions 0.3 and 0.4 used 32 streams for each keyed definition and job pool. This command copies their data to six streams for each namespace, verifies it, and deletes the old streams. With --shards, it also changes the shard count. Stop the applications first. If the command is interrupted, run it again. Earlier versions cannot open a migrated namespace.',
+    json: '{migrated: [{actor, records, historySegments, deadLetters}], resharded: [{actor, shards}]}',
     args: [{ name: 'server', summary: 'the NATS server URL', required: true, value: text('url') }],
     options: [
       { name: 'namespace', summary: 'migrate only this namespace', value: text('name') },
+      { name: 'actor', summary: 'migrate only the definition or job pool with this name', value: text('name') },
+      {
+        name: 'shards',
+        summary: 'the new number of shards for each definition',
+        value: choice(...shardCounts.map(String)),
+      },
       maxBytesOption('size limit of each new NATS stream'),
     ],
     examples: {
       'isochron migrate nats://127.0.0.1:4222': 'migrate all namespaces',
       'isochron migrate nats://127.0.0.1:4222 --namespace shop': 'migrate one service',
+      'isochron migrate nats://127.0.0.1:4222 --shards 16 --actor order': 'let up to 16 processes run the orders',
     },
     run: async (context, args) => (await import('../commands/actors/migrate.ts')).run(context, args),
   },

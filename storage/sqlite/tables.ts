@@ -8,6 +8,7 @@ import { checkpointPages } from './checkpointPause.ts';
 import { closeDatabase, closedError, readChunks, replaceFile, toStoreError, truncateWal } from './database.ts';
 import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { cachedQuery, cachedStatement, type OpenedTables, openTablesFile, TempCopies } from './tablesFile.ts';
+import { getRow } from './database.ts';
 
 export interface TablesOptions {
   readonly clock: Pick<Clock, 'after'>;
@@ -82,7 +83,7 @@ class SqliteTables implements Tables {
   }
 
   row(sql: string, ...parameters: readonly SqlValue[]): Row | undefined {
-    return this.#withDatabase((connection) => cachedQuery(connection, sql).get(parameters) as Row | undefined);
+    return this.#withDatabase((connection) => getRow(cachedQuery(connection, sql), parameters) as Row | undefined);
   }
 
   change(sql: string, ...parameters: readonly SqlValue[]): number {

@@ -31,9 +31,16 @@ import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
 import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
+<<<<<<< HEAD
 import { Timeout } from '../../../timing/timeout.ts';
 import { type PendingRecord } from '../activation/actorRecord.ts';
 import { toKeyedRecord } from '../record.ts';
+=======
+import { type PendingRecord } from '../activation/actorRecord.ts';
+import { toKeyedRecord } from '../record.ts';
+import { Timeout } from '../../../timing/timeout.ts';
+import type { Parameters } from '../../../protocol/parameters.ts';
+>>>>>>> localperf
 
 export interface SingletonSettings {
   readonly definition: AnyDefinition;

@@ -25,7 +25,8 @@ const createFile = (open: typeof openStore, count: number): string => {
   return file;
 };
 
-const countIntact = (store: Store): number => store.keys('keyed.').filter((key) => store.get(key) === valueFor(key)).length;
+const countIntact = (store: Store): number =>
+  store.keys('keyed.').filter((key) => store.get(key) === valueFor(key)).length;
 
 const expectCompact = (file: string, count: number): void => {
   const store = openApplicationStore(file);
@@ -83,11 +84,12 @@ test('a start does not read a damaged page, but an access, a backup and a check 
   expect(() => openStoreCopy(file)).toThrow(unreadable);
   const store = openApplicationStore(file);
   onTestFinished(() => store.close());
-  expect(store.failure).toBeUndefined();
   expect(() => store.get('keyed.order.145')).toThrow(unreadable);
   expect(() => store.next?.('keyed.', '', 300)).toThrow(unreadable);
   expect(store.get('keyed.order.0')).toBe(valueFor('keyed.order.0'));
-  expect(store.failure).toEqual(unreadable);
+  expect(() => store.put('keyed.order.145', 1)).toThrow(unreadable);
+  store.put('keyed.order.0', 2);
+  expect(store.get('keyed.order.0')).toBe(2);
 });
 
 test.each([
