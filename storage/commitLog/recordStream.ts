@@ -22,7 +22,7 @@ export interface RecordVersion {
 }
 
 /** All shards may checkpoint at once, and the commits on the same connection queue up behind them. */
-const concurrentWrites = { perSlot: 4, max: 16 };
+const concurrentWrites = { perSlot: 4, max: 32 };
 /** The number of records whose sequence number is remembered, which saves a read in their next checkpoint. */
 const rememberedPerSlot = 1_024;
 /** A conflict comes from a wrong hint, a late write or a secure erasure, none of which repeats. */
@@ -31,6 +31,12 @@ const empty = new Uint8Array();
 
 /** The log would accept a change to an outdated record, so this read must never return one. */
 type ReadCurrent = (subject: string, knownSeq?: number) => Promise<StoredMessage | undefined>;
+
+/** The requests of a wave share one write to the socket. Replacing each finished request at once would cost one each. */
+const inWaves = async <T>(items: readonly T[], size: number, run: (item: T) => Promise<unknown>): Promise<void> => {
+  for (let offset = 0; offset < items.length; offset += size)
+    await inParallel(items.slice(offset, offset + size), size, run);
+};
 
 export class RecordStream {
   readonly #stream: Stream;
@@ -76,9 +82,9 @@ export class RecordStream {
         });
       const prepare = async (version: RecordVersion) => baseSeqs.set(version, await this.#findBaseSeq(version));
       const replace = (version: RecordVersion) => this.#replace(version, baseSeqs.get(version) ?? 0);
-      await inParallel(unsaved, this.#concurrentWrites, retriedOnConflict(prepare));
+      await inWaves(unsaved, this.#concurrentWrites, retriedOnConflict(prepare));
       await confirm();
-      await inParallel([...baseSeqs.keys()], this.#concurrentWrites, retriedOnConflict(replace));
+      await inWaves([...baseSeqs.keys()], this.#concurrentWrites, retriedOnConflict(replace));
       unsaved = conflicts;
     }
   }
@@ -91,7 +97,7 @@ export class RecordStream {
     const deletions = [...changesBySubject].filter(
       ([, change]) => change.data === undefined && !this.#removedDeletions.has(change),
     );
-    await inParallel(deletions, this.#concurrentWrites, async ([subject, change]) => {
+    await inWaves(deletions, this.#concurrentWrites, async ([subject, change]) => {
       const stored = await this.get(subject);
       this.#seqHints.delete(subject);
       if (stored && Number(stored.header(indexHeader) ?? 0) < change.entry.index) await this.#stream.remove(stored.seq);

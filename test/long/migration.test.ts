@@ -1,4 +1,4 @@
-/** Opens and migrates namespaces that versions 0.3 and 0.4 have written. They are built from this repository's history. */
+/** Opens and migrates namespaces that versions 0.3 to 0.5 have written. They are built from this repository's history. */
 import { execFile } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -13,7 +13,7 @@ import { startJetStream } from '../support/servers/jetStreamServer.ts';
 const program = fileURLToPath(new URL('../support/durable/releasedProgram.mjs', import.meta.url));
 const counters = 600;
 
-test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migration', async (commit) => {
+const setUp = async () => {
   const cli = createCli();
   const server = await startJetStream(join(cli.root, 'server'));
   const connection = await connectJetStream({ servers: server.url, node: 'test' });
@@ -29,6 +29,33 @@ test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migratio
     expect(await cli.run('backup', file, '--from', server.url)).toMatchObject({ code: 0 });
     return readFileSync(file, 'utf8').split('\n').slice(1).sort();
   };
+  return { cli, server, connection, streams, run, backup };
+};
+
+test('a namespace of 0.5 works in both versions, until a killed change of its shard count', async () => {
+  const { cli, server, connection, run, backup } = await setUp();
+  const old = built('8415c66b');
+  expect(await run(old)).toContain('sums 1\n');
+  expect(await run(mainFile)).toContain('sums 2\n');
+  expect(await run(old)).toContain('sums 3\n');
+  const before = await backup();
+
+  const registrations = connection.subscribe('$KV.isochron-local-actors.layout.=', { max: 1 });
+  const migration = cli.start(['migrate', server.url, '--shards', '4']);
+  for await (const _ of registrations);
+  migration.signal('SIGKILL');
+  await migration.ended;
+  expect(await run(mainFile)).toContain('Run `isochron migrate` again');
+
+  const { stdout } = await cli.run('migrate', server.url, '--json');
+  expect(JSON.parse(stdout)).toEqual({ migrated: [], resharded: [{ actor: 'counter', shards: 4 }] });
+  expect(await backup()).toEqual(before);
+  expect(await run(old)).toContain('a later version');
+  expect(await run(mainFile)).toContain('sums 4\n');
+});
+
+test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migration', async (commit) => {
+  const { cli, server, connection, streams, run, backup } = await setUp();
   const old = built(commit);
   expect(await run(old)).toContain('sums 1\n');
   expect(await run(mainFile)).toContain('sums 2\n');
