@@ -62,7 +62,7 @@ export class ActorRecord {
   readonly requests: StoredRequests;
   readonly history: ActorHistory | undefined;
   /** The last batch of each sender, with the most recent sender last. */
-  readonly senders: Map<string, HandledBatch>;
+  senders: Map<string, HandledBatch>;
   /** Whether the actor exists. Merely reading an actor leaves no record behind. */
   exists: boolean;
   /** Why this process cannot use the stored state. Such a record is never written. */
@@ -181,6 +181,7 @@ export class ActorRecord {
 
   noteBatch(sender: string, handledBatch: HandledBatch, results?: readonly EventResult[], fingerprint?: number): void {
     const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
+    if (isRequest(sender)) this.#forgetLastRequest();
     // Deleting moves the sender to the end. Most actors have only one, and deleting that would reallocate the map.
     if (this.senders.size > 1) this.senders.delete(sender);
     if (results === undefined) this.#results?.delete(sender);
@@ -193,9 +194,6 @@ export class ActorRecord {
     if (!isRequest(sender)) return;
     this.requests.table ??= new RequestTable();
     this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
-    // The table deduplicates requests. Only the newest stays among the senders, for its time and its results.
-    for (const earlierSender of this.senders.keys())
-      if (earlierSender !== sender && isRequest(earlierSender)) this.#forgetSender(earlierSender);
     // A retry gets the same outcome, even if that was a refusal.
     if (this.exists) this.#isChanged = true;
   }
@@ -268,6 +266,19 @@ export class ActorRecord {
     this.#isStored = true;
     const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(marksSuffix));
     return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
+  }
+
+  /** The table deduplicates requests. Only the newest stays among the senders, for its time and its results. */
+  #forgetLastRequest(): void {
+    for (const sender of this.senders.keys()) {
+      if (!isRequest(sender)) continue;
+      if (this.senders.size > 1) this.#forgetSender(sender);
+      else {
+        // Deleting from a long-lived map reallocates it in V8's old generation, which costs more than a new map.
+        this.senders = new Map();
+        this.#results = undefined;
+      }
+    }
   }
 
   #forgetOldSenders(): void {

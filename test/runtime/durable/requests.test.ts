@@ -5,10 +5,11 @@ import { z } from 'zod';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { task } from '../../../runtime/core/placeholder.ts';
-import { expiredReply, RequestTable, syntheticSenderId } from '../../../runtime/durable/activation/outcomes.ts';
+import { expiredReply, syntheticSenderId } from '../../../runtime/durable/activation/outcomes.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../support/durable/deployment.ts';
+import { RequestTable } from '../../../runtime/durable/activation/requests/requestTable.ts';
 
 type StockEvent = { type: 'reserve'; count: number; note?: string } | { type: 'recall' | 'describe' | 'close' };
 
@@ -211,14 +212,14 @@ test('replies stay with their requests when release 0.4 has added outcomes, and 
   const sender = (number: number): string => syntheticSenderId('request', String(number));
   const table = new RequestTable();
   for (let number = 0; number < 1_100; number++)
-    table.note(sender(number), true, { fingerprint: number, reply: new Uint8Array(40).fill(number) });
-  const released = new RequestTable(table.image());
-  released.note(sender(1_100), false);
-  const reopened = new RequestTable(released.image(), table.detailsImage());
+    table.add(sender(number), true, { fingerprint: number, reply: new Uint8Array(40).fill(number) });
+  const released = new RequestTable({ ...table.toInline(), details: undefined });
+  released.add(sender(1_100), false);
+  const reopened = new RequestTable({ ...table.toInline(), outcomes: released.toInline().outcomes });
   expect([1_100, 1_099, 300, 299, 100].map((number) => reopened.detailsOf(sender(number)))).toEqual([
     {},
-    { fingerprint: 1_099, reply: Buffer.alloc(40, 1_099) },
-    { fingerprint: 300, reply: Buffer.alloc(40, 300) },
+    { fingerprint: 1_099, reply: new Uint8Array(40).fill(1_099) },
+    { fingerprint: 300, reply: new Uint8Array(40).fill(300) },
     { fingerprint: 299, reply: expiredReply },
     {},
   ]);

@@ -30,7 +30,7 @@ const withOldData = async () => {
   };
   const backup = async () => {
     const items: StoredItem[] = [];
-    for await (const item of readSharedItems(connect(), 'local', clock)) items.push(item);
+    for await (const { readPage: _, ...item } of readSharedItems(connect(), 'local', clock)) items.push(item);
     const keyOf = ({ kind, name }: StoredItem): string => (kind === 'record' ? kind + name : kind);
     return items.sort((a, b) => keyOf(a).localeCompare(keyOf(b)));
   };

@@ -7,7 +7,7 @@ import { Activation, type Runner } from '../../../../runtime/durable/activation/
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
 import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
-import { RequestTable, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
+import { syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
@@ -15,6 +15,8 @@ import type { Ownership } from '../../../../storage/actorStorage.ts';
 import { deferred } from '../../../../timing/promises.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
+import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
+import { toKeyedRecord } from '../../../../runtime/durable/record.ts';
 
 /** The stored record, which outlives each activation. A write completes when `ready` resolves. */
 interface Disk {
@@ -74,8 +76,9 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
     ownership,
     load: () => createRunner(new ActorRecord(activation.recordOptions('a'), disk.record), dispatched, timerDueMs),
     write: async ({ record }, { dueMs }) => {
+      const stored = record && toKeyedRecord(record);
       await disk.ready;
-      Object.assign(disk, { record, dueMs });
+      Object.assign(disk, { record: stored, dueMs });
     },
     onFailure: () => {},
   });
@@ -193,8 +196,8 @@ describe('deduplication after a restart', () => {
   test('the outcomes of the last 1,000 requests are remembered', () => {
     const table = new RequestTable();
     const senders = Array.from({ length: 1_001 }, (_, index) => syntheticSenderId('request', String(index)));
-    for (const sender of senders) table.note(sender, 'crashed');
-    const reloaded = new RequestTable(table.image(), table.detailsImage());
+    for (const sender of senders) table.add(sender, 'crashed');
+    const reloaded = new RequestTable(table.toInline());
     expect(senders.slice(0, 2).map((sender) => reloaded.outcomeOf(sender))).toEqual([undefined, 'crashed']);
   });
 
