@@ -62,13 +62,7 @@ export const createSharedActorStorage = async ({
   const unlimitedRetention = history && { maxAgeMs: Number.POSITIVE_INFINITY, updates: false };
   return {
     deadLetters: new SharedDeadLetterLog(broker, commitLogNames.lettersOf(address), clock),
-<<<<<<< HEAD
-
     history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
-
-=======
-    history: new PurgingHistoryLog(broker, commitLogNames.historyOf(address), clock, unlimitedRetention),
->>>>>>> localperf
     withRoomToDelete: forcedDeletion(options, (token) => {
       const { records, record } = commitLogNames.shardNames(address, shardOf(token, address));
       return { stream: records.name, subject: record(token) };

@@ -60,10 +60,6 @@ export const writeActorBackup = async (
       if (item.damage !== undefined) onDamage?.(item);
       itemCount++;
       if (isActor(item)) actorCount++;
-<<<<<<< HEAD
-
-=======
->>>>>>> localperf
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
       await handle.writeFile(text);

@@ -9,6 +9,7 @@ import type { Ownership } from '../../../storage/actorStorage.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
@@ -20,8 +21,8 @@ import { type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitHooks } from '../../supervisor/tree.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
-import { Activation, type ActivationOptions, type DispatchResult, type Runner } from '../activation/activation.ts';
-import { ActorRecord, type RecordOptions } from '../activation/actorRecord.ts';
+import { Activation, type DispatchResult, type Runner } from '../activation/activation.ts';
+import { ActorRecord, type PendingRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
@@ -30,17 +31,7 @@ import { probationOf } from '../activation/quarantine.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
-import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
-<<<<<<< HEAD
-import { Timeout } from '../../../timing/timeout.ts';
-import { type PendingRecord } from '../activation/actorRecord.ts';
-import { toKeyedRecord } from '../record.ts';
-=======
-import { type PendingRecord } from '../activation/actorRecord.ts';
-import { toKeyedRecord } from '../record.ts';
-import { Timeout } from '../../../timing/timeout.ts';
-import type { Parameters } from '../../../protocol/parameters.ts';
->>>>>>> localperf
+import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
 
 export interface SingletonSettings {
   readonly definition: AnyDefinition;
