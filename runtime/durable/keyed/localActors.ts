@@ -100,7 +100,7 @@ export class LocalActors implements PlacementListener {
       keepMs,
       clock: world.clock,
       reporter: this.#reporter,
-      retention: placement.retention,
+      getRetention: () => placement.retention,
       scan: (visitor) => placement.records.scanOnce(visitor),
       onDue: (token, dueMs) => {
         const partition = placement.owned(token);

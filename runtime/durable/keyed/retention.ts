@@ -40,7 +40,8 @@ export interface SweepOptions {
   readonly keepMs: number;
   readonly clock: Clock;
   readonly reporter: FailureReporter;
-  readonly retention?: AppliedRetention | undefined;
+  /** The result covers the partitions that this process owns at the time of the call. */
+  readonly getRetention?: () => AppliedRetention | undefined;
   readonly scan: RecordSource['scanOnce'];
   /** Receives each finished actor that must be activated before its stored expiry. */
   readonly onDue: (token: string, dueMs: number) => void;
@@ -75,7 +76,8 @@ export class RetentionSweep {
     this.#runCount++;
     // The running scan may already have passed the records of a partition that has arrived since.
     if (this.#isScanning) return this.request();
-    const { retention, scan } = this.#options;
+    const { getRetention, scan } = this.#options;
+    const retention = getRetention?.();
     if (retention?.isApplied === true) return;
     this.#isScanning = true;
     this.#isScanClean = true;

@@ -50,7 +50,7 @@ test('the state of a singleton has the same key in every process', () => {
   const one = new ActorStore('one/clerk', new Map(), () => {});
   one.put('actor.one/clerk', { version: 1 });
   one.putAll({ 'actor.one/clerk.rejected': 2, own: 3 });
-  const two = new ActorStore('two/clerk', new Map(Object.entries(one.image())), () => {});
+  const two = new ActorStore('two/clerk', one.encodeEntries(), () => {});
   expect(two.get('actor.two/clerk')).toEqual({ version: 1 });
   expect(two.keys('')).toEqual(['actor.two/clerk', 'actor.two/clerk.rejected', 'own']);
 });

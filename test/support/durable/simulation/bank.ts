@@ -67,7 +67,8 @@ interface Payment {
   readonly number: number;
 }
 
-const position = ({ context }: { readonly context: Account }): number => context.entries;
+/** The padding moves the replies to pages after a few requests. */
+const position = ({ context }: { readonly context: Account }): string => String(context.entries).padEnd(130);
 
 export const account = defineActor({
   name: 'account',
