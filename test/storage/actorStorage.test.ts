@@ -10,6 +10,7 @@ import { actorStorageContract } from '../support/contracts/actorStorageContract.
 import { layouts, selectLayout } from '../support/durable/layouts.ts';
 import { memoryNetwork, unobserved } from '../support/durable/memoryBroker.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
+import { GroupCommit } from '../../storage/embedded/groupCommit.ts';
 
 const historyMs = 3_600_000;
 
@@ -29,7 +30,7 @@ test('names that differ only in case have separate hang files on a file system t
   onTestFinished(() => store.close());
   const listener = {} as PlacementListener;
   const files = ['order', 'Order', 'ORDER'].map((name) => {
-    const { standIn } = new LocalPartition({ store, clock, name, processId: 'one', reporter: unobserved, listener });
+    const { standIn } = new LocalPartition({ groupCommit: new GroupCommit(store, clock), store, clock, name, processId: 'one', reporter: unobserved, listener });
     return JSON.stringify(standIn).toLowerCase();
   });
   expect(new Set(files).size).toBe(3);

@@ -12,17 +12,19 @@ const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   if (readPage === undefined || !Buffer.from(buffer, byteOffset, length).includes(pagedSuffix)) return item;
   const record = tryDecodeRecord(item.data);
   const stateKey = `actor.${withoutNamespace(item.actor)}/${item.name}`;
-  const { [stateKey + pagedSuffix]: pagedEntry, ...entries } = record?.entries ?? {};
+  const { [stateKey + pagedSuffix]: pagedEntry, ...otherEntries } = record?.entries ?? {};
   if (record === undefined || pagedEntry === undefined) return item;
   const paged = decodeEntry(stateKey + pagedSuffix, pagedEntry, () => {}) as PagedTable | undefined;
   const table = new RequestTable();
   const isIntact = paged !== undefined && table.loadPages(paged, readPage);
   const { outcomes, details = [] } = table.toInline();
+  const entries: Record<string, Uint8Array> = otherEntries;
   const addEntry = (key: string, value: StoreValue): void => {
     entries[key] = encodeValidEntry(item.actor, key, value, Number.POSITIVE_INFINITY);
   };
   addEntry(stateKey + outcomesSuffix, outcomes);
-  addEntry(stateKey + detailsSuffix, details);
+  // Release 0.5 cannot read the details of an empty table, which damage may leave.
+  if (outcomes.length > 0) addEntry(stateKey + detailsSuffix, details);
   const data = encodeRecord({ ...record, entries }, Number.POSITIVE_INFINITY);
   return isIntact ? { ...item, data } : { ...item, data, damage: damagedPageReason };
 };

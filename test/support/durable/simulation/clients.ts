@@ -131,7 +131,7 @@ export class Clients {
       const result = await system.actor(account, to).request(event, { id: event.id });
       if (result.outcome !== 'handled') return result.reason === 'deadly';
       this.#acknowledged(sent);
-      sent.replies?.push(Number(Number(result.reply)));
+      sent.replies?.push(Number(result.reply));
       return true;
     };
     // Some clients repeat a request that has not failed, as a proxy or an impatient user does.
