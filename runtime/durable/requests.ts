@@ -87,14 +87,26 @@ const readCurrentView = async (
   return actors.lookAt(token, key).catch(() => undefined);
 };
 
+const lazyView = Symbol('lazyView');
+
+interface LazyView {
+  readonly read: () => MachineView;
+  view?: unknown;
+}
+
+/** All outcomes share this getter. V8 would keep a getter of their own, and its state, alive until a full collection. */
+const viewProperty = {
+  get(this: { readonly [lazyView]: LazyView }): unknown {
+    const lazy = this[lazyView];
+    lazy.view ??= publicView(lazy.read());
+    return lazy.view;
+  },
+};
+
 /** Adds the non-enumerable `view`. It is decoded on first use, because many callers never read it. */
 export const withView = (outcome: object, read: () => MachineView): RequestOutcome => {
-  let view: unknown;
-  const get = (): unknown => {
-    view ??= publicView(read());
-    return view;
-  };
-  return Object.defineProperty(outcome, 'view', { get }) as RequestOutcome;
+  Object.defineProperty(outcome, lazyView, { value: { read } satisfies LazyView });
+  return Object.defineProperty(outcome, 'view', viewProperty) as RequestOutcome;
 };
 
 export class LetterNotFoundError extends IsochronError {

@@ -30,7 +30,7 @@ const senderPrefixes = { request: '#', letter: '!' } as const;
 export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string): string =>
   senderPrefixes[kind] + sha256Hex(`${kind}/${id}`).slice(0, 2 * hashBytes);
 
-export const isResentDeadLetter = (sender: string): boolean => sender.startsWith(senderPrefixes.letter);
+export const isResentDeadLetter = (sender: string): boolean => sender[0] === senderPrefixes.letter;
 
 /** Follows the hash in the sender id. It is no hex digit, so releases up to 0.5 ignore it. */
 const internalMark = '!!';
@@ -44,7 +44,7 @@ export const isResentInternalEvent = (eventId: string): boolean =>
   isResentDeadLetter(eventId) && eventId.includes(internalMark);
 
 export const isRequest = (sender: string): boolean =>
-  sender.startsWith(senderPrefixes.request) || isResentDeadLetter(sender);
+  sender[0] === senderPrefixes.request || isResentDeadLetter(sender);
 
 /** The size limit of one reply, and of all replies in the table. */
 export const repliesBytesMax = 32_000;
