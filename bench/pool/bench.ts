@@ -14,7 +14,7 @@ import { WorkerDiedError } from '../../runtime/jobs/task.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
 import { bar, benchOf, figure, findPeers, median, type Part } from '../report.ts';
-import { hash, marked } from './isochronJob.ts';
+import { hashJob, trackedJob } from './isochronJob.ts';
 import { roundsOfOneMs } from './work.ts';
 
 const threads = 4;
@@ -75,9 +75,9 @@ const jobsPerSecond = async ({ run }: Contestant, count: number, rounds: number)
 };
 
 const isochron = async (): Promise<Contestant> => {
-  const children = [jobs(hash, { workers: threads, hungAfterMs, queue: { capacity: warmUpJobs } })];
+  const children = [jobs(hashJob, { workers: threads, hungAfterMs, queue: { capacity: warmUpJobs } })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
-  const pool = system.pool(hash);
+  const pool = system.pool(hashJob);
   return { name: 'Isochron', run: (rounds) => pool.run(rounds), close: () => system.stop() };
 };
 
@@ -107,9 +107,9 @@ const kills = async ({ killsMs }: Scale): Promise<Part> => {
   const folder = mkdtempSync(join(tmpdir(), 'isochron-pool-'));
   const file = join(folder, 'began');
   writeFileSync(file, '');
-  const children = [jobs(marked, { workers: threads, hungAfterMs })];
+  const children = [jobs(trackedJob, { workers: threads, hungAfterMs })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
-  const pool = system.pool(marked);
+  const pool = system.pool(trackedJob);
   const pendingOutcomes: Promise<'answered' | 'died'>[] = [];
   const endMs = performance.now() + killsMs;
   let killMs = performance.now() + killEveryMs;

@@ -3,9 +3,9 @@ import { appendFileSync } from 'node:fs';
 import { defineJob } from '../../runtime/jobs/defineJob.ts';
 import { compute } from './work.ts';
 
-export const hash = defineJob({ name: 'hash', module: import.meta.url, run: compute });
+export const hashJob = defineJob({ name: 'hash', module: import.meta.url, run: compute });
 
-export interface Marked {
+export interface TrackedInput {
   readonly id: number;
   readonly rounds: number;
   /** The file in which the job records that it started. */
@@ -14,10 +14,10 @@ export interface Marked {
   readonly kills?: boolean;
 }
 
-export const marked = defineJob({
+export const trackedJob = defineJob({
   name: 'marked',
   module: import.meta.url,
-  run: ({ id, rounds, file, kills }: Marked): number => {
+  run: ({ id, rounds, file, kills }: TrackedInput): number => {
     appendFileSync(file, `${id}\n`);
     if (kills === true) process.exit(1);
     compute(rounds);

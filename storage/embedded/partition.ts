@@ -150,7 +150,7 @@ export class LocalPartition implements Partition, Placement {
   #onCommitted(changes: readonly RecordChange[]): void {
     for (const { token, data, dueMs } of changes) {
       if (dueMs === undefined) this.#dueEntries.onCleared(token);
-      this.records.changed(token, data);
+      this.records.onCommitted(token, data);
     }
   }
 

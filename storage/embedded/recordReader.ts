@@ -33,7 +33,7 @@ export class LocalRecordReader implements RecordSource {
   }
 
   /** The partition calls this after each commit. */
-  changed(token: string, data: Uint8Array | undefined): void {
+  onCommitted(token: string, data: Uint8Array | undefined): void {
     if (this.#cursor !== '') this.#changedTokens.add(token);
     if (data !== undefined) for (const onChange of this.#watchers.get(token) ?? []) onChange(data);
   }

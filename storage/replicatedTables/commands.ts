@@ -55,15 +55,15 @@ export class CommandRegistry {
    * Finds the command for an SQL statement.
    * @throws StoreError if the SQL is not a known command or the values have the wrong types
    */
-  ofSql(sql: string, cells: readonly SqlValue[]): SqlCommand {
+  findBySql(sql: string, cells: readonly SqlValue[]): SqlCommand {
     const name = this.#names.get(normalizeSql(sql));
-    if (name !== undefined) return this.named(name, cells);
+    if (name !== undefined) return this.findByName(name, cells);
     if (this.#legacySql.has(normalizeSql(sql))) return { name: '', sql, cells };
     throw invalidEntryError(`this SQL matches no known command: ${normalizeSql(sql)}`);
   }
 
   /** @throws StoreError */
-  named(name: string, cells: readonly SqlValue[]): SqlCommand {
+  findByName(name: string, cells: readonly SqlValue[]): SqlCommand {
     const command = Object.hasOwn(this.#commands.commands, name) ? this.#commands.commands[name] : undefined;
     if (command === undefined) throw invalidEntryError(`there is no command '${name}'`);
     const [types, sql] = command;

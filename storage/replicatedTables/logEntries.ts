@@ -39,7 +39,7 @@ export class LogEntries {
 
   /** @throws StoreError if the SQL is not a known command */
   commandOf(sql: string, cells: readonly SqlValue[]): SqlCommand {
-    return this.#registry?.ofSql(sql, cells) ?? { name: '', sql, cells };
+    return this.#registry?.findBySql(sql, cells) ?? { name: '', sql, cells };
   }
 
   /** Runs a command. Its deferred check, if any, is added to `checks`. */
@@ -94,7 +94,7 @@ export class LogEntries {
   #resolveCommands([version, changes]: VersionedChanges): readonly SqlCommand[] {
     const registry = this.#registry;
     if (registry === undefined) return changes.map(([sql, cells]) => ({ name: '', sql, cells }));
-    if (version > this.#options.version) return changes.map(([name, cells]) => registry.named(name, cells));
+    if (version > this.#options.version) return changes.map(([name, cells]) => registry.findByName(name, cells));
     if (this.#hasSwitchedToCommands() && changes.length > 0)
       throw new StoreError(
         'STORE_INVALID',
@@ -103,7 +103,7 @@ export class LogEntries {
       );
     // SQL entries come from releases up to 0.3, which validated them before writing. They lack the data for the current
     // checks.
-    return changes.map(([sql, cells]) => ({ ...registry.ofSql(sql, cells), name: '' }));
+    return changes.map(([sql, cells]) => ({ ...registry.findBySql(sql, cells), name: '' }));
   }
 
   #hasSwitchedToCommands(): boolean {

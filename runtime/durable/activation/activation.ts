@@ -314,7 +314,7 @@ export class Activation<R extends Runner> {
     });
     return andThen(dispatched, () => {
       this.#hasSurvivedBatch = true;
-      deduplication?.note(
+      deduplication?.recordHandled(
         origins,
         settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
         fences,
@@ -322,7 +322,7 @@ export class Activation<R extends Runner> {
       // A dead letter that fails again stays as it is, so that it can be resent once more.
       if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
       const handled = { number, atMs: ownership.clock.now(), ...encodeOutcomes(outcomes) };
-      record.noteBatch(sender, handled, results, batch.fingerprint);
+      record.recordBatch(sender, handled, results, batch.fingerprint);
       return deadLetters.length === 0 ? outcomes : this.#storeDeadLetters(deadLetters).then(() => outcomes);
     });
   }
@@ -337,7 +337,7 @@ export class Activation<R extends Runner> {
     handled: readonly EventOrigin[],
   ): Promise<void> {
     const { host, token } = this.#options;
-    record.origins.note(handled);
+    record.origins.recordHandled(handled);
     await host.deadLetters.addOrThrow(token, record.key, deadLetters);
     await this.#whenActive();
   }

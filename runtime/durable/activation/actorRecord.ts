@@ -168,18 +168,23 @@ export class ActorRecord {
   }
 
   /** Accepts what a successful dispatch has sent and emitted. */
-  dispatched(): void {
-    this.outbox.handled();
-    if (this.#emitted?.handled() === true) this.#markChanged();
+  acceptDispatch(): void {
+    this.outbox.acceptDispatch();
+    if (this.#emitted?.acceptDispatch() === true) this.#markChanged();
   }
 
   /** Discards what a failed dispatch has sent and emitted. */
-  discarded(): void {
-    this.outbox.failed();
-    this.#emitted?.failed();
+  discardDispatch(): void {
+    this.outbox.discardDispatch();
+    this.#emitted?.discardDispatch();
   }
 
-  noteBatch(sender: string, handledBatch: HandledBatch, results?: readonly EventResult[], fingerprint?: number): void {
+  recordBatch(
+    sender: string,
+    handledBatch: HandledBatch,
+    results?: readonly EventResult[],
+    fingerprint?: number,
+  ): void {
     const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
     if (isRequest(sender)) this.#forgetLastRequest();
     // Deleting moves the sender to the end. Most actors have only one, and deleting that would reallocate the map.
@@ -199,7 +204,7 @@ export class ActorRecord {
   }
 
   /** Returns the record of a new actor with the same key. Events that the deleted one has sent are still delivered. */
-  deleted(erases: boolean): ActorRecord {
+  createSuccessor(erases: boolean): ActorRecord {
     this.history?.forget();
     this.requests.clear();
     const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
@@ -238,8 +243,8 @@ export class ActorRecord {
 
   /** Completes a commit, and releases the outbox events that it made durable. */
   committed(): void {
-    this.outbox.committed();
-    void this.history?.stored();
+    this.outbox.onCommitted();
+    void this.history?.onCommitted();
   }
 
   /** The result shares `senders` with this record, so it must be encoded or copied before the next batch. */
@@ -252,11 +257,11 @@ export class ActorRecord {
       // The size limit applies to the whole record, and is checked when that is written.
       entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLived));
     };
-    addEntry(outboxSuffix, this.outbox.image());
-    addEntry(originsSuffix, this.#deduplicationTable?.image());
-    addEntry(historySuffix, this.history?.image());
+    addEntry(outboxSuffix, this.outbox.serialize());
+    addEntry(originsSuffix, this.#deduplicationTable?.serialize());
+    addEntry(historySuffix, this.history?.serialize());
     this.requests.serialize(addEntry);
-    addEntry(emittedSuffix, this.#emitted?.image());
+    addEntry(emittedSuffix, this.#emitted?.serialize());
     const { key, senders, version } = this;
     return { key, entries, senders, done: this.#finalState, version };
   }

@@ -35,7 +35,7 @@ export class DeduplicationTable {
   readonly #settled: Set<string>;
   readonly #settledMax: number;
 
-  /** @param stored a value that `image` returned */
+  /** @param stored a value that `serialize` returned */
   constructor(stored: StoreValue | undefined, settledMax = 0) {
     const { last = {}, fences = {}, settled = [] } = (stored ?? {}) as Partial<SerializedTable>;
     this.#lastSequences = new Map(Object.entries(last));
@@ -73,7 +73,7 @@ export class DeduplicationTable {
    * Records handled events.
    * @param settled earlier origins that will never be resent
    */
-  note(origins: readonly EventOrigin[], settled: readonly EventOrigin[] = [], fences: Fences = {}): void {
+  recordHandled(origins: readonly EventOrigin[], settled: readonly EventOrigin[] = [], fences: Fences = {}): void {
     for (const [partition, number] of Object.entries(fences)) this.#fences.set(partition, number);
     for (const { from: senderId, number } of origins) {
       const last = Math.max(number, this.#lastSequences.get(senderId) ?? 0);
@@ -94,7 +94,7 @@ export class DeduplicationTable {
   }
 
   /** Returns the value to store, or undefined if the table is empty. */
-  image(): SerializedTable | undefined {
+  serialize(): SerializedTable | undefined {
     if (this.#lastSequences.size + this.#fences.size === 0) return undefined;
     return {
       last: Object.fromEntries(this.#lastSequences),

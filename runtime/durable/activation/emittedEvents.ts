@@ -37,7 +37,7 @@ export class EmittedLog {
   /** The events of the current dispatch, which may still fail. */
   #uncommitted: EmittedEntry[] = [];
 
-  /** @param stored a value that `image` returned */
+  /** @param stored a value that `serialize` returned */
   constructor(clock: Clock, stored: StoreValue | undefined) {
     const { sinceMs = clock.now(), count = 0, events = [] } = (stored ?? {}) as Partial<SerializedLog>;
     this.#clock = clock;
@@ -53,18 +53,18 @@ export class EmittedLog {
   }
 
   /** Accepts the events of a dispatch that succeeded, and returns whether there were any. */
-  handled(): boolean {
+  acceptDispatch(): boolean {
     if (this.#uncommitted.length === 0) return false;
     this.#count += this.#uncommitted.length;
     this.#events = [...this.#events, ...this.#uncommitted.splice(0)].slice(-eventsMax);
     return true;
   }
 
-  failed(): void {
+  discardDispatch(): void {
     this.#uncommitted = [];
   }
 
-  image(): SerializedLog | undefined {
+  serialize(): SerializedLog | undefined {
     const oldestMs = this.#clock.now() - retentionMs;
     let bytes = 0;
     const lastDroppedIndex = this.#events.findLastIndex(([atMs, { length }]) => {

@@ -105,7 +105,7 @@ export class ActorHistory {
 
   /**
    * @param token the actor's token
-   * @param stored a value that `image` returned
+   * @param stored a value that `serialize` returned
    */
   constructor(options: HistoryOptions, token: string, stored: StoreValue | undefined) {
     this.#options = options;
@@ -116,7 +116,7 @@ export class ActorHistory {
     this.#steps = data?.steps ?? [];
   }
 
-  image(): SerializedHistory {
+  serialize(): SerializedHistory {
     return { key: this.#encryptionKey, next: this.#nextStepNumber, steps: this.#steps };
   }
 
@@ -150,7 +150,7 @@ export class ActorHistory {
   /**
    * Called after each commit. It writes a segment if one is due, and the next commit omits those steps from the record.
    */
-  async stored(): Promise<void> {
+  async onCommitted(): Promise<void> {
     const segmentSteps = this.#steps;
     if (this.#isWritingSegment || !fillsSegment(segmentSteps)) return;
     const { segments, random } = this.#options;

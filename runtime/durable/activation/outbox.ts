@@ -65,7 +65,7 @@ export class Outbox {
   isChanged = false;
   #isClosed = false;
 
-  /** @param stored a value that `image` returned */
+  /** @param stored a value that `serialize` returned */
   constructor(options: OutboxOptions, stored: StoreValue | undefined) {
     this.#options = options;
     this.#entries = ((stored ?? []) as readonly StoredEntry[]).map((entry) => new OutboxEntry(this, entry, 'stored'));
@@ -84,7 +84,7 @@ export class Outbox {
   }
 
   /** Returns the value to store, or undefined if the outbox is empty. */
-  image(): readonly StoredEntry[] | undefined {
+  serialize(): readonly StoredEntry[] | undefined {
     if (this.isEmpty) return undefined;
     return this.#entries.filter(isUndelivered).map(({ stored }) => stored);
   }
@@ -145,12 +145,12 @@ export class Outbox {
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
     this.#uncommitted.push(entry);
-    if (isOutsideDispatch) this.handled();
+    if (isOutsideDispatch) this.acceptDispatch();
     return entry.answer;
   }
 
   /** Accepts the entries of a dispatch that succeeded. */
-  handled(): void {
+  acceptDispatch(): void {
     if (this.#uncommitted.length === 0) return;
     this.#entries.push(...this.#uncommitted);
     this.#uncommitted = [];
@@ -162,12 +162,12 @@ export class Outbox {
     this.#options.onChange();
   }
 
-  failed(): void {
+  discardDispatch(): void {
     for (const entry of this.#uncommitted) entry.settle(false);
     this.#uncommitted = [];
   }
 
-  /** Called when a commit begins that contains the current `image`. */
+  /** Called when a commit begins that contains the current `serialize`. */
   beginCommit(): void {
     this.isChanged = false;
     if (this.#entries.length === 0) return;
@@ -175,7 +175,7 @@ export class Outbox {
   }
 
   /** Called when that commit is durable. */
-  committed(): void {
+  onCommitted(): void {
     if (this.#entries.length === 0) return;
     for (const entry of this.#committing) {
       if (entry.phase === 'new') entry.phase = 'stored';

@@ -4,7 +4,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import { blockerOf, type Finding } from '../evolution/findings.ts';
+import { type Finding, findBlocker } from '../evolution/findings.ts';
 import { matchFinalState, matchStoredState, type StateEntry, type StoredFinalState } from '../evolution/matchStored.ts';
 import { matchRecord, type NamedDefinition } from '../keyed/storedActor.ts';
 import { decodeRecord, keyOf } from '../record.ts';
@@ -79,7 +79,7 @@ const addActor = (service: ServiceCheckResult, key: string, findings: readonly F
   };
   const reasons = new Set(findings.flatMap(({ severity, why }) => (severity === 'warning' ? [] : why)));
   service.total++;
-  if (blockerOf(findings)?.severity === 'unreadable') service.unreadable++;
+  if (findBlocker(findings)?.severity === 'unreadable') service.unreadable++;
   if (reasons.size > 0) add(service.stuck, [...reasons].join('; '));
   else for (const why of new Set(findings.map((finding) => finding.why))) add(service.warnings, why);
 };

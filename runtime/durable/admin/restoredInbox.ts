@@ -43,7 +43,7 @@ export const restoredSingleton = (
   // The restored senders may resend these events, so the events count as received already.
   for (const { origins, event } of queuedEvents) {
     if (!deduplication.areNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
-    deduplication.note(origins);
+    deduplication.recordHandled(origins);
   }
   const unsentEvents = [...(hasInbox ? [] : events), ...outbox.filter((entry) => !isRestored(entry))];
   const toInboxEvent = ([, , number, event]: OutboxEntry) => ({
@@ -54,7 +54,7 @@ export const restoredSingleton = (
     entries: {
       ...entries,
       [outboxKey]: encodeEntry(name, outboxKey, unsentEvents),
-      [originsKey]: encodeEntry(name, originsKey, deduplication.image() ?? {}),
+      [originsKey]: encodeEntry(name, originsKey, deduplication.serialize() ?? {}),
     },
     inbox: hasInbox ? events.map(toInboxEvent) : [],
   };

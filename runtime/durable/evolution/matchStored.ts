@@ -10,7 +10,7 @@ import type { VisibleState } from '../../core/view.ts';
 import type { DurableOptions } from '../state/restore.ts';
 import { decodeState } from '../state/values.ts';
 import { type ContextOptions, matchContext } from './contextFields.ts';
-import { blockerOf, type Finding, type ReportFinding } from './findings.ts';
+import { type Finding, findBlocker, type ReportFinding } from './findings.ts';
 import { matchMachine } from './matchMachine.ts';
 import { migrateState, validateState } from './migration.ts';
 import { StateNames } from './stateNames.ts';
@@ -66,7 +66,7 @@ export const matchStoredState = (
       renamed: durable.renamed,
       report,
     });
-    return { state: blockerOf(findings) === undefined ? state : undefined, findings };
+    return { state: findBlocker(findings) === undefined ? state : undefined, findings };
   } catch (error) {
     return { state: undefined, findings: [{ severity: 'unreadable', why: errorText(error) }] };
   }

@@ -10,14 +10,17 @@ import { logicSignature } from './signature.ts';
 const activeDeclarations = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
   declarationsOf(snapshot.machine, activeStatesOf(snapshot));
 
-export const timerOriginIn = (receiver: Snapshot<unknown>, type: string): string | undefined => {
+export const findTimerOrigin = (receiver: Snapshot<unknown>, type: string): string | undefined => {
   if (!('machine' in receiver)) return undefined;
   const snapshot = receiver as AnyMachineSnapshot;
   if (type.startsWith(afterEventPrefix)) return activeDeclarations(snapshot).find(({ id }) => id === type)?.origin;
   return hasEventType(snapshot.machine, type) ? '' : undefined;
 };
 
-export const childOriginIn = (owner: AnyMachineSnapshot, child: InvokedWork): Pick<InvokedWork, 'origin' | 'logic'> => {
+export const findChildOrigin = (
+  owner: AnyMachineSnapshot,
+  child: InvokedWork,
+): Pick<InvokedWork, 'origin' | 'logic'> => {
   const declaration = activeDeclarations(owner).find(({ id, source }) => id === child.id && source === child.source);
   if (declaration !== undefined) return { origin: declaration.origin };
   const logic = isInlineSource(child.source) ? findLogic(owner.machine, child.source) : undefined;
@@ -25,7 +28,7 @@ export const childOriginIn = (owner: AnyMachineSnapshot, child: InvokedWork): Pi
 };
 
 /** Returns the declarations of the active states that are in none of these lists, or undefined if there are none. */
-export const spentIn = (
+export const findSpentWork = (
   snapshot: AnyMachineSnapshot,
   ...lists: readonly (readonly { readonly id: string }[] | undefined)[]
 ): PersistedState['spent'] => {

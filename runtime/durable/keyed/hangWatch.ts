@@ -31,7 +31,7 @@ export class HangWatchdog {
   }
 
   /** Returns the hooks that an actor's instance calls around each dispatch. */
-  around(
+  createDispatchHooks(
     innerHooks: DispatchHooks | undefined,
     token: string,
     currentDispatch: () => { readonly id: string; readonly event: AnyEventObject } | undefined,

@@ -8,7 +8,7 @@ import { decodeValue } from '../state/values.ts';
 import type { DeliverBatch } from './router.ts';
 
 /** Stores a dead letter for each outbox event that such an owner ignores. If that fails, the batch is retried. */
-export const keepingIgnoredEvents =
+export const withDeadLettersForIgnoredEvents =
   (
     deliver: DeliverBatch,
     receiver: { readonly letters: DeadLetterStore; readonly definition: AnyDefinition },

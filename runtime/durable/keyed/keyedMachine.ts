@@ -223,7 +223,7 @@ export class KeyedMachine implements Runner, UnitHooks {
   delete(erases: boolean): void {
     const { host, id, partition } = this.#options;
     this.kill();
-    this.record = this.record.deleted(erases);
+    this.record = this.record.createSuccessor(erases);
     this.stored = new StoredMachine(this.record, host.definition, id, partition.clock);
     this.#consecutiveFailures = 0;
     this.#input = undefined;
@@ -248,7 +248,7 @@ export class KeyedMachine implements Runner, UnitHooks {
       clock: partition.clock,
       store: this.stored.store,
       observerOf: () => record.history?.observe,
-      holders: host.hangWatch.around(host.world.holders, token, () => this.#currentDispatch),
+      holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
     };
     try {
       const input = this.#input ?? this.stored.input;
@@ -309,11 +309,11 @@ export class KeyedMachine implements Runner, UnitHooks {
 
   dispatched(): void {
     this.record.history?.recordSuccess();
-    this.record.dispatched();
+    this.record.acceptDispatch();
   }
 
   discarded(): void {
-    this.record.discarded();
+    this.record.discardDispatch();
     this.record.history?.recordFailure();
   }
 

@@ -35,7 +35,7 @@ import { decodeValue, encodeValue } from '../state/values.ts';
 import { interruptedReason, stalledStopMs } from './draining.ts';
 import { Forwarder, type Queueing } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
-import { keepingIgnoredEvents } from './ignoredEvents.ts';
+import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
 import { decodeView } from './remoteViews.ts';
@@ -121,7 +121,12 @@ export class KeyedUnit implements Unit, ActorsByKey {
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
     const deliver: DeliverBatch = (batch, queueing) => this.#route(batch, queueing) as Promise<BatchResult>;
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity);
-    this.#outboxRouter = new KeyedRouter(randomId(random), clock, keepingIgnoredEvents(deliver, this), undelivered);
+    this.#outboxRouter = new KeyedRouter(
+      randomId(random),
+      clock,
+      withDeadLettersForIgnoredEvents(deliver, this),
+      undelivered,
+    );
   }
 
   start(): void {

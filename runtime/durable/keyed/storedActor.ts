@@ -7,7 +7,7 @@ import type { AnyDefinition } from '../../core/define.ts';
 import type { KeyStatus } from '../../core/keyedActors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
-import { blockerOf, type Finding } from '../evolution/findings.ts';
+import { type Finding, findBlocker } from '../evolution/findings.ts';
 import {
   type MatchedDefinition,
   matchFinalState,
@@ -153,7 +153,7 @@ const matchListed = (definition: AnyDefinition, token: string, data: Uint8Array)
   const { value = null, context } = done ?? running ?? {};
   const fields: Record<string, unknown> = {};
   for (const field of definition.durable?.index ?? []) fields[field] = (context as Fields | undefined)?.[field];
-  return { value, fields, ...(blockerOf(findings) && { status: 'unreadable' }) };
+  return { value, fields, ...(findBlocker(findings) && { status: 'unreadable' }) };
 };
 
 const outlinesMax = 10_000;

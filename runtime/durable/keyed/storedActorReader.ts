@@ -7,7 +7,7 @@ import type { AnyDefinition } from '../../core/define.ts';
 import type { HistoryWanted, InspectedActor, KeysFound, KeysWanted, StoredActors } from '../../core/keyedActors.ts';
 import type { MachineView } from '../../core/view.ts';
 import { decodeSteps, historySuffix } from '../activation/history.ts';
-import { blockerOf } from '../evolution/findings.ts';
+import { findBlocker } from '../evolution/findings.ts';
 import { decodeRecord } from '../record.ts';
 import { pendingWorkOf } from '../state/pendingWork.ts';
 import { KeyIndex } from './keyIndex.ts';
@@ -41,7 +41,7 @@ export class StoredActorReader implements StoredActors {
     const view = data && storedView(this.#definition, token, decodeRecord(data));
     if (data === undefined || view === undefined) return undefined;
     const { running, findings } = matchRecord(this.#definition, token, decodeRecord(data));
-    const blocker = blockerOf(findings);
+    const blocker = findBlocker(findings);
     return { view, ...(running && { pending: pendingWorkOf(running) }), ...(blocker && { unreadable: blocker.why }) };
   }
 

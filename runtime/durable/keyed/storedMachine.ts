@@ -11,7 +11,7 @@ import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
-import { blockerOf } from '../evolution/findings.ts';
+import { findBlocker } from '../evolution/findings.ts';
 import { matchStoredState, type StateEntry } from '../evolution/matchStored.ts';
 import { taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { triedByKey } from '../record.ts';
@@ -97,7 +97,7 @@ export class StoredMachine {
   get mismatch(): string | undefined {
     const entry = this.#entry;
     if (entry.state === undefined || this.#record.done !== undefined) return undefined;
-    return blockerOf(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
+    return findBlocker(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
   }
 
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {

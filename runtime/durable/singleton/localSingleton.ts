@@ -155,7 +155,7 @@ export class LocalSingleton implements Unit {
       return false;
     }
     // The events that a backup had queued come before the later events of their senders, which retry.
-    const [, firstSender = ''] = this.#actor.record.outbox.image()?.[0] ?? [];
+    const [, firstSender = ''] = this.#actor.record.outbox.serialize()?.[0] ?? [];
     if (firstSender.startsWith(restoredSenderPrefix) && firstSender !== origin.from) return undefined;
     const settled = this.#receivedOrigins.filter(({ isSettled }) => isSettled);
     // A poison message is delivered again after the restart, and soon becomes an incarnation's first event.

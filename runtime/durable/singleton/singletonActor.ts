@@ -142,7 +142,8 @@ export class SingletonActor implements Runner, UnitHooks {
     const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
     const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
     const { holders: outerHooks } = site.world;
-    const holders = hangWatch?.around(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
+    const holders =
+      hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
     const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
     const reach = this.record.outbox.reach(() => this.#runningEffect);
     const create = (): void => {
@@ -291,13 +292,13 @@ export class SingletonActor implements Runner, UnitHooks {
   }
 
   dispatched(): void {
-    this.record.dispatched();
+    this.record.acceptDispatch();
     this.#activation.flush();
     if (this.#tasksFinished !== undefined && !this.#isRunningTask) this.#tasksFinished.resolve();
   }
 
   applied(): void {
-    this.record.dispatched();
+    this.record.acceptDispatch();
     if (this.#currentDispatch !== undefined) this.#currentDispatch.isApplied = true;
   }
 
@@ -306,11 +307,11 @@ export class SingletonActor implements Runner, UnitHooks {
   }
 
   discarded(): void {
-    this.record.discarded();
+    this.record.discardDispatch();
   }
 
   handled(): void {
-    this.record.dispatched();
+    this.record.acceptDispatch();
     this.#currentDispatch?.finish?.();
   }
 
@@ -318,7 +319,7 @@ export class SingletonActor implements Runner, UnitHooks {
   storeEmitted(event: AnyEventObject): void {
     this.#activation.emit(this.record, event);
     // Another thread or process reports the end of a dispatch only for events from outside.
-    if (this.unit?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.dispatched();
+    if (this.unit?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
   }
 
   ending(): void {
@@ -346,8 +347,8 @@ export class SingletonActor implements Runner, UnitHooks {
   exited(reason: ExitReason): void {
     if (this.#exitReason !== undefined) return;
     this.#exitReason = reason;
-    if (isAbnormal(reason)) this.record.discarded();
-    else this.record.dispatched();
+    if (isAbnormal(reason)) this.record.discardDispatch();
+    else this.record.acceptDispatch();
     this.ending();
     this.#starting?.resolve();
     this.#currentDispatch?.finish?.();

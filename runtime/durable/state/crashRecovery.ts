@@ -31,7 +31,7 @@ export interface Crash {
 
 export interface CrashVerdict {
   /** The last good state, without a timer that has become a dead letter. */
-  readonly taken: CapturedState;
+  readonly captured: CapturedState;
   readonly deadLetter?: AnyEventObject;
 }
 
@@ -58,8 +58,11 @@ export const assignBlame = (
     const { event } = timer.send;
     const retry = nextRetry(state.retries.get(event), nowMs);
     state.retries.set(event, retry);
-    if (!isUnstorable && retry.failures < timerAttemptsMax) return { taken: captured };
-    return { taken: { ...captured, delayed: captured.delayed.filter((delay) => delay !== timer) }, deadLetter: event };
+    if (!isUnstorable && retry.failures < timerAttemptsMax) return { captured };
+    return {
+      captured: { ...captured, delayed: captured.delayed.filter((delay) => delay !== timer) },
+      deadLetter: event,
+    };
   }
   const child = captured.children.find(
     (candidate) => isRunningTask(candidate) && (candidate.actor === cause.source || candidate.actor === cause.target),
@@ -76,12 +79,12 @@ export const assignBlame = (
   const deadLetter = deadLetterOf(child, crash);
   if (recovery === 'report' || recovery === 'drop') {
     state.fail(captured, child, recovery, deadLetter.type);
-    return { taken: captured, deadLetter };
+    return { captured, deadLetter };
   }
   const retry = recovery === 'retry' ? taskRetry : nextRetry(lastRetry, nowMs);
   state.retries.set(actor, retry);
   // A subscription is never given up, so only the first of its consecutive failures becomes a dead letter.
-  return recovery === 'retry' || retry.failures > 1 ? { taken: captured } : { taken: captured, deadLetter };
+  return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
 };
 
 const deadLetterOf = ({ actor, path }: CapturedChild, { error, handling, isUnstorable }: Crash): AnyEventObject => {

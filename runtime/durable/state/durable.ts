@@ -19,7 +19,7 @@ import { DefinitionError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/persistedState.ts';
 import type { VisibleState } from '../../core/view.ts';
 import type { World } from '../../world/world.ts';
-import { blockerOf, type Finding } from '../evolution/findings.ts';
+import { type Finding, findBlocker } from '../evolution/findings.ts';
 import { matchStoredState, type StateEntry, type StateMatch } from '../evolution/matchStored.ts';
 import { currentKeys, type TaskKeys, taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { finishedKey, versionOf } from './finished.ts';
@@ -98,7 +98,7 @@ export class DurableState {
     const { log, store } = this.#world;
     const keys = store.get(this.#key + taskKeysSuffix) as TaskKeys | undefined;
     const { state, findings } = this.#read(keys);
-    const blocker = blockerOf(findings);
+    const blocker = findBlocker(findings);
     if (blocker !== undefined) return this.#replaceIncompatibleState(blocker);
     for (const { why: reason } of findings)
       if (isFirstReport(this.#definition, reason)) log.warn('state_mismatch', { why: reason });

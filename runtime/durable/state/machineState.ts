@@ -127,7 +127,7 @@ export class MachineState {
   }
 
   /** The result is storable if the contexts, inputs and events in it are. */
-  persisted(captured: CapturedState, options: PersistOptions): PersistedState {
+  toPersistedState(captured: CapturedState, options: PersistOptions): PersistedState {
     const hasRefs = this.#mayHaveRefs || options.fits !== undefined;
     // Most states have neither timers nor children, and this runs after every event.
     if (!hasRefs && captured.delayed.length === 0)

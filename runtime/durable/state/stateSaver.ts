@@ -101,8 +101,8 @@ export class StateSaver {
     const crash = { error, handling, cause, isUnstorable, nowMs: this.#world.clock.now() };
     const verdict = assignBlame(engine.state, this.#lastGoodState, crash, this.#definition.restore);
     if (verdict === undefined) return undefined;
-    this.#lastGoodState = verdict.taken;
-    this.#save(engine, verdict.taken);
+    this.#lastGoodState = verdict.captured;
+    this.#save(engine, verdict.captured);
     return verdict;
   }
 
@@ -116,7 +116,7 @@ export class StateSaver {
   persist(engine: Engine): PersistedState | undefined {
     return (
       this.#lastGoodState &&
-      engine.state.persisted(this.#lastGoodState, { except: this.#except, idempotent: this.#idempotent })
+      engine.state.toPersistedState(this.#lastGoodState, { except: this.#except, idempotent: this.#idempotent })
     );
   }
 
@@ -137,7 +137,7 @@ export class StateSaver {
           return isIncluded;
         });
       try {
-        const state = engine.state.persisted(captured, {
+        const state = engine.state.toPersistedState(captured, {
           except: this.#except,
           idempotent: this.#idempotent,
           fits: recordingFilter,

@@ -11,7 +11,7 @@ import {
   syncsSnapshots,
 } from '../../core/xstatePrivate.ts';
 import { childFieldsSignatureOf, fieldsSignatureOf, type StoredContext } from '../evolution/contextFields.ts';
-import { childOriginIn, spentIn, timerOriginIn } from '../evolution/origins.ts';
+import { findChildOrigin, findSpentWork, findTimerOrigin } from '../evolution/origins.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';
 import { sourceOfChild, unnamedSource } from './actorSources.ts';
 import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
@@ -89,7 +89,7 @@ export class StateWriter {
       // An event to a stopped actor has no effect.
       if (from === undefined || to === undefined) return [];
       const times = { delayMs, dueMs: nowMs + dueElapsedMs - elapsedMs, leftMs: Math.max(dueElapsedMs - elapsedMs, 0) };
-      const origin = timerOriginIn((this.#byActor.get(target) ?? this.#captured).snapshot, event.type);
+      const origin = findTimerOrigin((this.#byActor.get(target) ?? this.#captured).snapshot, event.type);
       return [
         {
           id,
@@ -134,7 +134,7 @@ export class StateWriter {
   /** Adds the child's origin and failure. Those of a restored record are outdated, and its key is stored elsewhere. */
   #annotate(child: CapturedChild, stored: InvokedWork): InvokedWork {
     const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
-    const work = { ...rest, ...childOriginIn(this.#parentSnapshotOf(child), stored) };
+    const work = { ...rest, ...findChildOrigin(this.#parentSnapshotOf(child), stored) };
     const failure = this.#withStoredRefs(this.#options.failures?.get(child.actor));
     if (failure === undefined) return work;
     const fits = this.#options.fits?.(failure, child.path) !== false;
@@ -167,7 +167,7 @@ export class StateWriter {
     const { running, finished } = this.#serializeChildren(child);
     const children = [...running, ...finished];
     const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
-    const spent = spentIn(child.snapshot as AnyMachineSnapshot, timers, children);
+    const spent = findSpentWork(child.snapshot as AnyMachineSnapshot, timers, children);
     const fields = this.#options.except && childFieldsSignatureOf(logic, (snapshot as StoredContext).context);
     return {
       ...identity,
@@ -244,7 +244,7 @@ export const rootStateOf = (
     invoked,
   };
   if (except !== undefined) state.fields = fieldsSignatureOf(snapshot.machine, except);
-  const spent = spentIn(snapshot, delayed, invoked, finished);
+  const spent = findSpentWork(snapshot, delayed, invoked, finished);
   if (spent !== undefined) state.spent = spent;
   return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderIn(snapshot) } : state;
 };

@@ -71,7 +71,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
     get: (_, name: keyof Tables) => {
       if (name !== 'change') return (tables[name] as () => unknown).bind(tables);
       return (sql: string, ...cells: SqlValue[]) => {
-        const command = book.ofSql(sql, cells);
+        const command = book.findBySql(sql, cells);
         return tables.change(command.sql, ...command.cells);
       };
     },

@@ -9,14 +9,14 @@ import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
 import { syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
+import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
+import { toKeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
 import { deferred } from '../../../../timing/promises.ts';
 import { counter } from '../../../support/durable/counter.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
-import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
-import { toKeyedRecord } from '../../../../runtime/durable/record.ts';
 
 /** The stored record, which outlives each activation. A write completes when `ready` resolves. */
 interface Disk {
@@ -37,11 +37,11 @@ const createRunner = (record: ActorRecord, dispatched: string[], dueMs: number |
     void record.outbox.reach(() => '').send('receiver', event);
     if (event.type === 'poison') return new Promise(() => {});
     if (event.type === 'crash') {
-      record.discarded();
+      record.discardDispatch();
       return { outcome: 'crashed' };
     }
     record.store.put(record.stateKey, event.type);
-    record.dispatched();
+    record.acceptDispatch();
     return { outcome: true };
   },
 });

@@ -7,7 +7,7 @@ const from = (sender: string, ...numbers: number[]) => numbers.map((number) => (
 
 describe.each([
   ['in the same process', (table: DeduplicationTable) => table],
-  ['after a restart', (table: DeduplicationTable) => new DeduplicationTable(table.image())],
+  ['after a restart', (table: DeduplicationTable) => new DeduplicationTable(table.serialize())],
 ])('%s', (_, reopen) => {
   test.each([
     [{ a: 4 }, 'SENDER_OVERTAKEN'],
@@ -17,14 +17,14 @@ describe.each([
     [{ c: 1 }, 'accepted'],
   ])('after the tokens a=5 and b=9, a sender with %o: %s', async (fences, verdict) => {
     const table = new DeduplicationTable(undefined);
-    table.note([], [], { a: 3, b: 9 });
-    table.note([], [], { a: 5 });
+    table.recordHandled([], [], { a: 3, b: 9 });
+    table.recordHandled([], [], { a: 5 });
     expect(await verdictOf(() => reopen(table).check(fences))).toBe(verdict);
   });
 
   test("only numbers above a sender's highest are new, also within a batch", () => {
     const table = new DeduplicationTable(undefined);
-    table.note(from('a', 5, 3));
+    table.recordHandled(from('a', 5, 3));
     expect(reopen(table).areNew(from('a', 4, 5, 6, 6))).toEqual([false, false, true, false]);
     expect(reopen(table).areNew(from('b', 1))).toEqual([true]);
   });
@@ -34,14 +34,14 @@ describe.each([
     [5, true],
   ])('a sender that has settled event %i of 5 is forgotten: %s', (settled, isForgotten) => {
     const table = new DeduplicationTable(undefined);
-    table.note(from('a', 5), from('a', settled));
+    table.recordHandled(from('a', 5), from('a', settled));
     expect(reopen(table).areNew(from('a', 5))).toEqual([isForgotten]);
   });
 
   test('no number of other senders displaces an unsettled one', () => {
     const table = new DeduplicationTable(undefined);
     const origins = Array.from({ length: 10_000 }, (_, index) => ({ from: `sender-${index}`, number: 1 }));
-    table.note([...origins, ...from('sender-0', 2), ...from('newcomer', 1)]);
+    table.recordHandled([...origins, ...from('sender-0', 2), ...from('newcomer', 1)]);
     expect(reopen(table).areNew(origins.slice(0, 3))).toEqual([false, false, false]);
   });
 });

@@ -27,10 +27,10 @@ const setUp = (overrides: Partial<ActorRouter> = {}) => {
   };
   const outbox = new Outbox({ ...world, reach, maySend: () => true, fence: undefined, onChange: () => {} }, undefined);
   const commit = async (meanwhile = () => {}): Promise<void> => {
-    outbox.handled();
+    outbox.acceptDispatch();
     outbox.beginCommit();
     meanwhile();
-    outbox.committed();
+    outbox.onCommitted();
     await clock.advance(0);
   };
   const action = outbox.reach(() => '');
@@ -42,7 +42,7 @@ test('an event that is added during a commit waits for the next one', async () =
   const { outbox, sent, commit, action } = setUp();
   await commit(() => {
     void action.send('a', { type: 'second' });
-    outbox.handled();
+    outbox.acceptDispatch();
   });
   expect(sent).toEqual(['first']);
   await commit();

@@ -28,10 +28,10 @@ test.each(storageKinds)('a sweep of %s keeps the senders in outboxes and inboxes
   const needed = isShared ? ['in-outbox', 'in-inbox'] : ['in-outbox'];
   const gone = Array.from({ length: sweepSenders }, (_, index) => `gone-${index}`);
   const table = new DeduplicationTable(undefined);
-  table.note([...needed, ...gone, 'active'].map((from) => ({ from, number: 1 })));
+  table.recordHandled([...needed, ...gone, 'active'].map((from) => ({ from, number: 1 })));
   const sweep = new SenderSweep({ ...world, ...(isShared && { broker: connect() }) });
   while (table.size > sweepSenders) {
-    table.note([{ from: 'active', number: 2 }], sweep.takeSettled('auditor', table));
+    table.recordHandled([{ from: 'active', number: 2 }], sweep.takeSettled('auditor', table));
     await clock.advance(100);
   }
   expect(table.origins().map(({ from }) => from)).toEqual([...needed, 'active']);
