@@ -1,4 +1,5 @@
 /** The commands that holders run: `isochron delivery key|request|confirm|check|print|combine`. */
+
 import { existsSync, realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { DeliveryClient, type DeliveryClientOptions } from '../../client/delivery/client.ts';
@@ -22,27 +23,29 @@ import { combineShares, isIntact, shareSummary, sharesFromText, shareToText } fr
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { plain } from '../../protocol/text.ts';
-import type { Arguments, Context } from '../command.ts';
+import type { Arguments, Handler } from '../arguments.ts';
+import type { Context } from '../command.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { caFileOf } from '../loginOptions.ts';
 import { askNewPassphrase, askPassphrase } from '../passphrase.ts';
+import { connectServer } from './connection.ts';
 import { assertNotExists, isPipe, readAndParse, readSingleShare, requireOutputPath, writeSecret } from './files.ts';
-import { type Action, connectServer, onlyArgument } from './holders.ts';
+import { onlyArgument, parseBackupId } from './operands.ts';
 import { renderSharePage } from './paper.ts';
 
 // ── The key ─────────────────────────────────────────────────────────────────
 
 /** Generates a key, or prints the public key of an existing one. */
-export const generateOrPrintKey: Action = async (context, args) => {
+export const generateOrPrintKey: Handler<'delivery'> = async (context, args) => {
   const { output, random } = context;
-  const lineOf = (secret: Uint8Array): string => {
+  const announcePublicKey = (secret: Uint8Array): string => {
     const publicKey = openCurve().publicKey(secret);
     output.message(`fingerprint ${fingerprintOf(publicKey)}`);
     return publicKeyToLine(publicKey);
   };
-  if (args.list('what').length > 0) {
+  if (args.operands.length > 0) {
     const file = resolve(context.cwd, onlyArgument(args, 'a key file'));
-    const line = lineOf((await readKey(context, file)).secret);
+    const line = announcePublicKey((await readKey(context, file)).secret);
     output.result({ key: line, file }, () => line);
     return exitCodes.ok;
   }
@@ -53,13 +56,19 @@ export const generateOrPrintKey: Action = async (context, args) => {
   const encryption =
     passphrase === undefined ? undefined : { passphrase, random: (length: number) => random.bytes(length) };
   writeSecret(file, keyToText({ clientId: '', cluster: '', secret, validators: [] }, encryption));
-  const line = lineOf(secret);
+  const line = announcePublicKey(secret);
   output.result({ key: line, file }, () => line);
   output.message(
     'send this line to the operator who registers you, and compare the fingerprint over another channel, such as by phone',
   );
   output.message(`${file} is your key: keep it secret and back it up`);
   return exitCodes.ok;
+};
+
+/** @throws UsageError if `--as` is missing */
+const requireKeyFile = (args: Arguments<'delivery'>): string => {
+  if (args.as === undefined) throw new UsageError(`delivery ${args.action} needs --as <key>`);
+  return args.as;
 };
 
 const readKey = async (context: Context, file: string): Promise<DeliveryKey> => {
@@ -73,17 +82,16 @@ const readKey = async (context: Context, file: string): Promise<DeliveryKey> => 
  * Connects with the key from `--as`, either to the endpoints given with `--server` or through the local cluster
  * directory.
  */
-export const connectHolder = async (context: Context, args: Arguments): Promise<DeliveryClient> => {
+export const connectHolder = async (context: Context, args: Arguments<'delivery'>): Promise<DeliveryClient> => {
   const { clock, cwd, onExit, output, random } = context;
-  const file = args.text('as');
-  if (file === undefined) throw new UsageError(`delivery ${args.required('action')} needs --as <key>`);
-  const servers = args.list('server');
+  const file = requireKeyFile(args);
+  const servers = args.server;
   const holderKey = await readKey(context, resolve(cwd, file));
   const options: DeliveryClientOptions =
     servers.length === 0
       ? await clusterClientOptions(context, holderKey)
       : { key: holderKey, transport: endpointTransport(context, args, servers) };
-  const systemKey = options.key.systemKey ?? args.text('system-key');
+  const systemKey = options.key.systemKey ?? args.systemKey;
   const client = new DeliveryClient({
     ...options,
     key: { ...options.key, systemKey },
@@ -109,9 +117,9 @@ const clusterClientOptions = async (context: Context, holderKey: DeliveryKey): P
   return { key: { ...holderKey, validators: server.validators, systemKey }, transport: createBusTransport(bus, names) };
 };
 
-const endpointTransport = ({ cwd, globals }: Context, args: Arguments, servers: readonly string[]) => {
+const endpointTransport = ({ cwd, globals }: Context, args: Arguments<'delivery'>, servers: readonly string[]) => {
   const caFile = caFileOf(globals, args);
-  const trust = caFile === undefined ? {} : { ca: readText(resolve(cwd, caFile)) };
+  const tlsOptions = caFile === undefined ? {} : { ca: readText(resolve(cwd, caFile)) };
   const [first = ''] = servers;
   const isGrpc = first.startsWith('grpc');
   for (const server of servers) {
@@ -122,32 +130,35 @@ const endpointTransport = ({ cwd, globals }: Context, args: Arguments, servers: 
   return isGrpc
     ? overGrpc(
         servers.map((server) => server.replace('grpc', 'http')),
-        trust,
+        tlsOptions,
       )
-    : overRest(servers, trust);
+    : overRest(servers, tlsOptions);
 };
 
-export const requestShare: Action = async (context, args) => {
+export const requestShare: Handler<'delivery'> = async (context, args) => {
   const { output, signal } = context;
-  const backupId = onlyArgument(args, 'a backup id').toLowerCase();
-  if (!/^[0-9a-f]{32}$/.test(backupId)) throw new UsageError(`expected a backup id (32 hex digits), got '${backupId}'`);
+  const backupId = parseBackupId(onlyArgument(args, 'a backup id'));
   const file = requireOutputPath(context, args);
-  const stored = readSavedShare(file, backupId);
-  if (stored === undefined) assertNotExists(file);
+  const savedShare = readSavedShare(file, backupId);
+  if (savedShare === undefined) assertNotExists(file);
   const client = await connectHolder(context, args);
   const save = (share: Share): void => writeSecret(file, `${shareToText(share)}\n`);
   const { deliveryId, share } =
-    stored === undefined
+    savedShare === undefined
       ? await client.receive(backupId, save, signal)
-      : { deliveryId: await client.prove(stored, signal), share: stored };
+      : { deliveryId: await client.prove(savedShare, signal), share: savedShare };
   rememberSystemKey(context, args, client);
   output.result({ delivery_id: deliveryId, ...toShareJson(share), file }, () => `${file}: ${shareSummary(share)}`);
   return exitCodes.ok;
 };
 
 /** Saves the system key in the key file, so that `contribute` knows which administrators to trust. */
-const rememberSystemKey = ({ cwd, output }: Context, args: Arguments, { systemKey }: DeliveryClient): void => {
-  const file = resolve(cwd, args.required('as'));
+const rememberSystemKey = (
+  { cwd, output }: Context,
+  args: Arguments<'delivery'>,
+  { systemKey }: DeliveryClient,
+): void => {
+  const file = resolve(cwd, requireKeyFile(args));
   if (systemKey === undefined || isPipe(file)) return;
   const text = readText(file);
   if (text.includes('"system_key"')) return;
@@ -178,7 +189,7 @@ const toShareJson = ({ backupId, index, threshold, total }: Share) => ({
   total,
 });
 
-export const confirmShare: Action = async (context, args) => {
+export const confirmShare: Handler<'delivery'> = async (context, args) => {
   const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
   const share = readSingleShare(context, file);
   const client = await connectHolder(context, args);
@@ -190,9 +201,9 @@ export const confirmShare: Action = async (context, args) => {
 
 // ── Offline commands ────────────────────────────────────────────────────────
 
-const shareFileArguments = (args: Arguments): readonly string[] => {
-  const names = args.list('what');
-  if (names.length === 0) throw new UsageError(`delivery ${args.required('action')} needs one or more share files`);
+const shareFileArguments = (args: Arguments<'delivery'>): readonly string[] => {
+  const names = args.operands;
+  if (names.length === 0) throw new UsageError(`delivery ${args.action} needs one or more share files`);
   return names;
 };
 
@@ -208,11 +219,11 @@ const readShares = (cwd: string, names: readonly string[]) => {
   for (const name of names) {
     try {
       const file = resolve(cwd, name);
-      const found = sharesFromText(readText(file));
-      for (const [at, parsed] of found.entries()) {
-        const place = found.length === 1 ? '' : `entry ${at + 1} of ${found.length}`;
+      const entries = sharesFromText(readText(file));
+      for (const [index, parsed] of entries.entries()) {
+        const location = entries.length === 1 ? '' : `entry ${index + 1} of ${entries.length}`;
         if (isIntact(parsed)) shares.push({ name, share: parsed });
-        else failures.push(new FileError(file, place, parsed.message, parsed));
+        else failures.push(new FileError(file, location, parsed.message, parsed));
       }
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
@@ -229,7 +240,7 @@ const throwLast = (output: Context['output'], failures: readonly IsochronError[]
   if (last !== undefined) throw last;
 };
 
-export const checkShares: Action = async ({ cwd, output }, args) => {
+export const checkShares: Handler<'delivery'> = async ({ cwd, output }, args) => {
   const { failures, shares } = readShares(cwd, shareFileArguments(args));
   for (const { name, share } of shares)
     output.result({ file: name, ...toShareJson(share) }, () => `${plain(name)}: ${shareSummary(share)}`);
@@ -237,7 +248,7 @@ export const checkShares: Action = async ({ cwd, output }, args) => {
   return exitCodes.ok;
 };
 
-export const printShare: Action = async (context, args) => {
+export const printShare: Handler<'delivery'> = async (context, args) => {
   const file = requireOutputPath(context, args);
   const name = onlyArgument(args, 'a share file');
   const share = readSingleShare(context, resolve(context.cwd, name));
@@ -250,35 +261,35 @@ export const printShare: Action = async (context, args) => {
 /** Returns the distinct shares of the only backup that has enough of them, or undefined if none or several do. */
 const sufficientShares = (candidates: readonly NamedShare[]): readonly NamedShare[] | undefined => {
   const backups = new Map<string, Map<number, NamedShare>>();
-  for (const one of candidates) {
-    const { backupId, index } = one.share;
-    const distinct = backups.get(backupId) ?? new Map<number, NamedShare>();
-    if (!distinct.has(index)) backups.set(backupId, distinct.set(index, one));
+  for (const candidate of candidates) {
+    const { backupId, index } = candidate.share;
+    const sharesByIndex = backups.get(backupId) ?? new Map<number, NamedShare>();
+    if (!sharesByIndex.has(index)) backups.set(backupId, sharesByIndex.set(index, candidate));
   }
-  const complete = [...backups.values()]
-    .map((distinct) => [...distinct.values()])
+  const completeSets = [...backups.values()]
+    .map((sharesByIndex) => [...sharesByIndex.values()])
     .filter((shares) => shares.every(({ share }) => shares.length >= share.threshold));
-  return complete.length === 1 ? complete[0] : undefined;
+  return completeSets.length === 1 ? completeSets[0] : undefined;
 };
 
 /**
  * Recovers the secret from share files. Damaged, duplicate and unrelated shares are skipped with a warning if enough
  * others remain.
  */
-export const combine: Action = async (context, args) => {
+export const combine: Handler<'delivery'> = async (context, args) => {
   const { cwd, output } = context;
   const file = requireOutputPath(context, args);
   const { failures, shares } = readShares(cwd, shareFileArguments(args));
-  const usable = sufficientShares(shares);
-  if (usable === undefined) throwLast(output, failures);
-  const used = usable ?? shares;
+  const sufficientSet = sufficientShares(shares);
+  if (sufficientSet === undefined) throwLast(output, failures);
+  const usedShares = sufficientSet ?? shares;
   const secret = await combineShares(
-    used.map(({ share }) => share),
-    (at) => used[at]?.name ?? '',
+    usedShares.map(({ share }) => share),
+    (index) => usedShares[index]?.name ?? '',
   );
   for (const { message } of failures) output.warn(`skipped ${message}`);
-  for (const { name, share } of shares.filter((one) => !used.includes(one))) {
-    const isDuplicate = share.backupId === used[0]?.share.backupId;
+  for (const { name, share } of shares.filter((candidate) => !usedShares.includes(candidate))) {
+    const isDuplicate = share.backupId === usedShares[0]?.share.backupId;
     output.warn(`skipped ${name}: ${isDuplicate ? 'it is a duplicate' : `it belongs to backup ${share.backupId}`}`);
   }
   writeSecret(file, secret);

@@ -1,10 +1,12 @@
 /** Commands for upgrades, backups and disaster recovery. */
-import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
-import { choice, countBetween, text, type UngroupedSpec } from '../command.ts';
-import { deputyOption, maxBytesOption } from './shared.ts';
-import { shardCounts } from '../../storage/shardCounts.ts';
 
-export const maintenanceCommands: readonly UngroupedSpec[] = [
+import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
+import { deputyOption, maxBytesOption } from './shared.ts';
+import type { CommandSpec } from './spec.ts';
+import { shardCounts } from '../../storage/shardCounts.ts';
+import { choice, countBetween, text } from './values.ts';
+
+export const maintenanceCommands = [
   {
     name: 'upgrade',
     summary: 'bring a cluster up to date with the installed version',
@@ -28,7 +30,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron upgrade --dir site': 'upgrade the cluster in site/',
       'isochron upgrade --own-servers --dir site': 'stop relying on a single nats-server',
     },
-    run: async (context, args) => (await import('../commands/cluster/upgrade.ts')).run(context, args),
   },
   {
     name: 'check',
@@ -56,7 +57,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron check order.mjs --against shop.db': 'check a new version before starting it',
       'isochron check order.mjs --against nats://127.0.0.1:4222 && deploy': 'gate a deployment in a script',
     },
-    run: async (context, args) => (await import('../commands/actors/check.ts')).run(context, args),
   },
   {
     name: 'backup',
@@ -80,7 +80,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron backup /media/stick/site.backup --dir site': 'back up a cluster after a membership change',
       'isochron backup orders.backup --from shop.db': 'back up the state and history of all keyed actors',
     },
-    run: async (context, args) => (await import('../commands/cluster/backup.ts')).backup(context, args),
   },
   {
     name: 'restore',
@@ -105,7 +104,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron restore /media/stick/site.backup': 'restore the directory site/',
       'isochron restore orders.backup shop.db': 'restore keyed actors into a database',
     },
-    run: async (context, args) => (await import('../commands/cluster/backup.ts')).restoreCluster(context, args),
   },
   {
     name: 'migrate',
@@ -129,7 +127,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron migrate nats://127.0.0.1:4222 --namespace shop': 'migrate one service',
       'isochron migrate nats://127.0.0.1:4222 --shards 16 --actor order': 'let up to 16 processes run the orders',
     },
-    run: async (context, args) => (await import('../commands/actors/migrate.ts')).run(context, args),
   },
   {
     name: 'accept-loss',
@@ -145,7 +142,6 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron accept-loss nats://127.0.0.1:4222': 'list the lost streams and ask for confirmation',
       'isochron accept-loss nats://127.0.0.1:4222 order --yes': 'continue without the lost orders',
     },
-    run: async (context, args) => (await import('../commands/actors/acceptLoss.ts')).run(context, args),
   },
   {
     name: 'deputies',
@@ -170,6 +166,5 @@ export const maintenanceCommands: readonly UngroupedSpec[] = [
       'isochron deputies anna ben carol': 'let any two of three people use the system key',
       'isochron membership hand-over --deputy anna.deputy --deputy ben.deputy': 'rotate all keys with two deputy files',
     },
-    run: async (context, args) => (await import('../commands/membership/deputies.ts')).run(context, args),
   },
-];
+] as const satisfies readonly CommandSpec[];

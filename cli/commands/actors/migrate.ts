@@ -1,24 +1,25 @@
 /** `isochron migrate` moves the keyed actors on a NATS server to the commit-log layout, and changes their shard counts. */
 import { UsageError } from '../../../cluster/errors.ts';
 import { migrateLayout } from '../../../runtime/durable/admin/migrateLayout.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { count, plain } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<undefined> => {
+export const run = async (context: Context, args: Arguments<'migrate'>): Promise<undefined> => {
   const { clock, output, random } = context;
-  const { place: server, login } = resolveStoreLocation(context, args.required('server'));
+  const { place: server, login } = resolveStoreLocation(context, args.server);
   if (login === undefined)
     throw new UsageError('specify a NATS server URL, such as nats://127.0.0.1:4222. Database files need no migration');
   const migrated: { actor: string; records: number; historySegments: number; deadLetters: number }[] = [];
   const resharded: { actor: string; shards: number }[] = [];
   await migrateLayout({
     server,
-    login: { ...login, maxBytes: args.number('max-bytes') },
+    login: { ...login, maxBytes: args.maxBytes },
     clock,
-    namespace: args.text('namespace'),
-    actor: args.text('actor'),
-    shards: args.text('shards') === undefined ? undefined : Number(args.text('shards')),
+    namespace: args.namespace,
+    actor: args.actor,
+    shards: args.shards === undefined ? undefined : Number(args.shards),
     random,
     onResharded: (actor, shards) => {
       resharded.push({ actor, shards });

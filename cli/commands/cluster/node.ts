@@ -51,17 +51,19 @@ import { startWatchdog } from '../../../runtime/watchdog/watchdog.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline, delay } from '../../../timing/waiting.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
+export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, env, signal } = context;
   const parent = connectToParent(env);
-  const dir = resolve(cwd, args.required('dir'));
+  const dir = resolve(cwd, args.dir);
   rejectClusterDir(dir);
   await waitForMembership(dir, context, args);
   const servers = context.globals.nats ?? (env.ISOCHRON_NATS || env.NATS_URL || undefined);
-  if (!signal.aborted) await recoverDevice({ ...context, dir, onWait: (why) => context.output.message(why) }, servers);
+  if (!signal.aborted)
+    await recoverDevice({ ...context, dir, onWait: (reason) => context.output.message(reason) }, servers);
   if (signal.aborted) return exitCodes.ok;
   const files = await readNodeFiles(dir);
   const opened = await openNodeRuntime(files, context, args, parent.isPresent);
@@ -101,7 +103,7 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
 type NodeRuntime = Awaited<ReturnType<typeof openNodeRuntime>>;
 
 /** Creates the node's World (its injected environment), and starts its nats-server unless another process runs it. */
-const openNodeRuntime = async (files: NodeFiles, context: Context, args: Arguments, hasParent: boolean) => {
+const openNodeRuntime = async (files: NodeFiles, context: Context, args: Arguments<'node'>, hasParent: boolean) => {
   const { clock, env, globals, output, random, signal } = context;
   const explicitUrls = globals.nats ?? (env.ISOCHRON_NATS || env.NATS_URL || undefined);
   const initialServers = await resolveInitialServers(files, explicitUrls, hasParent, output);
@@ -111,12 +113,12 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
     if (explicitUrls === undefined && !hasParent) server = await startServer(files, context);
     return serversWithout(initialServers.urls, server?.foreignUrl).join(',');
   };
-  const opened = await openNodeWorld({ files, clock, random, env, signal, udp: args.text('udp'), nats });
+  const opened = await openNodeWorld({ files, clock, random, env, signal, udp: args.udp, nats });
   context.onExit(opened.close);
   return {
     ...opened,
     ...initialServers,
-    health: healthAddress(files.config.health, args.number('health-port')),
+    health: healthAddress(files.config.health, args.healthPort),
     server,
   };
 };
@@ -205,7 +207,7 @@ const settleMs = 250;
  */
 const waitUntilSynchronized = async (system: System, { clock, signal }: Context): Promise<void> => {
   const synchronized = deferred<void>();
-  const stopListening = system.facts.hear(clockFact, (now) => now.synchronized && synchronized.resolve());
+  const stopListening = system.facts.hear(clockFact, (clockState) => clockState.synchronized && synchronized.resolve());
   await synchronized.promise;
   stopListening();
   await delay(clock, settleMs, signal);
@@ -221,11 +223,11 @@ const drainAndStop = async ({ bus, clock }: World, system: System): Promise<void
 };
 
 /** Blocks a node created by `join` until it has been added to its cluster. */
-const waitForMembership = async (dir: string, context: Context, args: Arguments): Promise<void> => {
+const waitForMembership = async (dir: string, context: Context, args: Arguments<'node'>): Promise<void> => {
   if (!isAwaitingMembership(dir)) return;
   const { clock, output, random, signal } = context;
   const { cluster, health, name } = readValidatedJson(nodePaths(dir).config, nodeConfigSchema);
-  const address = healthAddress(health, args.number('health-port'));
+  const address = healthAddress(health, args.healthPort);
   const reason = `unconfigured: waiting to be added to cluster ${cluster}`;
   const probes =
     address &&
@@ -238,7 +240,7 @@ const waitForMembership = async (dir: string, context: Context, args: Arguments)
     }));
   const command = `isochron membership add ${readJoinRequest(dir)}`;
   output.message(`waiting to be added; an administrator must run:\n  ${command}`);
-  await joinCluster({ dir, clock, random, signal, onWait: (why) => output.message(`waiting: ${why}`) });
+  await joinCluster({ dir, clock, random, signal, onWait: (reason) => output.message(`waiting: ${reason}`) });
   await probes?.close();
 };
 
@@ -266,9 +268,9 @@ const resolveInitialServers = async (
   if (explicitUrls !== undefined && !hasParent) return { config, mayFind: false, urls: splitServerUrls(explicitUrls) };
   const nats =
     explicitUrls === undefined ? config.nats : { ...config.nats, servers: [...splitServerUrls(explicitUrls)] };
-  const from: NodeConfigJson = { ...config, nats };
-  const urls = await resolveServers(from, snapshot, (problem) => output.message(problem));
-  return { config: from, mayFind: true, urls };
+  const seededConfig: NodeConfigJson = { ...config, nats };
+  const urls = await resolveServers(seededConfig, snapshot, (problem) => output.message(problem));
+  return { config: seededConfig, mayFind: true, urls };
 };
 
 /**
@@ -276,8 +278,8 @@ const resolveInitialServers = async (
  * nats-server.
  */
 const serversWithout = (urls: readonly string[], foreignUrl: string | undefined): readonly string[] => {
-  const others = urls.filter((url) => url !== foreignUrl);
-  return others.length === 0 ? urls : others;
+  const remainingUrls = urls.filter((url) => url !== foreignUrl);
+  return remainingUrls.length === 0 ? urls : remainingUrls;
 };
 
 /**

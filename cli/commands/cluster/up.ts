@@ -3,33 +3,36 @@ import { resolve } from 'node:path';
 import { commandText } from '../../../cluster/commandText.ts';
 import { messageOf, UsageError } from '../../../cluster/errors.ts';
 import { isClusterDir } from '../../../cluster/files/clusterFiles.ts';
-import { defaultTemporaryCluster, type TemporaryCluster } from '../../../cluster/files/makeCluster.ts';
+import type { TemporaryCluster } from '../../../cluster/files/makeCluster.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type RunningCluster, waitForAgreement } from '../../../cluster/host/runningCluster.ts';
 import { describeExit } from '../../../runtime/supervisor/model.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
 import { deferred } from '../../../timing/promises.ts';
-import type { Arguments, Context } from '../../command.ts';
+import type { Arguments } from '../../arguments.ts';
+import type { Context } from '../../command.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
+import { defaultTemporaryCluster } from '../../manifest/defaults.ts';
 import { clusterEndedError, type OpenedCluster, obtainServer, openCluster } from './upCluster.ts';
-import { isDetached, notifyParent, readyLine, readyMessage, upDetached } from './upReady.ts';
+import { isDetached, notifyParent, upDetached } from './upDetached.ts';
+import { readyLine, readyMessage } from './upReady.ts';
 
 /** After this long without agreement between the nodes, `up` prints that it is still waiting. */
 const slowStartMs = 20_000;
 
-export const run = async (context: Context, args: Arguments): Promise<ExitCode | undefined> => {
-  const dir = args.text('dir') ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
-  const [forMs, healthPort] = [args.number('for'), args.number('health-port')];
-  const temporary = temporaryOptionsOf(args, dir);
-  const timeoutMs = args.number('timeout');
-  if (args.flag('detach')) {
+export const run = async (context: Context, args: Arguments<'up'>): Promise<ExitCode | undefined> => {
+  const dir = args.dir ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
+  const { for: forMs, healthPort } = args;
+  const temporary = temporaryClusterOptions(args, dir);
+  const timeoutMs = args.timeout;
+  if (args.detach) {
     // A download must not count towards the startup timeout.
     await obtainServer(context, true);
-    return upDetached(context, { dir, temporary, wait: args.flag('wait'), timeoutMs, forMs, healthPort });
+    return upDetached(context, { dir, temporary, wait: args.wait, timeoutMs, forMs, healthPort });
   }
-  if (timeoutMs !== undefined && !args.flag('wait'))
+  if (timeoutMs !== undefined && !args.wait)
     throw new UsageError('--timeout needs -d: without it, up stays in the foreground and waits indefinitely');
-  if (args.flag('wait'))
+  if (args.wait)
     throw new UsageError(
       '--wait needs -d: without it, up stays in the foreground and reports when the cluster is ready',
     );
@@ -40,18 +43,18 @@ export const run = async (context: Context, args: Arguments): Promise<ExitCode |
   const source = dir === undefined ? { ...defaultTemporaryCluster, ...temporary } : { dir: resolve(context.cwd, dir) };
   // A background cluster needs a server, because other commands could not reach it otherwise.
   const needsServer = dir !== undefined || isDetached(context.env);
-  const opened = await openCluster(context, source, { healthPort, needsServer });
-  return runUntilStopped(context, opened, forMs);
+  const openedCluster = await openCluster(context, source, { healthPort, needsServer });
+  return runUntilStopped(context, openedCluster, forMs);
 };
 
 /**
  * Returns the options that the user passed for a temporary cluster.
  * @throws UsageError if they are combined with a cluster directory
  */
-const temporaryOptionsOf = (args: Arguments, dir: string | undefined): Partial<TemporaryCluster> => {
-  const [preset, validators, devices] = [args.text('preset'), args.number('validators'), args.number('devices')];
+const temporaryClusterOptions = (args: Arguments<'up'>, dir: string | undefined): Partial<TemporaryCluster> => {
+  const { preset, validators, devices } = args;
   const options = {
-    ...(preset === undefined ? {} : { preset: preset === 'field' ? ('field' as const) : ('lab' as const) }),
+    ...(preset === undefined ? {} : { preset }),
     ...(validators === undefined ? {} : { validators }),
     ...(devices === undefined ? {} : { devices }),
   };
@@ -66,10 +69,10 @@ const temporaryOptionsOf = (args: Arguments, dir: string | undefined): Partial<T
 /** Waits for a signal, for `--for` to elapse, or for the cluster to fail, and then stops the cluster. */
 const runUntilStopped = async (
   context: Context,
-  opened: OpenedCluster,
+  openedCluster: OpenedCluster,
   forMs: number | undefined,
 ): Promise<undefined> => {
-  const { cluster } = opened;
+  const { cluster } = openedCluster;
   const { clock, output, signal } = context;
   const stopRequested = deferred<'stop'>();
   signal.addEventListener('abort', () => stopRequested.resolve('stop'), { once: true });
@@ -82,17 +85,16 @@ const runUntilStopped = async (
     });
     reportError(error, output);
   });
-  const announcing = new AbortController();
-  const announced = reportStartup(context, opened, announcing.signal).then(() => {
+  const reportingAbort = new AbortController();
+  const startupReport = reportStartup(context, openedCluster, reportingAbort.signal).then(() => {
     if (forMs !== undefined) clock.after(forMs, () => stopRequested.resolve('stop'));
   });
-  announced.catch(() => undefined);
+  startupReport.catch(() => undefined);
   const outcome = await Promise.race([stopRequested.promise, cluster.ended, cluster.failed]);
-  announcing.abort();
+  reportingAbort.abort();
   if (output.interactive) output.message('Stopping …');
-  cluster.log.info('stopping', {
-    reason: outcome === 'stop' ? (signal.aborted ? 'signal' : 'time') : describeExit(outcome),
-  });
+  const stopCause = signal.aborted ? 'signal' : 'time';
+  cluster.log.info('stopping', { reason: outcome === 'stop' ? stopCause : describeExit(outcome) });
   await cluster.stop();
   if (outcome !== 'stop') throw clusterEndedError(outcome);
 };
@@ -100,7 +102,7 @@ const runUntilStopped = async (
 /** Reports when the cluster has started and when it is ready, and then shows the live table on a terminal. */
 const reportStartup = async (
   context: Context,
-  { cluster, health, page, whole }: OpenedCluster,
+  { cluster, health, page, files }: OpenedCluster,
   signal: AbortSignal,
 ): Promise<void> => {
   const { clock, env, output } = context;
@@ -121,7 +123,7 @@ const reportStartup = async (
   const line = readyLine(cluster, page);
   notifyParent(env, { type: 'ready', line });
   output.confirmation(line, () =>
-    readyMessage(cluster, { agreement, health: health.url, page, whole }, output, (words) =>
+    readyMessage(cluster, { agreement, health: health.url, page, files }, output, (words) =>
       commandFor(context, cluster.dir, words),
     ),
   );

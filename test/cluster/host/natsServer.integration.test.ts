@@ -14,14 +14,9 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vit
 import { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerConfig } from '../../../bus/nats/serverConfig.ts';
 import { connectNats } from '../../../bus/nats/transport.ts';
-import {
-  type ManagedServer,
-  type ManagedServerOptions,
-  routeRecoveryMs,
-  ServerReloader,
-  startNatsServer,
-} from '../../../cluster/host/natsServer.ts';
+import { type ManagedServer, type ManagedServerOptions, startNatsServer } from '../../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
+import { routeRecoveryMs, ServerReloader } from '../../../cluster/host/serverReloader.ts';
 import { defineNatsProcess } from '../../../cluster/host/serverUnit.ts';
 import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
@@ -386,8 +381,8 @@ it.each([
   const bus = new MemoryHub({ clock }).connect(common);
   const exits: unknown[] = [];
   const hooks = { started: () => undefined, exited: (one: unknown) => void exits.push(one) } as unknown as UnitHooks;
-  const more = { isOnlyOne: () => false, onHung: () => undefined, restart: () => start() };
-  defineNatsProcess({ id: 'nats-server', first: start(), bus, clock, ...more })
+  const more = { isLastServer: () => false, onHung: () => undefined, restart: () => start() };
+  defineNatsProcess({ id: 'nats-server', firstIncarnation: start(), bus, clock, ...more })
     .start(hooks, 1)
     [how]();
   await until('its end', () => exits.length > 0 || undefined);
