@@ -66,8 +66,11 @@ export const logActions: Readonly<Record<string, Meanings>> = {
       'ownership_changed',
       'This process acquired, released, lost, paused or resumed a shard or a lease, as `change` says.',
     ],
-    ['too_few_shards shard_count_differs', 'A definition has more processes than [shards](nats.md#sharding), or its option `shards` differs from the stored count.'],
-[
+    [
+      'too_few_shards shard_count_differs',
+      'A definition has more processes than [shards](nats.md#sharding), or its option `shards` differs from the stored count.',
+    ],
+    [
       'storage_failed storage_recovered',
       'A background `operation` of durable actors began to fail, or succeeded again.',
     ],

@@ -3,9 +3,9 @@ import { benchOf } from '../report.ts';
 import { listing } from './listing.ts';
 import { overload } from './overload.ts';
 import type { Plan, Size } from './plan.ts';
+import { realistic } from './realistic.ts';
 import { rivals } from './rivals.ts';
 import { scale } from './scale.ts';
-import { realistic } from './realistic.ts';
 
 const full: Size = {
   rounds: 3,

@@ -37,7 +37,12 @@ export const cartMachine = setup({
 }).createMachine({
   context: () => structuredClone(emptyCart),
   on: {
-    fill: { actions: assign({ lines: ({ event }) => Array.from({ length: event.lines }, (_, i) => ({ article: `notebook-a5-${i}`, amount: 3, cents: 390 })) }) },
+    fill: {
+      actions: assign({
+        lines: ({ event }) =>
+          Array.from({ length: event.lines }, (_, i) => ({ article: `notebook-a5-${i}`, amount: 3, cents: 390 })),
+      }),
+    },
     add: {
       actions: assign(({ context, event }) => {
         if (event.workMs !== undefined) work(event.workMs);

@@ -33,7 +33,12 @@ interface Setting {
   readonly countWrites: (() => Promise<number>) | undefined;
 }
 
-const measure = async (label: string, call: (i: number) => unknown, { size, countWrites }: Setting, callerCount = callers): Promise<Results> => {
+const measure = async (
+  label: string,
+  call: (i: number) => unknown,
+  { size, countWrites }: Setting,
+  callerCount = callers,
+): Promise<Results> => {
   await drive(call, { callers: callerCount, forMs: size.warmUpMs });
   const writesBefore = (await countWrites?.()) ?? 0;
   const { count, perSecond } = await drive(call, { callers: callerCount, forMs: size.measureMs });
@@ -42,12 +47,19 @@ const measure = async (label: string, call: (i: number) => unknown, { size, coun
   return { ...speed, [`${label}, stream writes`]: [((await countWrites()) - writesBefore) / count, 'per call'] };
 };
 
-const measureContext = async (setting: Setting, kb: number, options: Pick<KeyedOptions, 'historyMs'> = {}): Promise<Results> => {
+const measureContext = async (
+  setting: Setting,
+  kb: number,
+  options: Pick<KeyedOptions, 'historyMs'> = {},
+): Promise<Results> => {
   const definition = defineCart(`cart-${kb}`);
   const system = await startSystem(setting.location, [keyed(definition, options)]);
   const carts = cartsOf(system, definition);
   const range = new KeyRange(carts, 'cart', keyCount);
-  await drive((i) => carts.send(range.keyOf(i), { type: 'fill', lines: kb * linesPerKb }), { callers, count: keyCount });
+  await drive((i) => carts.send(range.keyOf(i), { type: 'fill', lines: kb * linesPerKb }), {
+    callers,
+    count: keyCount,
+  });
   const label = `context of ${kb} KB${options.historyMs === undefined ? '' : ' with history'}`;
   const results = await measure(label, range.add, setting);
   await range.check();
@@ -71,7 +83,8 @@ const measureWorkflows = async (setting: Setting): Promise<Results> => {
   });
   const definition = defineActor({ name: 'checkout', machine, durable: { version: 1 } });
   const system = await startSystem(setting.location, [keyed(definition)]);
-  const runWorkflow = () => system.actor(definition, `order-${workflowCount++}`).request({ type: 'order' }, { until: 'shipped' });
+  const runWorkflow = () =>
+    system.actor(definition, `order-${workflowCount++}`).request({ type: 'order' }, { until: 'shipped' });
   const results = await measure('three-step workflows', runWorkflow, setting);
   if (stepCount !== 3 * workflowCount) throw new BenchError(`${workflowCount} workflows ran ${stepCount} steps`);
   await system.stop();

@@ -1,11 +1,11 @@
 /** The child process of one trial. It is the caller of the system, and sends its results to the parent. */
 import { overloadTrial, serviceCapacity } from './overload.ts';
 import type { Results, Size } from './plan.ts';
+import { realisticTrial } from './realistic.ts';
 import { contestants } from './rivals.ts';
 import { scaleTrial } from './scale.ts';
 import type { Storage } from './systems/isochron.ts';
 import type { Trial } from './trials.ts';
-import { realisticTrial } from './realistic.ts';
 
 const { part, system, directory, size } = JSON.parse(process.argv[2] ?? '') as Trial & {
   readonly directory: string;

@@ -1,9 +1,9 @@
 /** Commands for upgrades, backups and disaster recovery. */
 
 import { sharesMax, sharesMin } from '../../protocol/delivery/limits.ts';
+import { shardCounts } from '../../storage/shardCounts.ts';
 import { deputyOption, maxBytesOption } from './shared.ts';
 import type { CommandSpec } from './spec.ts';
-import { shardCounts } from '../../storage/shardCounts.ts';
 import { choice, countBetween, text } from './values.ts';
 
 export const maintenanceCommands = [

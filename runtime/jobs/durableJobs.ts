@@ -2,7 +2,7 @@
  * Durable jobs. Each is a keyed actor whose key is the job's id, so it is stored, can be found from any process, and
  * resumes in another process if its own dies.
  */
-import { assign, setup } from '../core/xstate.ts';
+
 import { isDeepStrictEqual } from 'node:util';
 import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -12,6 +12,7 @@ import { anyDefinition, defineActor } from '../core/define.ts';
 import type { ActorsByKey } from '../core/keyedActors.ts';
 import { action, task } from '../core/placeholder.ts';
 import type { View } from '../core/view.ts';
+import { assign, setup } from '../core/xstate.ts';
 import { restartableTag } from '../durable/activation/deadLetters.ts';
 import { keyed } from '../durable/keyed/keyed.ts';
 import { encodeWithin, recordBytesMax, tokenOf } from '../durable/record.ts';

@@ -12,14 +12,13 @@ import type { ActorsByKey } from '../core/keyedActors.ts';
 import type { MailboxOptions } from '../core/mailbox.ts';
 import { isInWatchedDispatch } from '../core/watchedDispatch.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
-import { type Backoff, backoffDelayMs, describeExit, type ExitReason } from '../supervisor/model.ts';
+import { type Backoff, backoffDelayMs, type ExitReason } from '../supervisor/model.ts';
 import { type ProgramContext, startProgram, type Unit, type UnitHooks, type UnitView } from '../supervisor/tree.ts';
-import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Counter, Histogram } from '../world/world.ts';
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';
 import type { PoolStatus } from './job.ts';
+import { JobMeters } from './jobMeters.ts';
 import {
   AbortListeners,
   PoolStoppedError,
@@ -31,7 +30,6 @@ import {
   WorkerDiedError,
 } from './task.ts';
 import { Worker, type WorkerHooks, type WorkerOptions } from './worker.ts';
-import { JobMeters } from './jobMeters.ts';
 
 /** A cancelled job has this many milliseconds to react to its signal before its worker is replaced. */
 const abortGraceMs = 1_000;

@@ -1,9 +1,10 @@
 /** Deletes expired history segments. The server cannot, because each definition in the stream has its own retention. */
+
+import { Timeout } from '../../timing/timeout.ts';
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
 import { originalStoredMs } from '../distributed/secureErasure.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
 import { historyOf } from './names.ts';
-import { Timeout } from '../../timing/timeout.ts';
 
 /** A segment outlives its retention by at most a tenth, within these limits. */
 const intervalMs = { min: 1_000, max: 3_600_000 };

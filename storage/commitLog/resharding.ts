@@ -86,11 +86,14 @@ const readCurrentHead = async ({ broker, address, clock }: ReshardOptions, shard
 };
 
 const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise<void> => {
+  const registry = new LayoutRegistry(options.broker, options.address, options.clock);
   let highestIndex = 0;
   await forEachShard(options, hashSlots, async (number) => {
     const head = await readCurrentHead(options, number);
     // `checkpointAll` has written to every log that is in use.
     if (head.index === 0 || head.shardCount === shardCount) return;
+    // Another run may have finished this change and a further one, after which the log is live again.
+    if ((await registry.state()) !== reshardingState(shardCount)) return;
     if (head.shardCount !== sealed)
       await checkpointUnowned(contextFor(options, head.shardCount), {
         number,

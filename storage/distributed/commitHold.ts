@@ -3,9 +3,9 @@
  * expired hold only makes it try again.
  */
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import type { Broker, Subscription } from '../broker.ts';
 import { type ActorAddress, baseSubject } from './layout.ts';
-import { Timeout } from '../../timing/timeout.ts';
 
 /** A hold ends by itself after this time, in case the backup has died. Events are retried for twice as long. */
 const holdMaxMs = 10_000;

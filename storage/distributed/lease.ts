@@ -20,11 +20,11 @@ import { z } from 'zod';
 import type { BusRandom } from '../../bus/bus.ts';
 import { randomId, utf8 } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { type Broker, type BucketOptions, isBrokerFailure } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Ballast } from './ballast.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
-import { Timeout } from '../../timing/timeout.ts';
 
 export interface LeaseOptions {
   readonly broker: Broker;

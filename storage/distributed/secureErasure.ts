@@ -7,13 +7,13 @@
  * Trade-off: each run writes 9 MB. It therefore runs only after `system.forget` or many deletions, with a pause between runs.
  */
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import { type BallastContext, ballastOf } from './ballast.ts';
 import { outdatedError } from './provenRead.ts';
 import { inParallel } from './readAll.ts';
-import { Timeout } from '../../timing/timeout.ts';
 
 export interface EraserOptions {
   readonly erase: () => Promise<void>;

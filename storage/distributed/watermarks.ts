@@ -13,6 +13,7 @@ import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { delay, settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
@@ -20,7 +21,6 @@ import { Bucket, escapeKeyPart } from './bucket.ts';
 import { outwaitDeposedLeader, stepDownMs } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { currentView } from './provenRead.ts';
-import { Timeout } from '../../timing/timeout.ts';
 
 export class StorageLostError extends IsochronError {
   readonly source: string;

@@ -1,8 +1,8 @@
 /** The stored due times of one definition. If the store indexes them, only those in the near future are read. */
 import { dueScanIntervalMs } from '../actorStorage.ts';
+import { isStoreError } from '../errors.ts';
 import { duePrefix, type Store, type StoreEntry } from '../store.ts';
 import { getOr, readEntries } from './storeAccess.ts';
-import { isStoreError } from '../errors.ts';
 
 /** This leaves time to activate an actor early, even if the next scan is late. */
 const lookAheadMs = 2 * dueScanIntervalMs;

@@ -3,8 +3,8 @@
 import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
-import type { Store, StoreValue } from '../store.ts';
 import { isStoreError } from '../errors.ts';
+import type { Store, StoreValue } from '../store.ts';
 
 type Entries = Readonly<Record<string, StoreValue>>;
 

@@ -3,11 +3,11 @@
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { HistoryLog } from '../actorStorage.ts';
+import { isStoreError } from '../errors.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { Store } from '../store.ts';
 import type { GroupCommit } from './groupCommit.ts';
 import { deleteAll, readKeyBatches } from './storeAccess.ts';
-import { isStoreError } from '../errors.ts';
 
 export const historyPrefix = 'past.';
 /** This entry holds the time before which the last complete sweep deleted all segments. */

@@ -12,9 +12,9 @@ import type { JetStreamManager } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
 import { addServers, switchServer } from '../../bus/nats/natsPrivate.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { isStreamMissing } from './jetStream.ts';
 import { fetchLeaderInfo, quorumAgeMs } from './leaderInfo.ts';
-import { Timeout } from '../../timing/timeout.ts';
 
 export interface QuorumWatchOptions {
   readonly connection: NatsConnection;

@@ -4,18 +4,31 @@
  * them is sent.
  */
 import type Database from 'libsql';
-import { type CorruptionHandler, checkKey, decodeEntry, decodeEntryInPlace, encodeEntry } from '../entries.ts';
+import {
+  type CorruptionHandler,
+  checkKey,
+  decodeEntry,
+  decodeEntryInPlace,
+  encodeEntry,
+  valueBytesMax,
+} from '../entries.ts';
 import { StoreError } from '../errors.ts';
+import { shortLived } from '../slabs.ts';
 import type { DueIndex, Store, StoreEntry, StoreValue } from '../store.ts';
 import { BulkFile } from './bulkFile.ts';
 import { followPauseRequests } from './checkpointPause.ts';
-import { closeDatabase, closedError, openSqlite, queryValues, type SchemaHooks, toStoreError } from './database.ts';
+import {
+  closeDatabase,
+  closedError,
+  getRow,
+  openSqlite,
+  queryValues,
+  type SchemaHooks,
+  toStoreError,
+} from './database.ts';
 import { openDueIndex } from './dueIndex.ts';
 import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { applicationSchema, checkedSchema, inTransaction, schemaVersions } from './storeSchema.ts';
-import { shortLived } from '../slabs.ts';
-import { valueBytesMax } from '../entries.ts';
-import { getRow } from './database.ts';
 
 /** The smallest size limit that can hold the empty tables. */
 const fileBytesMin = 65_536;

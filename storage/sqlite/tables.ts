@@ -5,10 +5,9 @@ import type { Clock } from '../../timing/clock.ts';
 import { StoreError } from '../errors.ts';
 import type { OpenTables, Row, SqlValue, StorageLog, Tables } from '../store.ts';
 import { checkpointPages } from './checkpointPause.ts';
-import { closeDatabase, closedError, readChunks, replaceFile, toStoreError, truncateWal } from './database.ts';
+import { closeDatabase, closedError, getRow, readChunks, replaceFile, toStoreError, truncateWal } from './database.ts';
 import { checkFileClaim, findFileLoss } from './fileClaim.ts';
 import { cachedQuery, cachedStatement, type OpenedTables, openTablesFile, TempCopies } from './tablesFile.ts';
-import { getRow } from './database.ts';
 
 export interface TablesOptions {
   readonly clock: Pick<Clock, 'after'>;

@@ -4,13 +4,13 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { PlacementListener } from '../../storage/actorStorage.ts';
 import { createSharedActorStorage } from '../../storage/distributed/actorStorage.ts';
 import { createLocalActorStorage } from '../../storage/embedded/actorStorage.ts';
+import { GroupCommit } from '../../storage/embedded/groupCommit.ts';
 import { LocalPartition } from '../../storage/embedded/partition.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import { actorStorageContract } from '../support/contracts/actorStorageContract.ts';
 import { layouts, selectLayout } from '../support/durable/layouts.ts';
 import { memoryNetwork, unobserved } from '../support/durable/memoryBroker.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
-import { GroupCommit } from '../../storage/embedded/groupCommit.ts';
 
 const historyMs = 3_600_000;
 
@@ -30,7 +30,15 @@ test('names that differ only in case have separate hang files on a file system t
   onTestFinished(() => store.close());
   const listener = {} as PlacementListener;
   const files = ['order', 'Order', 'ORDER'].map((name) => {
-    const { standIn } = new LocalPartition({ groupCommit: new GroupCommit(store, clock), store, clock, name, processId: 'one', reporter: unobserved, listener });
+    const { standIn } = new LocalPartition({
+      groupCommit: new GroupCommit(store, clock),
+      store,
+      clock,
+      name,
+      processId: 'one',
+      reporter: unobserved,
+      listener,
+    });
     return JSON.stringify(standIn).toLowerCase();
   });
   expect(new Set(files).size).toBe(3);

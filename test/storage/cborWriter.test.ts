@@ -2,8 +2,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../bus/codec.ts';
-import { encodeIfPlain, encodePlain } from '../../storage/cborWriter.ts';
 import { encodeValue } from '../../runtime/durable/state/values.ts';
+import { encodeIfPlain, encodePlain } from '../../storage/cborWriter.ts';
 
 const hexOf = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 const expectSameBytes = (value: unknown): void => {
@@ -36,7 +36,11 @@ test.each([23, 24, 255, 256])('an object with %d fields is encoded like cbor-x e
 });
 
 test('the single pass encodes plain data like its validated copy, and refuses everything else', () => {
-  const plain = { list: [1, -1.5, null, true, '😀', 'x'.repeat(99)], bytes: Uint8Array.of(1), bare: Object.create(null) };
+  const plain = {
+    list: [1, -1.5, null, true, '😀', 'x'.repeat(99)],
+    bytes: Uint8Array.of(1),
+    bare: Object.create(null),
+  };
   expect(encodeIfPlain(plain)).toEqual(encodePlain(encodeValue(plain, '')));
   const cycle: unknown[] = [];
   cycle.push(cycle);

@@ -21,7 +21,9 @@ import { kill, modulePath, startNats, watch } from '../testbed.ts';
 import { jobsAtOnce, type OpenQueue } from '../workloads.ts';
 
 export type Storage = 'SQLite' | 'NATS';
-export type Location = { readonly store: string } | { readonly name: string; readonly nats: { readonly servers: string } };
+export type Location =
+  | { readonly store: string }
+  | { readonly name: string; readonly nats: { readonly servers: string } };
 
 export const defineCart = (name: string) => defineActor({ name, machine: cartMachine, durable: { version: 1 } });
 export const cart = defineCart('cart');

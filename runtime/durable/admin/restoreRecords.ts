@@ -21,14 +21,13 @@ import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.
 import { LocalSingletonStore } from '../../../storage/embedded/singletonStore.ts';
 import { openApplicationStore } from '../../../storage/sqlite/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { delay } from '../../../timing/waiting.ts';
+import { pollUntil } from '../../../timing/waiting.ts';
 import type { Random } from '../../world/world.ts';
 import { keyOf } from '../record.ts';
 import { toSingletonRecord } from '../singleton/compat.ts';
 import { isActor } from './backup.ts';
 import { type RestoredSingleton, restoredSingleton } from './restoredInbox.ts';
 import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
-import { pollUntil } from '../../../timing/waiting.ts';
 
 export interface RestoreSettings {
   /** The server URL, or the path of a database. */

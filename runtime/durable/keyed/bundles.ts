@@ -35,7 +35,7 @@ export const decodeBundleReply = (response: Uint8Array): BundleReply | undefined
 };
 
 /** Returns the requests of a bundle, or undefined if the message is a single request or is malformed. */
-export const bundledIn = (message: Uint8Array): readonly Uint8Array[] | undefined => {
+export const decodeBundle = (message: Uint8Array): readonly Uint8Array[] | undefined => {
   // A single request has several fields, so it need not be decoded here.
   if (message[0] !== mapOfOneField) return undefined;
   try {

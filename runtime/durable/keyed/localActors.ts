@@ -6,7 +6,7 @@ import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
 import { keyOf } from '../record.ts';
-import { bundledIn, type ServeBundled, serveBundle } from './bundles.ts';
+import { decodeBundle, type ServeBundled, serveBundle } from './bundles.ts';
 import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
 import { DueTimes, preloadMs } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
@@ -77,7 +77,7 @@ export class LocalActors implements PlacementListener {
       if (partition === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
       return this.serve(partition, request, waiter);
     };
-    const bundled = bundledIn(data);
+    const bundled = decodeBundle(data);
     if (bundled === undefined) {
       void serveForwarded(data, respond, run);
       return;

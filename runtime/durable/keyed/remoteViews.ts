@@ -1,12 +1,12 @@
 /** The state of a keyed actor on its way to a caller, who may be in another process. */
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
+import { CborItem } from '../../../storage/cborItem.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { MachineView } from '../../core/view.ts';
 import { recordBytesMax } from '../record.ts';
 import { withoutLiveRefs } from '../state/actorRefs.ts';
-import { decodeValue, encodeValue, isStorable, stateDepth } from '../state/values.ts';
-import { CborItem } from '../../../storage/cborItem.ts';
 import { valueFromBytes } from '../state/valueBytes.ts';
+import { decodeValue, encodeValue, isStorable, stateDepth } from '../state/values.ts';
 
 const encodeViewFields = ({ status, value, context, tags, output }: MachineView, version: number): unknown => {
   const state = { status, value, context, tags: [...tags], version };

@@ -6,10 +6,10 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { task } from '../../../runtime/core/placeholder.ts';
 import { expiredReply, syntheticSenderId } from '../../../runtime/durable/activation/outcomes.ts';
+import { RequestTable } from '../../../runtime/durable/activation/requests/requestTable.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds, takeoverMs } from '../../support/durable/deployment.ts';
-import { RequestTable } from '../../../runtime/durable/activation/requests/requestTable.ts';
 
 type StockEvent = { type: 'reserve'; count: number; note?: string } | { type: 'recall' | 'describe' | 'close' };
 

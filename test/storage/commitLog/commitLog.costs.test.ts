@@ -1,13 +1,15 @@
 /** Counts the requests and writes of the commit log. */
-import { onMemoryBroker } from '../../support/durable/brokerScenario.ts';
-import { joinStorage } from '../../support/durable/storageOwner.ts';
-import { delay } from '../../../timing/waiting.ts';
-import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
-import { numberedTokens } from '../../support/durable/brokerScenario.ts';
-import { recordPublished } from '../../support/durable/brokerScenario.ts';
+
+import { expect, test, vi } from 'vitest';
 import { shardOf } from '../../../storage/distributed/layout.ts';
-import { textOf } from '../../support/durable/storageOwner.ts';
-import { test, vi, expect } from 'vitest';
+import { delay } from '../../../timing/waiting.ts';
+import {
+  checkpointedMs,
+  numberedTokens,
+  onMemoryBroker,
+  recordPublished,
+} from '../../support/durable/brokerScenario.ts';
+import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
 
 test('a new key costs no read, and existing keys are still found', () =>
   onMemoryBroker(1, async (network) => {

@@ -1,18 +1,17 @@
 /** A new owner finds its timers without reading the records, unless it cannot trust the index. */
-import { shardNames } from '../../../storage/commitLog/names.ts';
-import type { MemoryNetwork } from '../../support/durable/brokerScenario.ts';
-import { MemoryStream } from '../../support/broker/stream.ts';
-import { joinStorage } from '../../support/durable/storageOwner.ts';
-import { delay } from '../../../timing/waiting.ts';
-import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
-import { onMemoryBroker } from '../../support/durable/brokerScenario.ts';
-import { numberedTokens } from '../../support/durable/brokerScenario.ts';
-import { utf8 } from '../../../protocol/bytes.ts';
-import { Watermarks } from '../../../storage/distributed/watermarks.ts';
-import { readHead } from '../../../storage/commitLog/logTail.ts';
+
+import { expect, test, vi } from 'vitest';
 import { encodeCbor } from '../../../bus/codec.ts';
+import { utf8 } from '../../../protocol/bytes.ts';
+import { readHead } from '../../../storage/commitLog/logTail.ts';
+import { shardNames } from '../../../storage/commitLog/names.ts';
+import { Watermarks } from '../../../storage/distributed/watermarks.ts';
+import { delay } from '../../../timing/waiting.ts';
+import { MemoryStream } from '../../support/broker/stream.ts';
+import type { MemoryNetwork } from '../../support/durable/brokerScenario.ts';
+import { checkpointedMs, numberedTokens, onMemoryBroker } from '../../support/durable/brokerScenario.ts';
 import { registerAsRelease05 } from '../../support/durable/layouts.ts';
-import { vi, test, expect } from 'vitest';
+import { joinStorage } from '../../support/durable/storageOwner.ts';
 
 const address = { cluster: 'local', name: 'order' };
 const names = shardNames(address, 0);

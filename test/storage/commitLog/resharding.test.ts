@@ -1,17 +1,16 @@
 /** Changing the shard count, on the in-memory broker. */
-import { numberedTokens } from '../../support/durable/brokerScenario.ts';
-import type { MemoryNetwork } from '../../support/durable/brokerScenario.ts';
-import { reshard } from '../../../storage/commitLog/resharding.ts';
-import { onMemoryBroker } from '../../support/durable/brokerScenario.ts';
-import { registerAsRelease05 } from '../../support/durable/layouts.ts';
-import { joinStorage } from '../../support/durable/storageOwner.ts';
-import { LayoutRegistry } from '../../../storage/commitLog/registry.ts';
-import { checkpointViolations } from '../../support/durable/simulation/invariants.ts';
+
+import { expect, test } from 'vitest';
 import { utf8 } from '../../../protocol/bytes.ts';
-import { delay } from '../../../timing/waiting.ts';
-import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
-import { test, expect } from 'vitest';
+import { LayoutRegistry } from '../../../storage/commitLog/registry.ts';
+import { reshard } from '../../../storage/commitLog/resharding.ts';
+import { delay } from '../../../timing/waiting.ts';
+import type { MemoryNetwork } from '../../support/durable/brokerScenario.ts';
+import { checkpointedMs, numberedTokens, onMemoryBroker } from '../../support/durable/brokerScenario.ts';
+import { registerAsRelease05 } from '../../support/durable/layouts.ts';
+import { checkpointViolations } from '../../support/durable/simulation/invariants.ts';
+import { joinStorage } from '../../support/durable/storageOwner.ts';
 
 const address = { cluster: 'local', name: 'order' };
 const tokens = numberedTokens(24);

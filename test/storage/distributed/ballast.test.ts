@@ -3,10 +3,10 @@
 import { expect, test } from 'vitest';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../support/durable/deployment.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
-import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 
 const note = { type: 'note', note: 'x'.repeat(40_000) } as const;
 const add = { type: 'add', by: 1 } as const;

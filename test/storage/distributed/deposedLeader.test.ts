@@ -8,9 +8,9 @@ import { inboxStream } from '../../../storage/distributed/singletonRecord.ts';
 import { SingletonStore } from '../../../storage/distributed/singletonStore.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { MemoryBrokerServer } from '../../support/broker/brokerServer.ts';
+import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 import { memoryNetwork, unobserved } from '../../support/durable/memoryBroker.ts';
 import { joinStorage, textOf } from '../../support/durable/storageOwner.ts';
-import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 
 const address = { cluster: 'local', name: 'order' };
 const records = shardNames(address, shardOf('a')).records.name;

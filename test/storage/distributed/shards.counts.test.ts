@@ -1,20 +1,19 @@
 /** The shard count of a definition, and the heartbeats of the processes that share its shards. */
+
+import { expect, test } from 'vitest';
 import { createMachine } from 'xstate';
 import { defineActor } from '../../../runtime/core/define.ts';
-import { createDeployment } from '../../support/durable/deployment.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
-import { registerAsRelease05 } from '../../support/durable/layouts.ts';
-import { recordPublished } from '../../support/durable/brokerScenario.ts';
 import { heartbeatMs } from '../../../storage/distributed/combinedHeartbeats.ts';
-import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
-import { onMemoryBroker } from '../../support/durable/brokerScenario.ts';
-import { joinStorage } from '../../support/durable/storageOwner.ts';
-import { delay } from '../../../timing/waiting.ts';
-import { shardCounts } from '../../../storage/shardCounts.ts';
 import { hashSlots } from '../../../storage/distributed/layout.ts';
-import { numberedTokens } from '../../support/durable/brokerScenario.ts';
 import { assignEvenly } from '../../../storage/distributed/shardAssignment.ts';
-import { test, expect } from 'vitest';
+import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
+import { shardCounts } from '../../../storage/shardCounts.ts';
+import { delay } from '../../../timing/waiting.ts';
+import { numberedTokens, onMemoryBroker, recordPublished } from '../../support/durable/brokerScenario.ts';
+import { createDeployment } from '../../support/durable/deployment.ts';
+import { registerAsRelease05 } from '../../support/durable/layouts.ts';
+import { joinStorage } from '../../support/durable/storageOwner.ts';
 
 const define = (name: string) => defineActor({ name, durable: { version: 1 }, machine: createMachine({}) });
 

@@ -25,22 +25,32 @@ test('the history of a 20 KB context takes one segment for 20 events', { tags: '
   expect((await system.history(counter, 'a')).at(-1)?.snapshot.context).toEqual({ count: 45, note });
 });
 
-test.each(['expiry', 'deletion'])('%s takes several turns and few transactions, and spares a new segment', async (cause) => {
-  const { settle, clock } = createDeployment('a local store');
-  const transactionSizes: number[] = [];
-  const store = createMemoryStore({ onWrite: (keys) => transactionSizes.push(keys.length) });
-  const options = { store, clock, name: 'order', random: createSeededRandom(1), reporter: unobserved, historyMs: 1_000 };
-  const { history } = createLocalActorStorage(options);
-  await settle(Promise.all(Array.from({ length: 300 }, () => history.add('a', Uint8Array.of(1)))));
-  transactionSizes.length = 0;
-  if (cause === 'expiry') await clock.advance(3_700_000);
-  else void history.removeAll('a');
-  void history.add('a', Uint8Array.of(2));
-  expect(transactionSizes).toEqual([128]);
-  await clock.advance(10);
-  expect(transactionSizes.filter((size) => size > 1)).toEqual([128, 128, 44]);
-  expect(await history.read('a')).toEqual([Uint8Array.of(2)]);
-  const keys = vi.spyOn(store, 'keys');
-  await settle(createLocalActorStorage(options).history.add('a', Uint8Array.of(3)));
-  expect(keys, 'a restart does not repeat the sweep').not.toHaveBeenCalled();
-});
+test.each(['expiry', 'deletion'])(
+  '%s takes several turns and few transactions, and spares a new segment',
+  async (cause) => {
+    const { settle, clock } = createDeployment('a local store');
+    const transactionSizes: number[] = [];
+    const store = createMemoryStore({ onWrite: (keys) => transactionSizes.push(keys.length) });
+    const options = {
+      store,
+      clock,
+      name: 'order',
+      random: createSeededRandom(1),
+      reporter: unobserved,
+      historyMs: 1_000,
+    };
+    const { history } = createLocalActorStorage(options);
+    await settle(Promise.all(Array.from({ length: 300 }, () => history.add('a', Uint8Array.of(1)))));
+    transactionSizes.length = 0;
+    if (cause === 'expiry') await clock.advance(3_700_000);
+    else void history.removeAll('a');
+    void history.add('a', Uint8Array.of(2));
+    expect(transactionSizes).toEqual([128]);
+    await clock.advance(10);
+    expect(transactionSizes.filter((size) => size > 1)).toEqual([128, 128, 44]);
+    expect(await history.read('a')).toEqual([Uint8Array.of(2)]);
+    const keys = vi.spyOn(store, 'keys');
+    await settle(createLocalActorStorage(options).history.add('a', Uint8Array.of(3)));
+    expect(keys, 'a restart does not repeat the sweep').not.toHaveBeenCalled();
+  },
+);

@@ -4,12 +4,12 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
+import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { defineActor } from '../../../runtime/core/define.ts';
 import { checkStore } from '../../../runtime/durable/admin/checkStore.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
-import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { openApplicationStore } from '../../../storage/sqlite/store.ts';
 import type { Store } from '../../../storage/store.ts';
@@ -22,14 +22,20 @@ const order = defineActor({
     context: { item: 'green tea' },
     initial: 'open',
     on: { end: '.closed', reopen: '.open' },
-    states: { open: { on: { wait: 'waiting' } }, waiting: { after: { 200000: 'late' } }, late: {}, closed: { type: 'final' } },
+    states: {
+      open: { on: { wait: 'waiting' } },
+      waiting: { after: { 200000: 'late' } },
+      late: {},
+      closed: { type: 'final' },
+    },
   }),
 });
 
 const createApplication = () => {
   const file = join(temporaryDirectory(), 'app.db');
   const clock = createVirtualClock({ startMs: 1_800_000_000_000 });
-  const settle = async <T>(result: T | Promise<T>): Promise<T> => (await Promise.all([result, clock.advance(2_000)]))[0];
+  const settle = async <T>(result: T | Promise<T>): Promise<T> =>
+    (await Promise.all([result, clock.advance(2_000)]))[0];
   let seed = 0;
   const start = async (keepMs = 300_000) => {
     const store = openApplicationStore(file) as Required<Store>;

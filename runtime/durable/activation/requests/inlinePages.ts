@@ -2,10 +2,10 @@
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../../storage/distributed/layout.ts';
 import { decodeEntry, encodeValidEntry } from '../../../../storage/entries.ts';
+import type { StoreValue } from '../../../../storage/store.ts';
 import { encodeRecord, tryDecodeRecord } from '../../record.ts';
 import { type PagedTable, RequestTable } from './requestTable.ts';
 import { damagedPageReason, detailsSuffix, outcomesSuffix, pagedSuffix } from './storedRequests.ts';
-import { type StoreValue } from '../../../../storage/store.ts';
 
 const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   const { buffer, byteOffset, length } = item.data;

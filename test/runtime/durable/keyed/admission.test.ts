@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { decodeCbor, encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
 import { Admission } from '../../../../runtime/durable/keyed/admission.ts';
-import { bundledIn, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
+import { decodeBundle, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
 import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
 import { type DeliverBatch, KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
 import type { BatchRequest, BatchResult } from '../../../../runtime/durable/keyed/rpc.ts';
@@ -26,7 +26,7 @@ const open = (capacity?: number) => {
     new Promise<Uint8Array>((resolve, reject) => {
       clock.after(timeoutMs, () => reject(new AskTimeoutError('order', 'keyed', timeoutMs)));
       if (owner.isDown) return;
-      const bundled = bundledIn(data);
+      const bundled = decodeBundle(data);
       if (bundled === undefined) serve(data, resolve);
       else void serveBundle(bundled, 'owner', clock, serve).then(resolve);
     });

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError, LeaseLostError } from '../../../../bus/errors.ts';
-import { bundledIn, type ServeBundled as Serve, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
+import { decodeBundle, type ServeBundled as Serve, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
 import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 
@@ -23,7 +23,7 @@ const open = (
   const forward = (token: string, data: Uint8Array) =>
     new Promise<Uint8Array>((resolve, reject) => {
       const respond = (reply?: Uint8Array) => (reply?.length ? resolve(reply) : reject(new LeaseLostError('order')));
-      const bundled = bundledIn(data);
+      const bundled = decodeBundle(data);
       messages.push(bundled?.length ?? 1);
       clock.after(2_000, () => reject(new AskTimeoutError('order', 'keyed', 2_000)));
       if (bundled === undefined) serve(data, respond);

@@ -1,13 +1,12 @@
 /** The safety properties of the bank's final state. */
-import { indexHeader } from '../../../../storage/commitLog/names.ts';
+
+import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
+import { indexHeader, shardNames } from '../../../../storage/commitLog/names.ts';
+import { dueHeader, shardOf } from '../../../../storage/distributed/layout.ts';
+import type { MemoryBrokerServer } from '../../broker/brokerServer.ts';
 import type { StreamLog } from '../../broker/streamLog.ts';
 import { type Account, auditor, creditId } from './bank.ts';
 import type { Sent } from './clients.ts';
-import { MemoryBrokerServer } from '../../broker/brokerServer.ts';
-import { dueHeader } from '../../../../storage/distributed/layout.ts';
-import { shardNames } from '../../../../storage/commitLog/names.ts';
-import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
-import { shardOf } from '../../../../storage/distributed/layout.ts';
 
 export interface FinalState {
   readonly accounts: ReadonlyMap<string, Account>;

@@ -33,7 +33,8 @@ const startCounter = async (kind: StorageKind) => {
     request,
     process: () => process,
     /** The reply to a first attempt equals its id, as long as no request has been handled twice. */
-    counts: async (ids: readonly number[]) => (await settle(Promise.all(ids.map(request)))).map(({ reply }) => reply?.count),
+    counts: async (ids: readonly number[]) =>
+      (await settle(Promise.all(ids.map(request)))).map(({ reply }) => reply?.count),
     items: () => (kind === 'a broker' ? readSharedItems(connect(), 'local', clock) : readLocalItems(process.store)),
     crash: async () => {
       process.kill();
@@ -59,7 +60,9 @@ test('a table that is reloaded from its pages equals one that stayed in memory',
     const stored = table.toPaged();
     table = new RequestTable();
     expect(table.loadPages(stored, (slot) => pages.get(slot))).toBe(true);
-    const [actual, expected] = [table, reference].map((source) => Buffer.concat(Object.values(source.toInline()).flat()).toString('hex'));
+    const [actual, expected] = [table, reference].map((source) =>
+      Buffer.concat(Object.values(source.toInline()).flat()).toString('hex'),
+    );
     expect(actual).toBe(expected);
   }
 });
@@ -113,7 +116,9 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
     await source.counts(range(1, 100));
     const [{ data }, ...others] = (await source.settle(collect(withInlinePages(source.items())))) as [StoredItem];
     expect(others).toEqual([]);
-    expect(Object.keys(decodeRecord(data).entries)).toEqual(['', '.answers', '.replies'].map((suffix) => `actor.counter/a${suffix}`));
+    expect(Object.keys(decodeRecord(data).entries)).toEqual(
+      ['', '.answers', '.replies'].map((suffix) => `actor.counter/a${suffix}`),
+    );
     const { counts, crash, process } = await startCounter('a local store');
     process().store.put('keyed.counter.a', data);
     expect(await counts([1, 101])).toEqual([1, 101]);
@@ -123,7 +128,9 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
   });
 });
 
-test('a damaged page is reported, and the pages of a damaged record are deleted with it', { tags: 'slow' }, async () => {
+test('a damaged page is reported, and the pages of a damaged record are deleted with it', {
+  tags: 'slow',
+}, async () => {
   const { counts, crash, process, settle, items } = await startCounter('a local store');
   await counts(range(1, 400));
   process().store.put('pg.counter.=p0a', new Uint8Array(9));
