@@ -97,3 +97,14 @@ test('an actor whose record has a wrong checksum is unreadable, and `check` find
   const { send } = await start();
   expect([await send('a', 'end'), await send('b', 'end')]).toEqual([false, true]);
 });
+
+test('the first page of request ids marks the file, so that release 0.5 refuses it', async () => {
+  const { clock, start } = createApplication();
+  const { store, system } = await start();
+  const markAsPaged = vi.spyOn(store, 'markAsPaged');
+  for (let count = 1; count <= 24; count++) {
+    expect(markAsPaged).not.toHaveBeenCalled();
+    await Promise.all([system.actor(order, 'a').request({ type: 'reopen' }, { id: `${count}` }), clock.advance(10)]);
+  }
+  expect(markAsPaged).toHaveBeenCalledOnce();
+});
