@@ -5,15 +5,19 @@
  *
  * Trade-off: a run writes 18 MB, and half of the namespace's records.
  */
-import { randomId, toHex } from '../../protocol/bytes.ts';
+import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
+import type { ActorAddress } from '../distributed/layout.ts';
 import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/secureErasure.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
 import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/tombstones.ts';
-import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
-import { LogShard } from './logShard.ts';
+import { showsShardCount } from './logEntry.ts';
+import type { ShardErasure } from './logShard.ts';
+import { readHead } from './logTail.ts';
+import { checkpointUnowned } from './maintenanceClaim.ts';
 import { checkpointSubject, logsOf, recordsOf, shardNames } from './names.ts';
+import { LayoutRegistry } from './registry.ts';
 
 const idBytes = 12;
 const checkpointTimeoutMs = 5_000;
@@ -24,7 +28,7 @@ const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10
 const closeMs = 5_000;
 
 /** Erases the deleted records of one pair of streams. */
-export class PairErasure {
+export class PairErasure implements ShardErasure {
   readonly tombstones: TombstoneCounter;
   readonly #context: LayoutContext;
   readonly #pair: number;
@@ -32,7 +36,7 @@ export class PairErasure {
   readonly #records: Stream;
   readonly #eraser: Eraser;
   /** The content of the marker of each shard that the next run covers. */
-  readonly #pending = new Map<number, string>();
+  readonly #pendingMarkers = new Map<number, string>();
   #abortMs = Number.POSITIVE_INFINITY;
 
   constructor(context: LayoutContext, pair: number) {
@@ -46,16 +50,16 @@ export class PairErasure {
   }
 
   /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
-  async eraseAfter(shard: number, deletion: () => Promise<void>): Promise<void> {
+  async eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
-    await this.#records.append({ subject: this.#markerOf(shard), data }).catch(skipMarkerIfFull);
+    await this.#records.append({ subject: this.#markerSubject(shard), data }).catch(skipMarkerIfFull);
     await deletion();
     this.#schedule(shard, data);
   }
 
   /** Finishes an erasure that an earlier owner left unfinished. */
   resume(shard: number): void {
-    this.#records.last(this.#markerOf(shard)).then(
+    this.#records.last(this.#markerSubject(shard)).then(
       (marker) => marker && this.#schedule(shard, marker.data),
       (error: unknown) => this.#context.reporter.failed('erase', error),
     );
@@ -70,25 +74,25 @@ export class PairErasure {
     return this.#eraser.close();
   }
 
-  #markerOf(shard: number): string {
+  #markerSubject(shard: number): string {
     return shardNames(this.#context.address, shard).erasure;
   }
 
   #schedule(shard: number, marker: Uint8Array): void {
-    this.#pending.set(shard, toHex(marker));
+    this.#pendingMarkers.set(shard, toHex(marker));
     this.#eraser.schedule();
   }
 
   async #erase(): Promise<void> {
-    const covered = [...this.#pending];
+    const coveredMarkers = [...this.#pendingMarkers];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    if (covered.length > 0) await this.#moveLogs();
+    if (coveredMarkers.length > 0) await this.#moveLogs();
     await this.#compact();
-    for (const [shard, id] of covered) {
-      const marker = await this.#records.last(this.#markerOf(shard));
+    for (const [shard, id] of coveredMarkers) {
+      const marker = await this.#records.last(this.#markerSubject(shard));
       // A marker that was set during this run stays, because its record may be in one of the new files.
       if (marker !== undefined && toHex(marker.data) === id) await this.#records.remove(marker.seq);
-      if (this.#pending.get(shard) === id) this.#pending.delete(shard);
+      if (this.#pendingMarkers.get(shard) === id) this.#pendingMarkers.delete(shard);
     }
   }
 
@@ -101,12 +105,12 @@ export class PairErasure {
     const { address } = this.#context;
     const logs = this.#logs;
     const subject = `${logsOf(address, this.#pair).root}.filler`;
-    let previous = 0;
+    let previousSeq = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
       // After a purge, nats-server 2.9 would still count the filler against the account.
-      if (previous > 0) await logs.remove(previous);
-      previous = seq;
+      if (previousSeq > 0) await logs.remove(previousSeq);
+      previousSeq = seq;
       return seq;
     });
     await visitBefore(logs, filler, async (message) => {
@@ -119,7 +123,7 @@ export class PairErasure {
   async #compact(): Promise<void> {
     const { broker, address } = this.#context;
     const records = this.#records;
-    const subject = `${recordsOf(address, this.#pair).root}.filler`;
+    const subject = shardNames(address, this.#pair).filler;
     const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
     const move = async (message: StoredMessage): Promise<void> => {
       this.#checkRunning();
@@ -138,13 +142,13 @@ export class PairErasure {
     const { broker, address, clock } = this.#context;
     this.#checkRunning();
     const [name = '', shard] = subject.split('.').slice(-2);
-    const other = { cluster: address.cluster, name };
+    const logAddress = { cluster: address.cluster, name };
     const attempt = async (): Promise<void> => {
       await broker
-        .request(checkpointSubject(other, Number(shard)), new Uint8Array(), checkpointTimeoutMs)
+        .request(checkpointSubject(logAddress, Number(shard)), new Uint8Array(), checkpointTimeoutMs)
         .catch((error: unknown) => {
           if (!isBrokerFailure(error, 'unavailable')) throw error;
-          return this.#checkpointUnowned({ ...this.#context, address: other }, Number(shard));
+          return this.#checkpointUnowned(logAddress, Number(shard));
         });
       if ((await this.#logs.get(seq)) !== undefined)
         throw new BrokerError('unavailable', `the commit log ${subject} was not checkpointed`);
@@ -152,22 +156,14 @@ export class PairErasure {
     await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortMs });
   }
 
-  /** Claims the shard in the name of its previous owner, so that the next owner still learns whether that one crashed. */
-  async #checkpointUnowned(context: LayoutContext, number: number): Promise<void> {
-    const { clock, random } = context;
-    const watermarks = new Watermarks(context);
-    const endMs = clock.elapsed() + checkpointTimeoutMs;
-    const mayWrite = (): boolean => clock.elapsed() < endMs;
-    const options = { number, claimId: randomId(random), mayWrite, onLost: () => {} };
-    let shard: LogShard | undefined;
-    try {
-      shard = await LogShard.open({ ...context, watermarks }, options);
-      await shard.setOwner(shard.previousOwner);
-      await shard.load();
-      await shard.checkpoint();
-    } finally {
-      shard?.end();
-      await watermarks.close();
-    }
+  async #checkpointUnowned(address: ActorAddress, number: number): Promise<void> {
+    const { broker, clock } = this.#context;
+    const head = await readHead(this.#logs, shardNames(address, number).log);
+    // The head comes first, because a sealed log has to move too.
+    const storedShardCount = showsShardCount(head)
+      ? head.shardCount
+      : await new LayoutRegistry(broker, address, clock).storedShardCount();
+    const context = { ...this.#context, address: { ...address, storedShardCount } };
+    await checkpointUnowned(context, { number, timeoutMs: checkpointTimeoutMs });
   }
 }

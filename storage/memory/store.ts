@@ -32,7 +32,7 @@ export interface MemoryStore extends Store {
   /** Returns a copy of the current contents. */
   image(): StoreImage;
   /** Closes the store as a crash would, and returns the contents that remain on disk. */
-  crash(fate: CrashEffect): StoreImage;
+  crash(effect: CrashEffect): StoreImage;
   /** Changes the capacity without changing the contents. */
   resize(bytesMax: number): void;
 }
@@ -61,9 +61,15 @@ class MapStore implements MemoryStore {
   }
 
   get(key: string): StoreValue | undefined {
-    this.#check(key);
+    this.#checkOpen();
+    checkKey(this.#name, key);
     const entry = this.#entries.get(key);
     return entry && decodeEntry(key, entry, this.#onCorruption);
+  }
+
+  getOr(key: string, ifDamaged: StoreValue): StoreValue | undefined {
+    const value = this.get(key);
+    return value === undefined && this.#entries.has(key) ? ifDamaged : value;
   }
 
   put(key: string, value: StoreValue): void {
@@ -71,17 +77,23 @@ class MapStore implements MemoryStore {
   }
 
   putAll(entries: Readonly<Record<string, StoreValue>>): void {
+    this.writeAll(entries, []);
+  }
+
+  writeAll(entries: Readonly<Record<string, StoreValue>>, deletedKeys: readonly string[]): void {
     this.#checkOpen();
-    this.#write(
-      new Map(
-        Object.entries(entries).map(([key, value]) => [key, encodeEntry(this.#name, key, value, this.#valueBytesMax)]),
-      ),
-    );
+    const changes = new Map<string, Uint8Array | undefined>();
+    for (const key of deletedKeys) {
+      checkKey(this.#name, key);
+      changes.set(key, undefined);
+    }
+    for (const [key, value] of Object.entries(entries))
+      changes.set(key, encodeEntry(this.#name, key, value, this.#valueBytesMax));
+    this.#write(changes);
   }
 
   delete(key: string): void {
-    this.#check(key);
-    this.#write(new Map([[key, undefined]]));
+    this.writeAll({}, [key]);
   }
 
   keys(prefix: string): readonly string[] {
@@ -97,13 +109,13 @@ class MapStore implements MemoryStore {
     return new Map(this.#entries);
   }
 
-  crash(fate: CrashEffect): StoreImage {
+  crash(effect: CrashEffect): StoreImage {
     this.close();
     const image = new Map(this.#entries);
-    for (const [key, before] of this.#lastReplacedEntries) {
-      const written = image.get(key);
-      if (fate === 'tear' && written) image.set(key, written.subarray(0, written.length >> 1));
-      if (fate === 'lose') setOrDelete(image, key, before);
+    for (const [key, previousEntry] of this.#lastReplacedEntries) {
+      const newEntry = image.get(key);
+      if (effect === 'tear' && newEntry) image.set(key, newEntry.subarray(0, newEntry.length >> 1));
+      if (effect === 'lose') setOrDelete(image, key, previousEntry);
     }
     return image;
   }
@@ -114,23 +126,18 @@ class MapStore implements MemoryStore {
 
   /** An undefined entry deletes its key. */
   #write(changes: ReadonlyMap<string, Uint8Array | undefined>): void {
-    const replaced = new Map([...changes.keys()].map((key) => [key, this.#entries.get(key)]));
-    const bytes = this.#bytes + sizeOf(changes) - sizeOf(replaced);
+    const previousEntries = new Map([...changes.keys()].map((key) => [key, this.#entries.get(key)]));
+    const bytes = this.#bytes + sizeOf(changes) - sizeOf(previousEntries);
     if (bytes > this.#bytesMax && bytes > this.#bytes) {
       this.failure = new StoreError('STORE_FULL', this.#name, 'the disk is full; nothing was written');
       throw this.failure;
     }
-    if ([...changes].some(([key, entry]) => entry !== undefined || replaced.get(key) !== undefined))
+    if ([...changes].some(([key, entry]) => entry !== undefined || previousEntries.get(key) !== undefined))
       this.failure = undefined;
     for (const [key, entry] of changes) setOrDelete(this.#entries, key, entry);
     this.#bytes = bytes;
-    this.#lastReplacedEntries = replaced;
+    this.#lastReplacedEntries = previousEntries;
     this.#onWrite([...changes.keys()]);
-  }
-
-  #check(key: string): void {
-    this.#checkOpen();
-    checkKey(this.#name, key);
   }
 
   #checkOpen(): void {

@@ -1,6 +1,6 @@
 /**
  * Encodes the entries of the replicated log and applies them to this node's tables. An entry contains command names
- * (commands.ts). During a rolling upgrade from a release without named commands, it contains their SQL instead.
+ * (commands.ts). During a rolling upgrade from release 0.3 or earlier, it contains their SQL instead.
  */
 import { decode, encode } from 'cbor-x';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -39,22 +39,22 @@ export class LogEntries {
 
   /** @throws StoreError if the SQL is not a known command */
   commandOf(sql: string, cells: readonly SqlValue[]): SqlCommand {
-    return this.#registry?.ofSql(sql, cells) ?? { name: '', sql, cells };
+    return this.#registry?.findBySql(sql, cells) ?? { name: '', sql, cells };
   }
 
   /** Runs a command. Its deferred check, if any, is added to `checks`. */
   run(command: SqlCommand, checks: (() => void)[]): number {
-    const { own } = this.#options;
-    const check = this.#registry?.check(command, own);
+    const { own: localTables } = this.#options;
+    const check = this.#registry?.check(command, localTables);
     if (check !== undefined) checks.push(check);
-    return own.change(command.sql, ...command.cells);
+    return localTables.change(command.sql, ...command.cells);
   }
 
   encode(changes: readonly SqlCommand[]): Uint8Array {
     const { areKnown, version } = this.#options;
     const usesCommands = this.#registry !== undefined && (this.#hasSwitchedToCommands() || areKnown?.() === true);
-    const written = changes.map(({ cells, name, sql }): Change => [usesCommands ? name : sql, cells]);
-    return encode([usesCommands ? version + 1 : version, written]) as Uint8Array;
+    const encodedChanges = changes.map(({ cells, name, sql }): Change => [usesCommands ? name : sql, cells]);
+    return encode([usesCommands ? version + 1 : version, encodedChanges]) as Uint8Array;
   }
 
   /**
@@ -63,23 +63,24 @@ export class LogEntries {
    * @throws StoreError if a newer version wrote the entry, or if the disk fails
    */
   apply(bytes: Uint8Array): IsochronError | undefined {
-    const { onRefused, own, version } = this.#options;
+    const { onRefused, own: localTables, version } = this.#options;
     const entry = this.#decode(bytes);
     let rejection: IsochronError | undefined;
-    own.change('SAVEPOINT entry');
+    localTables.change('SAVEPOINT entry');
     try {
       const checks: (() => void)[] = [];
       for (const command of this.#resolveCommands(entry)) this.run(command, checks);
       for (const check of checks) check();
       // Write the marker after the commands, so that none of them can remove it.
-      if (entry[0] > version) own.change('INSERT INTO meta VALUES (?, ?) ON CONFLICT DO NOTHING', commandsMarker, 1);
+      if (entry[0] > version)
+        localTables.change('INSERT INTO meta VALUES (?, ?) ON CONFLICT DO NOTHING', commandsMarker, 1);
     } catch (error) {
       if (this.#registry === undefined || !(error instanceof IsochronError) || isDiskError(error)) throw error;
-      own.change('ROLLBACK TO entry');
+      localTables.change('ROLLBACK TO entry');
       onRefused?.(error.message);
       rejection = error;
     }
-    own.change('RELEASE entry');
+    localTables.change('RELEASE entry');
     return rejection;
   }
 
@@ -93,16 +94,16 @@ export class LogEntries {
   #resolveCommands([version, changes]: VersionedChanges): readonly SqlCommand[] {
     const registry = this.#registry;
     if (registry === undefined) return changes.map(([sql, cells]) => ({ name: '', sql, cells }));
-    if (version > this.#options.version) return changes.map(([name, cells]) => registry.named(name, cells));
+    if (version > this.#options.version) return changes.map(([name, cells]) => registry.findByName(name, cells));
     if (this.#hasSwitchedToCommands() && changes.length > 0)
       throw new StoreError(
         'STORE_INVALID',
         'the log',
         'an entry contains raw SQL, although all nodes support named commands',
       );
-    // SQL entries come from earlier releases, which validated them before writing. They lack the data for the current
+    // SQL entries come from releases up to 0.3, which validated them before writing. They lack the data for the current
     // checks.
-    return changes.map(([sql, cells]) => ({ ...registry.ofSql(sql, cells), name: '' }));
+    return changes.map(([sql, cells]) => ({ ...registry.findBySql(sql, cells), name: '' }));
   }
 
   #hasSwitchedToCommands(): boolean {

@@ -34,7 +34,7 @@ import { decodeValue, encodeValue, stateDepth } from '../state/values.ts';
 import type { HangWatchdog } from './hangWatch.ts';
 import { PendingReply } from './pendingReply.ts';
 import { planRecovery, type Recovery } from './recovery.ts';
-import { encodeView } from './remoteViews.ts';
+import { encodeSavedView, encodeView } from './remoteViews.ts';
 import { retentionOf } from './retention.ts';
 import { StoredMachine } from './storedMachine.ts';
 
@@ -127,11 +127,11 @@ export class KeyedMachine implements Runner, UnitHooks {
       startMachine: () => this.#start(),
       onAdmitted: () => scheduleStart(0),
     });
-    const hung = partition.hungDispatch;
-    this.#hungAtStart = !this.record.exists && hung?.token === token && hung.eventId === '';
+    const hungDispatch = partition.hungDispatch;
+    this.#hungAtStart = !this.record.exists && hungDispatch?.token === token && hungDispatch.eventId === '';
   }
 
-  /** @throws StateWaitsError if this process cannot read the stored state */
+  /** @throws UnreadableRecordError if this process cannot read the stored state */
   prepare(batch?: Batch): Awaitable<void> {
     const restartsJob = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.done !== undefined;
     if (restartsJob && this.view().tags.has(restartableTag)) this.delete(false);
@@ -156,12 +156,14 @@ export class KeyedMachine implements Runner, UnitHooks {
   dispatch(event: AnyEventObject, id: string, wantsResult = false): DispatchResult {
     if (!wantsResult) return this.#dispatch(event, id, undefined);
     const reply = new PendingReply(this.#options.host.definition, event);
-    const dispatched = this.#dispatch(event, id, reply);
-    if (dispatched.outcome === 'stopped') this.#refuseAfterEnd(reply);
-    const outcome = reply.isRefused && dispatched.outcome !== 'stopped' ? false : dispatched.outcome;
+    const previousVersion = this.record.version;
+    const dispatchResult = this.#dispatch(event, id, reply);
+    if (dispatchResult.outcome === 'stopped') this.#refuseAfterEnd(reply);
+    const outcome = reply.isRefused && dispatchResult.outcome !== 'stopped' ? false : dispatchResult.outcome;
     const isRunning = this.#instance !== undefined || this.record.done !== undefined;
-    const view = isRunning && (outcome === true || this.record.exists) ? this.encodedView() : undefined;
-    return { outcome, error: dispatched.error, result: { reply: reply.data, view } };
+    const hasView = isRunning && (outcome === true || this.record.exists);
+    const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
+    return { outcome, error: dispatchResult.error, result: { reply: reply.data, view } };
   }
 
   #refuseAfterEnd(reply: PendingReply): void {
@@ -207,21 +209,27 @@ export class KeyedMachine implements Runner, UnitHooks {
     return instance.look();
   }
 
-  encodedView(): unknown {
-    return encodeView(this.view(), this.#options.host.definition, this.record.version);
+  /** @param isJustSaved whether the context cannot have been changed in place since it was saved */
+  encodedView(isJustSaved = false): unknown {
+    const view = this.view();
+    const { version } = this.record;
+    const context = isJustSaved ? this.stored.findEncodedContext(view.context) : undefined;
+    return context === undefined
+      ? encodeView(view, this.#options.host.definition, version)
+      : encodeSavedView(view, context, version);
   }
 
   /** Deletes the actor's state, so that the next event starts it from scratch. */
   delete(erases: boolean): void {
     const { host, id, partition } = this.#options;
     this.kill();
-    this.record = this.record.deleted(erases);
+    this.record = this.record.createSuccessor(erases);
     this.stored = new StoredMachine(this.record, host.definition, id, partition.clock);
     this.#consecutiveFailures = 0;
     this.#input = undefined;
   }
 
-  /** Returns undefined if the start fails. @throws StateWaitsError if this process cannot read the stored state */
+  /** Returns undefined if the start fails. @throws UnreadableRecordError if this process cannot read the stored state */
   #start(): Instance | undefined {
     const { record } = this;
     const { host, id, partition } = this.#options;
@@ -240,7 +248,7 @@ export class KeyedMachine implements Runner, UnitHooks {
       clock: partition.clock,
       store: this.stored.store,
       observerOf: () => record.history?.observe,
-      holders: host.hangWatch.around(host.world.holders, token, () => this.#currentDispatch),
+      holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
     };
     try {
       const input = this.#input ?? this.stored.input;
@@ -254,13 +262,14 @@ export class KeyedMachine implements Runner, UnitHooks {
         storesResult: (view) => this.#storeResult(view),
       });
       this.#instance = instance;
-      const [version, restored] = [record.version, record.store.encodedState];
+      const version = record.version;
+      const restoredState = record.store.encodedState;
       instance.start();
       // A restored machine saves its state again, which is no new version if nothing has changed.
       if (
-        restored !== undefined &&
+        restoredState !== undefined &&
         record.done === undefined &&
-        compareBytes(restored, record.store.encodedState ?? restored) === 0
+        compareBytes(restoredState, record.store.encodedState ?? restoredState) === 0
       )
         record.version = version;
       if (this.#instance === instance) record.history?.recordStart(instance.look());
@@ -300,11 +309,11 @@ export class KeyedMachine implements Runner, UnitHooks {
 
   dispatched(): void {
     this.record.history?.recordSuccess();
-    this.record.dispatched();
+    this.record.acceptDispatch();
   }
 
   discarded(): void {
-    this.record.discarded();
+    this.record.discardDispatch();
     this.record.history?.recordFailure();
   }
 
@@ -371,14 +380,15 @@ export class KeyedMachine implements Runner, UnitHooks {
    * the stored state, so its key is random and is committed before the task receives it.
    */
   async #idempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
-    const current = this.#currentDispatch;
-    if (task === undefined && current !== undefined) return `${current.id}.${++current.keys}`;
+    const dispatch = this.#currentDispatch;
+    if (task === undefined && dispatch !== undefined) return `${dispatch.id}.${++dispatch.keys}`;
     const { host, activation } = this.#options;
     const { stored } = this;
-    const known =
+    const storedKey =
       task !== undefined && (isResumed || task === this.#keyPendingFor) ? stored.idempotencyKeys[task] : undefined;
-    const key = known ?? randomId(host.world.random);
-    if (task !== undefined && known === undefined) stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
+    const key = storedKey ?? randomId(host.world.random);
+    if (task !== undefined && storedKey === undefined)
+      stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
     this.#keyPendingFor = task;
     // The machine may be in the middle of a dispatch that no task of the activation has started.
     await Promise.resolve();

@@ -3,6 +3,7 @@
 import { expect, test } from 'vitest';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
+import { checkpointedMs } from '../../support/durable/brokerScenario.ts';
 import { counter } from '../../support/durable/counter.ts';
 import { createDeployment, takeoverMs } from '../../support/durable/deployment.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
@@ -18,7 +19,7 @@ test.each(layouts)('forget works in the %s layout without any free byte or balla
   await settle(selectLayout(layout, connect(), { cluster: 'local', name: 'counter' }));
   const first = await start([keyed(counter)]);
   for (const key of [...keys, 'kept']) await settle(first.system.actor(counter, key).send(note));
-  await clock.advance(6_000);
+  await clock.advance(checkpointedMs);
   first.kill();
   server.log('KV_isochron-local-actors').purge('$KV.*.=ballast.*', Number.POSITIVE_INFINITY);
   server.faults.accountBytesMax = server.usedBytes - 5_000;

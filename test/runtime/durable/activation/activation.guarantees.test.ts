@@ -7,10 +7,12 @@ import { Activation, type Runner } from '../../../../runtime/durable/activation/
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
 import type { Batch } from '../../../../runtime/durable/activation/batch.ts';
 import type { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
-import { RequestTable, syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
+import { syntheticSenderId } from '../../../../runtime/durable/activation/outcomes.ts';
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
+import { RequestTable } from '../../../../runtime/durable/activation/requests/requestTable.ts';
 import { SenderSweep } from '../../../../runtime/durable/activation/senderSweep.ts';
 import type { KeyedRecord } from '../../../../runtime/durable/record.ts';
+import { toKeyedRecord } from '../../../../runtime/durable/record.ts';
 import type { Ownership } from '../../../../storage/actorStorage.ts';
 import { deferred } from '../../../../timing/promises.ts';
 import { counter } from '../../../support/durable/counter.ts';
@@ -35,11 +37,11 @@ const createRunner = (record: ActorRecord, dispatched: string[], dueMs: number |
     void record.outbox.reach(() => '').send('receiver', event);
     if (event.type === 'poison') return new Promise(() => {});
     if (event.type === 'crash') {
-      record.discarded();
+      record.discardDispatch();
       return { outcome: 'crashed' };
     }
     record.store.put(record.stateKey, event.type);
-    record.dispatched();
+    record.acceptDispatch();
     return { outcome: true };
   },
 });
@@ -74,8 +76,9 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
     ownership,
     load: () => createRunner(new ActorRecord(activation.recordOptions('a'), disk.record), dispatched, timerDueMs),
     write: async ({ record }, { dueMs }) => {
+      const stored = record && toKeyedRecord(record);
       await disk.ready;
-      Object.assign(disk, { record, dueMs });
+      Object.assign(disk, { record: stored, dueMs });
     },
     onFailure: () => {},
   });
@@ -193,8 +196,8 @@ describe('deduplication after a restart', () => {
   test('the outcomes of the last 1,000 requests are remembered', () => {
     const table = new RequestTable();
     const senders = Array.from({ length: 1_001 }, (_, index) => syntheticSenderId('request', String(index)));
-    for (const sender of senders) table.note(sender, 'crashed');
-    const reloaded = new RequestTable(table.image(), table.detailsImage());
+    for (const sender of senders) table.add(sender, 'crashed');
+    const reloaded = new RequestTable(table.toInline());
     expect(senders.slice(0, 2).map((sender) => reloaded.outcomeOf(sender))).toEqual([undefined, 'crashed']);
   });
 
