@@ -92,16 +92,16 @@ const msPerSecond = 1_000;
 export const createSuspendMeter = ({
   wall,
   monotonic,
-  uptime: up,
+  uptime: readUptime,
 }: TimeSources): ((monotonicMs?: number) => number) => {
-  const uptimeOffsetMs = up() - monotonic();
+  const uptimeOffsetMs = readUptime() - monotonic();
   let wallOffsetMs = wall() - monotonic();
   let sleptMs = 0;
   return (monotonicMs = monotonic()) => {
-    const now = wall() - monotonicMs;
-    if (Math.abs(now - wallOffsetMs) < suspendMsMin) return sleptMs;
-    wallOffsetMs = now;
-    const suspendedMs = up() - monotonic() - uptimeOffsetMs;
+    const currentOffsetMs = wall() - monotonicMs;
+    if (Math.abs(currentOffsetMs - wallOffsetMs) < suspendMsMin) return sleptMs;
+    wallOffsetMs = currentOffsetMs;
+    const suspendedMs = readUptime() - monotonic() - uptimeOffsetMs;
     if (suspendedMs - sleptMs >= suspendMsMin) sleptMs = suspendedMs;
     return sleptMs;
   };

@@ -4,7 +4,8 @@
  * afterwards.
  */
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
-import type { Clock, Timer } from '../../timing/clock.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { busyAfterMs } from '../watchdog/activityBoard.ts';
 import type { Log } from '../world/world.ts';
 
@@ -31,18 +32,18 @@ export interface LoopLagMeter {
 export const measureLoopLag = (clock: Clock): LoopLagMeter => {
   const histogram = monitorEventLoopDelay({ resolution: resolutionMs });
   histogram.enable();
-  let before = lagOf(histogram);
+  let previousLag = lagOf(histogram);
   let sinceMs = clock.elapsed();
   const rotateWindow = (): void => {
     if (clock.elapsed() - sinceMs < windowMs) return;
-    before = lagOf(histogram);
+    previousLag = lagOf(histogram);
     sinceMs = clock.elapsed();
     histogram.reset();
   };
   return {
     read: () => {
-      const now = lagOf(histogram);
-      const lag = worstOf(before, now);
+      const currentLag = lagOf(histogram);
+      const lag = worstOf(previousLag, currentLag);
       rotateWindow();
       return lag;
     },
@@ -59,19 +60,18 @@ const idleTimeoutMs = 60_000;
  */
 export const measureLagOnDemand = (clock: Clock): { read(): number | undefined; close(): void } => {
   let meter: LoopLagMeter | undefined;
-  let idleTimer: Timer | undefined;
+  const idleTimer = new Timeout(clock);
   const close = (): void => {
-    if (idleTimer !== undefined) clock.cancel(idleTimer);
+    idleTimer.cancel();
     meter?.close();
     meter = undefined;
   };
   return {
     read: () => {
-      const known = meter;
+      const runningMeter = meter;
       meter ??= measureLoopLag(clock);
-      if (idleTimer !== undefined) clock.cancel(idleTimer);
-      idleTimer = clock.after(idleTimeoutMs, close);
-      return known && Math.round(known.read().p99);
+      idleTimer.start(idleTimeoutMs, close);
+      return runningMeter && Math.round(runningMeter.read().p99);
     },
     close,
   };
@@ -129,8 +129,8 @@ export class SlowDispatchMonitor {
     return this.#clock.elapsed() - this.#attributedMs;
   }
 
-  ends(beganMs: number, actor: string, state: string, event: { readonly type: string } | undefined): void {
-    const lateMs = this.#clock.elapsed() - this.#attributedMs - beganMs;
+  ends(startMs: number, actor: string, state: string, event: { readonly type: string } | undefined): void {
+    const lateMs = this.#clock.elapsed() - this.#attributedMs - startMs;
     if (lateMs <= busyAfterMs) return;
     this.#attributedMs += lateMs;
     const logFields = { actor, state, event: event?.type ?? '' };

@@ -18,9 +18,9 @@ export interface CallbackOwner {
   /** Whether the node was killed, so that none of its callbacks run. */
   readonly isHalted: boolean;
   /** Collects overdue callbacks while the node's event loop is blocked. Otherwise it is undefined. */
-  readonly late: ClockCallback[] | undefined;
+  readonly overdueCallbacks: ClockCallback[] | undefined;
   /** The number of pending timers. */
-  waiting: number;
+  pendingTimers: number;
 }
 
 export interface ClockCallback {
@@ -48,7 +48,7 @@ export class VirtualTimer implements QueuedTimer, ClockCallback {
 }
 
 /** The owner of the timeline's own timers. */
-const timelineOwner: CallbackOwner = { isHalted: false, late: undefined, waiting: 0 };
+const timelineOwner: CallbackOwner = { isHalted: false, overdueCallbacks: undefined, pendingTimers: 0 };
 
 const runGuarded = (run: () => void, onThrow: ThrowHandler): void => {
   try {
@@ -89,7 +89,7 @@ export class TimeLine {
     const timer = new VirtualTimer(dueMs, this.#insertionCount++, owner, run);
     if (owner.isHalted) return timer;
     this.timers.add(timer);
-    owner.waiting++;
+    owner.pendingTimers++;
     this.#scheduleStep();
     return timer;
   }
@@ -106,12 +106,12 @@ export class TimeLine {
   }
 
   /** Removes and returns all of a clock's timers, so that they can be put back later. */
-  lift(owner: CallbackOwner): readonly VirtualTimer[] {
+  takeTimers(owner: CallbackOwner): readonly VirtualTimer[] {
     return this.timers.removeWhere((timer) => timer.owner === owner);
   }
 
   putBack(timer: VirtualTimer): void {
-    if (timer.isCancelled) timer.owner.waiting--;
+    if (timer.isCancelled) timer.owner.pendingTimers--;
     else this.timers.add(timer);
   }
 
@@ -144,10 +144,10 @@ export class TimeLine {
 
   /** Calls `run` once nobody has advanced the time for `realMs` real milliseconds. Returns a function that cancels. */
   whenStalled(realMs: number, run: () => void): () => void {
-    let seen = this.#advanceCount;
+    let lastAdvanceCount = this.#advanceCount;
     const timer = setInterval(() => {
-      const isStalled = seen === this.#advanceCount && !this.#isAdvancing;
-      seen = this.#advanceCount;
+      const isStalled = lastAdvanceCount === this.#advanceCount && !this.#isAdvancing;
+      lastAdvanceCount = this.#advanceCount;
       if (!isStalled) return;
       clearInterval(timer);
       run();
@@ -156,8 +156,8 @@ export class TimeLine {
   }
 
   /** Queues overdue callbacks, in order, ahead of everything else. */
-  resume(calls: readonly ClockCallback[]): void {
-    this.#immediateCallbacks = [...calls, ...this.#immediateCallbacks];
+  resume(callbacks: readonly ClockCallback[]): void {
+    this.#immediateCallbacks = [...callbacks, ...this.#immediateCallbacks];
   }
 
   moveSync(untilMs: number): void {
@@ -185,7 +185,7 @@ export class TimeLine {
 
   #removeTimer(timer: VirtualTimer): void {
     this.timers.remove(timer);
-    timer.owner.waiting--;
+    timer.owner.pendingTimers--;
   }
 
   #beginAdvance(): void {
@@ -223,30 +223,31 @@ export class TimeLine {
 
   #runImmediateCallbacks(): void {
     while (this.#immediateCallbacks.length > 0) {
-      const calls = this.#immediateCallbacks;
+      const callbacks = this.#immediateCallbacks;
       this.#immediateCallbacks = [];
-      this.#runAll(calls);
+      this.#runAll(callbacks);
     }
   }
 
   /** Runs the callbacks in order. If one throws, the remaining callbacks stay in the queue. */
-  #runAll(calls: ClockCallback[]): void {
-    let done = 0;
+  #runAll(callbacks: ClockCallback[]): void {
+    let startedCount = 0;
     try {
-      for (const call of calls) {
-        done++;
-        this.#call(call);
+      for (const callback of callbacks) {
+        startedCount++;
+        this.#call(callback);
       }
     } finally {
-      if (done < calls.length) this.#immediateCallbacks = [...calls.slice(done), ...this.#immediateCallbacks];
+      if (startedCount < callbacks.length)
+        this.#immediateCallbacks = [...callbacks.slice(startedCount), ...this.#immediateCallbacks];
     }
   }
 
-  #call(call: ClockCallback): void {
-    const { owner, scope, run } = call;
-    if (owner.isHalted || call.isCancelled) return;
-    if (owner.late !== undefined) {
-      owner.late.push(call);
+  #call(callback: ClockCallback): void {
+    const { owner, scope, run } = callback;
+    if (owner.isHalted || callback.isCancelled) return;
+    if (owner.overdueCallbacks !== undefined) {
+      owner.overdueCallbacks.push(callback);
       return;
     }
     if (++this.#callbacksThisInstant > callbacksPerInstantMax) {
@@ -274,8 +275,8 @@ const isBefore = (a: QueuedTimer, b: QueuedTimer): boolean =>
   a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.order < b.order);
 
 /**
- * An indexed binary heap of timers, ordered by due time and then by insertion. Cancelling a timer removes it in O(log
- * n).
+ * An indexed binary heap of timers, ordered by due time and then by insertion. Cancelling a timer removes it in
+ * O(log n).
  */
 export class TimerQueue<T extends QueuedTimer> {
   readonly #heap: T[] = [];
@@ -313,9 +314,9 @@ export class TimerQueue<T extends QueuedTimer> {
 
   /** Removes every timer that `matches` and returns them by due time. */
   removeWhere(matches: (timer: T) => boolean): readonly T[] {
-    const found = this.#heap.filter(matches).sort((a, b) => (isBefore(a, b) ? -1 : 1));
-    for (const timer of found) this.remove(timer);
-    return found;
+    const matchingTimers = this.#heap.filter(matches).sort((a, b) => (isBefore(a, b) ? -1 : 1));
+    for (const timer of matchingTimers) this.remove(timer);
+    return matchingTimers;
   }
 
   #put(timer: T, heapIndex: number): void {

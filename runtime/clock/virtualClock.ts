@@ -45,9 +45,9 @@ export interface NodeClock extends Clock {
 interface Pause {
   readonly startMs: number;
   /** The stopped timers of a suspended machine, or undefined if only its event loop is blocked. */
-  readonly asleep: readonly VirtualTimer[] | undefined;
-  readonly late: ClockCallback[];
-  readonly arrived: ClockCallback[];
+  readonly suspendedTimers: readonly VirtualTimer[] | undefined;
+  readonly overdueCallbacks: ClockCallback[];
+  readonly queuedInput: ClockCallback[];
   endMs: number;
 }
 
@@ -59,11 +59,11 @@ class LocalClock implements NodeClock, CallbackOwner {
   #pause: Pause | undefined;
   isHalted = false;
   /** The number of pending timers, maintained by the timeline. */
-  waiting = 0;
+  pendingTimers = 0;
 
-  constructor(line: TimeLine, wallMs: number, driftPpm: number) {
-    this.#timeline = line;
-    this.#originMs = line.elapsedMs;
+  constructor(timeline: TimeLine, wallMs: number, driftPpm: number) {
+    this.#timeline = timeline;
+    this.#originMs = timeline.elapsedMs;
     this.#rate = 1 + driftPpm / 1e6;
     this.#wallAtOriginMs = wallMs;
   }
@@ -105,35 +105,35 @@ class LocalClock implements NodeClock, CallbackOwner {
   }
 
   suspend(forMs: number): void {
-    this.#beginPause(forMs, () => this.#timeline.lift(this));
+    this.#beginPause(forMs, () => this.#timeline.takeTimers(this));
   }
 
   whenAwake(run: () => void): void {
     if (this.#pause === undefined) run();
-    else this.#pause.arrived.push(createCallback(this, run));
+    else this.#pause.queuedInput.push(createCallback(this, run));
   }
 
-  get late(): ClockCallback[] | undefined {
-    return this.#pause?.late;
+  get overdueCallbacks(): ClockCallback[] | undefined {
+    return this.#pause?.overdueCallbacks;
   }
 
   pending(): number {
-    return this.waiting;
+    return this.pendingTimers;
   }
 
   halt(): void {
     this.isHalted = true;
-    this.#timeline.lift(this);
+    this.#timeline.takeTimers(this);
     this.#pause = undefined;
-    this.waiting = 0;
+    this.pendingTimers = 0;
   }
 
-  #beginPause(forMs: number, lift: () => readonly VirtualTimer[] | undefined): void {
+  #beginPause(forMs: number, suspendTimers: () => readonly VirtualTimer[] | undefined): void {
     checkDelay(forMs);
     if (this.isHalted) return;
     const startMs = this.#timeline.elapsedMs;
     const endMs = startMs + forMs;
-    this.#pause ??= { startMs, endMs, asleep: lift(), late: [], arrived: [] };
+    this.#pause ??= { startMs, endMs, suspendedTimers: suspendTimers(), overdueCallbacks: [], queuedInput: [] };
     const pause = this.#pause;
     pause.endMs = Math.max(pause.endMs, endMs);
     this.#timeline.at(endMs, () => {
@@ -141,24 +141,24 @@ class LocalClock implements NodeClock, CallbackOwner {
     });
   }
 
-  #endPause({ startMs, asleep, late, arrived }: Pause): void {
+  #endPause({ startMs, suspendedTimers, overdueCallbacks, queuedInput }: Pause): void {
     this.#pause = undefined;
-    for (const timer of asleep ?? []) {
+    for (const timer of suspendedTimers ?? []) {
       timer.dueMs += this.#timeline.elapsedMs - startMs;
       this.#timeline.putBack(timer);
     }
-    this.#timeline.resume([...late, ...arrived]);
+    this.#timeline.resume([...overdueCallbacks, ...queuedInput]);
   }
 
-  #elapsedAt(lineMs: number): number {
-    return (lineMs - this.#originMs) * this.#rate;
+  #elapsedAt(timelineMs: number): number {
+    return (timelineMs - this.#originMs) * this.#rate;
   }
 
   /** Converts a local delay to a due time on the timeline, rounding so that the timer never fires early. */
   #dueMs(delayMs: number): number {
-    const lineMs = this.#timeline.elapsedMs;
+    const timelineMs = this.#timeline.elapsedMs;
     const localMs = this.elapsed() + delayMs;
-    let dueMs = lineMs + delayMs / this.#rate;
+    let dueMs = timelineMs + delayMs / this.#rate;
     while (this.#elapsedAt(dueMs) < localMs) dueMs += Math.max(dueMs * Number.EPSILON, Number.MIN_VALUE);
     return dueMs;
   }
@@ -227,9 +227,9 @@ export interface VirtualClock extends NodeClock {
 class TimelineClock extends LocalClock implements VirtualClock {
   readonly #timeline: TimeLine;
 
-  constructor(line: TimeLine, startMs: number) {
-    super(line, startMs, 0);
-    this.#timeline = line;
+  constructor(timeline: TimeLine, startMs: number) {
+    super(timeline, startMs, 0);
+    this.#timeline = timeline;
   }
 
   async advance(byMs: number): Promise<void> {

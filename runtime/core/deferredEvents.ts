@@ -16,7 +16,7 @@ const markedAttemptsMax = 2;
 
 interface DeferredEvent {
   readonly event: AnyEventObject;
-  /** It is undefined if the event exists only in memory. */
+  /** The encoded event, or undefined if it exists only in memory. */
   readonly stored: StoreValue | undefined;
   /** How often earlier incarnations have marked it as begun. It is undefined if this incarnation deferred it. */
   readonly attempts?: number;
@@ -69,7 +69,7 @@ export class DeferredEvents {
     if (this.size >= deferredEventsMax) return false;
     const stored = this.#durable !== undefined && isStorable(event) ? encodeState({ event }) : undefined;
     const entries = [...this.#entries, { event, stored }];
-    if (stored !== undefined && this.#durable?.saveDeferred(storedOf(entries))) {
+    if (stored !== undefined && this.#durable?.saveDeferred(encodedEvents(entries))) {
       this.#entries = entries;
       return true;
     }
@@ -91,7 +91,7 @@ export class DeferredEvents {
       if (next === undefined) return;
       this.#markAttempt(next);
       this.#entries = this.#entries.filter((entry) => entry !== next);
-      this.#durable?.stageDeferred(storedOf(this.#entries));
+      this.#durable?.stageDeferred(encodedEvents(this.#entries));
       // Without a transaction, the event is removed first, so that its actions run at most once.
       if (!this.#isTransactional) this.#durable?.flushDeferred();
       this.replaying = next.event;
@@ -101,11 +101,13 @@ export class DeferredEvents {
     }
   }
 
-  /** A restored event may be what ended the thread or process of the previous incarnation. */
+  /** Counts the attempt in the store first, because a restored event may have killed the previous thread or process. */
   #markAttempt(entry: DeferredEvent): void {
     if (!this.#isTransactional || entry.attempts === undefined) return;
     const marked = { ...entry, stored: encodeState({ event: entry.event, attempts: entry.attempts + 1 }) };
-    this.#durable?.saveDeferred(storedOf(this.#entries.map((other) => (other === entry ? marked : other))));
+    this.#durable?.saveDeferred(
+      encodedEvents(this.#entries.map((candidate) => (candidate === entry ? marked : candidate))),
+    );
   }
 
   /** Removes and returns the events whose handlers have repeatedly ended their thread or process. */
@@ -113,7 +115,7 @@ export class DeferredEvents {
     const poison = this.#entries.filter(({ attempts = 0 }) => attempts >= markedAttemptsMax);
     if (poison.length === 0) return [];
     this.#entries = this.#entries.filter((entry) => !poison.includes(entry));
-    this.#durable?.saveDeferred(storedOf(this.#entries));
+    this.#durable?.saveDeferred(encodedEvents(this.#entries));
     return poison.map(({ event }) => event);
   }
 
@@ -122,18 +124,18 @@ export class DeferredEvents {
    * @param keepsStored whether the stored events stay for a later incarnation
    */
   close(keepsStored: boolean): readonly AnyEventObject[] {
-    const returned = this.#entries.filter(({ stored }) => !keepsStored || stored === undefined);
+    const unstoredEntries = this.#entries.filter(({ stored }) => !keepsStored || stored === undefined);
     this.#entries = [];
     if (keepsStored) this.#durable?.flushDeferred();
     else this.#durable?.forgetDeferred();
-    return returned.map(({ event }) => event);
+    return unstoredEntries.map(({ event }) => event);
   }
 }
 
-const storedOf = (entries: readonly DeferredEvent[]): readonly StoreValue[] =>
+const encodedEvents = (entries: readonly DeferredEvent[]): readonly StoreValue[] =>
   entries.map(({ stored }) => stored).filter((stored) => stored !== undefined);
 
-/** Decoding changes its argument, which will be stored again. */
+/** Decodes a copy, because `decodeState` mutates its argument and the original will be stored again. */
 const decodeEntry = (stored: StoreValue): DeferredEvent => {
   const { event, attempts = 0 } = decodeState(structuredClone(stored)) as unknown as DeferredEvent;
   return { event, stored, attempts };

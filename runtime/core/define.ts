@@ -415,11 +415,11 @@ const placeholderNames = (parts: Record<string, unknown>, ...kinds: readonly Pla
 const placeholderCache = new WeakMap<AnyStateMachine, Placeholders>();
 
 export const placeholdersOf = (machine: AnyStateMachine): Placeholders => {
-  const known = placeholderCache.get(machine);
-  if (known !== undefined) return known;
-  const found = findPlaceholders(machine);
-  placeholderCache.set(machine, found);
-  return found;
+  const cachedPlaceholders = placeholderCache.get(machine);
+  if (cachedPlaceholders !== undefined) return cachedPlaceholders;
+  const placeholders = findPlaceholders(machine);
+  placeholderCache.set(machine, placeholders);
+  return placeholders;
 };
 
 const findPlaceholders = (machine: AnyStateMachine): Placeholders => {
@@ -459,9 +459,9 @@ const checkDefinition = (definition: AnyDefinition): void => {
   if (fault !== undefined) throw new DefinitionError(definition.name, 'machine', fault);
   const isKnown = (type: string): boolean => hasEventType(definition.machine, type);
   for (const field of ['operable', 'defers'] as const) {
-    const unknown = definition[field]?.find((type) => !isKnown(type));
-    if (unknown !== undefined)
-      throw new DefinitionError(definition.name, field, `'${unknown}' is not an event of its machine`);
+    const unknownType = definition[field]?.find((type) => !isKnown(type));
+    if (unknownType !== undefined)
+      throw new DefinitionError(definition.name, field, `'${unknownType}' is not an event of its machine`);
   }
   for (const field of ['replies', 'errors'] as const)
     for (const [type, compute] of Object.entries(definition[field] ?? {})) {

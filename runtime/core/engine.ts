@@ -114,25 +114,25 @@ export class Engine {
   /** Whether a task that starts now continues a stored one. */
   isResuming = false;
   /** Events queued while the engine is paused. */
-  #queued: Parameters<Relay>[] | undefined;
+  #pausedEvents: Parameters<Relay>[] | undefined;
   #relay: Relay | undefined;
   #state: MachineState | undefined;
   #emitSubscription: Subscription | undefined;
 
   /**
    * Creates the actor without starting it. An error from the machine's context factory surfaces in `start()`.
-   * @param provided the result of `withBoundEffects`
+   * @param machine the result of `withBoundEffects`
    * @throws UnrestorableError if the machine does not have the state to be restored
    */
-  constructor(provided: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: StateToRestore) {
+  constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: StateToRestore) {
     this.#host = host;
     this.#clock = clock;
-    this.#actor = createActor(provided, {
+    this.#actor = createActor(machine, {
       clock,
       // Omit unused options. XState copies them, and each extra field costs one V8 hidden class per actor.
       ...(input !== undefined && { input }),
       ...(host.inspect !== undefined && { inspect: host.inspect }),
-      ...(restoring !== undefined && { snapshot: rootSnapshotOf(provided, restoring.state) }),
+      ...(restoring !== undefined && { snapshot: rootSnapshotOf(machine, restoring.state) }),
     });
     (this.#actor.system as HostedSystem)[hostSymbol] = host;
     trackActors(this.#actor);
@@ -147,7 +147,7 @@ export class Engine {
   }
 
   #installInterceptor(): void {
-    this.#relay ??= interceptEvents(this.#actor, (...relayed) => this.#onInterceptedEvent(...relayed));
+    this.#relay ??= interceptEvents(this.#actor, (...relayArgs) => this.#onInterceptedEvent(...relayArgs));
   }
 
   /**
@@ -155,10 +155,10 @@ export class Engine {
    * is needed because an event to a child can change the state without reaching the root, and one event can pass
    * through several actors.
    */
-  #onInterceptedEvent(...relayed: Parameters<Relay>): void {
-    const [source, target, event] = relayed;
-    if (this.#queued !== undefined) this.#queued.push(relayed);
-    else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayed));
+  #onInterceptedEvent(...relayArgs: Parameters<Relay>): void {
+    const [source, target, event] = relayArgs;
+    if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
+    else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayArgs));
     else {
       this.cause ??= { source, target, event };
       if (source === target && isOrphanedTimer(target, event)) this.#host.orphaned(event);
@@ -201,10 +201,10 @@ export class Engine {
     this.isResuming = outer;
   }
 
-  /** No task may start while the engine is paused. */
+  /** Runs a step after a delay. It is postponed while the engine is paused, because no task may start then. */
   #stepAfter(delayMs: number, cause: DispatchCause | undefined, isResuming: boolean, run: () => void): void {
     this.#clock.after(delayMs, () => {
-      if (this.#queued === undefined) this.#step(cause, isResuming, run);
+      if (this.#pausedEvents === undefined) this.#step(cause, isResuming, run);
       else this.#stepAfter(pausedPollMs, cause, isResuming, run);
     });
   }
@@ -247,10 +247,10 @@ export class Engine {
   }
 
   /** Enables or disables the forwarding of emitted events to the host. */
-  listen(on: boolean): void {
-    if (on === (this.#emitSubscription !== undefined)) return;
+  listen(isEnabled: boolean): void {
+    if (isEnabled === (this.#emitSubscription !== undefined)) return;
     this.#emitSubscription?.unsubscribe();
-    this.#emitSubscription = on
+    this.#emitSubscription = isEnabled
       ? this.#actor.on('*', (event) => this.#host.observe(event, this.view(), [], true))
       : undefined;
   }
@@ -304,14 +304,14 @@ export class Engine {
 
   /** Queues all events for the machine and its children until the returned function is called. */
   pause(): () => void {
-    const held: Parameters<Relay>[] = [];
-    this.#queued = held;
+    const queuedEvents: Parameters<Relay>[] = [];
+    this.#pausedEvents = queuedEvents;
     this.#installInterceptor();
     return () => {
-      this.#queued = undefined;
-      for (const relayed of held) {
+      this.#pausedEvents = undefined;
+      for (const relayArgs of queuedEvents) {
         this.cause = undefined;
-        if (this.view().status === 'active') this.#onInterceptedEvent(...relayed);
+        if (this.view().status === 'active') this.#onInterceptedEvent(...relayArgs);
       }
     };
   }
@@ -357,11 +357,11 @@ export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateM
   const unstored = durable && (durable.except ?? []);
   const variant = unstored?.join();
   const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
-  const known = copies.get(variant);
-  if (known !== undefined) return known;
-  const fresh = withEventReporting(guardedCopyOf(machine, unstored, bindPlaceholders));
-  boundMachineCache.set(machine, copies.set(variant, fresh));
-  return fresh;
+  const cachedMachine = copies.get(variant);
+  if (cachedMachine !== undefined) return cachedMachine;
+  const boundMachine = withEventReporting(guardedCopyOf(machine, unstored, bindPlaceholders));
+  boundMachineCache.set(machine, copies.set(variant, boundMachine));
+  return boundMachine;
 };
 
 const bindPlaceholders = (machine: AnyStateMachine) => {
@@ -455,13 +455,13 @@ const createEffectLogic = (name: string, isTask: boolean) => ({
     const report = (event: AnyEventObject) => {
       if (!controller.signal.aborted) host.guard(() => self.send(event));
     };
-    const done = (output: unknown) => {
+    const onDone = (output: unknown) => {
       if (controller.signal.aborted) host.late();
       else report({ type: effectDone, output });
     };
-    const failed = (error: unknown) => report({ type: effectFailed, error });
-    if (isTask) Promise.resolve(result).then(done, failed);
-    else if (isPromiseLike(result)) result.then(undefined, failed);
+    const onFailed = (error: unknown) => report({ type: effectFailed, error });
+    if (isTask) Promise.resolve(result).then(onDone, onFailed);
+    else if (isPromiseLike(result)) result.then(undefined, onFailed);
   },
   transition: (snapshot: EffectSnapshot, event: AnyEventObject, { self, system }: TransitionScope): EffectSnapshot => {
     switch (event.type) {

@@ -35,18 +35,18 @@ export class DefinitionError extends IsochronError {
   }
 }
 
-const refusals: Readonly<Record<CommandRejection, readonly [code: string, status: number, text: string]>> = {
-  notFound: ['NOT_FOUND', 404, 'is not a child of this supervisor'],
-  alreadyStarted: ['ALREADY_STARTED', 409, 'is already running'],
-  alreadyPresent: ['ALREADY_PRESENT', 409, 'already exists: start it, or choose another name'],
-  running: ['RUNNING', 409, 'is running'],
-  restarting: ['RESTARTING', 409, 'is about to be restarted'],
-  notAllowed: [
-    'NOT_ALLOWED',
-    409,
-    'does not support this command: its supervisor is dynamic, or its options contradict each other',
-  ],
-  stopping: ['STOPPING', 503, 'cannot accept commands: its supervisor is stopping'],
+const rejectionErrors: Readonly<Record<CommandRejection, { code: string; status: number; text: string }>> = {
+  notFound: { code: 'NOT_FOUND', status: 404, text: 'is not a child of this supervisor' },
+  alreadyStarted: { code: 'ALREADY_STARTED', status: 409, text: 'is already running' },
+  alreadyPresent: { code: 'ALREADY_PRESENT', status: 409, text: 'already exists: start it, or choose another name' },
+  running: { code: 'RUNNING', status: 409, text: 'is running' },
+  restarting: { code: 'RESTARTING', status: 409, text: 'is about to be restarted' },
+  notAllowed: {
+    code: 'NOT_ALLOWED',
+    status: 409,
+    text: 'does not support this command: its supervisor is dynamic, or its options contradict each other',
+  },
+  stopping: { code: 'STOPPING', status: 503, text: 'cannot accept commands: its supervisor is stopping' },
 };
 
 /** A supervisor rejected a command. `refusal` and `code` give the reason, and correspond to OTP's error atoms. */
@@ -54,7 +54,7 @@ export class CommandRefusedError extends IsochronError {
   readonly refusal: CommandRejection;
 
   constructor(id: string, refusal: CommandRejection) {
-    const [code, status, text] = refusals[refusal];
+    const { code, status, text } = rejectionErrors[refusal];
     super(code, status, `'${id}' ${text}`, { details: { id, refusal } });
     this.refusal = refusal;
   }
@@ -77,11 +77,11 @@ export class WrongNodeError extends IsochronError {
 /** The event is not listed in the actor's `operable`, so operators may not send it. */
 export class NotOperableError extends IsochronError {
   constructor(id: string, event: string, operable: readonly string[]) {
-    const which = operable.length > 0 ? operable.join(', ') : 'none';
+    const allowedEvents = operable.length > 0 ? operable.join(', ') : 'none';
     super(
       'NOT_OPERABLE',
       403,
-      `'${event}' cannot be sent to '${id}' from outside; its \`operable\` list allows: ${which}`,
+      `'${event}' cannot be sent to '${id}' from outside; its \`operable\` list allows: ${allowedEvents}`,
       {
         details: { id, event, operable },
       },

@@ -62,8 +62,8 @@ export class FactBoard implements FactReader {
 
   /** Publishes `value`: retains it and notifies the subscribers, unless it equals the previous value. */
   state<T>(fact: Fact<T>, value: T): void {
-    const known = this.#values.has(fact.name);
-    if (known && fact.same(this.#values.get(fact.name) as T, value)) return;
+    const hasValue = this.#values.has(fact.name);
+    if (hasValue && fact.same(this.#values.get(fact.name) as T, value)) return;
     this.#values.set(fact.name, value);
     for (const listener of this.#listeners.get(fact.name) ?? []) listener(value);
     for (const listener of this.#wildcardListeners) listener(fact.name, value);

@@ -55,7 +55,7 @@ export const guardedCopyOf = (
 const separateContexts = (copy: AnyStateMachine, unstored: readonly string[], effectsOf?: EffectBinder): void => {
   const guard = (logic: unknown): unknown => guardSpawned(logic, effectsOf);
   const { getInitialSnapshot, restoreSnapshot } = copy;
-  copy.config = { ...copy.config, context: ownContext(copy.config.context, unstored) };
+  copy.config = { ...copy.config, context: createContextFactory(copy.config.context, unstored) };
   copy.getInitialSnapshot = (scope, input) => {
     mapLogicOfChildren(scope.self, guard);
     return getInitialSnapshot(scope, input);
@@ -79,7 +79,7 @@ const guardSpawned = (logic: unknown, effectsOf?: EffectBinder): unknown => {
  * XState shares the objects of an initial context, so one actor's mutation would be stored as another's state. Values that
  * cannot be stored, and unstored fields that a factory fills, stay shared, because they are clients or caches.
  */
-const ownContext =
+const createContextFactory =
   (context: unknown, unstored: readonly string[]) =>
   (args: unknown): Fields => {
     const isFactory = typeof context === 'function';
@@ -104,12 +104,12 @@ const withCheckedDelay = <T>(machine: AnyStateMachine, action: T): T => {
 };
 
 const checkedDelay =
-  ({ id }: AnyStateMachine, what: string, delay: unknown) =>
+  ({ id }: AnyStateMachine, label: string, delay: unknown) =>
   (...args: readonly unknown[]): unknown => {
     const delayMs: unknown = typeof delay === 'function' ? delay(...args) : delay;
     if (Number.isFinite(delayMs)) return delayMs;
     const problem =
       typeof delayMs === 'number' ? `is ${delayMs}` : `has the type ${typeof delayMs}, so its event is sent at once`;
-    warnOnce('ISOCHRON_INVALID_DELAY', `${id}: ${what}`, `${problem}; it must be a finite number of milliseconds`);
+    warnOnce('ISOCHRON_INVALID_DELAY', `${id}: ${label}`, `${problem}; it must be a finite number of milliseconds`);
     return delayMs;
   };

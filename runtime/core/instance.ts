@@ -112,8 +112,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
-      const restoring = this.#saver?.first(options.restore);
-      this.#parts = (restoring && this.#tryRestore(restoring)) ?? createParts(this, this.#environment);
+      const savedState = this.#saver?.first(options.restore);
+      this.#parts = (savedState && this.#tryRestore(savedState)) ?? createParts(this, this.#environment);
     } catch (error) {
       this.#phase = 'ended';
       this.#status.end();
@@ -137,9 +137,9 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   /** Creates the parts from a saved state. Returns undefined if the machine cannot use that state. */
-  #tryRestore(restoring: StateToRestore): InstanceParts | undefined {
+  #tryRestore(savedState: StateToRestore): InstanceParts | undefined {
     try {
-      const parts = createParts(this, this.#environment, restoring);
+      const parts = createParts(this, this.#environment, savedState);
       this.#phase = 'restoring';
       return parts;
     } catch (error) {
@@ -160,17 +160,17 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     if (this.#phase === 'resuming') this.#phase = 'running';
   }
 
-  /** Replaces the machine with one that starts from the state that `next` returns, or from scratch. */
-  #restartMachine(next: () => StateToRestore | undefined): void {
+  /** Replaces the machine with one that starts from the state that `getState` returns, or from scratch. */
+  #restartMachine(getState: () => StateToRestore | undefined): void {
     this.#phase = 'stopping';
     this.#hooks.discarded?.();
     this.#parts.scope.close();
     this.#parts.engine.stop();
     this.#phase = 'running';
     try {
-      const restoring = next();
-      this.#parts = createParts(this, this.#environment, restoring);
-      if (restoring !== undefined) this.#phase = 'resuming';
+      const savedState = getState();
+      this.#parts = createParts(this, this.#environment, savedState);
+      if (savedState !== undefined) this.#phase = 'resuming';
     } catch (error) {
       this.crash(error);
       return;
@@ -188,9 +188,9 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     return this.#phase === 'running' || this.#phase === 'resuming';
   }
 
-  #startSchedules(times: Times): void {
+  #startSchedules(schedules: Times): void {
     const { store } = this.#environment.world;
-    this.#scheduleRunner = new ScheduleRunner(times, this, { clock: this.#parts.scope, store }, (event) =>
+    this.#scheduleRunner = new ScheduleRunner(schedules, this, { clock: this.#parts.scope, store }, (event) =>
       this.accept(markScheduled(event)),
     );
     this.guard(() => this.#scheduleRunner?.look());
@@ -200,13 +200,13 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
    * Delivers an event synchronously. Returns false if the event was not handled and never will be. Events sent after
    * the exit become dead letters.
    */
-  deliver(given: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
-    if (!this.#isOpen) return this.#reportDeadLetter(given, 'stopped');
-    const event = validateEvent(this.definition, given, this.#environment.log, listener);
+  deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
+    if (!this.#isOpen) return this.#reportDeadLetter(rawEvent, 'stopped');
+    const event = validateEvent(this.definition, rawEvent, this.#environment.log, listener);
     if (event !== undefined)
       return this.#rerunsTask(event) ? this.redeliver(event) : this.#dispatch(event, activity, listener);
     this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
-    return this.#reportDeadLetter(given, 'invalid');
+    return this.#reportDeadLetter(rawEvent, 'invalid');
   }
 
   get #storesDeadLetters(): boolean {
@@ -356,10 +356,10 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   stop(): void {
     if (!this.#isOpen) return;
     this.#phase = 'stopping';
-    const settling = this.#release();
-    const stopped = () => this.#finish('ended', { type: 'shutdown' });
-    if (settling === undefined) stopped();
-    else void settling.then(stopped);
+    const pendingWork = this.#release();
+    const onStopped = () => this.#finish('ended', { type: 'shutdown' });
+    if (pendingWork === undefined) onStopped();
+    else void pendingWork.then(onStopped);
   }
 
   kill(): void {
@@ -458,7 +458,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   observe(...observation: Parameters<Observer>): void {
-    if (observation[3] === true) this.#hooks.emitted?.(observation[0]);
+    const [event, , , isEmitted] = observation;
+    if (isEmitted === true) this.#hooks.emitted?.(event);
     try {
       this.#observer?.(...observation);
     } catch (error) {
@@ -534,8 +535,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     const state = finalStateOf(this.definition, this.look());
     const durable = this.#saver?.durable;
     // The workflow has run, so it must be recorded as finished even if its output or context cannot be stored.
-    const error = storeFirstStorable([state, withoutOutput(state), { value: state.value, context: {} }], (one) =>
-      durable?.saveFinal(one),
+    const error = storeFirstStorable([state, withoutOutput(state), { value: state.value, context: {} }], (candidate) =>
+      durable?.saveFinal(candidate),
     );
     if (error === undefined) return;
     this.#environment.log.error('output_not_stored', { why: errorText(error) });
@@ -574,7 +575,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     if (this.#deferred !== undefined) this.#replayDeferred();
   }
 
-  /** The events have already passed `accepts`, whose output may not be valid input. */
+  /** Dispatches deferred events without validating them again, because the output of `accepts` may not be valid input. */
   #replayDeferred(): void {
     this.#deferred?.replay(
       (type) => this.#phase === 'running' && this.#parts.engine.handles(type),
@@ -590,8 +591,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     if (reason.type === 'error' && deferred.replaying !== undefined)
       this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message);
     // After a final state, the mailbox decides what happens to the events, unless a singleton is about to start over.
-    const returned = deferred.close(reason.type !== 'normal' || (isTransactional === true && !storesResult));
-    if (returned.length > 0) this.#hooks.returned?.(returned);
+    const unprocessedEvents = deferred.close(reason.type !== 'normal' || (isTransactional === true && !storesResult));
+    if (unprocessedEvents.length > 0) this.#hooks.returned?.(unprocessedEvents);
   }
 
   #save(saver: StateSaver): void {
@@ -608,12 +609,12 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
 
   #release(): Promise<unknown> | undefined {
     this.#saveBeforeExit();
-    const settling = this.#parts.scope.close();
+    const pendingWork = this.#parts.scope.close();
     this.#observer = undefined;
     this.#parts.engine.stop();
     this.handling = undefined;
     this.#status.orphan();
-    return settling;
+    return pendingWork;
   }
 
   #saveBeforeExit(): void {

@@ -90,7 +90,7 @@ const needsWorld = (definition: AnyDefinition): boolean =>
 export const createParts = (
   owner: Incarnation,
   environment: InstanceEnvironment,
-  restoring?: StateToRestore,
+  savedState?: StateToRestore,
 ): InstanceParts => {
   const { definition } = owner;
   const scope = new Scope(environment.world.clock, owner);
@@ -102,8 +102,8 @@ export const createParts = (
       checkEffects(definition, effects);
       const input = world && definition.input?.(world, environment.key ?? '');
       const machine = withBoundEffects(definition);
-      const from = restoring && withRenewedContext({ ...definition, machine }, restoring, input);
-      const engine = new Engine(machine, input, scope, owner, from);
+      const renewedState = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
+      const engine = new Engine(machine, input, scope, owner, renewedState);
       if (definition.restore?.concurrency !== undefined)
         engine.limitTasks(
           (task) => slotsFor(definition, environment.world.random, task),
@@ -127,9 +127,15 @@ const createActorWorld = (
   { world, log, reach = nullRouter, keyFor }: InstanceEnvironment,
   scope: Scope,
 ) => {
-  const others = createRecipients({ id: owner.id, reach, scope, unit: owner });
-  const own = { ...world, clock: scope, log, ...others, idempotencyKey: () => idempotencyKey(owner, keyFor) };
-  return own as unknown as SubscriberParts['world'];
+  const recipients = createRecipients({ id: owner.id, reach, scope, unit: owner });
+  const actorWorld = {
+    ...world,
+    clock: scope,
+    log,
+    ...recipients,
+    idempotencyKey: () => idempotencyKey(owner, keyFor),
+  };
+  return actorWorld as unknown as SubscriberParts['world'];
 };
 
 const idempotencyKey = async (owner: Incarnation, keyFor: StartOptions['keyFor']): Promise<string> => {

@@ -63,7 +63,7 @@ export interface CallOptions {
   readonly input?: unknown;
 }
 
-/** It has only an outcome if the actor's process is running release 0.4 or earlier. */
+/** The result of a request. If the actor's process is running version 0.4 or earlier, only `outcome` is set. */
 export interface CallResult extends EventResult {
   readonly outcome: EventOutcome;
   /** Whether the request's id was first used for another event. */

@@ -18,9 +18,12 @@ const eventTypeCache = new WeakMap<AnyStateMachine, ReadonlySet<string>>();
 
 /** Whether any state has a transition for this event type, possibly through a wildcard. */
 export const hasEventType = (machine: AnyStateMachine, type: string): boolean => {
-  const known = eventTypeCache.get(machine) ?? new Set(eventTypesOf(machine));
-  eventTypeCache.set(machine, known);
-  return known.has(type) || [...known].some((name) => name.endsWith('*') && `${type}.`.startsWith(name.slice(0, -1)));
+  const eventTypes = eventTypeCache.get(machine) ?? new Set(eventTypesOf(machine));
+  eventTypeCache.set(machine, eventTypes);
+  return (
+    eventTypes.has(type) ||
+    [...eventTypes].some((name) => name.endsWith('*') && `${type}.`.startsWith(name.slice(0, -1)))
+  );
 };
 
 const eventlessCache = new WeakMap<AnyStateMachine, boolean>();

@@ -53,8 +53,8 @@ export type Sent = boolean | Promise<boolean>;
 /** @throws TypeError unless `event` is an object with a string `type` */
 export const checkEvent = (event: AnyEventObject): void => {
   if (typeof (event as AnyEventObject | undefined)?.type === 'string') return;
-  const got = inspect(event, { depth: 0, maxStringLength: 40 });
-  throw new TypeError(`an event must be an object with a type, such as { type: 'count' }; got ${got}`);
+  const description = inspect(event, { depth: 0, maxStringLength: 40 });
+  throw new TypeError(`an event must be an object with a type, such as { type: 'count' }; got ${description}`);
 };
 
 /** The incarnation that handles the messages. */
@@ -182,13 +182,13 @@ export class Mailbox {
   }
 
   /** Closes the mailbox of a child that will not restart. Queued and new messages become dead letters. */
-  shut(why: DeadReason = 'stopped'): void {
-    this.#closedReason = why;
+  shut(reason: DeadReason = 'stopped'): void {
+    this.#closedReason = reason;
     this.#receiver = undefined;
     for (let envelope = this.#queue?.take(); envelope !== undefined; envelope = this.#queue?.take())
-      this.#host.undelivered(envelope.event, why);
+      this.#host.undelivered(envelope.event, reason);
     for (let sender = this.#blockedSenders?.take(); sender !== undefined; sender = this.#blockedSenders?.take())
-      this.#rejectSender(sender, why);
+      this.#rejectSender(sender, reason);
   }
 
   /** Reopens the mailbox when the child is started again. */
@@ -292,7 +292,7 @@ export class Mailbox {
     this.#handling = event;
     this.received++;
     meters?.taken(waitedMs);
-    const beganMs = meters?.begin() ?? 0;
+    const startMs = meters?.begin() ?? 0;
     let isDelivered = true;
     try {
       const result = tracing === undefined ? receiver.deliver(event) : this.#trace(tracing, receiver, event, trace);
@@ -303,7 +303,7 @@ export class Mailbox {
       this.#host.unsendable?.(event, error);
       this.#host.undelivered(event, 'unsendable');
     }
-    meters?.end(beganMs);
+    meters?.end(startMs);
     this.#handling = undefined;
     return isDelivered;
   }

@@ -30,7 +30,7 @@ export interface ActorRouter {
   /** Returns the id of the actor with this name on this node. */
   idOf(name: string): string;
   /** Returns the id of an actor that runs under its own name or key. */
-  idOfOwn(definition: string, own: string): string;
+  idOfOwn(definition: string, nameOrKey: string): string;
   send(id: string, event: AnyEventObject): Sent;
   /** Available to inline actors only. */
   readonly pool?: PoolFinder;
@@ -48,7 +48,7 @@ export interface ActorRouter {
    * unknown and the event must be retried.
    * @throws UnitNotFoundError if this process currently has no actor with that address
    */
-  bring?(place: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
+  bring?(address: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
 }
 
 /** Identifies an outbox event, so that the receiver can discard duplicates. */
@@ -140,10 +140,10 @@ const throwPoolUnavailable = (): never => {
 /** Returns the `self`, `actor` and `pool` members of an incarnation's World. */
 export const createRecipients = (sender: SendingIncarnation) => ({
   self: new ActorAddress(sender.id, sender) as Recipient,
-  actor: (which: string | { readonly name: string }, name?: string): Recipient & Requestable => {
+  actor: (target: string | { readonly name: string }, name?: string): Recipient & Requestable => {
     const { reach } = sender;
-    if (typeof which === 'string') return new ActorAddress(which.includes('/') ? which : reach.idOf(which), sender);
-    return new ActorAddress(name === undefined ? reach.idOf(which.name) : reach.idOfOwn(which.name, name), sender);
+    if (typeof target === 'string') return new ActorAddress(target.includes('/') ? target : reach.idOf(target), sender);
+    return new ActorAddress(name === undefined ? reach.idOf(target.name) : reach.idOfOwn(target.name, name), sender);
   },
   pool: (sender.reach.pool ?? throwPoolUnavailable) as PoolFinder,
 });

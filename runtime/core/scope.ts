@@ -88,12 +88,12 @@ export class Scope implements Clock {
   /** Makes a graceful stop wait for `work`, whether it succeeds or fails. */
   settle(work: PromiseLike<unknown>): void {
     this.#pendingWork ??= new Set();
-    const settling = this.#pendingWork;
+    const pendingWork = this.#pendingWork;
     const settled: Promise<unknown> = Promise.resolve(work).then(
-      () => settling.delete(settled),
-      () => settling.delete(settled),
+      () => pendingWork.delete(settled),
+      () => pendingWork.delete(settled),
     );
-    settling.add(settled);
+    pendingWork.add(settled);
   }
 
   /** Aborts, cancels and releases everything. The promise, if any, resolves when running work has settled. */
@@ -101,7 +101,7 @@ export class Scope implements Clock {
     this.#open = false;
     for (const controller of this.#effects ?? []) controller.abort(actorExitedReason);
     this.#effects = undefined;
-    for (const inner of this.#timers?.values() ?? []) this.#baseClock.cancel(inner);
+    for (const baseTimer of this.#timers?.values() ?? []) this.#baseClock.cancel(baseTimer);
     this.#timers = undefined;
     for (const release of this.#cleanups ?? []) this.#runCleanup(release);
     this.#cleanups = undefined;
@@ -129,21 +129,21 @@ export class Scope implements Clock {
 
   after(delayMs: number, run: () => void): Timer {
     const handle: Timer = {};
-    const inner = this.#baseClock.after(delayMs, () => {
+    const baseTimer = this.#baseClock.after(delayMs, () => {
       if (this.#timers?.delete(handle)) this.#owner.guard(run);
     });
     if (this.#open) {
       this.#timers ??= new Map();
-      this.#timers.set(handle, inner);
-    } else this.#baseClock.cancel(inner);
+      this.#timers.set(handle, baseTimer);
+    } else this.#baseClock.cancel(baseTimer);
     return handle;
   }
 
   cancel(handle: Timer): void {
-    const inner = this.#timers?.get(handle);
-    if (inner === undefined) return;
+    const baseTimer = this.#timers?.get(handle);
+    if (baseTimer === undefined) return;
     this.#timers?.delete(handle);
-    this.#baseClock.cancel(inner);
+    this.#baseClock.cancel(baseTimer);
   }
 
   /** Implements XState's clock interface. A delay until a time in the past is negative, so it is clamped. */

@@ -29,7 +29,7 @@ import type { Scope } from './scope.ts';
 import type { MachineView } from './view.ts';
 
 type AnyReceiver = (message: BusMessage, snapshot: MachineView) => ReceiverResult;
-type AnyRequestHandler = (snapshot: MachineView, request: BusRequest, about: ActorRuntimeInfo) => unknown;
+type AnyRequestHandler = (snapshot: MachineView, request: BusRequest, runtimeInfo: ActorRuntimeInfo) => unknown;
 interface AnyEventBasedHandler {
   readonly event: (request: BusRequest) => AnyEventObject;
   readonly reply: (snapshot: MachineView, request: BusRequest) => unknown;
@@ -67,7 +67,7 @@ const rejectionBurstMs = 10_000;
 /** When the whole system stops, the bus stays open for five seconds, so running handlers may still reply. */
 const shutdownGraceMs = 4_500;
 
-const nameOf = (which: string | { readonly name: string }): string => (typeof which === 'string' ? which : which.name);
+const nameOf = (actor: string | { readonly name: string }): string => (typeof actor === 'string' ? actor : actor.name);
 
 /** Returns the prefix of a fact or topic name, which is the name of the actor that publishes it. */
 const publisherNameOf = (name: string): string => name.slice(0, name.indexOf('.'));
@@ -91,7 +91,7 @@ export class Subscriptions {
     for (const [verb, answer] of Object.entries(definition.answers?.(this.#parts.world) ?? {})) {
       this.#serveVerb(verb, answer as AnyRequestHandler | AnyEventBasedHandler);
     }
-    for (const own of definition.serves?.(handlerBuilder as never, this.#parts.world) ?? []) this.#serve(own);
+    for (const binding of definition.serves?.(handlerBuilder as never, this.#parts.world) ?? []) this.#serve(binding);
     for (const incoming of definition.hears?.(this.#parts.world) ?? []) this.#subscribeLocally(incoming);
   }
 
@@ -105,14 +105,16 @@ export class Subscriptions {
       recordEventSource(event, source);
       this.#subscriber.accept(event);
     };
-    const soon = (value: unknown): void => scope.soon(() => deliver(value));
-    const release = 'fact' in incoming ? world.facts.hear(incoming.fact, soon) : world.notices?.hear(source, soon);
+    const deliverSoon = (value: unknown): void => scope.soon(() => deliver(value));
+    const release =
+      'fact' in incoming ? world.facts.hear(incoming.fact, deliverSoon) : world.notices?.hear(source, deliverSoon);
     if (release !== undefined) scope.hold(release);
   }
 
-  #serve(own: HandlerBinding): void {
-    if ('verb' in own) this.#serveVerb(own.verb.name, own.answer as AnyRequestHandler | AnyEventBasedHandler, own.verb);
-    else this.#subscribeToMessage(own.message, own.event as AnyReceiver);
+  #serve(binding: HandlerBinding): void {
+    if ('verb' in binding)
+      this.#serveVerb(binding.verb.name, binding.answer as AnyRequestHandler | AnyEventBasedHandler, binding.verb);
+    else this.#subscribeToMessage(binding.message, binding.event as AnyReceiver);
   }
 
   #subscribeToMessage(message: OwnMessage, receiver: AnyReceiver): void {
@@ -123,10 +125,10 @@ export class Subscriptions {
       this.#subscriber.guard(() =>
         this.#receive(
           name,
-          (one, snapshot) => {
-            const payload = validateBySchema(schema, one.payload);
+          (rawMessage, snapshot) => {
+            const payload = validateBySchema(schema, rawMessage.payload);
             if (isPromiseLike(payload)) throw new TypeError('a message schema must validate synchronously');
-            return receiver({ ...one, payload }, snapshot);
+            return receiver({ ...rawMessage, payload }, snapshot);
           },
           incoming,
         ),
@@ -181,31 +183,31 @@ export class Subscriptions {
     const { clock, log, metrics } = this.#parts.world;
     metrics.count('messages_refused_total', { topic, reason });
     if (this.#rejectionLog === undefined) {
-      const refusals = createBurstLog(log, clock, rejectionBurstMs);
-      this.#rejectionLog = refusals;
-      this.#parts.scope.hold(() => refusals.end());
+      const rejectionLog = createBurstLog(log, clock, rejectionBurstMs);
+      this.#rejectionLog = rejectionLog;
+      this.#parts.scope.hold(() => rejectionLog.end());
     }
     this.#rejectionLog.warn('message_refused', { topic, from, reason });
   }
 
   /** Serves a verb. If the handler throws, the caller gets an error reply and the actor keeps running. */
-  #serveVerb(verb: string, answer: AnyRequestHandler | AnyEventBasedHandler, own: Partial<OwnVerb> = {}): void {
+  #serveVerb(verb: string, answer: AnyRequestHandler | AnyEventBasedHandler, verbOptions: Partial<OwnVerb> = {}): void {
     const handle = (request: BusRequest): unknown => {
       if (typeof answer !== 'function') return this.#handleViaEvent(verb, answer, request);
       const stateMs = this.#subscriber.stateMs();
       return runAttributedTo(this.#subscriber, () => answer(this.#parts.engine.view(), request, { stateMs }));
     };
     const handler = (request: BusRequest): unknown => {
-      if (own.request === undefined) return handle(request);
-      const payload = validateBySchema(own.request, request.payload);
+      if (verbOptions.request === undefined) return handle(request);
+      const payload = validateBySchema(verbOptions.request, request.payload);
       if (!isPromiseLike(payload)) return handle({ ...request, payload });
-      return payload.then((later) => handle({ ...request, payload: later }));
+      return payload.then((validPayload) => handle({ ...request, payload: validPayload }));
     };
     const ownedHandler = (request: BusRequest): unknown => {
       const reply = handler(request);
       return isPromiseLike(reply) ? this.#untilExit(reply) : reply;
     };
-    const { subject, summary } = own;
+    const { subject, summary } = verbOptions;
     const subscribe = () => this.#parts.world.bus.answer(verb, ownedHandler, { subject, summary });
     this.#parts.scope.hold(runUnattributed(subscribe));
   }

@@ -26,7 +26,7 @@ const functions = {
   setup: xstate.setup,
 };
 
-requireXStateParts(Object.entries(functions).flatMap(([name, found]) => (typeof found === 'function' ? [] : name)));
+requireXStateParts(Object.entries(functions).flatMap(([name, value]) => (typeof value === 'function' ? [] : name)));
 
 export const {
   assign,

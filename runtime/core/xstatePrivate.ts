@@ -93,10 +93,10 @@ export const collectMicrosteps = <T>(
 };
 
 export const takenTransitionsOf = ({ snapshot, _transitions }: InspectedMicrostepEvent): readonly TakenTransition[] => {
-  const active: readonly unknown[] = (snapshot as AnyMachineSnapshot)._nodes;
+  const activeNodes: readonly unknown[] = (snapshot as AnyMachineSnapshot)._nodes;
   // When transitions of parallel states exclude each other, XState also reports the one that was not taken.
   const isTaken = ({ target = [] }: AnyTransitionDefinition): boolean =>
-    _transitions.length === 1 || target.every((node) => node.type === 'history' || active.includes(node));
+    _transitions.length === 1 || target.every((node) => node.type === 'history' || activeNodes.includes(node));
   return _transitions.filter(isTaken).map((transition) => {
     const { source, target = [], eventType } = transition;
     const branches = (eventType === '' ? source.always : source.transitions.get(eventType)) ?? [];
@@ -144,7 +144,7 @@ export interface Invocation {
 
 /** Returns the `invoke` with this id from the active states. */
 export const invocationIn = ({ _nodes }: AnyMachineSnapshot, id: string): Invocation | undefined =>
-  _nodes.flatMap(({ invoke }) => invoke).find((one) => one.id === id) as Invocation | undefined;
+  _nodes.flatMap(({ invoke }) => invoke).find((invocation) => invocation.id === id) as Invocation | undefined;
 
 /** Returns whether an active state invoked this child. Otherwise it was spawned. */
 export const isInvokedIn = (snapshot: AnyMachineSnapshot, id: string): boolean =>
@@ -292,7 +292,8 @@ export const stopChildSilently = (
   outcome: { readonly status?: string; readonly error?: unknown },
 ): void => {
   const unregister = (actor: AnyActorRef): void => {
-    for (const one of Object.values(actor.getSnapshot().children ?? {})) if (one) unregister(one as AnyActorRef);
+    for (const descendant of Object.values(actor.getSnapshot().children ?? {}))
+      if (descendant) unregister(descendant as AnyActorRef);
     systemOf(actor)._unregister(actor);
   };
   unregister(child);
@@ -443,23 +444,26 @@ export const inertLogic: AnyActorLogic = {
 };
 
 /**
- * Creates a sandboxed actor scope in which nothing is started, sent or stopped, and actions are passed to `list`.
- * `like` is any actor from the same copy of XState, and is not affected.
+ * Creates a sandboxed actor scope in which nothing is started, sent or stopped, and actions are passed to `onAction`.
+ * `sampleActor` is any actor from the same copy of XState, and is not affected.
  */
-export const createSandboxScope = (like: AnyActorRef, list: AnyActorScope['actionExecutor']): AnyActorScope => {
-  const Actor = like.constructor as new (logic: AnyActorLogic) => AnyActorRef;
+export const createSandboxScope = (
+  sampleActor: AnyActorRef,
+  onAction: AnyActorScope['actionExecutor'],
+): AnyActorScope => {
+  const Actor = sampleActor.constructor as new (logic: AnyActorLogic) => AnyActorRef;
   const self = new Actor(inertLogic);
-  const nothing = (): void => {};
+  const noop = (): void => {};
   return {
     self,
     id: self.id,
     sessionId: self.sessionId,
     system: self.system,
-    logger: nothing,
-    defer: nothing,
-    emit: nothing,
-    stopChild: nothing,
-    actionExecutor: list,
+    logger: noop,
+    defer: noop,
+    emit: noop,
+    stopChild: noop,
+    actionExecutor: onAction,
   };
 };
 

@@ -45,7 +45,7 @@ export class EventStream {
   readonly #options: StreamOptions;
   readonly #ended = new AbortController();
   /** The functions that end the active subscriptions. */
-  readonly #leaves = new Map<Subscription, () => void>();
+  readonly #unsubscribers = new Map<Subscription, () => void>();
   readonly #unsentStates = new Map<Subscription, SharedState>();
   readonly #sentIds = new Map<Subscription, string>();
   #unsentText = openingMessage;
@@ -63,7 +63,7 @@ export class EventStream {
     every(clock, heartbeatMs, sendHeartbeat, this.#ended.signal);
     for (const signal of signals) signal.addEventListener('abort', this.end);
     this.#ended.signal.addEventListener('abort', () => {
-      for (const leave of this.#leaves.values()) leave();
+      for (const leave of this.#unsubscribers.values()) leave();
       clock.cancel(expiry);
       for (const signal of signals) signal.removeEventListener('abort', this.end);
       onEnd();
@@ -89,7 +89,7 @@ export class EventStream {
     };
     // Subscribing comes before reading, so that no change falls between the two.
     const { read, leave } = this.#options.feeds.join(target, { onState, onInterrupted: this.end });
-    this.#leaves.set(subscription, leave);
+    this.#unsubscribers.set(subscription, leave);
     const current = await read();
     // A projection that fails on the first state must give an error, and not a stream that ends at once.
     current(subscription.audience);
@@ -99,7 +99,7 @@ export class EventStream {
   /** Ends one subscription. The stream of a single actor has no error messages, so it ends as a whole. */
   reject(subscription: Subscription, error: unknown): void {
     const description = JSON.stringify(this.#options.describeError(error));
-    this.#leaves.get(subscription)?.();
+    this.#unsubscribers.get(subscription)?.();
     this.#unsentStates.delete(subscription);
     if (subscription.index === undefined) this.end();
     else this.#unsentText += `event: error ${subscription.index}\ndata: ${description}\n\n`;
@@ -128,7 +128,7 @@ export class EventStream {
     for (const [subscription, state] of this.#unsentStates) {
       if (bytes >= chunkBytes) break;
       this.#unsentStates.delete(subscription);
-      for (const part of this.#messageOf(subscription, state)) {
+      for (const part of this.#encodeUpdate(subscription, state)) {
         parts.push(part);
         bytes += part.length;
       }
@@ -138,17 +138,17 @@ export class EventStream {
     return Buffer.concat(parts);
   }
 
-  #messageOf(subscription: Subscription, state: SharedState): readonly Uint8Array[] {
+  #encodeUpdate(subscription: Subscription, state: SharedState): readonly Uint8Array[] {
     const { index, audience, lastId, hidesState } = subscription;
     try {
       const { id: stateId, opaqueId, message } = state(audience);
       const id = hidesState ? opaqueId : stateId;
       const sentId = this.#sentIds.get(subscription);
       this.#sentIds.set(subscription, id);
-      const isKnown = id === (sentId ?? lastId);
-      if (index === undefined) return isKnown ? [] : [message];
-      if (!isKnown && hidesState) return [utf8(`event: changed ${index}\nid: ${id}\ndata: true\n\n`)];
-      if (!isKnown) return [utf8(`event: state ${index}\n`), message];
+      const clientHasState = id === (sentId ?? lastId);
+      if (index === undefined) return clientHasState ? [] : [message];
+      if (!clientHasState && hidesState) return [utf8(`event: changed ${index}\nid: ${id}\ndata: true\n\n`)];
+      if (!clientHasState) return [utf8(`event: state ${index}\n`), message];
       return sentId === undefined ? [utf8(`event: unchanged ${index}\ndata: true\n\n`)] : [];
     } catch (error) {
       this.reject(subscription, error);

@@ -52,8 +52,13 @@ export const toWireOutcome = (
   if (reason === 'invalid')
     throw new IsochronError(error?.code ?? 'BAD_REQUEST', error?.status ?? 400, error?.message ?? 'invalid event');
   if (reason === 'unsendable') throw new IsochronError('PAYLOAD_TOO_LARGE', 413, 'the event is too large to store');
-  const shown = toWire({ outcome, reply, reason, error: outcome === 'refused' ? error : undefined }) as WireOutcome;
-  return view === undefined ? shown : { ...shown, view };
+  const wireOutcome = toWire({
+    outcome,
+    reply,
+    reason,
+    error: outcome === 'refused' ? error : undefined,
+  }) as WireOutcome;
+  return view === undefined ? wireOutcome : { ...wireOutcome, view };
 };
 
 /** Returns the projected state of a result. If the projection fails, the caller must still learn the outcome. */

@@ -49,7 +49,7 @@ export interface HttpHandlerOptions<Name extends string = string, Result = boole
 type Options = HttpHandlerOptions<string, unknown>;
 
 const defaultBodyBytesMax = 65_536;
-/** It holds the longest list of subscriptions with the longest keys. */
+/** The body limit of a subscribe request. It fits the maximum number of subscriptions with the longest keys. */
 const subscribeBytesMax = 1_048_576;
 /** A shared stream authorises and reads this many subscriptions at a time, because each may be a database query. */
 const parallelSubscriptions = 32;
@@ -119,12 +119,12 @@ class HttpHandler {
   async #send(definition: AnyDefinition, target: RequestTarget): Promise<Response> {
     const { request, key } = target;
     const id = requestIdOf(request);
-    const given = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
+    const rawEvent = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
     // `authorize` must not see a forged caller either.
-    const event = withCaller(given, undefined);
+    const event = withCaller(rawEvent, undefined);
     const { caller } = await this.#requireAccess({ ...target, action: 'send', event });
     await checkExternalEvent(definition, event);
-    const reader = await this.#requireAccess({ ...target, action: 'read' }).catch((error: unknown) =>
+    const readGrant = await this.#requireAccess({ ...target, action: 'read' }).catch((error: unknown) =>
       error instanceof IsochronError ? undefined : Promise.reject(error),
     );
     const { result, view } = await this.#withActor(definition, key, async (actor) => {
@@ -132,10 +132,10 @@ class HttpHandler {
       const result = await this.#inTraceOf(request, send);
       return {
         result,
-        view: reader && viewOfOutcome(actor, result, this.#system.internals.world.log, reader.audience),
+        view: readGrant && viewOfOutcome(actor, result, this.#system.internals.world.log, readGrant.audience),
       };
     });
-    // Released clients take any `outcome` as final, so a request that may be retried gets an error instead.
+    // Clients of version 0.5 take any `outcome` as final, so a request that may be retried gets an error instead.
     if (result.reason === 'overflow')
       throw new IsochronError('OVERLOADED', 503, 'too many events are pending, so this one was not sent; retry it');
     const outcome = toWireOutcome(result, view);

@@ -1,6 +1,6 @@
 /**
  * Converts states and replies to the values that JSON and tag-free CBOR share, for callers in other languages. Unlike
- * `plainData`, which prepares values for display, it neither truncates nor redacts text.
+ * `toPlainData`, which prepares values for display, it neither truncates nor redacts text.
  */
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';

@@ -15,10 +15,10 @@ export const projectView = (
   audience?: string,
 ): WireView => {
   // Even a stored state has these fields if it was written before they were excluded.
-  const stored = withoutExcepted({ ...view, error: undefined }, definition);
-  const shown = project === undefined ? stored : project(publicView(stored), audience);
-  if (typeof shown !== 'object' || shown === null || isPromiseLike(shown) || !('context' in shown))
+  const storedView = withoutExcepted({ ...view, error: undefined }, definition);
+  const projection = project === undefined ? storedView : project(publicView(storedView), audience);
+  if (typeof projection !== 'object' || projection === null || isPromiseLike(projection) || !('context' in projection))
     throw new TypeError(`the \`project\` option of '${definition.name}' must return { context }, and not a promise`);
-  const { value = view.value, tags = view.tags, context, output } = shown;
+  const { value = view.value, tags = view.tags, context, output } = projection;
   return toWire({ status: view.status, value, context, tags, output, version: view.version }) as WireView;
 };

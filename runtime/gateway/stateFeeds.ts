@@ -24,10 +24,10 @@ export type SharedState = (audience: string | undefined) => EncodedState;
 
 const shareState = (actors: Projecting, salt: string, view: Omit<MachineView, 'error'> | undefined): SharedState => {
   const byAudience = new Map<string | undefined, EncodedState>();
-  return (given) => {
-    const audience = actors.project === undefined ? undefined : given;
-    const known = byAudience.get(audience);
-    if (known !== undefined) return known;
+  return (requestedAudience) => {
+    const audience = actors.project === undefined ? undefined : requestedAudience;
+    const cachedState = byAudience.get(audience);
+    if (cachedState !== undefined) return cachedState;
     // JSON has no raw line breaks, so the state's text cannot start a field of its own.
     const json = JSON.stringify(view === undefined ? null : projectView(actors, view, audience));
     const id = digestOf(json);
@@ -75,7 +75,7 @@ export class StateFeeds {
 
   #open({ actors, token, key }: KeyedActorTarget, salt: string): Feed {
     const listeners = new Set<FeedListener>();
-    const releases = [
+    const unsubscribers = [
       this.#system.actor(actors.definition, key).subscribe((view) => {
         const state = shareState(actors, salt, view);
         for (const listener of listeners) listener.onState(state);
@@ -85,6 +85,6 @@ export class StateFeeds {
       }),
     ];
     const read = coalesced(async () => shareState(actors, salt, await actors.reading.peek(token)));
-    return { listeners, read, releases };
+    return { listeners, read, releases: unsubscribers };
   }
 }

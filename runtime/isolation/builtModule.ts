@@ -25,23 +25,23 @@ const outputFolders = ['dist', 'build', 'lib', 'out'];
 export const resolveCompiledModule = (module: URL): URL => {
   if (module.protocol !== 'file:' || !module.pathname.endsWith('.ts')) return module;
   const source = fileURLToPath(module);
-  const built = source.replace(/\.ts$/, '.js');
-  if (existsSync(built)) return pathToFileURL(built);
+  const compiledFile = source.replace(/\.ts$/, '.js');
+  if (existsSync(compiledFile)) return pathToFileURL(compiledFile);
   const root = findPackageRoot(dirname(source));
   if (root === undefined) return module;
-  const path = relative(root, built);
+  const path = relative(root, compiledFile);
   // With `rootDir: src`, compilers leave that folder out of the output path.
   const paths = [path, path.replace(/^(src|source|app)[/\\]/, '')];
-  const found = outputFolders
-    .flatMap((folder) => paths.map((one) => join(root, folder, one)))
-    .find((one) => existsSync(one));
-  return found === undefined ? module : pathToFileURL(found);
+  const outputFile = outputFolders
+    .flatMap((folder) => paths.map((candidate) => join(root, folder, candidate)))
+    .find((candidate) => existsSync(candidate));
+  return outputFile === undefined ? module : pathToFileURL(outputFile);
 };
 
 const findPackageRoot = (folder: string): string | undefined => {
   if (existsSync(join(folder, 'package.json'))) return folder;
-  const above = dirname(folder);
-  return above === folder ? undefined : findPackageRoot(above);
+  const parent = dirname(folder);
+  return parent === folder ? undefined : findPackageRoot(parent);
 };
 
 // ── Inside the actor's thread or process ────────────────────────────────────

@@ -20,38 +20,38 @@ export const sendSignal = (pid: number, signal: NodeJS.Signals): boolean => {
 };
 
 /**
- * Calls `ended` once, after the process has exited and its output has been read, or if it failed to spawn. `reasonOf`
+ * Calls `onExit` once, after the process has exited and its output has been read, or if it failed to spawn. `reasonOf`
  * is called at that point, so that it can use the last output.
  */
 export const onProcessExit = (
   child: ChildProcess,
   clock: Clock,
   reasonOf: (code: number | null, signal: string | null) => ExitReason,
-  ended: (reason: ExitReason) => void,
+  onExit: (reason: ExitReason) => void,
 ): void => {
   const end = (reason: ExitReason): void => {
     for (const stream of child.stdio ?? []) stream?.destroy();
     if (child.connected) child.disconnect();
-    ended(reason);
+    onExit(reason);
   };
   child.on('error', ({ message }) => {
     // For a running child, this only means that a signal or a message did not reach it.
     if (child.pid === undefined) end({ type: 'error', code: 'SPAWN', message });
   });
   child.once('exit', (code, signal) => {
-    let open = child.connected ? 2 : 1;
+    let openChannels = child.connected ? 2 : 1;
     const finish = (): void => {
-      open = 0;
+      openChannels = 0;
       clock.cancel(drainTimer);
       end(reasonOf(code, signal));
     };
-    const closed = (): void => {
-      open--;
-      if (open === 0) finish();
+    const onChannelClosed = (): void => {
+      openChannels--;
+      if (openChannels === 0) finish();
     };
     const drainTimer = clock.after(drainMs, finish);
-    child.once('close', closed);
-    if (child.connected) child.once('disconnect', closed);
+    child.once('close', onChannelClosed);
+    if (child.connected) child.once('disconnect', onChannelClosed);
   });
 };
 
@@ -79,8 +79,8 @@ const actorExitReason = (code: number | null, signal: string | null, lastOutput:
 /** Derives the exit reason of an actor's thread that did not report one, from its last error or its exit code. */
 export const guestThreadExitReason = (code: number, error: unknown): ExitReason => {
   if (error === undefined) return actorExitReason(code, null, '');
-  const isMemory = (error as { readonly code?: unknown } | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY';
-  return isMemory ? { type: 'outOfMemory' } : toExitReason(error);
+  const isOutOfMemory = (error as { readonly code?: unknown } | null)?.code === 'ERR_WORKER_OUT_OF_MEMORY';
+  return isOutOfMemory ? { type: 'outOfMemory' } : toExitReason(error);
 };
 
 /** The exit codes of an abort without a signal: 128 + SIGABRT from a shell or Windows, and Windows's STATUS_BREAKPOINT. */

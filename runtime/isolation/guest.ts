@@ -56,12 +56,12 @@ class Guest {
   #isHandling = false;
   #hasExited = false;
 
-  constructor(order: GuestSpec, port: GuestPort) {
-    this.#spec = order;
-    this.#isWatched = order.watched;
+  constructor(spec: GuestSpec, port: GuestPort) {
+    this.#spec = spec;
+    this.#isWatched = spec.watched;
     this.#port = port;
-    this.#outbox = order.isTransactional ? new GuestOutbox(order.id, port) : undefined;
-    this.#guestWorld = createGuestWorld(order, this.#outbox?.port ?? port);
+    this.#outbox = spec.isTransactional ? new GuestOutbox(spec.id, port) : undefined;
+    this.#guestWorld = createGuestWorld(spec, this.#outbox?.port ?? port);
     this.#processes = new GuestProcesses(port, this.#guestWorld.world.clock);
     // Every uncaught error here comes from this actor.
     installCrashHandlers((error) => this.#crash(error));
@@ -77,8 +77,8 @@ class Guest {
     try {
       // The watchdog must start before any of the actor's code, which may hang immediately.
       this.#startWatchdog();
-      const found = await findDefinition(module, name);
-      const definition = input === undefined ? found : { ...found, input: () => input.value };
+      const loadedDefinition = await findDefinition(module, name);
+      const definition = input === undefined ? loadedDefinition : { ...loadedDefinition, input: () => input.value };
       if (this.#isStopping) return this.#onInstanceExited({ type: 'shutdown' });
       if (this.#hasExited) return;
       const options = { restore, keep, storesResult, isTransactional, reach: this.#createRouter() };
@@ -104,7 +104,7 @@ class Guest {
       return;
     }
     const options = { clock, log, name: id, hungAfterMs, watchFd: guestWatchFd, parentPid: process.ppid, group: true };
-    void startWatchdog(options).watching.then((is) => is && this.#port.send({ type: 'watched' }));
+    void startWatchdog(options).watching.then((isWatching) => isWatching && this.#port.send({ type: 'watched' }));
   }
 
   /** Routes events to other actors through the host, which reports whether each event was accepted. */
@@ -231,13 +231,13 @@ class Guest {
   }
 
   #inspect({ call, preview }: Extract<ToGuest, { readonly type: 'inspect' }>): void {
-    const found = () => {
+    const inspect = () => {
       if (this.#instance === undefined) throw new UnitStateError(this.#spec.id, 'is still being started');
       return preview === undefined
         ? { ...serializeView(this.#instance.look()), rests: this.#instance.rests() }
         : this.#instance.preview(preview);
     };
-    this.#port.send({ type: 'inspected', call, outcome: captureResult(found) });
+    this.#port.send({ type: 'inspected', call, outcome: captureResult(inspect) });
   }
 
   // ── Exit ──────────────────────────────────────────────────────────────────
@@ -277,11 +277,16 @@ class Guest {
  * module
  */
 export const findDefinition = async (module: string, name: string): Promise<AnyDefinition> => {
-  const found = Object.values(await importModule(module, name)).filter(isDefinition);
-  const definition = [...found, ...registeredDefinitions.filter(isDefinition)].find((one) => one.name === name);
+  const exportedDefinitions = Object.values(await importModule(module, name)).filter(isDefinition);
+  const definition = [...exportedDefinitions, ...registeredDefinitions.filter(isDefinition)].find(
+    (candidate) => candidate.name === name,
+  );
   if (definition !== undefined) return definition;
-  const others = found.length === 0 ? 'no actors' : `only ${found.map((one) => `'${one.name}'`).join(', ')}`;
-  throw new DefinitionError(name, 'module', `${module} exports ${others}: export the definition itself`);
+  const exportsText =
+    exportedDefinitions.length === 0
+      ? 'no actors'
+      : `only ${exportedDefinitions.map((candidate) => `'${candidate.name}'`).join(', ')}`;
+  throw new DefinitionError(name, 'module', `${module} exports ${exportsText}: export the definition itself`);
 };
 
 const isDefinition = (value: unknown): value is AnyDefinition => {
@@ -330,15 +335,15 @@ class GuestProcesses {
   }
 
   /** Kills the remaining subprocesses and waits for them, because they would become zombies once the thread is gone. */
-  end(ended: () => void): void {
+  end(onExited: () => void): void {
     if (this.#running.size === 0) {
-      ended();
+      onExited();
       return;
     }
-    const exitTimer = this.#clock.after(exitTimeoutMs, ended);
+    const exitTimer = this.#clock.after(exitTimeoutMs, onExited);
     this.#onAllExited = () => {
       this.#clock.cancel(exitTimer);
-      ended();
+      onExited();
     };
     for (const child of this.#running.values()) child.kill('SIGKILL');
   }

@@ -26,9 +26,9 @@ export class GuestOutbox {
     this.port = { ...port, call };
   }
 
-  #writesState({ port, method, args: [first] }: SyncCall): boolean {
+  #writesState({ port, method, args: [keyOrEntries] }: SyncCall): boolean {
     if (port !== 'store' || method === 'get' || method === 'keys') return false;
-    const keys = method === 'putAll' ? Object.keys(first as object) : [first];
+    const keys = method === 'putAll' ? Object.keys(keyOrEntries as object) : [keyOrEntries];
     return keys.some((key) => this.#stateKeys.includes(key));
   }
 

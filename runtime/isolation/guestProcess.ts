@@ -20,11 +20,11 @@ import { guardMissingParts, sendMessage } from './serialization.ts';
 
 const readExactly = (bytes: number): Buffer => {
   const buffer = Buffer.alloc(bytes);
-  for (let read = 0; read < bytes; ) {
-    const more = readSync(callsFd, buffer, read, bytes - read, null);
+  for (let offset = 0; offset < bytes; ) {
+    const bytesRead = readSync(callsFd, buffer, offset, bytes - offset, null);
     // The host is gone, so the guest exits too.
-    if (more === 0) process.exit(1);
-    read += more;
+    if (bytesRead === 0) process.exit(1);
+    offset += bytesRead;
   }
   return buffer;
 };

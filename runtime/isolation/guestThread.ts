@@ -12,7 +12,7 @@ const createThreadPort = (): GuestPort => {
   const replyReady = new Int32Array(signal);
   setBoard(shared);
   return {
-    send: (message) => sendMessage(message, (one) => port.postMessage(one, transferListOf(one))),
+    send: (message) => sendMessage(message, (cloneable) => port.postMessage(cloneable, transferListOf(cloneable))),
     onMessage: (handler) => void port.on('message', (message: ToGuest) => handler(guardMissingParts(message))),
     call: (call) => {
       calls.postMessage(call);

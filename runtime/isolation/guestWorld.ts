@@ -45,11 +45,11 @@ export interface GuestWorld {
   readonly observer: Observer;
 }
 
-export const createGuestWorld = (order: GuestSpec, port: GuestPort): GuestWorld => {
-  const clock = createClock(order.originMs);
+export const createGuestWorld = (spec: GuestSpec, port: GuestPort): GuestWorld => {
+  const clock = createClock(spec.originMs);
   const calls = new HostCalls(port);
-  const metrics = new GuestMetrics(clock, (counted) => port.send({ type: 'metrics', calls: counted }));
-  const facts = new GuestFacts(order, port);
+  const metrics = new GuestMetrics(clock, (batch) => port.send({ type: 'metrics', calls: batch }));
+  const facts = new GuestFacts(spec, port);
   const observer: Observer = (event, view, taken, isEmitted = false) =>
     port.send({
       type: 'observed',
@@ -60,17 +60,17 @@ export const createGuestWorld = (order: GuestSpec, port: GuestPort): GuestWorld 
       isEmitted,
     });
   const world: RuntimeWorld = {
-    ...order.data,
+    ...spec.data,
     clock,
     random: createRandom(),
-    bus: busProxy(order.bus, calls),
+    bus: busProxy(spec.bus, calls),
     store: storeProxy(port),
-    identity: blockingProxy(port, 'identity', order.identity) as unknown as Identity,
+    identity: blockingProxy(port, 'identity', spec.identity) as unknown as Identity,
     log: logProxy(calls, {}),
     metrics,
     facts: facts.board,
     memory: new MemoStore({ isIsolated: true }),
-    observerOf: () => (order.watched ? observer : undefined),
+    observerOf: () => (spec.watched ? observer : undefined),
     notices: { hear: (id, listener) => calls.listen('notices', 'hear', listener, id) },
   };
   return { world, calls, metrics, facts, observer };
@@ -107,7 +107,7 @@ const storeProxy = (port: GuestPort): Store => ({
 
 // ── Asynchronous proxies ────────────────────────────────────────────────────
 
-type Listener = (what: never) => unknown;
+type Listener = (payload: never) => unknown;
 
 /** Calls methods of the host's World asynchronously, and dispatches the replies and callbacks. */
 export class HostCalls {
@@ -128,9 +128,9 @@ export class HostCalls {
   async ask(method: 'ask' | 'flush', args: readonly unknown[], signal?: AbortSignal): Promise<unknown> {
     signal?.throwIfAborted();
     let abort = (): void => {};
-    const reply = this.#pending.make((number) => {
-      abort = () => this.send('bus', 'end', number);
-      this.#port.send({ type: 'bus', method, args, number });
+    const reply = this.#pending.make((callId) => {
+      abort = () => this.send('bus', 'end', callId);
+      this.#port.send({ type: 'bus', method, args, number: callId });
     });
     signal?.addEventListener('abort', abort, { once: true });
     try {
@@ -143,17 +143,17 @@ export class HostCalls {
   }
 
   /** Registers a listener for messages that the host sends unprompted. */
-  register(number: number, listener: Listener): void {
-    this.#listeners.set(number, listener);
+  register(callId: number, listener: Listener): void {
+    this.#listeners.set(callId, listener);
   }
 
   /** Calls a subscribing method with a listener. Returns a function that unsubscribes. */
   listen(type: 'bus' | 'notices', method: string, listener: Listener, ...args: readonly unknown[]): Unsubscribe {
-    const number = this.#pending.next();
-    this.register(number, listener);
-    this.#port.send({ type, method, args, number });
+    const callId = this.#pending.next();
+    this.register(callId, listener);
+    this.#port.send({ type, method, args, number: callId });
     return () => {
-      if (this.#listeners.delete(number)) this.send('bus', 'end', number);
+      if (this.#listeners.delete(callId)) this.send('bus', 'end', callId);
     };
   }
 
@@ -162,29 +162,29 @@ export class HostCalls {
       this.#pending.answered(message.call, message.outcome);
       return;
     }
-    const { listener, what, call } = message;
+    const { listener, what: payload, call } = message;
     const callback = this.#listeners.get(listener);
     // The listener was removed while the message was in flight.
     if (callback === undefined) return;
-    if (call === undefined) callback(what as never);
+    if (call === undefined) callback(payload as never);
     else {
-      const reply = new Promise((resolve) => resolve(callback(what as never)));
+      const reply = new Promise((resolve) => resolve(callback(payload as never)));
       void captureAsyncResult(reply).then((outcome) => this.send('bus', 'answered', call, outcome));
     }
   }
 }
 
-const logProxy = (calls: HostCalls, bound: LogFields): Log => {
+const logProxy = (calls: HostCalls, boundFields: LogFields): Log => {
   const write =
     (level: string) =>
     (action: string, fields: LogFields = {}): void =>
-      calls.send('log', level, action, { ...bound, ...fields });
+      calls.send('log', level, action, { ...boundFields, ...fields });
   return {
     debug: write('debug'),
     info: write('info'),
     warn: write('warn'),
     error: write('error'),
-    child: (fields) => logProxy(calls, { ...bound, ...fields }),
+    child: (fields) => logProxy(calls, { ...boundFields, ...fields }),
   };
 };
 
@@ -193,8 +193,8 @@ class GuestFacts {
   readonly board = new FactBoard();
   #isFromHost = false;
 
-  constructor(order: GuestSpec, port: GuestPort) {
-    for (const [name, value] of order.facts) this.receive(name, value);
+  constructor(spec: GuestSpec, port: GuestPort) {
+    for (const [name, value] of spec.facts) this.receive(name, value);
     this.board.hearAll((name, value) => {
       if (!this.#isFromHost) port.send({ type: 'fact', name, value });
     });
@@ -234,11 +234,11 @@ class GuestMetrics implements Metrics {
   count(name: string, labels?: Labels, by = 1): void {
     const key = JSON.stringify([name, labels]);
     const index = this.#counterIndexes.get(key);
-    const known = index === undefined ? undefined : this.#batch[index];
-    if (index === undefined || known === undefined) {
+    const batchedCall = index === undefined ? undefined : this.#batch[index];
+    if (index === undefined || batchedCall === undefined) {
       this.#counterIndexes.set(key, this.#batch.length);
       this.#enqueue('count', name, labels, by);
-    } else this.#batch[index] = { method: 'count', args: [name, labels, Number(known.args[2]) + by] };
+    } else this.#batch[index] = { method: 'count', args: [name, labels, Number(batchedCall.args[2]) + by] };
   }
 
   counter(name: string, labels?: Labels): Counter {
@@ -299,8 +299,8 @@ class GuestMetrics implements Metrics {
  * Proxies every call to the host's bus. There are two differences: errors from `say` and `tell`, such as an oversized
  * payload, are logged and counted by the host, and errors from `ask` keep their code but not their class.
  */
-const busProxy = ({ node, cluster, status: first }: GuestSpec['bus'], calls: HostCalls): Bus => {
-  let status = first;
+const busProxy = ({ node, cluster, status: initialStatus }: GuestSpec['bus'], calls: HostCalls): Bus => {
+  let status = initialStatus;
   const listeners = new Set<(status: BusStatus) => void>();
   calls.register(statusListenerId, (next: BusStatus) => {
     status = next;
@@ -322,9 +322,9 @@ const busProxy = ({ node, cluster, status: first }: GuestSpec['bus'], calls: Hos
     live: (...args) => calls.send('bus', 'live', ...args),
     ask: (to, verb, request, { signal, also: _, ...options } = {}) =>
       calls.ask('ask', [to, verb, request, options], signal),
-    hear: (topic, handler, own) => calls.listen('bus', 'hear', handler, topic, own),
+    hear: (topic, handler, customSubject) => calls.listen('bus', 'hear', handler, topic, customSubject),
     receive: (topic, handler) => calls.listen('bus', 'receive', handler, topic),
-    answer: (verb, handler, own) => calls.listen('bus', 'answer', handler, verb, own),
+    answer: (verb, handler, customSubject) => calls.listen('bus', 'answer', handler, verb, customSubject),
     watch: () => {
       throw new Error('an isolated actor cannot watch inspection streams');
     },

@@ -37,8 +37,10 @@ export class HostWorld {
       // Do not echo the guest's own facts back to it.
       if (!this.#isFromGuest) send({ type: 'fact', name, value });
     });
-    const endStatus = world.bus.onStatus((what) => send({ type: 'heard', listener: statusListenerId, what }));
-    this.#cancellers.set(statusListenerId, endStatus);
+    const unsubscribeStatus = world.bus.onStatus((payload) =>
+      send({ type: 'heard', listener: statusListenerId, what: payload }),
+    );
+    this.#cancellers.set(statusListenerId, unsubscribeStatus);
   }
 
   handle(message: WorldMessage): void {
@@ -55,15 +57,15 @@ export class HostWorld {
   }
 
   /** Performs one of the guest's blocking calls. */
-  call({ port, method, args }: SyncCall, own: Readonly<Record<'router' | 'outbox', object>>): CallResult {
-    const target = port === 'router' || port === 'outbox' ? own[port] : this.#world[port];
+  call({ port, method, args }: SyncCall, extraPorts: Readonly<Record<'router' | 'outbox', object>>): CallResult {
+    const target = port === 'router' || port === 'outbox' ? extraPorts[port] : this.#world[port];
     return captureResult(() => (target as unknown as Methods)[method]?.(...args));
   }
 
   /** Cancels the guest's subscriptions and requests after it has exited. */
   close(): void {
     this.#unsubscribeFacts();
-    for (const end of this.#cancellers.values()) end();
+    for (const cancel of this.#cancellers.values()) cancel();
     this.#cancellers.clear();
     this.#requests.end(new UnitStateError(this.#id, 'exited before it replied'));
   }
@@ -92,14 +94,14 @@ export class HostWorld {
 
   /** Performs an asynchronous call. Errors are logged, because the guest's call has already returned. */
   #perform(type: 'log' | 'notices' | 'bus', call: RemoteCall): void {
-    const { method, args, number } = call;
+    const { method, args, number: callId } = call;
     const target = (this.#world[type] ?? {}) as unknown as Methods;
     try {
       if (method === 'end') this.#cancel(Number(args[0]));
       else if (method === 'answered') this.#requests.answered(Number(args[0]), args[1] as CallResult);
-      else if (number === undefined) target[method]?.(...args);
-      else if (method === 'ask' || method === 'flush') this.#forwardBusRequest(number, call);
-      else this.#subscribe(number, target, call);
+      else if (callId === undefined) target[method]?.(...args);
+      else if (method === 'ask' || method === 'flush') this.#forwardBusRequest(callId, call);
+      else this.#subscribe(callId, target, call);
     } catch (error) {
       const fields = { unit: this.#id, order: method, code: errorCode(error), error: errorText(error) };
       this.#world.log.warn('bus_order_failed', fields);
@@ -107,9 +109,9 @@ export class HostWorld {
     }
   }
 
-  #cancel(number: number): void {
-    this.#cancellers.get(number)?.();
-    this.#cancellers.delete(number);
+  #cancel(callId: number): void {
+    this.#cancellers.get(callId)?.();
+    this.#cancellers.delete(callId);
   }
 
   #forwardBusRequest(call: number, { method, args }: RemoteCall): void {
@@ -126,15 +128,15 @@ export class HostWorld {
   }
 
   #subscribe(listener: number, target: Methods, { method, args }: RemoteCall): void {
-    const forward = (what: unknown): unknown =>
+    const forward = (payload: unknown): unknown =>
       method === 'answer'
-        ? this.#requests.make((call) => this.#send({ type: 'heard', listener, what, call }))
-        : this.#send({ type: 'heard', listener, what });
-    const [name, ...more] = args;
+        ? this.#requests.make((call) => this.#send({ type: 'heard', listener, what: payload, call }))
+        : this.#send({ type: 'heard', listener, what: payload });
+    const [name, ...extraArgs] = args;
     try {
       // The receive loop is shared, so it must not be attributed to its first subscriber.
-      const end = runUnattributed(() => target[method]?.(name, forward, ...more)) as Unsubscribe | undefined;
-      if (end !== undefined) this.#cancellers.set(listener, end);
+      const cancel = runUnattributed(() => target[method]?.(name, forward, ...extraArgs)) as Unsubscribe | undefined;
+      if (cancel !== undefined) this.#cancellers.set(listener, cancel);
     } catch (error) {
       this.#send({ type: 'busRefused', error: serializeError(error) });
     }

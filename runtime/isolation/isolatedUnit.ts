@@ -16,7 +16,7 @@
 import { writeSync } from 'node:fs';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import type { Timer } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { clockOriginOf } from '../clock/clock.ts';
 import { type AnyDefinition, factsPublishedBy } from '../core/define.ts';
 import { DefinitionError, UnitStateError } from '../core/errors.ts';
@@ -123,8 +123,8 @@ export interface CreateUnitOptions
 export const createUnit = (definition: AnyDefinition, options: CreateUnitOptions): Unit => {
   const { id, isolation, site, hooks, heapMb: heap, input, restore, keep = false, inbox, isTransactional } = options;
   const { world, reach, completion = 'repeat' } = site;
-  const finished = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
-  if (finished !== undefined) return finished;
+  const finishedUnit = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
+  if (finishedUnit !== undefined) return finishedUnit;
   const storesResult = completion !== 'repeat';
   if (isolation !== 'inline')
     return createIsolatedUnit(definition, { ...options, world, reach, storesResult, isolation, heap });
@@ -158,8 +158,8 @@ const buildGuestSpec = (definition: AnyDefinition, module: string, options: Isol
 
 const isMethod = (value: unknown): boolean => typeof value === 'function';
 
-const toRemoteObject = (whole: object): RemoteObject => {
-  const fields = Object.entries(whole);
+const toRemoteObject = (target: object): RemoteObject => {
+  const fields = Object.entries(target);
   return {
     data: Object.fromEntries(fields.filter(([, value]) => !isMethod(value))),
     methods: fields.flatMap(([name, value]) => (isMethod(value) ? [name] : [])),
@@ -193,7 +193,7 @@ export class IsolatedUnit implements Unit {
   /** The first exit reason reported by either the guest or the host. */
   #exitReason: ExitReason | 'ignored' | undefined;
   /** The timeout of the current phase. */
-  #phaseTimer: Timer | undefined;
+  readonly #phaseTimer: Timeout;
   /** The events that the guest had deferred. They are older than those in flight. */
   #deferredEvents: readonly AnyEventObject[] = [];
   /** Whether the oldest event in flight has taken effect. */
@@ -208,9 +208,10 @@ export class IsolatedUnit implements Unit {
     this.id = id;
     this.definition = definition;
     this.#options = options;
+    this.#phaseTimer = new Timeout(world.clock);
     this.#observer = world.observerOf(id);
     this.#processes = new HostProcesses((pid) => world.log.warn('process_reaped', { unit: id, pid }));
-    const order = buildGuestSpec(definition, module, options);
+    const spec = buildGuestSpec(definition, module, options);
     const linkOptions = {
       id,
       clock: world.clock,
@@ -220,7 +221,7 @@ export class IsolatedUnit implements Unit {
     this.#link = new (isolation === 'thread' ? ThreadLink : ProcessLink)(linkOptions, this.#linkHooks());
     this.#host = new HostWorld(id, world, (message) => this.#send(message));
     try {
-      this.#sendStart(order);
+      this.#sendStart(spec);
     } catch (error) {
       // The start message could not be sent, so the guest would wait forever.
       this.#disconnect();
@@ -241,15 +242,15 @@ export class IsolatedUnit implements Unit {
   }
 
   /** Sends the start message. The saved state is omitted if it cannot be cloned. */
-  #sendStart(order: GuestSpec): void {
+  #sendStart(spec: GuestSpec): void {
     try {
-      this.#send({ type: 'start', order });
+      this.#send({ type: 'start', order: spec });
     } catch (error) {
-      if (order.restore === undefined) throw error;
+      if (spec.restore === undefined) throw error;
       const { log, metrics } = this.#options.world;
       log.warn('restore_failed', { unit: this.id, why: errorText(error) });
       metrics.count('restore_failures_total', { actor: this.definition.name });
-      this.#send({ type: 'start', order: { ...order, restore: undefined } });
+      this.#send({ type: 'start', order: { ...spec, restore: undefined } });
     }
   }
 
@@ -367,11 +368,11 @@ export class IsolatedUnit implements Unit {
         this.#onExitReported('ignored');
         break;
       case 'exited':
-        this.#inFlight.ends(message.began);
+        this.#inFlight.recordExit(message.began);
         this.#onExitReported(message.reason);
         break;
       case 'leaves':
-        this.#inFlight.ends(message.began);
+        this.#inFlight.recordExit(message.began);
         hooks.ending?.();
         break;
       case 'applied':
@@ -463,8 +464,8 @@ export class IsolatedUnit implements Unit {
 
   #onHung(activity: Activity | undefined, heldMs: number): void {
     if (this.#isExiting) return;
-    const { actor: _, ...held } = activity ?? {};
-    this.#options.world.log.error('unit_hung', { unit: this.id, ...held, heldMs: Math.round(heldMs) });
+    const { actor: _, ...blockedAt } = activity ?? {};
+    this.#options.world.log.error('unit_hung', { unit: this.id, ...blockedAt, heldMs: Math.round(heldMs) });
     this.#terminate({ type: 'hung', at: activity });
   }
 
@@ -476,7 +477,7 @@ export class IsolatedUnit implements Unit {
 
   #onExitReported(reason: ExitReason | 'ignored'): void {
     this.#beginExit(reason);
-    this.#setPhaseTimeout(exitGraceMs, () => this.#kill());
+    this.#phaseTimer.start(exitGraceMs, () => this.#kill());
   }
 
   #beginExit(reason: ExitReason | 'ignored'): void {
@@ -495,13 +496,13 @@ export class IsolatedUnit implements Unit {
   /** Kills the guest. A responsive thread first gets time to reap its subprocesses. */
   #kill(): void {
     const isHung = typeof this.#exitReason === 'object' && this.#exitReason.type === 'hung';
-    if (this.#phase === 'leaving' && this.#options.isolation === 'thread' && !isHung && !this.#processes.none) {
+    if (this.#phase === 'leaving' && this.#options.isolation === 'thread' && !isHung && !this.#processes.isEmpty) {
       this.#phase = 'reaping';
-      this.#setPhaseTimeout(reapGraceMs, () => this.#kill());
+      this.#phaseTimer.start(reapGraceMs, () => this.#kill());
       this.#processes.end(() => this.#kill());
     } else if (this.#phase === 'leaving' || this.#phase === 'reaping') {
       this.#phase = 'killed';
-      this.#setPhaseTimeout(killGraceMs, () => {
+      this.#phaseTimer.start(killGraceMs, () => {
         this.#options.world.log.error('unit_not_killed', { unit: this.id, waitedMs: killGraceMs });
         this.#onTerminated({ type: 'killed', signal: 'SIGKILL' });
       });
@@ -509,17 +510,11 @@ export class IsolatedUnit implements Unit {
     }
   }
 
-  #setPhaseTimeout(ms: number, then: () => void): void {
-    const { clock } = this.#options.world;
-    if (this.#phaseTimer !== undefined) clock.cancel(this.#phaseTimer);
-    this.#phaseTimer = clock.after(ms, then);
-  }
-
   /** Cleans up and reports the exit after the guest has terminated. */
   #onTerminated(reason: ExitReason): void {
     if (this.#phase === 'over') return;
     this.#phase = 'over';
-    if (this.#phaseTimer !== undefined) this.#options.world.clock.cancel(this.#phaseTimer);
+    this.#phaseTimer.cancel();
     this.#disconnect();
     this.#processes.end();
     this.#queries.end(new UnitStateError(this.id, 'has ended'));

@@ -30,8 +30,8 @@ export class InFlightEvents {
   }
 
   /** Records whether the guest was handling an event when it exited. */
-  ends(began: boolean): void {
-    this.#wasHandlingAtExit = began;
+  recordExit(wasHandling: boolean): void {
+    this.#wasHandlingAtExit = wasHandling;
   }
 
   /**
@@ -39,12 +39,12 @@ export class InFlightEvents {
    * the next incarnation.
    */
   takeAll(isolation: 'thread' | 'process'): { readonly begun: AnyEventObject[]; readonly rest: AnyEventObject[] } {
-    const all = this.#events.takeAll();
-    const begun = this.#countStarted(isolation, all.length);
+    const events = this.#events.takeAll();
+    const startedCount = this.#countStarted(isolation, events.length);
     // Buffers that were transferred to the thread are lost with it.
     const isLost = (event: AnyEventObject, index: number): boolean =>
-      index < begun || (isolation === 'thread' && markedBuffersOf(event).length > 0);
-    return { begun: all.filter(isLost), rest: all.filter((event, index) => !isLost(event, index)) };
+      index < startedCount || (isolation === 'thread' && markedBuffersOf(event).length > 0);
+    return { begun: events.filter(isLost), rest: events.filter((event, index) => !isLost(event, index)) };
   }
 
   #countStarted(isolation: 'thread' | 'process', pendingCount: number): number {
@@ -70,12 +70,12 @@ export class HostProcesses {
   #isEnding = false;
   #onAllReaped: (() => void) | undefined;
 
-  /** `killed` is called for each process that was still running when the guest exited. */
-  constructor(killed: (pid: number) => void) {
-    this.#onKilled = killed;
+  /** `onKilled` is called for each process that was still running when the guest exited. */
+  constructor(onKilled: (pid: number) => void) {
+    this.#onKilled = onKilled;
   }
 
-  get none(): boolean {
+  get isEmpty(): boolean {
     return this.#running.size === 0 && this.#unreaped.size === 0;
   }
 
@@ -87,7 +87,7 @@ export class HostProcesses {
   reaped(pid: number): void {
     this.#running.delete(pid);
     this.#unreaped.delete(pid);
-    if (this.none) this.#onAllReaped?.();
+    if (this.isEmpty) this.#onAllReaped?.();
   }
 
   /**

@@ -5,7 +5,8 @@ import type { Duplex, Readable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 import { deserialize } from 'node:v8';
 import { isMainThread, MessageChannel, type MessagePort, Worker } from 'node:worker_threads';
-import type { Clock, Timer } from '../../timing/clock.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { Timeout } from '../../timing/timeout.ts';
 import { every } from '../../timing/waiting.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { type Activity, ActivityBoard, checkIntervalMsOf, HangDetector } from '../watchdog/activityBoard.ts';
@@ -122,7 +123,7 @@ export class ThreadLink implements GuestLink {
   }
 
   send(message: ToGuest): void {
-    sendMessage(message, (one) => this.#worker.postMessage(one, transferListOf(one)));
+    sendMessage(message, (cloneable) => this.#worker.postMessage(cloneable, transferListOf(cloneable)));
   }
 
   kill(): void {
@@ -180,7 +181,7 @@ export class ProcessLink implements GuestLink {
   readonly #options: LinkOptions;
   readonly #hooks: LinkHooks;
   /** The startup timer, which detects a hang until the guest's own watchdog is running. */
-  #startupTimer: Timer | undefined;
+  readonly #startupTimer: Timeout;
   #unwatch = (): void => {};
   #stderrTail = '';
 
@@ -200,7 +201,8 @@ export class ProcessLink implements GuestLink {
       stdio: ['ignore', 'inherit', 'pipe', 'ipc', 'pipe', 'pipe'],
     });
     const timeoutMs = startTimeoutMs + (Number.isFinite(hungAfterMs) ? hungAfterMs : 0);
-    this.#startupTimer = clock.after(timeoutMs, () => hooks.hung(undefined, timeoutMs));
+    this.#startupTimer = new Timeout(clock);
+    this.#startupTimer.start(timeoutMs, () => hooks.hung(undefined, timeoutMs));
     this.#listen();
   }
 
@@ -210,11 +212,11 @@ export class ProcessLink implements GuestLink {
 
   send(message: ToGuest): void {
     // An error here means that the process has exited. The `exit` event follows shortly.
-    const sent = (error: Error | null): void => {
+    const onSent = (error: Error | null): void => {
       if (error !== null && message.type === 'event') this.#hooks.unsent();
     };
     if (message.type === 'event') checkDepth(message.event);
-    sendMessage(message, (one) => void this.#child.send(one, undefined, undefined, sent));
+    sendMessage(message, (cloneable) => void this.#child.send(cloneable, undefined, undefined, onSent));
   }
 
   kill(): void {
@@ -226,7 +228,7 @@ export class ProcessLink implements GuestLink {
     const child = this.#child;
     const { clock, hungAfterMs } = this.#options;
     child.on('message', (message: ToHost) => {
-      if (message.type === 'watched') this.#cancelStartupTimer();
+      if (message.type === 'watched') this.#startupTimer.cancel();
       this.#hooks.message(guardMissingParts(message));
     });
     child.once('exit', () => {
@@ -237,25 +239,20 @@ export class ProcessLink implements GuestLink {
     const reasonOf = (code: number | null, signal: string | null) =>
       guestProcessExitReason(code, signal, this.#stderrTail);
     onProcessExit(child, clock, reasonOf, (reason) => {
-      this.#cancelStartupTimer();
+      this.#startupTimer.cancel();
       this.#hooks.ended(reason);
     });
-    child.stderr?.on('data', (part: Buffer) => {
-      process.stderr.write(part);
-      this.#stderrTail = (this.#stderrTail + part.toString()).slice(-stderrTailCharsMax);
+    child.stderr?.on('data', (chunk: Buffer) => {
+      process.stderr.write(chunk);
+      this.#stderrTail = (this.#stderrTail + chunk.toString()).slice(-stderrTailCharsMax);
     });
     // Node's types declare only the first five pipes. All of them exist unless the spawn failed.
     const pipes: readonly unknown[] = child.stdio ?? [];
     serveBlockingCalls(pipes[callsFd] as Duplex | undefined, this.#hooks);
-    const watched = pipes[guestWatchFd] as Readable | undefined;
-    this.#unwatch = monitorWatchdogPipe(watched, { clock, hungAfterMs }, ({ activity, heldMs }) =>
+    const watchdogPipe = pipes[guestWatchFd] as Readable | undefined;
+    this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs }) =>
       this.#hooks.hung(activity, heldMs),
     );
-  }
-
-  #cancelStartupTimer(): void {
-    if (this.#startupTimer !== undefined) this.#options.clock.cancel(this.#startupTimer);
-    this.#startupTimer = undefined;
   }
 
   #killGroup(): void {
@@ -269,8 +266,8 @@ const serveBlockingCalls = (pipe: Duplex | undefined, hooks: LinkHooks): void =>
   let buffered = Buffer.alloc(0);
   // The guest may be killed in the middle of a frame.
   pipe?.on('error', () => {});
-  pipe?.on('data', (part: Buffer) => {
-    buffered = Buffer.concat([buffered, part]);
+  pipe?.on('data', (chunk: Buffer) => {
+    buffered = Buffer.concat([buffered, chunk]);
     while (buffered.length >= frameHeaderBytes) {
       const end = frameHeaderBytes + buffered.readUInt32LE();
       if (buffered.length < end) return;
@@ -290,15 +287,15 @@ const depthMax = 1_000;
 /** @throws RangeError if a value is nested too deeply for a process to deserialise */
 const checkDepth = (value: object): void => {
   const ancestors = new Set<object>();
-  const visit = (one: unknown): void => {
-    if (typeof one !== 'object' || one === null || ArrayBuffer.isView(one) || ancestors.has(one)) return;
+  const visit = (item: unknown): void => {
+    if (typeof item !== 'object' || item === null || ArrayBuffer.isView(item) || ancestors.has(item)) return;
     if (ancestors.size === depthMax)
       throw new RangeError(`an event sent to a process must not be nested more than ${depthMax} levels deep`);
-    ancestors.add(one);
-    if (one instanceof Map) for (const entry of one) entry.forEach(visit);
-    else if (one instanceof Set || Array.isArray(one)) for (const inner of one) visit(inner);
-    else for (const key in one) visit((one as Readonly<Record<string, unknown>>)[key]);
-    ancestors.delete(one);
+    ancestors.add(item);
+    if (item instanceof Map) for (const entry of item) entry.forEach(visit);
+    else if (item instanceof Set || Array.isArray(item)) for (const inner of item) visit(inner);
+    else for (const key in item) visit((item as Readonly<Record<string, unknown>>)[key]);
+    ancestors.delete(item);
   };
   visit(value);
 };
@@ -320,12 +317,12 @@ const isInheritedOption = (option: string): boolean => {
 };
 
 /**
- * Selects the options that an actor's process inherits: those that affect how code runs, not what runs. `given` has the
+ * Selects the options that an actor's process inherits: those that affect how code runs, not what runs. `execArgv` has the
  * format of `process.execArgv`, where an argument without a dash is the value of the preceding option.
  */
-export const inheritedOptions = (given: readonly string[]): string[] => {
+export const inheritedOptions = (execArgv: readonly string[]): string[] => {
   let isInherited = false;
-  return given.filter((argument) => {
+  return execArgv.filter((argument) => {
     if (argument.startsWith('-')) isInherited = isInheritedOption(argument);
     return isInherited;
   });

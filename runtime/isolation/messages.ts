@@ -208,7 +208,7 @@ export const frameHeaderBytes = 4;
 
 export const encodeFrame = (value: SyncCall | CallResult): Buffer => {
   const body = serialize(value);
-  const head = Buffer.alloc(frameHeaderBytes);
-  head.writeUInt32LE(body.length);
-  return Buffer.concat([head, body]);
+  const header = Buffer.alloc(frameHeaderBytes);
+  header.writeUInt32LE(body.length);
+  return Buffer.concat([header, body]);
 };

@@ -183,17 +183,17 @@ const copyCloneable = <T>(value: T): { readonly copy: T; readonly missing: reado
 
 class CloneableCopier {
   readonly missing: MissingPart[] = [];
-  readonly #seen = new Map<object, unknown>();
+  readonly #copies = new Map<object, unknown>();
 
   copyOf(value: unknown, path: readonly string[]): unknown {
     if (typeof value === 'function' || typeof value === 'symbol') return this.#omit(path, describeType(value));
     if (typeof value !== 'object' || value === null) return value;
-    const known = this.#seen.get(value);
-    if (known !== undefined) return known;
+    const existingCopy = this.#copies.get(value);
+    if (existingCopy !== undefined) return existingCopy;
     const isRecord = Object.prototype.toString.call(value) === '[object Object]';
-    if (!isRecord && !Array.isArray(value)) return isClonable(value) ? value : this.#omit(path, describeType(value));
+    if (!isRecord && !Array.isArray(value)) return isCloneable(value) ? value : this.#omit(path, describeType(value));
     const copy: Record<string, unknown> | unknown[] = Array.isArray(value) ? [] : {};
-    this.#seen.set(value, copy);
+    this.#copies.set(value, copy);
     for (const key of Object.keys(value)) this.#copyField(copy as Record<string, unknown>, value, key, [...path, key]);
     return copy;
   }
@@ -207,15 +207,15 @@ class CloneableCopier {
     }
   }
 
-  #omit(path: readonly string[], what: string): undefined {
-    this.missing.push({ path, text: `${path.join('.').replace(envelopePattern, '') || 'it'} is ${what}` });
+  #omit(path: readonly string[], description: string): undefined {
+    this.missing.push({ path, text: `${path.join('.').replace(envelopePattern, '') || 'it'} is ${description}` });
   }
 }
 
 /** Matches the fields of the message envelope, which are omitted from paths in error messages. */
 const envelopePattern = /^(?:outcome\.value|snapshot|value|order)\.?/;
 
-const isClonable = (value: object): boolean => {
+const isCloneable = (value: object): boolean => {
   try {
     serialize(value);
     return true;

@@ -30,7 +30,7 @@ export const findOptionFaults = <Options extends object>(
   owner: string,
   options: Options | undefined,
   rules: RulesFor<Options>,
-): DefinitionFault[] => faultsIn(owner, options ?? {}, rules, '');
+): DefinitionFault[] => collectFaults(owner, options ?? {}, rules, '');
 
 /** @throws DefinitionError listing every invalid option */
 export const checkOptions = <Options extends object>(
@@ -42,7 +42,7 @@ export const checkOptions = <Options extends object>(
   if (faults.length > 0) throw DefinitionError.of(owner, faults);
 };
 
-const faultsIn = (owner: string, options: object, rules: OptionRules, prefix: string): DefinitionFault[] => {
+const collectFaults = (owner: string, options: object, rules: OptionRules, prefix: string): DefinitionFault[] => {
   const values = options as Readonly<Record<string, unknown>>;
   const faults: DefinitionFault[] = [];
   for (const name in rules) {
@@ -51,7 +51,7 @@ const faultsIn = (owner: string, options: object, rules: OptionRules, prefix: st
     if (value === undefined && rule.isRequired !== true) continue;
     const path = prefix + name;
     if (rule.fields !== undefined && typeof value === 'object' && value !== null)
-      faults.push(...faultsIn(owner, value, rule.fields, `${path}.`));
+      faults.push(...collectFaults(owner, value, rule.fields, `${path}.`));
     if (rule.isValid(value)) continue;
     if (rule.isTolerated?.(value)) warnOnce('ISOCHRON_INVALID_OPTION', `${owner}: ${path}`, rule.expected);
     else faults.push({ path, message: rule.expected });

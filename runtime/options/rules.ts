@@ -13,8 +13,8 @@ export const lenient = (base: OptionRule, isTolerated: OptionRule['isValid'] = (
 
 export const alsoCalled = (base: OptionRule, ...synonyms: readonly string[]): OptionRule => ({ ...base, synonyms });
 
-export const numberWhere = (expected: string, holds: (value: number) => boolean): OptionRule =>
-  rule(expected, (value) => typeof value === 'number' && holds(value));
+export const numberWhere = (expected: string, predicate: (value: number) => boolean): OptionRule =>
+  rule(expected, (value) => typeof value === 'number' && predicate(value));
 
 /** Tolerates a valid number that is given as text, as it comes from an environment variable, and `null` for 0. */
 export const orNumericText = (base: OptionRule): OptionRule =>
@@ -23,8 +23,8 @@ export const orNumericText = (base: OptionRule): OptionRule =>
 export const integerFrom = (min: number): OptionRule =>
   numberWhere(`must be a whole number, ${min} or more`, (value) => Number.isSafeInteger(value) && value >= min);
 
-export const oneOf = (...known: readonly string[]): OptionRule =>
-  rule(`must be one of ${known.join(', ')}`, (value) => known.includes(value as string));
+export const oneOf = (...choices: readonly string[]): OptionRule =>
+  rule(`must be one of ${choices.join(', ')}`, (value) => choices.includes(value as string));
 
 export const duration = numberWhere(
   'must be a finite number of milliseconds, 0 or more',

@@ -1,6 +1,6 @@
 /**
  * The options of the runtime's public functions, each with one rule. A rule that involves the machine or a second option
- * belongs to the function itself. `lenient` marks the values that a release accepted and that do no harm.
+ * belongs to the function itself. `lenient` marks the values that versions up to 0.5 accepted and that do no harm.
  */
 import { overflowPolicies } from '../core/mailbox.ts';
 import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
@@ -32,7 +32,7 @@ const namePattern = new RegExp(`^[\\w:-]{1,${nameLengthMax}}$`);
 export const invalidNameMessage = `must be 1 to ${nameLengthMax} letters, digits or - _ :`;
 export const isActorName = (name: unknown): boolean => typeof name === 'string' && namePattern.test(name);
 
-/** The server does not accept a shorter retention. */
+/** The shortest history retention that nats-server accepts. */
 const historyMsMin = 1_000;
 const requestIdLengthMax = 1_000;
 
@@ -62,11 +62,11 @@ const keepMs = lenient(
 );
 
 const backoffWhere =
-  (holds: (backoff: Backoff) => boolean) =>
+  (predicate: (backoff: Backoff) => boolean) =>
   (value: unknown): boolean =>
-    value !== null && holds(withBackoffDefaults(value as Partial<Backoff>));
+    value !== null && predicate(withBackoffDefaults(value as Partial<Backoff>));
 
-const jitter = orNumericText(numberWhere('must be between 0 and 1', (share) => share >= 0 && share <= 1));
+const jitter = orNumericText(numberWhere('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
 const resetAfterMs = orNumericText(numberWhere('must be 0 or more', (ms) => ms >= 0));
 
 const backoff = {

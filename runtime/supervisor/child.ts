@@ -75,7 +75,7 @@ export interface ParentSupervisor extends Unit {
   readonly hasExited: boolean;
   input(input: SupervisorInput): void;
   childEnded(child: Child, end: ChildExitInput): void;
-  command(type: ChildCommand, name: string, settled?: (outcome: ChildOutcome) => void): void;
+  command(type: ChildCommand, name: string, onSettled?: (outcome: ChildOutcome) => void): void;
   nest(definition: SupervisorDefinition, id: string, hooks: UnitHooks): Unit;
   childState(name: string): ChildState | undefined;
   childSpec(name: string): ChildDefinition | undefined;
@@ -114,11 +114,11 @@ export class Child implements MailboxHost, DirectoryEntry {
   #timerDueMs = 0;
   #waiters: ((outcome: ChildOutcome) => void)[] | undefined;
 
-  constructor(supervisor: ParentSupervisor, base: ChildDefinition, own?: DynamicChildOptions) {
+  constructor(supervisor: ParentSupervisor, base: ChildDefinition, ownOptions?: DynamicChildOptions) {
     this.supervisor = supervisor;
     this.base = base;
-    this.ownOptions = own;
-    this.name = own?.name ?? nameOf(base);
+    this.ownOptions = ownOptions;
+    this.name = ownOptions?.name ?? nameOf(base);
     this.id = supervisor.directory.idOf(this.name);
     const { mailbox } = base.options;
     this.mailbox = new Mailbox(this, mailbox === undefined ? defaultMailbox : resolveMailboxOptions(mailbox));
@@ -250,8 +250,8 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   // ── Stopping ──────────────────────────────────────────────────────────────
 
-  /** Requests a graceful stop. Calls `overdue` if the child has not exited after `deadlineMs`. */
-  stop(deadlineMs: number | undefined, overdue: () => void): void {
+  /** Requests a graceful stop. Calls `onOverdue` if the child has not exited after `deadlineMs`. */
+  stop(deadlineMs: number | undefined, onOverdue: () => void): void {
     const { current } = this;
     if (current === undefined) return;
     this.mailbox.detach();
@@ -260,7 +260,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     if (deadlineMs === undefined || this.current !== current) return;
     this.arm(deadlineMs, () => {
       this.#noteUnresponsive();
-      overdue();
+      onOverdue();
     });
   }
 
@@ -305,16 +305,16 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   // ── Waiting ───────────────────────────────────────────────────────────────
 
-  /** Calls `settled` once, with the outcome of the next attempt to start or stop the child. */
-  wait(settled: (outcome: ChildOutcome) => void): void {
-    if (this.#waiters === undefined) this.#waiters = [settled];
-    else this.#waiters.push(settled);
+  /** Calls `onSettled` once, with the outcome of the next attempt to start or stop the child. */
+  wait(onSettled: (outcome: ChildOutcome) => void): void {
+    if (this.#waiters === undefined) this.#waiters = [onSettled];
+    else this.#waiters.push(onSettled);
   }
 
   settle(outcome: ChildOutcome): void {
-    const waiting = this.#waiters;
+    const waiters = this.#waiters;
     this.#waiters = undefined;
-    for (const settled of waiting ?? []) settled(outcome);
+    for (const onSettled of waiters ?? []) onSettled(outcome);
   }
 
   /** Starts the timer for a shutdown timeout or a restart backoff. */
@@ -414,8 +414,8 @@ export class Incarnation implements UnitHooks, AttributionTarget {
 
   recorded(step: RecordedStep): void {
     const { child } = this;
-    const { details: _, ...brief } = step;
-    if (this.#isCurrent) child.recorder.add(child.ownOptions === undefined ? step : brief);
+    const { details: _, ...summary } = step;
+    if (this.#isCurrent) child.recorder.add(child.ownOptions === undefined ? step : summary);
   }
 
   ignored(): void {
@@ -449,11 +449,11 @@ export class Incarnation implements UnitHooks, AttributionTarget {
   /**
    * Stops or kills the incarnation. An error thrown by the child's own code terminates the child, not its supervisor.
    */
-  end(how: 'stop' | 'kill'): void {
+  end(method: 'stop' | 'kill'): void {
     try {
-      runAttributedTo(this, () => this.unit?.[how]());
+      runAttributedTo(this, () => this.unit?.[method]());
     } catch (error) {
-      if (how === 'stop') this.crash(error);
+      if (method === 'stop') this.crash(error);
       // `kill` itself failed, so the only option left is to treat the child as exited.
       else this.exited(toExitReason(error));
     }

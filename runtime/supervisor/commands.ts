@@ -62,7 +62,10 @@ const addRejection = (state: SupervisorState, rules: ChildRules): CommandRejecti
 /** A supervisor cannot change to or from `dynamic`, and new rules cannot add children to a dynamic supervisor. */
 const canChangeRules = (state: SupervisorState, rules: SupervisorRules): boolean => {
   const isDynamic = rules.strategy === 'dynamic';
-  if (isDynamic !== (state.rules.strategy === 'dynamic') || !rules.children.every((one) => isValidChild(rules, one)))
+  if (
+    isDynamic !== (state.rules.strategy === 'dynamic') ||
+    !rules.children.every((child) => isValidChild(rules, child))
+  )
     return false;
   return !isDynamic || rules.children.every(({ id }) => state.children.get(id) !== undefined);
 };
@@ -125,14 +128,16 @@ const restartsWithGroup = ({ wanted, status, recycle, ifStartFails }: ChildState
  * but not started. Children missing from the new rules are unchanged and move to the end.
  */
 const changeRules = (state: SupervisorState, rules: SupervisorRules): void => {
-  const old = state.children;
+  const oldChildren = state.children;
   const children = new ChildStates();
   for (const child of rules.children) {
-    const known = old.get(child.id);
-    const isolation = known?.rules.isolation === child.isolation ? known.isolation : child.isolation;
-    children.add(known === undefined ? newChild(child, 'stay down', false) : { ...known, rules: child, isolation });
+    const existingChild = oldChildren.get(child.id);
+    const isolation = existingChild?.rules.isolation === child.isolation ? existingChild.isolation : child.isolation;
+    children.add(
+      existingChild === undefined ? newChild(child, 'stay down', false) : { ...existingChild, rules: child, isolation },
+    );
   }
-  for (const child of old) if (children.get(child.rules.id) === undefined) children.add(child);
+  for (const child of oldChildren) if (children.get(child.rules.id) === undefined) children.add(child);
   state.rules = rules;
   state.children = children;
 };

@@ -34,9 +34,9 @@ import {
 type Actions = readonly SupervisorAction[];
 const noActions: Actions = [];
 
-export const decide = (state: SupervisorState, input: SupervisorInput, moment: InputContext): Actions => {
+export const decide = (state: SupervisorState, input: SupervisorInput, context: InputContext): Actions => {
   if (state.phase === 'stopped') return noActions;
-  const actions = [...applyInput(state, input, moment), ...advance(state)];
+  const actions = [...applyInput(state, input, context), ...advance(state)];
   state.phase = phaseOf(state);
   return actions;
 };
@@ -50,7 +50,7 @@ const phaseOf = ({ phase, children }: SupervisorState): SupervisorPhase => {
 };
 
 /** Applies an input to the desired state, before `advance` takes the next step. */
-export const applyInput = (state: SupervisorState, input: SupervisorInput, moment: InputContext): Actions => {
+export const applyInput = (state: SupervisorState, input: SupervisorInput, context: InputContext): Actions => {
   switch (input.type) {
     case 'start':
       return noActions;
@@ -58,11 +58,11 @@ export const applyInput = (state: SupervisorState, input: SupervisorInput, momen
       if (state.phase !== 'stopping') beginStop(state, { type: 'shutdown' });
       return noActions;
     case 'child.started':
-      return handleStarted(state, input, moment);
+      return handleStarted(state, input, context);
     case 'child.ignored':
-      return handleDeclined(state, input, moment);
+      return handleDeclined(state, input, context);
     case 'child.exited':
-      return handleExited(state, input, moment);
+      return handleExited(state, input, context);
     case 'backoff.ended': {
       const child = currentChild(state, input, 'waiting');
       if (child !== undefined) state.children.put(withoutBackoff(child));
@@ -99,9 +99,9 @@ const handleStarted = (state: SupervisorState, target: IncarnationId, { nowMs }:
  * Handles a declined start (OTP `ignore`), which is neither a success nor a failure. If a restart was requested in the
  * meantime, the child starts again. A child that declines after it was told to stop counts as stopped.
  */
-const handleDeclined = (state: SupervisorState, target: IncarnationId, moment: InputContext): Actions => {
+const handleDeclined = (state: SupervisorState, target: IncarnationId, context: InputContext): Actions => {
   if (state.children.get(target.id)?.status === 'stopping')
-    return handleExited(state, { ...target, type: 'child.exited', reason: { type: 'normal' } }, moment);
+    return handleExited(state, { ...target, type: 'child.exited', reason: { type: 'normal' } }, context);
   const child = currentChild(state, target, 'starting');
   if (child === undefined) return noActions;
   const wanted = child.wanted && child.recycle;
@@ -112,7 +112,7 @@ const handleDeclined = (state: SupervisorState, target: IncarnationId, moment: I
 
 /** A child's state before and after its exit, and the exit reason. */
 interface ExitedChild {
-  readonly was: ChildState;
+  readonly before: ChildState;
   readonly down: ChildState;
   readonly reason: ExitReason;
 }
@@ -120,31 +120,33 @@ interface ExitedChild {
 const handleExited = (
   state: SupervisorState,
   { id, incarnation, reason }: Extract<SupervisorInput, { type: 'child.exited' }>,
-  moment: InputContext,
+  context: InputContext,
 ): Actions => {
-  const was = state.children.get(id);
-  if (was === undefined || was.incarnation !== incarnation || !isRunning(was)) return noActions;
-  const down: ChildState = { ...was, status: 'down', recycle: false, upSinceMs: undefined, lastExit: reason };
-  const ended: ExitedChild = { was, down, reason };
-  if (wasMeantToStop(was)) return [...reportUnexpected(ended), ...markDown(state, down)];
-  if (!hasFailedToStart(ended)) return handleUnrequestedExit(state, ended, moment);
-  switch (was.ifStartFails) {
+  const before = state.children.get(id);
+  if (before === undefined || before.incarnation !== incarnation || !isRunning(before)) return noActions;
+  const down: ChildState = { ...before, status: 'down', recycle: false, upSinceMs: undefined, lastExit: reason };
+  const exitedChild: ExitedChild = { before, down, reason };
+  if (wasMeantToStop(before)) return [...reportUnexpected(exitedChild), ...markDown(state, down)];
+  if (!hasFailedToStart(exitedChild)) return handleUnrequestedExit(state, exitedChild, context);
+  switch (before.ifStartFails) {
     case 'restart':
-      return handleUnrequestedExit(state, ended, moment);
+      return handleUnrequestedExit(state, exitedChild, context);
     case 'give up':
       // As in OTP, if a static child fails its first start, the supervisor stops the other children in reverse order
       // and exits.
-      return remedyOf(was, reason) === 'stop' ? handlePermanentExit(state, ended) : escalate(state, ended, reason);
+      return remedyOf(before, reason) === 'stop'
+        ? handlePermanentExit(state, exitedChild)
+        : escalate(state, exitedChild, reason);
     case 'discard':
-      return [reportAction(ended, 'discard'), ...removeChild(state, down)];
+      return [reportAction(exitedChild, 'discard'), ...removeChild(state, down)];
     case 'stay down':
-      return [reportAction(ended, 'stay down'), ...markDown(state, { ...down, wanted: false })];
+      return [reportAction(exitedChild, 'stay down'), ...markDown(state, { ...down, wanted: false })];
   }
 };
 
 /** A child that finishes normally while starting has not failed. */
-const hasFailedToStart = ({ was, reason }: ExitedChild): boolean =>
-  was.status === 'starting' && reason.type !== 'normal';
+const hasFailedToStart = ({ before, reason }: ExitedChild): boolean =>
+  before.status === 'starting' && reason.type !== 'normal';
 
 /**
  * Whether the child was meant to stop, by command or with its group or supervisor. Such an exit affects no other child.
@@ -153,30 +155,34 @@ const wasMeantToStop = ({ status, recycle, wanted }: ChildState): boolean =>
   status === 'stopping' || recycle || !wanted;
 
 /** Reports a child that exited abnormally while it was being stopped. */
-const reportUnexpected = (ended: ExitedChild): Actions => {
-  const { down, reason } = ended;
+const reportUnexpected = (exitedChild: ExitedChild): Actions => {
+  const { down, reason } = exitedChild;
   const wasKilled = down.rules.shutdown === 'kill' && reason.type === 'killed';
-  return wasKilled || !isAbnormal(reason) ? noActions : [reportAction(ended, down.wanted ? 'restart' : 'stay down')];
+  return wasKilled || !isAbnormal(reason)
+    ? noActions
+    : [reportAction(exitedChild, down.wanted ? 'restart' : 'stay down')];
 };
 
-const handleUnrequestedExit = (state: SupervisorState, ended: ExitedChild, moment: InputContext): Actions => {
-  const remedy = remedyOf(ended.was, ended.reason);
-  if (remedy === 'escalate') return escalate(state, ended, ended.reason);
-  if (remedy === 'stop' || !shouldRestart(ended)) return handlePermanentExit(state, ended);
-  return restart(state, ended, remedy === 'resume', moment);
+const handleUnrequestedExit = (state: SupervisorState, exitedChild: ExitedChild, context: InputContext): Actions => {
+  const remedy = remedyOf(exitedChild.before, exitedChild.reason);
+  if (remedy === 'escalate') return escalate(state, exitedChild, exitedChild.reason);
+  if (remedy === 'stop' || !shouldRestart(exitedChild)) return handlePermanentExit(state, exitedChild);
+  return restart(state, exitedChild, remedy === 'resume', context);
 };
 
 /** Applies the restart type. A failed restart counts as a failure, whatever its exit reason. */
-const shouldRestart = (ended: ExitedChild): boolean => {
-  const { restart: type } = ended.was.rules;
-  return type === 'permanent' || (type === 'transient' && (isAbnormal(ended.reason) || hasFailedToStart(ended)));
+const shouldRestart = (exitedChild: ExitedChild): boolean => {
+  const { restart: type } = exitedChild.before.rules;
+  return (
+    type === 'permanent' || (type === 'transient' && (isAbnormal(exitedChild.reason) || hasFailedToStart(exitedChild)))
+  );
 };
 
-const handlePermanentExit = (state: SupervisorState, ended: ExitedChild): Actions => {
-  const removals = markDown(state, { ...ended.down, wanted: false, ifStartFails: 'restart' });
-  if (!triggersAutoShutdown(state, ended.was)) return [reportAction(ended, 'stay down'), ...removals];
+const handlePermanentExit = (state: SupervisorState, exitedChild: ExitedChild): Actions => {
+  const removals = markDown(state, { ...exitedChild.down, wanted: false, ifStartFails: 'restart' });
+  if (!triggersAutoShutdown(state, exitedChild.before)) return [reportAction(exitedChild, 'stay down'), ...removals];
   beginStop(state, { type: 'shutdown' });
-  return [reportAction(ended, 'end group'), ...removals];
+  return [reportAction(exitedChild, 'end group'), ...removals];
 };
 
 /**
@@ -188,15 +194,15 @@ const triggersAutoShutdown = (
   { rules }: ChildState,
 ): boolean => {
   if (!rules.significant || autoShutdown === 'never') return false;
-  const isStillActive = ({ rules: other, status, wanted }: ChildState) =>
-    other.significant && (wanted || status !== 'down');
+  const isStillActive = ({ rules: siblingRules, status, wanted }: ChildState) =>
+    siblingRules.significant && (wanted || status !== 'down');
   return autoShutdown === 'any' || ![...children].some(isStillActive);
 };
 
-const escalate = (state: SupervisorState, ended: ExitedChild, exit: ExitReason): Actions => {
-  state.children.put(ended.down);
+const escalate = (state: SupervisorState, exitedChild: ExitedChild, exit: ExitReason): Actions => {
+  state.children.put(exitedChild.down);
   beginStop(state, exit);
-  return [reportAction(ended, 'give up')];
+  return [reportAction(exitedChild, 'give up')];
 };
 
 /** Marks all children for stopping. If this is called more than once, the first exit reason wins. */
@@ -209,29 +215,31 @@ const beginStop = (state: SupervisorState, exit: ExitReason): void => {
 // ── Restarting ──────────────────────────────────────────────────────────────
 
 /** Restarts a child and its group. Each attempt counts once against the restart intensity, even if it fails. */
-const restart = (state: SupervisorState, ended: ExitedChild, resume: boolean, moment: InputContext): Actions => {
-  const { was, down, reason } = ended;
-  const { id } = was.rules;
-  if (countRestart(state, moment) > state.rules.intensity)
-    return escalate(state, ended, { type: 'shutdown', gaveUp: { id, reason } });
-  const failures = consecutiveFailures(was, moment);
-  const delayMs = backoffDelayMs(was.rules.backoff, failures, moment.fraction);
+const restart = (state: SupervisorState, exitedChild: ExitedChild, resume: boolean, context: InputContext): Actions => {
+  const { before, down, reason } = exitedChild;
+  const { id } = before.rules;
+  if (countRestart(state, context) > state.rules.intensity)
+    return escalate(state, exitedChild, { type: 'shutdown', gaveUp: { id, reason } });
+  const failures = consecutiveFailures(before, context);
+  const delayMs = backoffDelayMs(before.rules.backoff, failures, context.fraction);
   // A failed start is never retried synchronously, so that a command can break the loop.
-  const waits = delayMs > 0 || was.status === 'starting';
-  const group = restartGroupOf(state, was).filter(({ wanted }) => wanted || state.rules.keepsStopped !== true);
+  const needsBackoff = delayMs > 0 || before.status === 'starting';
+  const group = restartGroupOf(state, before).filter(({ wanted }) => wanted || state.rules.keepsStopped !== true);
   state.children.put({
     ...down,
     failures,
-    restarts: was.restarts + 1,
-    isolation: isAbnormal(reason) ? isolationForRestart(was, failures) : was.isolation,
+    restarts: before.restarts + 1,
+    isolation: isAbnormal(reason) ? isolationForRestart(before, failures) : before.isolation,
     ifStartFails: 'restart',
     resume,
-    status: waits ? 'waiting' : 'down',
+    status: needsBackoff ? 'waiting' : 'down',
   });
   for (const member of group) state.children.put(markForGroupRestart(member));
   const removals = group.filter(isUnstartedTemporary).flatMap((member) => removeChild(state, member));
-  const wait: Actions = waits ? [{ type: 'waitBackoff', id, incarnation: was.incarnation, delayMs }] : noActions;
-  return [reportAction(ended, 'restart'), ...wait, ...removals];
+  const backoffActions: Actions = needsBackoff
+    ? [{ type: 'waitBackoff', id, incarnation: before.incarnation, delayMs }]
+    : noActions;
+  return [reportAction(exitedChild, 'restart'), ...backoffActions, ...removals];
 };
 
 /**
@@ -249,8 +257,8 @@ const countRestart = (state: SupervisorState, { nowMs }: InputContext): number =
  */
 const markForGroupRestart = (child: ChildState): ChildState => {
   if (child.rules.restart === 'temporary') return isRunning(child) ? { ...child, wanted: false } : child;
-  const revived = child.wanted ? child : { ...child, wanted: true, ifStartFails: 'restart' as const };
-  return isRunning(child) ? { ...revived, recycle: true } : revived;
+  const enabledChild = child.wanted ? child : { ...child, wanted: true, ifStartFails: 'restart' as const };
+  return isRunning(child) ? { ...enabledChild, recycle: true } : enabledChild;
 };
 
 /** Whether this is a temporary child that was added but never started. OTP removes it when its group restarts. */
@@ -284,8 +292,8 @@ const isStateOrSubstate = (text: string, state: string): boolean =>
 
 /** Returns the number of consecutive failures, including this one. The count resets after `resetAfterMs` of uptime. */
 const consecutiveFailures = ({ upSinceMs, failures, rules }: ChildState, { nowMs }: InputContext): number => {
-  const ranLong = upSinceMs !== undefined && nowMs - upSinceMs >= rules.backoff.resetAfterMs;
-  return ranLong ? 1 : failures + 1;
+  const wasStable = upSinceMs !== undefined && nowMs - upSinceMs >= rules.backoff.resetAfterMs;
+  return wasStable ? 1 : failures + 1;
 };
 
 const strongerIsolation: Readonly<Record<Isolation, Isolation>> = {
@@ -303,9 +311,9 @@ const isolationForRestart = ({ rules, isolation }: ChildState, failures: number)
 
 type ReportAction = Extract<SupervisorAction, { type: 'report' }>;
 
-const reportAction = ({ was, reason }: ExitedChild, next: ReportAction['next']): ReportAction => ({
+const reportAction = ({ before, reason }: ExitedChild, next: ReportAction['next']): ReportAction => ({
   type: 'report',
-  id: was.rules.id,
+  id: before.rules.id,
   reason,
   next,
 });
@@ -348,14 +356,15 @@ const finishStop = (state: SupervisorState): Actions => {
 
 /** With `rest_for_one`, later members wait for a member that is in backoff. With `one_for_all`, all members wait. */
 const firstToStart = ({ rules, children }: SupervisorState): ChildState | undefined => {
-  const [nextRestart, firstStart] = [children.toStart.first, children.toStartFirst.first];
+  const nextRestart = children.toStart.first;
+  const firstStart = children.toStartFirst.first;
   const next =
     nextRestart === undefined || (firstStart !== undefined && firstStart.position < nextRestart.position)
       ? firstStart
       : nextRestart;
-  const blocking = children.waiting.first;
-  if (next === undefined || blocking === undefined) return next;
-  return rules.strategy === 'rest_for_one' && next.position < blocking.position ? next : undefined;
+  const firstInBackoff = children.waiting.first;
+  if (next === undefined || firstInBackoff === undefined) return next;
+  return rules.strategy === 'rest_for_one' && next.position < firstInBackoff.position ? next : undefined;
 };
 
 const markStarting = (state: SupervisorState, child: ChildState): SupervisorAction => {

@@ -122,9 +122,9 @@ export const checkChildName = (supervisor: string, name: string): void => {
   if (!isActorName(name)) throw new DefinitionError(supervisor, 'child.name', invalidNameMessage);
 };
 
-/** Returns a fault unless `holds` is true. */
-const faultUnless = (holds: boolean, path: string, message: string): DefinitionFault[] =>
-  holds ? [] : [{ path, message }];
+/** Returns a fault unless `isValid` is true. */
+const faultUnless = (isValid: boolean, path: string, message: string): DefinitionFault[] =>
+  isValid ? [] : [{ path, message }];
 
 const withPathPrefix = (prefix: string, faults: readonly DefinitionFault[]): DefinitionFault[] =>
   faults.map(({ path, message }) => ({ path: prefix + path, message }));
@@ -155,20 +155,24 @@ const validateSupervisor = (definition: SupervisorDefinition, path: string): Def
 
 /** Reports duplicate names. A name must be unique in the whole tree, because ids do not include the supervisor. */
 const validateUniqueNames = (definition: SupervisorDefinition): DefinitionFault[] => {
-  const first = new Map<string, string>();
-  return namesWithPaths(definition, '').flatMap(([name, path]) => {
-    const known = first.get(name);
-    if (known === undefined) first.set(name, path);
-    return faultUnless(known === undefined, path, `has the name '${name}', which is already used by ${known}`);
+  const pathByName = new Map<string, string>();
+  return namesWithPaths(definition, '').flatMap(({ name, path }) => {
+    const earlierPath = pathByName.get(name);
+    if (earlierPath === undefined) pathByName.set(name, path);
+    return faultUnless(
+      earlierPath === undefined,
+      path,
+      `has the name '${name}', which is already used by ${earlierPath}`,
+    );
   });
 };
 
-const namesWithPaths = ({ children }: SupervisorDefinition, path: string): (readonly [name: string, path: string])[] =>
+const namesWithPaths = ({ children }: SupervisorDefinition, path: string): { name: string; path: string }[] =>
   children.flatMap((child, index) => {
-    const at = `${path}children[${index}]`;
+    const childPath = `${path}children[${index}]`;
     const name = child?.options?.name ?? child?.definition?.name;
-    const descendants = child?.kind === 'supervisor' ? namesWithPaths(child.definition, `${at}.`) : [];
-    return typeof name === 'string' ? [[name, at] as const, ...descendants] : descendants;
+    const descendants = child?.kind === 'supervisor' ? namesWithPaths(child.definition, `${childPath}.`) : [];
+    return typeof name === 'string' ? [{ name, path: childPath }, ...descendants] : descendants;
   });
 
 // ── A child ─────────────────────────────────────────────────────────────────
@@ -179,11 +183,11 @@ const validateChild = (supervisor: SupervisorDefinition, child: ChildDefinition,
     return [{ path, message: 'must be created with actor(), keyed(), supervisor() or a similar function' }];
   if (machineProblem(definition) === undefined)
     return [{ path, message: 'contains a bare machine: wrap it in defineActor({ name, machine })' }];
-  const named = { ...options, name: options.name ?? definition.name ?? '' };
+  const namedOptions = { ...options, name: options.name ?? definition.name ?? '' };
   const rules = child.kind === 'actor' ? optionTable.actor : optionTable.child;
   return [
     ...validateChildKind(child, path),
-    ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(definition.name, named, rules)),
+    ...withPathPrefix(`${path}.`, findOptionFaults<ChildOptions>(definition.name, namedOptions, rules)),
     ...validateFailureRules(child, path),
     ...validateSignificance(supervisor, options, path),
   ];
@@ -298,14 +302,14 @@ const validateRuleNames = (
   { states = [], events = [] }: FailureRule,
   path: string,
 ): DefinitionFault[] => {
-  const known = new Set(eventTypesOf(machine));
+  const eventTypes = new Set(eventTypesOf(machine));
   const topLevelStates = Object.keys(machine.states);
   return [
     ...states
       .filter((state) => topLevelStates.length > 0 && !topLevelStates.includes(state.split(/[.(]/)[0] ?? ''))
       .map((state) => ({ path: `${path}.states`, message: `'${state}' is not a state of its machine` })),
     ...events
-      .filter((event) => event !== '' && !event.startsWith('xstate.') && !known.has(event) && !known.has('*'))
+      .filter((event) => event !== '' && !event.startsWith('xstate.') && !eventTypes.has(event) && !eventTypes.has('*'))
       .map((event) => ({ path: `${path}.events`, message: `'${event}' is not an event of its machine` })),
   ];
 };

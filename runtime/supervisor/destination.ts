@@ -23,8 +23,8 @@ export interface Destination {
   readonly keyed?: KeyedActorTarget;
   send(event: AnyEventObject): Sent;
   /**
-   * Sends an event and resolves with the state that it produced, if that is known. It exists where observers see only stored
-   * states, and not their events.
+   * Sends an event and resolves with the state that it produced, if that is known. Only destinations whose observers
+   * see stored states without their events have this method.
    * @throws UnitStateError if the event was not handled
    */
   sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView | undefined>;
@@ -47,8 +47,8 @@ export interface AddressedChild {
   readonly lastExit: ExitReason | undefined;
   readonly finalView: MachineView | undefined;
   readonly startsInMs: number | undefined;
-  /** Calls `settled` once the child is up, or will not start. */
-  wait(settled: () => void): void;
+  /** Calls `onSettled` once the child is up, or will not start. */
+  wait(onSettled: () => void): void;
   undelivered(event: AnyEventObject, reason: string): void;
 }
 
@@ -102,14 +102,14 @@ export class ChildDestination implements Destination {
     // final state does not start again.
     if (child.current === undefined && child.lastExit?.type !== 'normal') return [];
     if (unit?.receive === undefined) throw new UnitNotFoundError(child.id);
-    const answers: (boolean | undefined)[] = [];
+    const outcomes: (boolean | undefined)[] = [];
     for (const event of events) {
-      const answer = event.mayLeave ? await unit.receive(event) : undefined;
+      const outcome = event.mayLeave ? await unit.receive(event) : undefined;
       // This event must be retried, and later events must not overtake it.
-      if (answer === undefined) break;
-      answers.push(answer);
+      if (outcome === undefined) break;
+      outcomes.push(outcome);
     }
-    return answers;
+    return outcomes;
   }
 
   snapshot(): MachineView | Promise<MachineView> {
@@ -131,6 +131,6 @@ export class ChildDestination implements Destination {
 
 const notRunningMessage = ({ startsInMs, lastExit }: AddressedChild): string => {
   if (startsInMs === undefined) return 'is not running';
-  const why = lastExit === undefined ? '' : `, after ${describeExit(lastExit)}`;
-  return `is not running: it starts again in ${startsInMs} ms${why}`;
+  const exitNote = lastExit === undefined ? '' : `, after ${describeExit(lastExit)}`;
+  return `is not running: it starts again in ${startsInMs} ms${exitNote}`;
 };

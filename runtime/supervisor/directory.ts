@@ -26,7 +26,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   readonly unresponsive = new Set<string>();
   /** Whether dispatches and mailboxes are measured, which adds about 10 % to a small dispatch. */
   readonly metered: boolean;
-  /** Without it, the tree has only children with mailboxes. */
+  /** Adds keyed actors and singletons. Without it, the tree has only children with mailboxes. */
   readonly durable: DurableExtension | undefined;
   /** The ids of keyed hosts and singletons. They are known even while the child's supervisor is not running. */
   readonly #durableKinds = new Map<string, 'keyed' | 'singleton'>();
@@ -65,10 +65,10 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     }
   }
 
-  idOfOwn(definition: string, own: string): string {
+  idOfOwn(definition: string, nameOrKey: string): string {
     const id = this.idOf(definition);
-    const part = this.#durableKinds.get(id) === 'keyed' ? this.durable?.idPartOf(definition, own) : undefined;
-    return part === undefined ? this.idOf(own) : `${id}/${part}`;
+    const part = this.#durableKinds.get(id) === 'keyed' ? this.durable?.idPartOf(definition, nameOrKey) : undefined;
+    return part === undefined ? this.idOf(nameOrKey) : `${id}/${part}`;
   }
 
   /** Resolves `<node>/<name>` or `<node>/<name>/<key>`. Returns undefined if there is currently no such actor. */
@@ -76,14 +76,14 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     const child = this.children.get(id);
     if (child !== undefined) return child.destination;
     const host = this.#findKeyedHost(id);
-    return host && this.durable?.keyedDestination(host, id.slice(keyOffsetIn(id)));
+    return host && this.durable?.keyedDestination(host, id.slice(findKeyOffset(id)));
   }
 
   /** Keyed actors are shared by all processes, so the id may contain the name of another node. */
   #findKeyedHost(id: string): Entry | undefined {
-    const keyAt = keyOffsetIn(id);
-    if (keyAt === 0) return undefined;
-    const child = this.children.get(id.slice(0, keyAt - 1)) ?? this.children.get(this.idOf(parseActorId(id).name));
+    const keyOffset = findKeyOffset(id);
+    if (keyOffset === 0) return undefined;
+    const child = this.children.get(id.slice(0, keyOffset - 1)) ?? this.children.get(this.idOf(parseActorId(id).name));
     return child?.hasKeys === true ? child : undefined;
   }
 
@@ -93,8 +93,8 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return this.#durableKinds.get(this.idOf(name)) === 'keyed' ? `${name}/${key}` : undefined;
   }
 
-  async bring(place: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
-    const id = this.idOf(place);
+  async bring(address: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]> {
+    const id = this.idOf(address);
     const destination = this.resolve(id) ?? this.#findKeyedHost(id)?.destination;
     if (destination === undefined) throw new UnitNotFoundError(id);
     return destination.sendFromOutbox(events);
@@ -117,7 +117,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
 }
 
 /** Returns where the key begins in `<node>/<name>/<key>`, or 0 if the id has no key. */
-const keyOffsetIn = (id: string): number => id.indexOf('/', id.indexOf('/') + 1) + 1;
+const findKeyOffset = (id: string): number => id.indexOf('/', id.indexOf('/') + 1) + 1;
 
 /** Splits an id of the form `<node>/<name>` or `<node>/<name>/<key>`. */
 const parseActorId = (id: string) => {

@@ -27,11 +27,13 @@ export const explainExit = (
   const copy = cloneState(state);
   const { incarnation } = child;
   applyInput(copy, { type: 'child.exited', id: name, incarnation, reason }, { nowMs, fraction: 0 });
-  const touched = [...copy.children].filter((one) => one !== state.children.get(one.rules.id));
-  const namesIn = (children: readonly ChildState[]) => children.map(({ rules }) => rules.id);
+  const affectedChildren = [...copy.children].filter(
+    (candidate) => candidate !== state.children.get(candidate.rules.id),
+  );
+  const toNames = (children: readonly ChildState[]) => children.map(({ rules }) => rules.id);
   return {
-    restarts: namesIn(touched.filter(({ wanted }) => wanted)),
-    stops: namesIn(touched.filter(isRunning)).reverse(),
+    restarts: toNames(affectedChildren.filter(({ wanted }) => wanted)),
+    stops: toNames(affectedChildren.filter(isRunning)).reverse(),
     exit: state.phase === 'stopping' ? undefined : copy.exit,
     remaining: Math.max(0, state.rules.intensity - state.restartTimes.length + countExpiredRestarts(state, nowMs)),
   };

@@ -2,6 +2,7 @@
  * The types of supervision, adapted from OTP's `supervisor`: child rules, exit reasons, and a supervisor's inputs and
  * actions. All are plain data, so that `decide` needs no I/O.
  */
+import { backoffMs } from '../../timing/backoff.ts';
 
 /** Why a child exited. The reasons are the same for every isolation, because the restart types depend on them. */
 export type ExitReason =
@@ -75,13 +76,10 @@ export const withBackoffDefaults = ({
   resetAfterMs = defaultBackoff.resetAfterMs,
 }: Partial<Backoff> = {}): Backoff => ({ minMs, maxMs, jitter, resetAfterMs });
 
-/** Caps the exponent. More doublings would make no difference, because 2^30 ms is twelve days. */
-const doublingsMax = 30;
-
 /** Returns the delay after `failures` consecutive failures. `fraction` is a random number in [0, 1) for the jitter. */
 export const backoffDelayMs = ({ minMs, maxMs, jitter }: Backoff, failures: number, fraction: number): number => {
-  const base = Math.min(maxMs, minMs * 2 ** Math.min(failures - 1, doublingsMax));
-  return base * (1 - jitter * fraction);
+  const delayMs = backoffMs(failures - 1, { minMs, maxMs });
+  return delayMs * (1 - jitter * fraction);
 };
 
 /**

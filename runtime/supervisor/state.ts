@@ -168,12 +168,12 @@ export class ChildStates {
     for (const index of [this.toStop, this.toStart, this.toStartFirst, this.waiting]) index.remove(child);
   }
 
-  #updateCounts(child: ChildState | undefined, by: 1 | -1): void {
+  #updateCounts(child: ChildState | undefined, delta: 1 | -1): void {
     if (child === undefined) return;
-    if (child.status === 'starting') this.counts.starting += by;
-    if (isStartingFirst(child)) this.counts.startingFirst += by;
-    if (child.status === 'stopping') this.counts.stopping += by;
-    if (isRunning(child)) this.counts.running += by;
+    if (child.status === 'starting') this.counts.starting += delta;
+    if (isStartingFirst(child)) this.counts.startingFirst += delta;
+    if (child.status === 'stopping') this.counts.stopping += delta;
+    if (isRunning(child)) this.counts.running += delta;
   }
 }
 
@@ -187,8 +187,8 @@ class ChildIndex {
   /** The entries before this index have been removed. */
   #startIndex = 0;
 
-  constructor(belongs: ChildPredicate) {
-    this.#predicate = belongs;
+  constructor(predicate: ChildPredicate) {
+    this.#predicate = predicate;
   }
 
   get size(): number {
@@ -236,7 +236,8 @@ class ChildIndex {
    * common case.
    */
   #indexOf({ position }: ChildState): number {
-    let [from, to] = [this.#startIndex, this.#children.length];
+    let from = this.#startIndex;
+    let to = this.#children.length;
     if ((this.last?.position ?? -1) < position) return to;
     if ((this.first?.position ?? -1) >= position) return from;
     while (from < to) {

@@ -118,42 +118,43 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   // ── Commands ──────────────────────────────────────────────────────────────
 
   /**
-   * Runs a command on one child, and calls `settled` once with the outcome.
+   * Runs a command on one child, and calls `onSettled` once with the outcome.
    * @throws CommandRefusedError, or the error from a child's `refuseStop`
    */
-  command(type: ChildCommand, name: string, settled?: (outcome: ChildOutcome) => void): void {
+  command(type: ChildCommand, name: string, onSettled?: (outcome: ChildOutcome) => void): void {
     const input = { type, id: name };
     this.#checkCommand(input, name);
-    const child = this.#childOf(name);
+    const child = this.#requireChild(name);
     const { kind, definition } = child.definition;
     const refusal = type === 'command.stop' && kind === 'program' ? definition.refuseStop?.() : undefined;
     if (refusal !== undefined) throw refusal;
-    if (settled !== undefined) child.wait(settled);
+    if (onSettled !== undefined) child.wait(onSettled);
     if (type === 'command.start' || type === 'command.restart') child.prepareManualStart();
     this.input(input);
     // If this cancels a group restart, the other members of the group stay down too.
     const { strategy } = this.#definition;
     const isGroup = strategy === 'one_for_all' || strategy === 'rest_for_one';
-    for (const one of type === 'command.stop' && isGroup ? this.#children.values() : [child]) one.closeIfDown();
+    for (const member of type === 'command.stop' && isGroup ? this.#children.values() : [child]) member.closeIfDown();
   }
 
   /**
-   * Appends a child and starts it (OTP `start_child`). Calls `settled` once with the outcome.
+   * Appends a child and starts it (OTP `start_child`). Calls `onSettled` once with the outcome.
    * @throws DefinitionError if the child is invalid; CommandRefusedError if it cannot be added
    */
-  add(child: ChildDefinition, settled?: (outcome: ChildOutcome) => void): void {
+  add(child: ChildDefinition, onSettled?: (outcome: ChildOutcome) => void): void {
     checkChild(this.#definition, child);
-    this.#add(child, settled);
+    this.#add(child, onSettled);
   }
 
-  #add(child: ChildDefinition, settled?: (outcome: ChildOutcome) => void, own?: DynamicChildOptions): void {
+  #add(child: ChildDefinition, onSettled?: (outcome: ChildOutcome) => void, ownOptions?: DynamicChildOptions): void {
     const rules = rulesOf(child);
     const input = { type: 'command.add', rules } as const;
     this.#checkCommand(input, rules.id);
     this.#checkNames(subtreeNamesOf(child));
     const { template } = this.#definition;
-    const added = own === undefined || template === undefined ? this.#register(child) : this.#register(template, own);
-    if (settled !== undefined) added.wait(settled);
+    const newChild =
+      ownOptions === undefined || template === undefined ? this.#register(child) : this.#register(template, ownOptions);
+    if (onSettled !== undefined) newChild.wait(onSettled);
     this.input(input);
   }
 
@@ -161,15 +162,23 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
    * Starts a new child of a dynamic supervisor from its template, which was validated with the supervisor.
    * @throws DefinitionError if there is no template or the name is invalid; CommandRefusedError
    */
-  addFromTemplate(name: string, input: { readonly input?: unknown }, settled?: (outcome: ChildOutcome) => void): void {
+  addFromTemplate(
+    name: string,
+    input: { readonly input?: unknown },
+    onSettled?: (outcome: ChildOutcome) => void,
+  ): void {
     const { template } = this.#definition;
     if (template === undefined)
       throw new DefinitionError(this.#definition.name, 'template', 'is missing: specify which child to start');
     checkChildName(this.#definition.name, name);
     // As in OTP, the child keeps its input when the template changes.
     const { input: templateInput } = template.options as { readonly input?: unknown };
-    const own: DynamicChildOptions = { name, ...(templateInput !== undefined && { input: templateInput }), ...input };
-    this.#add(fromTemplate(template, own), settled, own);
+    const ownOptions: DynamicChildOptions = {
+      name,
+      ...(templateInput !== undefined && { input: templateInput }),
+      ...input,
+    };
+    this.#add(fromTemplate(template, ownOptions), onSettled, ownOptions);
   }
 
   /**
@@ -187,16 +196,16 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     const children = [...definition.children, ...templateChildren];
     const input = { type: 'command.change', rules: supervisorRulesOf({ ...definition, children }) } as const;
     this.#checkCommand(input, this.#definition.name);
-    const added = children.filter((child) => !this.#children.has(nameOf(child)));
-    this.#checkNames(added.flatMap(subtreeNamesOf));
+    const newChildren = children.filter((child) => !this.#children.has(nameOf(child)));
+    this.#checkNames(newChildren.flatMap(subtreeNamesOf));
     this.#definition = definition;
     for (const child of children) {
-      const known = this.#children.get(nameOf(child));
-      if (known === undefined) this.#register(child).completion = 'keep';
-      else known.base = known.ownOptions === undefined || template === undefined ? child : template;
+      const existingChild = this.#children.get(nameOf(child));
+      if (existingChild === undefined) this.#register(child).completion = 'keep';
+      else existingChild.base = existingChild.ownOptions === undefined || template === undefined ? child : template;
     }
     this.input(input);
-    for (const child of definition.children) this.#childOf(nameOf(child)).closeIfDown();
+    for (const child of definition.children) this.#requireChild(nameOf(child)).closeIfDown();
   }
 
   /** Kills a child immediately. Its rules decide whether it restarts. */
@@ -210,21 +219,21 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   }
 
   /** Names must be unique in the whole tree, because ids do not contain the supervisor. */
-  #checkNames(added: readonly string[]): void {
+  #checkNames(names: readonly string[]): void {
     const { children, idOf } = this.directory;
-    const duplicate = added.find((name) => children.has(idOf(name)));
+    const duplicate = names.find((name) => children.has(idOf(name)));
     if (duplicate !== undefined) throw new CommandRefusedError(idOf(duplicate), 'alreadyPresent');
   }
 
-  #register(definition: ChildDefinition, own?: DynamicChildOptions): Child {
-    const child = new Child(this, definition, own);
+  #register(definition: ChildDefinition, ownOptions?: DynamicChildOptions): Child {
+    const child = new Child(this, definition, ownOptions);
     this.#children.set(child.name, child);
     this.directory.children.set(child.id, child);
     this.directory.declare(child.definition);
     return child;
   }
 
-  #childOf(name: string): Child {
+  #requireChild(name: string): Child {
     const child = this.#children.get(name);
     if (child === undefined) throw new UnitNotFoundError(name);
     return child;
@@ -262,20 +271,20 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     const { phase, children } = this.state;
     const withSupervisor = this.hasExited || phase === 'stopping' || phase === 'stopped';
     const restarts = !withSupervisor && children.get(id)?.wanted === true;
-    const about = { id: this.directory.idOf(id), incarnation, reason, restarts };
-    this.directory.notices.publish({ type: 'ended', ...about, ...(withSupervisor && { withSupervisor }) });
+    const exitDetails = { id: this.directory.idOf(id), incarnation, reason, restarts };
+    this.directory.notices.publish({ type: 'ended', ...exitDetails, ...(withSupervisor && { withSupervisor }) });
     // If a supervisor is not restarted, its whole subtree is permanently gone.
     if (!restarts && this.childSpec(id)?.kind === 'supervisor') this.directory.gone();
   }
 
   /** Handles a child that has exited or declined to start. */
-  childEnded(child: Child, end: ChildExitInput): void {
+  childEnded(child: Child, exitInput: ChildExitInput): void {
     if (!this.hasExited) {
-      this.input(end);
+      this.input(exitInput);
       child.closeIfDown();
       return;
     }
-    if (end.type === 'child.exited') this.#notifyExit(end);
+    if (exitInput.type === 'child.exited') this.#notifyExit(exitInput);
     this.#reportExitIfEmpty();
   }
 
@@ -296,12 +305,12 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   #perform(action: SupervisorAction): void {
     switch (action.type) {
       case 'start':
-        this.#childOf(action.id).start(action);
+        this.#requireChild(action.id).start(action);
         this.world.metrics.counter('restarts_total', { unit: this.#metricLabel(action.id) });
         break;
       case 'stop': {
         const { id, incarnation, deadlineMs } = action;
-        this.#childOf(id).stop(deadlineMs, () => this.input({ type: 'shutdown.overdue', id, incarnation }));
+        this.#requireChild(id).stop(deadlineMs, () => this.input({ type: 'shutdown.overdue', id, incarnation }));
         break;
       }
       case 'kill':
@@ -309,7 +318,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
         break;
       case 'waitBackoff': {
         const { id, incarnation, delayMs } = action;
-        this.#childOf(id).arm(delayMs, () => this.input({ type: 'backoff.ended', id, incarnation }));
+        this.#requireChild(id).arm(delayMs, () => this.input({ type: 'backoff.ended', id, incarnation }));
         break;
       }
       case 'report':
@@ -422,7 +431,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   /** Returns the children as a tree of plain data, in start order. */
   children(): TreeNode[] {
     const nowMs = this.world.clock.elapsed();
-    return [...this.state.children].map((state) => toTreeNode(state, this.#childOf(state.rules.id), nowMs));
+    return [...this.state.children].map((state) => toTreeNode(state, this.#requireChild(state.rules.id), nowMs));
   }
 
   /** Predicts what would happen if the named child exited now. The default reason is an error in its current state. */

@@ -186,8 +186,8 @@ const workerShutdownMs = 5_000;
 export const nameOf = ({ definition, options }: ChildDefinition): string => options.name ?? definition.name;
 
 /** Creates a dynamic child's definition from the template and the child's own name and input. */
-export const fromTemplate = (template: ChildDefinition, own: { readonly name: string }): ChildDefinition =>
-  ({ ...template, options: { ...template.options, ...own } }) as ChildDefinition;
+export const fromTemplate = (template: ChildDefinition, overrides: { readonly name: string }): ChildDefinition =>
+  ({ ...template, options: { ...template.options, ...overrides } }) as ChildDefinition;
 
 /** Returns the names of a child and all its descendants. */
 export const subtreeNamesOf = (child: ChildDefinition): readonly string[] =>

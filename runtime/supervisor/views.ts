@@ -117,7 +117,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     pid: view?.pid ?? null,
     ...(lastExit === undefined ? {} : { lastExit: { type: lastExit.type, detail: describeExit(lastExit) } }),
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
-    ...(unit === undefined && restartInfoOf(child, lastExit)),
+    ...(unit === undefined && describePendingRestart(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
     ...(definition.kind === 'program' && definition.definition.isSingleton && { isSingleton: true }),
     children: isGroup(unit) ? unit.children() : stoppedChildren(definition, child.directory.idOf),
@@ -125,7 +125,7 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
 };
 
 /** Describes a child that is not running: its last state, and when it restarts. */
-const restartInfoOf = ({ startsInMs }: Child, lastExit: ExitReason | undefined): Partial<TreeNode> => {
+const describePendingRestart = ({ startsInMs }: Child, lastExit: ExitReason | undefined): Partial<TreeNode> => {
   const lastState = lastExit !== undefined && 'at' in lastExit ? lastExit.at?.state : undefined;
   return { ...(lastState && { lastState }), ...(startsInMs !== undefined && { startsInMs }) };
 };
@@ -238,26 +238,26 @@ const noEffect: ExitPrediction = { restarts: [], stops: [], exit: undefined, rem
 
 /** Predicts what would restart and stop if a child exited now, following escalations up to the root. */
 export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
-  const own = child.supervisor.explain(child.name, reason) ?? noEffect;
-  const { exit, remaining } = own;
+  const prediction = child.supervisor.explain(child.name, reason) ?? noEffect;
+  const { exit, remaining } = prediction;
   const escalates = exit !== undefined;
   const parent = escalates ? supervisorAsChild(child) : undefined;
-  if (escalates && parent === undefined) return wholeTreeBlastRadius(child, own);
-  const { restarts, stops } = parent === undefined ? withDescendants(child, own) : blastRadius(parent, exit);
+  if (escalates && parent === undefined) return wholeTreeBlastRadius(child, prediction);
+  const { restarts, stops } = parent === undefined ? withDescendants(child, prediction) : blastRadius(parent, exit);
   return {
     id: child.id,
     restarts,
     stops,
     escalates,
     remaining,
-    text: summarizeBlastRadius(child, own, restarts, stops),
+    text: summarizeBlastRadius(child, prediction, restarts, stops),
   };
 };
 
 /** Returns the child entry of this child's supervisor, or undefined for the root supervisor. */
 const supervisorAsChild = ({ supervisor, directory }: Child): Child | undefined => {
-  const found = directory.children.get(supervisor.id);
-  return found?.current?.unit === supervisor ? found : undefined;
+  const entry = directory.children.get(supervisor.id);
+  return entry?.current?.unit === supervisor ? entry : undefined;
 };
 
 /** Describes the case in which the root supervisor escalates, so that the whole tree stops. */
@@ -291,12 +291,12 @@ const summarizeBlastRadius = (
 ): string => {
   const { id, supervisor } = child;
   if (restarts.length + stops.length === 0 && child.current === undefined) return describeStopped(child);
-  const others = restarts.filter((one) => one !== id);
-  const stoppedIds = stops.filter((one) => one !== id);
-  const own = restarts.includes(id) ? `${id} would restart` : `${id} would stay down`;
+  const otherRestartIds = restarts.filter((otherId) => otherId !== id);
+  const stoppedIds = stops.filter((otherId) => otherId !== id);
+  const ownOutcome = restarts.includes(id) ? `${id} would restart` : `${id} would stay down`;
   const parts = [
-    exit === undefined ? own : `${own}, because ${supervisor.id} would give up`,
-    others.length > 0 ? `${others.join(', ')} would also restart` : '',
+    exit === undefined ? ownOutcome : `${ownOutcome}, because ${supervisor.id} would give up`,
+    otherRestartIds.length > 0 ? `${otherRestartIds.join(', ')} would also restart` : '',
     stoppedIds.length > 0 ? `${stoppedIds.join(', ')} would stop permanently` : '',
     exit !== undefined || restarts.length === 0 ? '' : describeRestartBudget(supervisor.id, remaining),
   ];

@@ -68,25 +68,25 @@ export class ActivityBoard {
 
   /** Returns the permanent slot of a string, or 0 if the table is full. */
   intern(text: string): number {
-    const known = this.#interned.get(text);
-    if (known !== undefined) return known;
-    const number = this.hold(text);
-    if (number !== 0) this.#interned.set(text, number);
-    return number;
+    const existingSlot = this.#interned.get(text);
+    if (existingSlot !== undefined) return existingSlot;
+    const slot = this.hold(text);
+    if (slot !== 0) this.#interned.set(text, slot);
+    return slot;
   }
 
   /** Allocates a slot for a string until it is released. Returns 0 if the table is full. */
   hold(text: string): number {
-    const number = this.#allocateSlot();
-    if (number === 0) return 0;
-    const from = (number - 1) * stringSlotBytes;
-    const written = this.#bytes.write(text, from, stringSlotBytes);
-    if (written < stringSlotBytes) this.#bytes[from + written] = 0;
-    return number;
+    const slot = this.#allocateSlot();
+    if (slot === 0) return 0;
+    const start = (slot - 1) * stringSlotBytes;
+    const writtenBytes = this.#bytes.write(text, start, stringSlotBytes);
+    if (writtenBytes < stringSlotBytes) this.#bytes[start + writtenBytes] = 0;
+    return slot;
   }
 
-  release(number: number): void {
-    if (number !== 0) this.#freeSlots.put(number);
+  release(slot: number): void {
+    if (slot !== 0) this.#freeSlots.put(slot);
   }
 
   #allocateSlot(): number {
@@ -100,10 +100,10 @@ export class ActivityBoard {
   enter(actor: number, state: number): void {
     const ints = this.#ints;
     const depth = ints[depthCell] ?? 0;
-    const at = stackOffset + (depth & (stackLevels - 1)) * fieldsPerLevel;
-    ints[at] = actor;
-    ints[at + 1] = state;
-    ints[at + 2] = 0;
+    const offset = stackOffset + (depth & (stackLevels - 1)) * fieldsPerLevel;
+    ints[offset] = actor;
+    ints[offset + 1] = state;
+    ints[offset + 2] = 0;
     ints[depthCell] = depth + 1;
   }
 
@@ -130,17 +130,17 @@ export class ActivityBoard {
 
   /** Returns and clears the activity that the monitor saw blocking the loop. */
   takeSuspect(): Activity | undefined {
-    const found = this.#activityAt(suspectCell);
+    const activity = this.#activityAt(suspectCell);
     this.#ints.fill(0, suspectCell, suspectCell + fieldsPerLevel);
-    return found.actor === '' ? undefined : found;
+    return activity.actor === '' ? undefined : activity;
   }
 
   // ── Reading ───────────────────────────────────────────────────────────────
 
   /** Records what is blocking the loop now, so that the loop can log it afterwards. */
   suspect(): void {
-    const at = this.#topFrameOffset();
-    if (at !== undefined) this.#ints.copyWithin(suspectCell, at, at + fieldsPerLevel);
+    const offset = this.#topFrameOffset();
+    if (offset !== undefined) this.#ints.copyWithin(suspectCell, offset, offset + fieldsPerLevel);
   }
 
   /** The heartbeat counter, which increases as long as the event loop is running. */
@@ -155,8 +155,8 @@ export class ActivityBoard {
 
   /** Returns the current activity, or undefined between dispatches and in code that belongs to no actor. */
   activity(): Activity | undefined {
-    const at = this.#topFrameOffset();
-    return at === undefined ? undefined : this.#activityAt(at);
+    const offset = this.#topFrameOffset();
+    return offset === undefined ? undefined : this.#activityAt(offset);
   }
 
   #topFrameOffset(): number | undefined {
@@ -164,16 +164,16 @@ export class ActivityBoard {
     return depth < 1 ? undefined : stackOffset + ((depth - 1) & (stackLevels - 1)) * fieldsPerLevel;
   }
 
-  #activityAt(at: number): Activity {
-    const [actor = 0, state = 0, event = 0] = this.#ints.subarray(at, at + fieldsPerLevel);
+  #activityAt(offset: number): Activity {
+    const [actor = 0, state = 0, event = 0] = this.#ints.subarray(offset, offset + fieldsPerLevel);
     return { actor: this.#readString(actor), state: this.#readString(state), event: this.#readString(event) };
   }
 
-  #readString(number: number): string {
-    if (number < 1) return '';
-    const from = (number - 1) * stringSlotBytes;
-    const end = this.#bytes.subarray(from, from + stringSlotBytes).indexOf(0);
-    return this.#bytes.toString('utf8', from, from + (end < 0 ? stringSlotBytes : end));
+  #readString(slot: number): string {
+    if (slot < 1) return '';
+    const start = (slot - 1) * stringSlotBytes;
+    const end = this.#bytes.subarray(start, start + stringSlotBytes).indexOf(0);
+    return this.#bytes.toString('utf8', start, start + (end < 0 ? stringSlotBytes : end));
   }
 }
 
@@ -216,10 +216,10 @@ export class HangDetector {
   #blockedMs = 0;
 
   /** `intervalMs` is the time between two checks. */
-  constructor(hungAfterMs: number, beats: number, nowMs: number, intervalMs = checkIntervalMsOf(hungAfterMs)) {
+  constructor(hungAfterMs: number, heartbeatCount: number, nowMs: number, intervalMs = checkIntervalMsOf(hungAfterMs)) {
     this.#hungAfterMs = hungAfterMs;
     this.#intervalMs = intervalMs;
-    this.#lastHeartbeatCount = beats;
+    this.#lastHeartbeatCount = heartbeatCount;
     this.#lastMs = nowMs;
   }
 
@@ -236,11 +236,11 @@ export class HangDetector {
    * Runs one check and returns whether the loop is hung. `isWaiting` means that the loop is waiting for something
    * external.
    */
-  check(beats: number, isWaiting: boolean, nowMs: number): boolean {
+  check(heartbeatCount: number, isWaiting: boolean, nowMs: number): boolean {
     const gapMs = Math.min(nowMs - this.#lastMs, this.#intervalMs * 2);
     this.#lastMs = nowMs;
-    this.#blockedMs = beats === this.#lastHeartbeatCount && !isWaiting ? this.#blockedMs + gapMs : 0;
-    this.#lastHeartbeatCount = beats;
+    this.#blockedMs = heartbeatCount === this.#lastHeartbeatCount && !isWaiting ? this.#blockedMs + gapMs : 0;
+    this.#lastHeartbeatCount = heartbeatCount;
     return this.#blockedMs >= this.#hungAfterMs;
   }
 }

@@ -95,7 +95,7 @@ export const monitorWatchdogPipe = (
   onHung: (hang: Hang) => void,
 ): (() => void) => {
   const monitor = new LivenessMonitor(options, (heldMs) => onHung({ by: 'silence', activity: undefined, heldMs }));
-  let rest = '';
+  let partialLine = '';
   const onLine = (line: string): void => {
     if (line === '') {
       monitor.heartbeat();
@@ -108,9 +108,9 @@ export const monitorWatchdogPipe = (
   };
   // The process may be killed while it is writing.
   pipe?.on('error', () => {});
-  pipe?.on('data', (part: Buffer) => {
-    const lines = (rest + part.toString()).split('\n');
-    rest = (lines.pop() ?? '').slice(-lineCharsMax);
+  pipe?.on('data', (chunk: Buffer) => {
+    const lines = (partialLine + chunk.toString()).split('\n');
+    partialLine = (lines.pop() ?? '').slice(-lineCharsMax);
     for (const line of lines) onLine(line);
   });
   return () => monitor.stop();

@@ -73,22 +73,22 @@ const burstKeyOf = (activity: Activity | undefined): string =>
  */
 export const startHeartbeat = ({ clock, log }: HeartbeatOptions): (() => void) => {
   const controller = new AbortController();
-  const busy = createBurstLog(log, clock, busyBurstMs);
+  const busyLog = createBurstLog(log, clock, busyBurstMs);
   let lastMs = clock.elapsed();
-  const beat = (): void => {
+  const writeHeartbeat = (): void => {
     const nowMs = clock.elapsed();
     const lateMs = nowMs - lastMs - heartbeatMs;
     lastMs = nowMs;
     board.beat(isInspectorOpen());
     if (lateMs <= busyAfterMs) return;
     const activity = board.takeSuspect();
-    busy.warn('loop_busy', { reason: burstKeyOf(activity), ...activity, lateMs: Math.round(lateMs) });
+    busyLog.warn('loop_busy', { reason: burstKeyOf(activity), ...activity, lateMs: Math.round(lateMs) });
   };
   // The first heartbeat ends the startup phase. From now on, a blocked loop counts as hung.
   board.beat(isInspectorOpen());
-  every(clock, heartbeatMs, beat, controller.signal);
+  every(clock, heartbeatMs, writeHeartbeat, controller.signal);
   return () => {
     controller.abort();
-    busy.end();
+    busyLog.end();
   };
 };

@@ -18,14 +18,14 @@ export interface Watch {
 
 const watches = new Map<number, { readonly started: Deferred<boolean>; readonly onFailure: (error: string) => void }>();
 let thread: Worker | undefined;
-let lastNumber = 0;
+let lastWatchId = 0;
 
 const startThread = (): Worker => {
   const worker = new Worker(source, { eval: true, execArgv: [] });
   let cause = 'no error';
-  worker.on('message', ({ number, error }: FromWatchdog) => {
-    if (error === undefined) watches.get(number)?.started.resolve(true);
-    else watches.get(number)?.onFailure(error);
+  worker.on('message', ({ number: watchId, error }: FromWatchdog) => {
+    if (error === undefined) watches.get(watchId)?.started.resolve(true);
+    else watches.get(watchId)?.onFailure(error);
   });
   worker.on('error', (error) => {
     cause = errorText(error);
@@ -43,15 +43,15 @@ const startThread = (): Worker => {
 };
 
 export const startWatch = (watch: LoopWatch | DispatchWatch, log: Log): Watch => {
-  const number = ++lastNumber;
+  const watchId = ++lastWatchId;
   const unit = watch.kind === 'loop' ? watch.name : watch.unit;
   const started = deferred<boolean>();
   thread ??= startThread();
-  thread.postMessage({ number, watch } satisfies ToWatchdog);
-  watches.set(number, { started, onFailure: (error) => log.error('watchdog_failed', { unit, error }) });
+  thread.postMessage({ number: watchId, watch } satisfies ToWatchdog);
+  watches.set(watchId, { started, onFailure: (error) => log.error('watchdog_failed', { unit, error }) });
   const stop = (): void => {
-    if (watches.delete(number)) thread?.postMessage({ number } satisfies ToWatchdog);
+    if (watches.delete(watchId)) thread?.postMessage({ number: watchId } satisfies ToWatchdog);
     started.resolve(false);
   };
-  return { number, watching: started.promise, stop };
+  return { number: watchId, watching: started.promise, stop };
 };

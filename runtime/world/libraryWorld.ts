@@ -142,7 +142,7 @@ const closeOnFailure = async <T>(store: Store, connect: () => Promise<T>): Promi
 
 // ── Virtual time ───────────────────────────────────────────────────────────────
 
-/* Options of `createVirtualWorld`. */
+/** Options of `createVirtualWorld`. */
 
 export interface VirtualWorldOptions {
   /** The node's name. Default: `node-1`. */

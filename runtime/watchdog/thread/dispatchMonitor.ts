@@ -31,7 +31,7 @@ export class DispatchMonitor {
   readonly #watches = new Map<number, RunningWatch>();
   /** The watches with the same credentials share a connection. */
   readonly #links = new Map<string, StandInLink>();
-  #ticking = new AbortController();
+  #tickController = new AbortController();
   #lastCount = 0;
   #busyTicks = 0;
 
@@ -42,59 +42,59 @@ export class DispatchMonitor {
   }
 
   /** Runs a watch until the signal aborts. */
-  add(number: number, { unit, hungAfterMs, standIn, standInSource }: DispatchWatch, signal: AbortSignal): void {
+  add(watchId: number, { unit, hungAfterMs, standIn, standInSource }: DispatchWatch, signal: AbortSignal): void {
     if (this.#watches.size === 0) {
-      this.#ticking = new AbortController();
-      every(this.#clock, tickMs, () => this.#tick(), this.#ticking.signal);
+      this.#tickController = new AbortController();
+      every(this.#clock, tickMs, () => this.#tick(), this.#tickController.signal);
     }
     const link = standIn?.kind === 'shared' ? this.#linkFor(standIn, standInSource) : undefined;
     const detector = new HangDetector(hungAfterMs, this.#board.count, this.#clock.elapsed(), tickMs);
-    this.#watches.set(number, { unit, hungAfterMs, standIn, detector, link });
-    signal.addEventListener('abort', () => this.#remove(number));
+    this.#watches.set(watchId, { unit, hungAfterMs, standIn, detector, link });
+    signal.addEventListener('abort', () => this.#remove(watchId));
   }
 
-  #remove(number: number): void {
-    this.#watches.delete(number);
-    if (this.#watches.size === 0) this.#ticking.abort();
+  #remove(watchId: number): void {
+    this.#watches.delete(watchId);
+    if (this.#watches.size === 0) this.#tickController.abort();
     for (const [name, link] of this.#links) {
-      if (this.#firstUserOf(link) !== undefined) continue;
+      if (this.#findWatchUsing(link) !== undefined) continue;
       link.close();
       this.#links.delete(name);
     }
   }
 
-  #firstUserOf(link: StandInLink): number | undefined {
+  #findWatchUsing(link: StandInLink): number | undefined {
     return [...this.#watches].find(([, watch]) => watch.link === link)?.[0];
   }
 
   #linkFor({ credentials }: SharedStandIn, source: string): StandInLink {
     const name = JSON.stringify(credentials);
-    // The first failure may come before the watch is listed.
+    // The report is deferred, because the first failure may occur before `add` has registered the watch.
     const onFailure = (error: string): void =>
-      this.#clock.soon(() => this.#report({ number: this.#firstUserOf(link) ?? 0, error }));
+      this.#clock.soon(() => this.#report({ number: this.#findWatchUsing(link) ?? 0, error }));
     const link = this.#links.get(name) ?? new StandInLink({ source, credentials, clock: this.#clock, onFailure });
     this.#links.set(name, link);
     return link;
   }
 
   #tick(): void {
-    const { watch: current, count, isDebugged } = this.#board;
-    const isBusy = this.#watches.has(current) && count - this.#lastCount < slowDispatchesPerTick;
+    const { watch: activeWatchId, count, isDebugged } = this.#board;
+    const isBusy = this.#watches.has(activeWatchId) && count - this.#lastCount < slowDispatchesPerTick;
     this.#busyTicks = isBusy ? this.#busyTicks + 1 : 0;
     this.#lastCount = count;
-    for (const [number, watch] of this.#watches) {
+    for (const [watchId, watch] of this.#watches) {
       const { detector, standIn, link } = watch;
-      if (detector.check(count, number !== current || isDebugged, this.#clock.elapsed())) {
+      if (detector.check(count, watchId !== activeWatchId || isDebugged, this.#clock.elapsed())) {
         void this.#reportHangAndKill(watch);
         return;
       }
       if (isBusy && this.#busyTicks % slowTicks === 0 && standIn?.kind === 'shared')
-        void link?.use((connection) => this.#watches.has(number) && connection.sendHeartbeat(standIn));
+        void link?.use((connection) => this.#watches.has(watchId) && connection.sendHeartbeat(standIn));
     }
   }
 
   async #reportHangAndKill(watch: RunningWatch): Promise<void> {
-    this.#ticking.abort();
+    this.#tickController.abort();
     const { eventType, ...dispatch } = this.#board.dispatch();
     const event = eventType === '' ? 'a timer or the result of a task' : `the event ${JSON.stringify(eventType)}`;
     write(
@@ -104,7 +104,7 @@ export class DispatchMonitor {
     try {
       await deadline(this.#clock, recordTimeoutMs, () => recordHang(watch, dispatch));
     } catch (error) {
-      // The crash marks then quarantine the event two processes later.
+      // Without this record, the event is quarantined only after it has killed two more processes.
       write(stderr, `isochron: the hang was not recorded, so the event may run again: ${errorText(error)}\n`);
     }
     killProcess(false);

@@ -6,22 +6,22 @@ import { DispatchMonitor } from './dispatchMonitor.ts';
 import { monitorLoop } from './loopMonitor.ts';
 
 const clock = createClock();
-const running = new Map<number, AbortController>();
+const controllers = new Map<number, AbortController>();
 const report = (message: FromWatchdog): void => parentPort?.postMessage(message);
-let dispatches: DispatchMonitor | undefined;
+let dispatchMonitor: DispatchMonitor | undefined;
 
-parentPort?.on('message', ({ number, watch }: ToWatchdog) => {
+parentPort?.on('message', ({ number: watchId, watch }: ToWatchdog) => {
   if (watch === undefined) {
-    running.get(number)?.abort();
-    running.delete(number);
+    controllers.get(watchId)?.abort();
+    controllers.delete(watchId);
     return;
   }
   const controller = new AbortController();
-  running.set(number, controller);
+  controllers.set(watchId, controller);
   if (watch.kind === 'loop') monitorLoop(watch, clock, controller.signal);
   else {
-    dispatches ??= new DispatchMonitor(watch.shared, clock, report);
-    dispatches.add(number, watch, controller.signal);
+    dispatchMonitor ??= new DispatchMonitor(watch.shared, clock, report);
+    dispatchMonitor.add(watchId, watch, controller.signal);
   }
-  report({ number });
+  report({ number: watchId });
 });

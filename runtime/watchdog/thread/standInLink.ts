@@ -14,7 +14,7 @@ const reconnectMs = 2_000;
 let connect: typeof connectStandIn | undefined;
 
 /** The script requires only built-in modules, so the path from which it resolves them does not matter. */
-const load = (source: string): typeof connectStandIn => {
+const loadConnector = (source: string): typeof connectStandIn => {
   const exported = {} as { readonly connectStandIn: typeof connectStandIn };
   compileFunction(source, ['exports', 'require'])(exported, createRequire(process.execPath));
   return exported.connectStandIn;
@@ -41,11 +41,11 @@ export class StandInLink {
     every(options.clock, reconnectMs, keepOpen, this.#closed.signal);
   }
 
-  /** Calls `act` with the connection. Resolves with false after a failure, which has then been reported. */
-  async use(act: (connection: StandInConnection) => unknown): Promise<boolean> {
+  /** Calls `operation` with the connection. Resolves with false after a failure, which has then been reported. */
+  async use(operation: (connection: StandInConnection) => unknown): Promise<boolean> {
     try {
       this.#connecting ??= this.#connect();
-      await act(await this.#connecting);
+      await operation(await this.#connecting);
       this.#isFailing = false;
       return true;
     } catch (error) {
@@ -61,7 +61,7 @@ export class StandInLink {
   }
 
   #connect(): Promise<StandInConnection> {
-    connect ??= load(this.#options.source);
+    connect ??= loadConnector(this.#options.source);
     const connecting = connect(this.#options.credentials);
     const discard = (): void => {
       this.#connecting = undefined;
