@@ -71,15 +71,20 @@ export const toBase64 = (bytes: Uint8Array): string => {
  */
 const decodeBase64Groups = (text: string, digits: number, bytes: Uint8Array): number => {
   const valueAt = (i: number): number => base64Value(text.charCodeAt(i));
-  let at = 0;
+  let offset = 0;
   for (let i = 0; i + 4 <= digits; i += 4) {
     const word = (valueAt(i) << 18) | (valueAt(i + 1) << 12) | (valueAt(i + 2) << 6) | valueAt(i + 3);
     if (word < 0) return i;
-    bytes[at++] = word >> 16;
-    bytes[at++] = word >> 8;
-    bytes[at++] = word;
+    bytes[offset++] = word >> 16;
+    bytes[offset++] = word >> 8;
+    bytes[offset++] = word;
   }
   return digits - (digits % 4);
+};
+
+const countPadding = (base64: string): number => {
+  if (base64.endsWith('==')) return 2;
+  return base64.endsWith('=') ? 1 : 0;
 };
 
 const base64Expected = 'base64 with padding and without spaces';
@@ -90,13 +95,13 @@ const base64Expected = 'base64 with padding and without spaces';
  */
 export const fromBase64 = (text: string, field = 'base64'): Uint8Array => {
   if (text.length % 4 !== 0) throw new BytesTextError(field, base64Expected, text.length);
-  const padding = text.endsWith('==') ? 2 : text.endsWith('=') ? 1 : 0;
+  const padding = countPadding(text);
   const digits = text.length - padding;
   const bytes = new Uint8Array((text.length / 4) * 3 - padding);
   const decodedChars = decodeBase64Groups(text, digits, bytes);
   let bits = 0;
   let accumulator = 0;
-  let at = (decodedChars / 4) * 3;
+  let offset = (decodedChars / 4) * 3;
   for (let i = decodedChars; i < digits; i++) {
     const value = base64Value(text.charCodeAt(i));
     if (value < 0) throw new BytesTextError(field, base64Expected, i);
@@ -104,7 +109,7 @@ export const fromBase64 = (text: string, field = 'base64'): Uint8Array => {
     bits += 6;
     if (bits >= 8) {
       bits -= 8;
-      bytes[at++] = (accumulator >> bits) & 0xff;
+      bytes[offset++] = (accumulator >> bits) & 0xff;
     }
   }
   if ((accumulator & ((1 << bits) - 1)) !== 0) throw new BytesTextError(field, base64Expected, digits - 1);
@@ -141,10 +146,10 @@ export const concatBytes = (...parts: readonly Uint8Array[]): Uint8Array => {
   let length = 0;
   for (const part of parts) length += part.length;
   const joined = new Uint8Array(length);
-  let at = 0;
+  let offset = 0;
   for (const part of parts) {
-    joined.set(part, at);
-    at += part.length;
+    joined.set(part, offset);
+    offset += part.length;
   }
   return joined;
 };
@@ -163,12 +168,12 @@ export const u64Bytes = (value: number): Uint8Array => {
 /** Prefixes each part with its length as a u16, so that different lists never encode to the same bytes. */
 export const lengthPrefixed = (parts: readonly Uint8Array[]): Uint8Array => {
   const joined = new Uint8Array(parts.reduce((length, part) => length + 2 + part.length, 0));
-  let at = 0;
+  let offset = 0;
   for (const part of parts) {
-    joined[at] = part.length >> 8;
-    joined[at + 1] = part.length & 0xff;
-    joined.set(part, at + 2);
-    at += 2 + part.length;
+    joined[offset] = part.length >> 8;
+    joined[offset + 1] = part.length & 0xff;
+    joined.set(part, offset + 2);
+    offset += 2 + part.length;
   }
   return joined;
 };

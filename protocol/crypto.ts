@@ -57,9 +57,9 @@ const privateKeyFromJwk = (crv: NodeCurve, key: Uint8Array): KeyObject =>
 
 const privateKeyFromDer = (crv: NodeCurve, key: Uint8Array): KeyObject => {
   const der = Buffer.concat([pkcs8Prefixes[crv], key]);
-  const object = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' });
+  const keyObject = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' });
   der.fill(0);
-  return object;
+  return keyObject;
 };
 
 /**
@@ -85,7 +85,7 @@ const shortMessageBytesMax = 448;
 const messageScratch = new Uint8Array(blockBytes + shortMessageBytesMax);
 const outerHashScratch = new Uint8Array(blockBytes + digestBytes);
 
-/** Concatenates the parts into `message` and returns the end offset. */
+/** Concatenates the parts into `messageScratch` and returns the end offset. */
 const concatIntoScratch = (parts: readonly Uint8Array[], begin: number): number => {
   let end = begin;
   for (const part of parts) {
@@ -98,9 +98,9 @@ const concatIntoScratch = (parts: readonly Uint8Array[], begin: number): number 
 /**
  * Writes a SHA-256 digest into `target`. For short results, a string is cheaper for Node.js to return than a Buffer.
  */
-const digestInto = (target: Uint8Array, at: number, bytes: Uint8Array): void => {
+const digestInto = (target: Uint8Array, offset: number, bytes: Uint8Array): void => {
   const digest = hash('sha256', bytes, 'binary');
-  for (let i = 0; i < digestBytes; i++) target[at + i] = digest.charCodeAt(i);
+  for (let i = 0; i < digestBytes; i++) target[offset + i] = digest.charCodeAt(i);
 };
 
 const totalLength = (parts: readonly Uint8Array[]): number => {
@@ -114,10 +114,10 @@ export const sha256Hex = (text: string): string => hash('sha256', text, 'hex');
 
 /** Computes the SHA-256 digest of the concatenated parts. */
 export const sha256 = (...parts: readonly Uint8Array[]): Uint8Array => {
-  const [only] = parts;
-  if (only !== undefined && parts.length === 1) {
+  const [firstPart] = parts;
+  if (firstPart !== undefined && parts.length === 1) {
     const digest = new Uint8Array(digestBytes);
-    digestInto(digest, 0, only);
+    digestInto(digest, 0, firstPart);
     return digest;
   }
   if (totalLength(parts) <= shortMessageBytesMax) {
@@ -167,9 +167,9 @@ export const hkdfSha256 = (ikm: Uint8Array, salt: Uint8Array, info: Uint8Array, 
   const key = hmacSha256(salt, ikm);
   const bytes = new Uint8Array(length);
   let block: Uint8Array = new Uint8Array();
-  for (let at = 0; at < length; at += digestBytes) {
-    block = hmacSha256(key, block, info, Uint8Array.of(at / digestBytes + 1));
-    bytes.set(block.subarray(0, length - at), at);
+  for (let offset = 0; offset < length; offset += digestBytes) {
+    block = hmacSha256(key, block, info, Uint8Array.of(offset / digestBytes + 1));
+    bytes.set(block.subarray(0, length - offset), offset);
   }
   return bytes;
 };
@@ -241,10 +241,10 @@ const verifyingKey = (publicKey: Uint8Array): KeyObject | undefined => {
   const text = Buffer.from(publicKey.buffer, publicKey.byteOffset, publicKey.length).toString('latin1');
   const cached = publicKeyCache.get(text);
   if (cached !== undefined || publicKeyCache.has(text)) return cached;
-  const object = isSafeEd25519Key(publicKey) ? publicKeyObject('Ed25519', publicKey) : undefined;
+  const keyObject = isSafeEd25519Key(publicKey) ? publicKeyObject('Ed25519', publicKey) : undefined;
   if (publicKeyCache.size >= publicKeyCacheMax) publicKeyCache.delete(publicKeyCache.keys().next().value ?? '');
-  publicKeyCache.set(text, object);
-  return object;
+  publicKeyCache.set(text, keyObject);
+  return keyObject;
 };
 
 /** Verifies a signature. Returns false for a malformed key or signature instead of throwing. */

@@ -128,10 +128,10 @@ export const generateClusterMaterial = async (plan: ClusterPlan): Promise<Cluste
     const roleFields = role === 'validator' ? { rank: index, groupShare: group.shares[index - 1] } : nonValidatorFields;
     return generateNodeMaterial({ name, role, mac, ...roleFields }, random);
   };
-  const oneTo = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
+  const indexesUpTo = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
   const nodes = [
-    ...oneTo(plan.validators).map((index) => node('validator', index)),
-    ...oneTo(plan.devices).map((index) => node('device', index)),
+    ...indexesUpTo(plan.validators).map((index) => node('validator', index)),
+    ...indexesUpTo(plan.devices).map((index) => node('device', index)),
   ];
   const issuedAtNs = BigInt(Math.floor(genesisMs)) * nsPerMs;
   const adminProof = issueAdminProof({ cluster, admin: admin.publicKey, fromNs: issuedAtNs }, system);
@@ -144,7 +144,7 @@ export const generateClusterMaterial = async (plan: ClusterPlan): Promise<Cluste
       deltaTMs,
       groupKey: group.groupKey,
       settings: plan.settings,
-      members: nodes.map((node, at) => ({ ...toPublicMember(node), addresses: plan.addresses?.[at] ?? [] })),
+      members: nodes.map((node, index) => ({ ...toPublicMember(node), addresses: plan.addresses?.[index] ?? [] })),
     },
     adminProof,
     createSigner(decodeNkeySeed(admin.seed)),

@@ -69,10 +69,10 @@ const mac = bytesField(6);
 /** A count of the items or bytes that follow, up to `max`. */
 const countField = (kind: Field<number>, max: number): Field<number> => ({
   read: (reader, name, owner) => {
-    const at = reader.offset;
-    const found = kind.read(reader, name, owner);
-    if (found > max) throw reader.error('WIRE_FIELD', name, at, `${found}, more than ${max}`);
-    return found;
+    const position = reader.offset;
+    const count = kind.read(reader, name, owner);
+    if (count > max) throw reader.error('WIRE_FIELD', name, position, `${count}, more than ${max}`);
+    return count;
   },
   write: (value, name, owner) => {
     writer.require(value <= max, name, `${value}, more than ${max}`);
@@ -102,35 +102,37 @@ const region: Field<string> = {
   write: (value, name, owner) => regionBytes.write(utf8(value), name, owner),
 };
 
-/** A count-prefixed list. `faultOf` validates each item against the previous one. */
+/** A count-prefixed list. `validateItem` validates each item against the previous one. */
 const listField = <T>(
   length: Field<number>,
   item: Field<T>,
-  faultOf: (one: T, previous: T | undefined, owner: object) => string | undefined = () => undefined,
+  validateItem: (element: T, previous: T | undefined, owner: object) => string | undefined = () => undefined,
 ): Field<readonly T[]> => ({
   read: (reader, name, owner) => {
     const items: T[] = [];
     for (let remaining = length.read(reader, 'n', owner); remaining > 0; remaining--) {
-      const at = reader.offset;
-      const one = item.read(reader, name, owner);
-      const fault = faultOf(one, items.at(-1), owner);
-      if (fault !== undefined) throw reader.error('WIRE_FIELD', name, at, fault);
-      items.push(one);
+      const position = reader.offset;
+      const element = item.read(reader, name, owner);
+      const fault = validateItem(element, items.at(-1), owner);
+      if (fault !== undefined) throw reader.error('WIRE_FIELD', name, position, fault);
+      items.push(element);
     }
     return items;
   },
   write: (items, name, owner) => {
     length.write(items.length, 'n', owner);
-    items.forEach((one, at) => {
-      const fault = faultOf(one, items[at - 1], owner);
+    items.forEach((element, position) => {
+      const fault = validateItem(element, items[position - 1], owner);
       writer.require(fault === undefined, name, fault ?? '');
-      item.write(one, name, owner);
+      item.write(element, name, owner);
     });
   },
 });
 
 const macListField = (max: number): Field<readonly Uint8Array[]> =>
-  listField(countField(u8, max), mac, (one, previous) => (isAfter(one, previous) ? undefined : 'not ascending'));
+  listField(countField(u8, max), mac, (element, previous) =>
+    isAfter(element, previous) ? undefined : 'not ascending',
+  );
 
 const slots = listField(countField(u16, pilotSlotsMax), u16, (slot, previous = -1, plan) => {
   const { slotsPerFrame } = plan as { readonly slotsPerFrame: number };
@@ -142,13 +144,13 @@ const slots = listField(countField(u16, pilotSlotsMax), u16, (slot, previous = -
 type Layout = Readonly<Record<string, readonly [name: string, field: Field<unknown>]>>;
 type FieldsOf<L extends Layout> = { readonly [K in keyof L]: L[K][1] extends Field<infer T> ? T : never };
 
-const readFields = <L extends Layout>(reader: WireReader, layout: L, into: object = {}): FieldsOf<L> => {
-  const values = into as Record<string, unknown>;
+const readFields = <L extends Layout>(reader: WireReader, layout: L, target: object = {}): FieldsOf<L> => {
+  const values = target as Record<string, unknown>;
   for (const key in layout) {
     const [name, field] = layout[key] as Layout[string];
-    values[key] = field.read(reader, name, into);
+    values[key] = field.read(reader, name, target);
   }
-  return into as FieldsOf<L>;
+  return target as FieldsOf<L>;
 };
 
 export const writeFields = <L extends Layout>(value: FieldsOf<L>, layout: L): void => {
@@ -161,9 +163,9 @@ export const writeFields = <L extends Layout>(value: FieldsOf<L>, layout: L): vo
 /** An object encoded as a nested TLV. */
 const nestedField = <L extends Layout>(type: number, layout: L): Field<FieldsOf<L>> => ({
   read: (reader, name) => {
-    const outer = reader.open(type, name);
+    const outerEnd = reader.open(type, name);
     const value = readFields(reader, layout);
-    reader.close(outer);
+    reader.close(outerEnd);
     return value;
   },
   write: (value, name) => {
@@ -231,9 +233,9 @@ export type Beacon = BeaconFields & Signed;
 const embeddedBeacon: Field<Beacon> = {
   read: (reader, name) => {
     const start = reader.offset;
-    const outer = reader.open(messageTypes.beacon, name);
+    const outerEnd = reader.open(messageTypes.beacon, name);
     const beacon = readSigned(reader, 'beacon', start) as Beacon;
-    reader.close(outer);
+    reader.close(outerEnd);
     return beacon;
   },
   write: (beacon, name) => {
@@ -359,9 +361,9 @@ export const readSigned = (reader: WireReader, type: MessageName, start: number)
   if (type === 'beacon') reader.requireSize(start, beaconBytesMax);
   const message = readFields(reader, bodyLayouts[type] as Layout, { type });
   if (type === 'beacon') {
-    const outer = reader.open(nestedTypes.beaconExtension, 'beacon_ext');
+    const outerEnd = reader.open(nestedTypes.beaconExtension, 'beacon_ext');
     readFields(reader, beaconExtensionFields, message);
-    reader.close(outer);
+    reader.close(outerEnd);
   }
   const signature = reader.bytes(signatureBytes, 'signature');
   return Object.assign(message, { signature, bytes: reader.view(start, reader.offset) }) as unknown as RadioMessage;

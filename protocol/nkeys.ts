@@ -57,7 +57,7 @@ export const fromBase32 = (text: string): Uint8Array | undefined => {
   const bytes = new Uint8Array((text.length * 5) >> 3);
   let accumulator = 0;
   let bits = 0;
-  let at = 0;
+  let offset = 0;
   for (let i = 0; i < text.length; i++) {
     const value = base32Table[text.charCodeAt(i)] ?? -1;
     if (value < 0) return undefined;
@@ -65,7 +65,7 @@ export const fromBase32 = (text: string): Uint8Array | undefined => {
     bits += 5;
     if (bits >= 8) {
       bits -= 8;
-      bytes[at++] = (accumulator >> bits) & 0xff;
+      bytes[offset++] = (accumulator >> bits) & 0xff;
     }
   }
   return (accumulator & ((1 << bits) - 1)) === 0 ? bytes : undefined;

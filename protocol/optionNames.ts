@@ -5,15 +5,15 @@ import { editDistance } from './text.ts';
 type KnownOptions = Readonly<Record<string, { readonly synonyms?: readonly string[] }>>;
 
 /** The names in a warning may be computed, so the memory for suppressing repeats is limited. */
-const rememberedMax = 1_000;
-const reported = new Set<string>();
+const emittedWarningsMax = 1_000;
+const emittedWarnings = new Set<string>();
 
 /** Warns once for each code and subject. The message is the subject followed by the problem. */
 export const emitWarningOnce = (code: string, subject: string, problem: string): void => {
   const key = `${code} ${subject}`;
-  if (reported.has(key)) return;
-  if (reported.size >= rememberedMax) reported.clear();
-  reported.add(key);
+  if (emittedWarnings.has(key)) return;
+  if (emittedWarnings.size >= emittedWarningsMax) emittedWarnings.clear();
+  emittedWarnings.add(key);
   const message = `${subject} ${problem}`;
   if (typeof process === 'object' && process.emitWarning)
     process.emitWarning(message, { type: 'IsochronWarning', code });
@@ -21,33 +21,33 @@ export const emitWarningOnce = (code: string, subject: string, problem: string):
   else console.warn(`IsochronWarning: ${message}`);
 };
 
-/** A longer name is no misspelling, and comparing all of it would be slow. */
+/** Names are truncated to this length for suggestions, because the edit distance of long names is slow to compute. */
 const comparedLengthMax = 40;
 
-const nearestName = (unknown: string, known: KnownOptions): string | undefined => {
-  const wanted = unknown.slice(0, comparedLengthMax).toLowerCase();
+const nearestName = (unknownName: string, knownOptions: KnownOptions): string | undefined => {
+  const normalisedName = unknownName.slice(0, comparedLengthMax).toLowerCase();
   const distanceTo = (name: string): number =>
-    editDistance(wanted, name.toLowerCase()) / Math.max(wanted.length, name.length);
-  const ranked = Object.entries(known).map(([name, { synonyms = [] }]) => ({
+    editDistance(normalisedName, name.toLowerCase()) / Math.max(normalisedName.length, name.length);
+  const candidates = Object.entries(knownOptions).map(([name, { synonyms = [] }]) => ({
     name,
     distance: Math.min(...[name, ...synonyms].map(distanceTo)),
   }));
-  return ranked.sort((a, b) => a.distance - b.distance)[0]?.name;
+  return candidates.sort((a, b) => a.distance - b.distance)[0]?.name;
 };
 
 /**
- * The compiler rejects a call whose options have a field that is missing from `known`.
+ * The compiler rejects a call whose options have a field that is missing from `knownOptions`.
  * @param prefix the path of nested options, with its final dot
  */
 export const warnAboutUnknownOptions = <Options extends object>(
   owner: string,
   options: Options | undefined,
-  known: KnownOptions & Readonly<Record<keyof NoInfer<Options> & string, unknown>>,
+  knownOptions: KnownOptions & Readonly<Record<keyof NoInfer<Options> & string, unknown>>,
   prefix = '',
 ): void => {
   for (const name of Object.keys(options ?? {})) {
-    if (Object.hasOwn(known, name)) continue;
-    const problem = `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, known)}`;
+    if (Object.hasOwn(knownOptions, name)) continue;
+    const problem = `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, knownOptions)}`;
     emitWarningOnce('ISOCHRON_UNKNOWN_OPTION', `${owner}: ${prefix}${name}`, problem);
   }
 };

@@ -178,34 +178,46 @@ export const describeRange = (schema: unknown): string | undefined => {
 /** Maximum request timeout. A NATS server permits a reply for only one minute. */
 const requestTimeoutMaxMs = 55_000;
 
-type Constraint = readonly [field: keyof Parameters, holds: (p: Parameters) => boolean, expected: string];
+interface Constraint {
+  readonly field: keyof Parameters;
+  readonly isSatisfied: (parameters: Parameters) => boolean;
+  readonly expected: string;
+}
 
 const constraints: readonly Constraint[] = [
-  [
-    'beaconIntervalMs',
-    (p) => p.beaconIntervalMs < p.beaconTimeoutMs,
-    'must be below beaconTimeoutMs, or every beacon would time out',
-  ],
-  ['epochDurationMs', (p) => p.beaconIntervalMs <= p.epochDurationMs, 'must not be below beaconIntervalMs'],
-  [
-    'heartbeatIntervalMs',
-    (p) => 2 * p.heartbeatIntervalMs <= p.electionTimeoutMs,
-    'must be at most half of electionTimeoutMs, or one lost heartbeat starts an election',
-  ],
-  ['answerTimeoutMs', (p) => p.answerTimeoutMs <= p.coordinatorTimeoutMs, 'must not exceed coordinatorTimeoutMs'],
-  [
-    'answerTimeoutMs',
-    (p) => p.answerTimeoutMs <= requestTimeoutMaxMs,
-    `must not exceed ${requestTimeoutMaxMs}, the maximum request timeout`,
-  ],
-  [
-    'pilotPlan',
-    ({ pilotPlan }) =>
+  {
+    field: 'beaconIntervalMs',
+    isSatisfied: (parameters) => parameters.beaconIntervalMs < parameters.beaconTimeoutMs,
+    expected: 'must be below beaconTimeoutMs, or every beacon would time out',
+  },
+  {
+    field: 'epochDurationMs',
+    isSatisfied: (parameters) => parameters.beaconIntervalMs <= parameters.epochDurationMs,
+    expected: 'must not be below beaconIntervalMs',
+  },
+  {
+    field: 'heartbeatIntervalMs',
+    isSatisfied: (parameters) => 2 * parameters.heartbeatIntervalMs <= parameters.electionTimeoutMs,
+    expected: 'must be at most half of electionTimeoutMs, or one lost heartbeat starts an election',
+  },
+  {
+    field: 'answerTimeoutMs',
+    isSatisfied: (parameters) => parameters.answerTimeoutMs <= parameters.coordinatorTimeoutMs,
+    expected: 'must not exceed coordinatorTimeoutMs',
+  },
+  {
+    field: 'answerTimeoutMs',
+    isSatisfied: (parameters) => parameters.answerTimeoutMs <= requestTimeoutMaxMs,
+    expected: `must not exceed ${requestTimeoutMaxMs}, the maximum request timeout`,
+  },
+  {
+    field: 'pilotPlan',
+    isSatisfied: ({ pilotPlan }) =>
       pilotPlan.pilotSlots.every(
-        (slot, i, all) => slot < pilotPlan.slotsPerFrame && (i === 0 || slot > (all[i - 1] ?? -1)),
+        (slot, i, slots) => slot < pilotPlan.slotsPerFrame && (i === 0 || slot > (slots[i - 1] ?? -1)),
       ),
-    'pilotSlots must be ascending, distinct and below slotsPerFrame',
-  ],
+    expected: 'pilotSlots must be ascending, distinct and below slotsPerFrame',
+  },
 ];
 
 /** Applies changes to a preset. Unless `matTtlMs` is given, tokens live as long as keys do. */
@@ -236,8 +248,8 @@ export const parseParameters = (preset: Preset, diff: object = {}): Parameters =
     const expected = bounds && `expected ${bounds}, got ${JSON.stringify(merged[field as keyof Parameters])}`;
     throw new ParameterError(field, expected ?? issue?.message ?? 'invalid');
   }
-  for (const [field, holds, expected] of constraints) {
-    if (!holds(parsed.data)) throw new ParameterError(field, annotateWithValues(expected, parsed.data));
+  for (const { field, isSatisfied, expected } of constraints) {
+    if (!isSatisfied(parsed.data)) throw new ParameterError(field, annotateWithValues(expected, parsed.data));
   }
   return parsed.data;
 };

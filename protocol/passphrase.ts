@@ -51,14 +51,14 @@ export const encryptWithPassphrase = (
 };
 
 /** @throws PassphraseError */
-export const decryptWithPassphrase = (passphrase: string, locked: Uint8Array): Uint8Array => {
-  const [kind, logCost = 0] = locked;
-  if (kind !== version || logCost < 1 || logCost > logCostMax || locked.length < headerBytes)
+export const decryptWithPassphrase = (passphrase: string, encrypted: Uint8Array): Uint8Array => {
+  const [formatVersion, logCost = 0] = encrypted;
+  if (formatVersion !== version || logCost < 1 || logCost > logCostMax || encrypted.length < headerBytes)
     throw new PassphraseError();
-  const header = locked.subarray(0, headerBytes);
+  const header = encrypted.subarray(0, headerBytes);
   const { key, nonce } = deriveKeyAndNonce(passphrase, header);
   try {
-    return aesGcmOpen(key, nonce, locked.subarray(headerBytes), header);
+    return aesGcmOpen(key, nonce, encrypted.subarray(headerBytes), header);
   } catch (error) {
     if (error instanceof DecryptionError) throw new PassphraseError();
     throw error;

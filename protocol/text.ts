@@ -13,15 +13,19 @@ import { fromUtf8 } from './bytes.ts';
 /** Number of leading bytes needed to detect the encoding. */
 export const encodingSniffBytes = 8;
 
-const [tab, lf, cr] = [0x09, 0x0a, 0x0d];
+const tab = 0x09;
+const lf = 0x0a;
+const cr = 0x0d;
 const isAsciiText = (byte: number | undefined): boolean =>
   byte !== undefined && ((byte >= 0x20 && byte < 0x7f) || byte === tab || byte === lf || byte === cr);
 
-/** Checks whether the bytes start with ASCII characters in UTF-16, with the zero byte at offset `zero`. */
-const startsWithUtf16Ascii = (prefix: Uint8Array, zero: 0 | 1): boolean =>
+/** Checks whether the bytes start with ASCII characters in UTF-16, with the zero byte at offset `zeroOffset`. */
+const startsWithUtf16Ascii = (prefix: Uint8Array, zeroOffset: 0 | 1): boolean =>
   prefix.length >= 2 &&
   [0, 2, 4, 6].every(
-    (at) => at + 1 >= prefix.length || (prefix[at + zero] === 0 && isAsciiText(prefix[at + 1 - zero])),
+    (offset) =>
+      offset + 1 >= prefix.length ||
+      (prefix[offset + zeroOffset] === 0 && isAsciiText(prefix[offset + 1 - zeroOffset])),
   );
 
 /** Detects UTF-16, with or without a byte order mark. Returns undefined for other encodings. */
@@ -61,7 +65,7 @@ const nameOrBrace = new RegExp(`(${jsonString})\\s*:|${jsonString}|[{}]`, 'gs');
  * unless `onDuplicate` is given, in which case it is reported there and the last value is used.
  * @throws SyntaxError that says what was expected
  */
-export const parseJson = (text: string, onDuplicate?: (what: string) => void): unknown => {
+export const parseJson = (text: string, onDuplicate?: (description: string) => void): unknown => {
   let value: unknown;
   try {
     value = JSON.parse(text);
@@ -146,7 +150,7 @@ export const padBase64 = (base64: string): string => base64.padEnd(4 * Math.ceil
 const dottedQuad = /(?<![\w.-])\d{1,4}(?:\.\d{1,4}){3}(?![\w-]|\.\w|[^,]*@)/g;
 
 const findLeadingZerosProblem = (text: string, isAmbiguous: (part: string) => boolean): string | undefined => {
-  const address = text.match(dottedQuad)?.find((one) => one.split('.').some(isAmbiguous));
+  const address = text.match(dottedQuad)?.find((candidate) => candidate.split('.').some(isAmbiguous));
   if (address === undefined) return undefined;
   return `an IPv4 address without leading zeros (${address} is ambiguous, because some programs read 010 as octal 8)`;
 };
@@ -158,7 +162,7 @@ export const leadingZerosProblem = (text: string): string | undefined =>
   findLeadingZerosProblem(text, (part) => /^0\d/.test(part));
 
 /**
- * Like `leadingZerosProblem`, but for addresses that an earlier release may have stored. It accepts `001` to `007`,
+ * Like `leadingZerosProblem`, but for addresses that versions up to 0.4 may have stored. It accepts `001` to `007`,
  * which are equal in octal and decimal, so that a working configuration still loads.
  */
 export const octalAddressProblem = (text: string): string | undefined =>
@@ -185,8 +189,8 @@ export const editDistance = (a: string, b: string): number => {
   for (let i = 0; i < a.length; i++) {
     const next = [i + 1];
     for (let j = 0; j < b.length; j++) {
-      const replaced = (row[j] ?? 0) + Number(a[i] !== b[j]);
-      next.push(Math.min(replaced, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
+      const substitutionCost = (row[j] ?? 0) + Number(a[i] !== b[j]);
+      next.push(Math.min(substitutionCost, (row[j + 1] ?? 0) + 1, (next[j] ?? 0) + 1));
     }
     row = next;
   }

@@ -41,7 +41,7 @@ export class WireReader {
   readonly #view: DataView;
   /** Names of the open nested values. They are joined only when an error occurs. */
   readonly #path: string[] = [];
-  #at = 0;
+  #offset = 0;
   /** The declared end of the innermost open value. It lies beyond the input if the input is truncated. */
   #end: number;
   /** The smaller of `#end` and the end of the input. */
@@ -56,7 +56,7 @@ export class WireReader {
 
   /** Offset of the next field. */
   get offset(): number {
-    return this.#at;
+    return this.#offset;
   }
 
   /** Creates an error for a field of the innermost open value, or for the value itself if `field` is empty. */
@@ -80,22 +80,22 @@ export class WireReader {
 
   /** Enters a nested TLV of this type. Returns the end of the outer value, for `close`. */
   open(type: number, field: string): number {
-    const start = this.#at;
-    const outer = this.#end;
+    const start = this.#offset;
+    const outerEnd = this.#end;
     this.#path.push(field);
-    const found = this.u8('type');
-    if (found !== type) {
-      throw this.error('WIRE_UNKNOWN_TYPE', 'type', start, `${hexByte(found)}, expected ${hexByte(type)}`);
+    const actualType = this.u8('type');
+    if (actualType !== type) {
+      throw this.error('WIRE_UNKNOWN_TYPE', 'type', start, `${hexByte(actualType)}, expected ${hexByte(type)}`);
     }
-    this.#enter(outer);
-    return outer;
+    this.#enter(outerEnd);
+    return outerEnd;
   }
 
   /** Leaves the value that `open` entered. */
-  close(outer: number): void {
+  close(outerEnd: number): void {
     this.#requireEnd();
     this.#path.pop();
-    this.#setEnd(outer);
+    this.#setEnd(outerEnd);
   }
 
   /** @throws WireError if the innermost open value, with its header at `start`, is longer than `max` bytes. */
@@ -106,22 +106,23 @@ export class WireReader {
 
   /** @throws WireError `WIRE_TRAILING` if bytes follow the last value. */
   requireNothingAfter(): void {
-    const trailingBytes = this.#bytes.length - this.#at;
-    if (trailingBytes > 0) throw this.error('WIRE_TRAILING', '', this.#at, `${trailingBytes} bytes after the message`);
+    const trailingBytes = this.#bytes.length - this.#offset;
+    if (trailingBytes > 0)
+      throw this.error('WIRE_TRAILING', '', this.#offset, `${trailingBytes} bytes after the message`);
   }
 
-  #enter(outer: number): void {
-    const at = this.#at;
-    const end = at + 2 + this.u16('length');
-    if (end > outer) {
-      throw this.error('WIRE_LENGTH', 'length', at, `extends ${end - outer} bytes past the enclosing value`);
+  #enter(outerEnd: number): void {
+    const offset = this.#offset;
+    const end = offset + 2 + this.u16('length');
+    if (end > outerEnd) {
+      throw this.error('WIRE_LENGTH', 'length', offset, `extends ${end - outerEnd} bytes past the enclosing value`);
     }
     this.#setEnd(end);
   }
 
   #requireEnd(): void {
-    if (this.#at !== this.#end) {
-      throw this.error('WIRE_LENGTH', '', this.#at, `${this.#end - this.#at} unused bytes after its fields`);
+    if (this.#offset !== this.#end) {
+      throw this.error('WIRE_LENGTH', '', this.#offset, `${this.#end - this.#offset} unused bytes after its fields`);
     }
   }
 
@@ -132,18 +133,18 @@ export class WireReader {
 
   /** Skips the `size` bytes of `field` and returns their start. */
   #advance(size: number, field: string): number {
-    const start = this.#at;
+    const start = this.#offset;
     const next = start + size;
     if (next > this.#limit) throw this.#overrunError(next, field);
-    this.#at = next;
+    this.#offset = next;
     return start;
   }
 
   #overrunError(next: number, field: string): WireError {
     const missingBytes = next - this.#bytes.length;
     if (missingBytes > 0)
-      return this.error('WIRE_TRUNCATED', field, this.#at, `the input ends ${missingBytes} bytes early`);
-    return this.error('WIRE_LENGTH', field, this.#at, `its value ends ${next - this.#end} bytes early`);
+      return this.error('WIRE_TRUNCATED', field, this.#offset, `the input ends ${missingBytes} bytes early`);
+    return this.error('WIRE_LENGTH', field, this.#offset, `its value ends ${next - this.#end} bytes early`);
   }
 
   u8(field: string): number {
@@ -160,22 +161,22 @@ export class WireReader {
 
   /** Reads an unsigned 64-bit integer up to 2^53 − 1, the largest that a JavaScript number holds exactly. */
   u64(field: string): number {
-    const at = this.#advance(8, field);
-    const high = this.#view.getUint32(at);
-    if (high > 0x1f_ffff) throw this.error('WIRE_FIELD', field, at, 'above 2^53 - 1');
-    return high * 0x1_0000_0000 + this.#view.getUint32(at + 4);
+    const offset = this.#advance(8, field);
+    const high = this.#view.getUint32(offset);
+    if (high > 0x1f_ffff) throw this.error('WIRE_FIELD', field, offset, 'above 2^53 - 1');
+    return high * 0x1_0000_0000 + this.#view.getUint32(offset + 4);
   }
 
   /** Reads a finite IEEE 754 double. */
   f64(field: string): number {
-    const at = this.#advance(8, field);
-    const value = this.#view.getFloat64(at);
-    if (!Number.isFinite(value)) throw this.error('WIRE_FIELD', field, at, 'not a finite number');
+    const offset = this.#advance(8, field);
+    const value = this.#view.getFloat64(offset);
+    if (!Number.isFinite(value)) throw this.error('WIRE_FIELD', field, offset, 'not a finite number');
     return value;
   }
 
   bytes(size: number, field: string): Uint8Array {
-    return this.view(this.#advance(size, field), this.#at);
+    return this.view(this.#advance(size, field), this.#offset);
   }
 
   /** Returns a view of the input as a plain Uint8Array, even if the input is a Buffer. */
@@ -194,16 +195,16 @@ export class WireWriter {
   readonly #view = new DataView(this.#bytes.buffer);
   /** Names of the open nested values. They are joined only when an error occurs. */
   readonly #path: string[] = [];
-  #at = 0;
+  #offset = 0;
 
   /** Discards everything written before. */
   reset(): void {
-    this.#at = 0;
+    this.#offset = 0;
     this.#path.length = 0;
   }
 
   get offset(): number {
-    return this.#at;
+    return this.#offset;
   }
 
   /** Writes the header of the message; `closeMessage` fills in the length. */
@@ -242,9 +243,9 @@ export class WireWriter {
 
   u64(value: number, field: string): void {
     this.#requireInRange(value, Number.MAX_SAFE_INTEGER, field);
-    const at = this.#advance(8);
-    this.#view.setUint32(at, Math.floor(value / 0x1_0000_0000));
-    this.#view.setUint32(at + 4, value % 0x1_0000_0000);
+    const offset = this.#advance(8);
+    this.#view.setUint32(offset, Math.floor(value / 0x1_0000_0000));
+    this.#view.setUint32(offset + 4, value % 0x1_0000_0000);
   }
 
   f64(value: number, field: string): void {
@@ -265,7 +266,7 @@ export class WireWriter {
 
   /** Returns a view of the bytes written since offset `start`. It is valid until the next `reset`. */
   written(start = 0): Uint8Array {
-    return this.#bytes.subarray(start, this.#at);
+    return this.#bytes.subarray(start, this.#offset);
   }
 
   #requireInRange(value: number, max: number, field: string): number {
@@ -276,7 +277,7 @@ export class WireWriter {
 
   #fieldError(field: string, message: string): WireError {
     const names = field === '' ? this.#path : [...this.#path, field];
-    return new WireError('WIRE_FIELD', names.join('.') || 'message', this.#at, message);
+    return new WireError('WIRE_FIELD', names.join('.') || 'message', this.#offset, message);
   }
 
   #header(type: number): number {
@@ -286,12 +287,12 @@ export class WireWriter {
   }
 
   #fillLength(start: number, following: number): void {
-    this.#view.setUint16(start + 1, this.#at - start - tlvHeaderBytes + following);
+    this.#view.setUint16(start + 1, this.#offset - start - tlvHeaderBytes + following);
   }
 
   #advance(size: number): number {
-    const start = this.#at;
-    this.#at += size;
+    const start = this.#offset;
+    this.#offset += size;
     return start;
   }
 }

@@ -85,8 +85,8 @@ export const dealSecret = async (
   const { points, sealed, values } = sealSecret(secret, to.length, threshold, random);
   const shares = await splitSecret(secret, to.length, threshold, random, values);
   const deliveries: SealedShare[] = [];
-  for (const [at, share] of shares.entries()) {
-    const recipient = to[at];
+  for (const [index, share] of shares.entries()) {
+    const recipient = to[index];
     if (recipient !== undefined) deliveries.push(sealForHolder(share, recipient, toHex(random(16)), options));
   }
   return { backupId: shares[0]?.backupId ?? '', threshold, points, sealed, shares, deliveries };
@@ -118,12 +118,12 @@ export const deliveriesOf = (
   { sealed_at: sealedAt, shares }: Manifest,
   sealed: readonly Uint8Array[],
 ): readonly SealedShare[] =>
-  shares.map((entry, at) => ({
+  shares.map((entry, index) => ({
     clientId: entry.client_id,
     deliveryId: entry.delivery_id,
     sealedAt,
     publicKey: fromBase64(entry.public_key),
     digest: fromBase64(entry.digest),
     origin: fromBase64(entry.origin),
-    encryptedShare: sealed[at] ?? new Uint8Array(),
+    encryptedShare: sealed[index] ?? new Uint8Array(),
   }));

@@ -16,7 +16,7 @@ import { fingerprintOf, type SignedHolderSet, verifyDocument } from './signed.ts
 
 const bytesSchema = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
 
-/** The server's invitation to a holder. Older clients trust all of it; current clients trust only the signed part. */
+/** The server's invitation to a holder. Clients up to version 0.3 trust all of it, later ones only the signed part. */
 const invitationSchema = z.object({
   reshare_id: z.string(),
   backup_id: z.string(),
@@ -57,8 +57,8 @@ const macBytes = 32;
  * Encodes an invitation with an HMAC. Computing the HMAC requires the secret's commitments, and the share's holder can
  * verify it.
  */
-export const encodeInvitation = (received: ReshareInvitation, point: Uint8Array): Uint8Array => {
-  const text = encode(received);
+export const encodeInvitation = (invitation: ReshareInvitation, point: Uint8Array): Uint8Array => {
+  const text = encode(invitation);
   return concatBytes(Uint8Array.of(invitationVersion), hmacSha256(point, text), text);
 };
 
@@ -94,9 +94,9 @@ export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: Tr
   if (signedAt < admin.validFromNs || signedAt > admin.validToNs)
     throw invalidHolderSet("the administrator's authorisation was not valid at the time of signing");
   if (Math.abs(trust.nowMs - signed_at) > signatureAgeMsMax) {
-    const [then, now] = [signed_at, trust.nowMs].map((ms) => new Date(ms).toISOString().slice(0, 10));
+    const formatDate = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
     throw invalidHolderSet(
-      `it was signed on ${then} and today is ${now}; ask an administrator to sign it again with 'isochron delivery reshare'`,
+      `it was signed on ${formatDate(signed_at)} and today is ${formatDate(trust.nowMs)}; ask an administrator to sign it again with 'isochron delivery reshare'`,
     );
   }
   if (!matchesSecret(document, share)) throw invalidHolderSet('it belongs to a different secret than this share');

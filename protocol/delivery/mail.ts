@@ -10,7 +10,10 @@ export const decodeMailParts = (mail: string): readonly string[] => {
   const boundaries = [...text.matchAll(/boundary="?([^"\n;]+)/gi)].map(([, boundary]) => `\n--${boundary}`);
   return [...text.matchAll(transferEncodingPattern)].map(({ index, 1: encoding = '' }) => {
     const body = text.slice(text.indexOf('\n\n', index) + 1);
-    const end = Math.min(...boundaries.map((one) => body.indexOf(one)).filter((at) => at >= 0), body.length);
+    const end = Math.min(
+      ...boundaries.map((boundary) => body.indexOf(boundary)).filter((offset) => offset >= 0),
+      body.length,
+    );
     const decode = encoding.toLowerCase() === 'base64' ? fromBase64Part : fromQuotedPrintable;
     return decode(body.slice(0, end));
   });

@@ -177,11 +177,11 @@ const descriptorOf = (message: Message) => {
   return {
     oneofs: Object.fromEntries(optional.map(([name]) => [`_${name}`, { oneof: [name] }])),
     fields: Object.fromEntries(
-      entries.map(([name, field], at) => [
+      entries.map(([name, field], index) => [
         name,
         {
           type: baseTypeOf(field),
-          id: at + 1,
+          id: index + 1,
           ...(isOptional(field) ? { options: { proto3_optional: true } } : {}),
           ...(isRepeated(field) ? { rule: 'repeated' } : {}),
         },
@@ -190,15 +190,19 @@ const descriptorOf = (message: Message) => {
   };
 };
 
+const fieldLabel = (field: ProtoField): string => {
+  if (isOptional(field)) return 'optional ';
+  return isRepeated(field) ? 'repeated ' : '';
+};
+
 /** Generates docs/delivery.proto. */
 export const generateProtoFile = (): string => {
   const methods = Object.entries(grpcMethods).map(
     ([name, { request, reply }]) => `  rpc ${name}(${request}) returns (${reply});`,
   );
   const texts = Object.entries(messages).map(([name, fields]) => {
-    const lines = Object.entries(fields).map(([field, kind], at) => {
-      const label = isOptional(kind) ? 'optional ' : isRepeated(kind) ? 'repeated ' : '';
-      return `  ${label}${baseTypeOf(kind)} ${field} = ${at + 1};`;
+    const lines = Object.entries(fields).map(([field, kind], index) => {
+      return `  ${fieldLabel(kind)}${baseTypeOf(kind)} ${field} = ${index + 1};`;
     });
     return [`message ${name} {`, ...lines, '}'].join('\n');
   });

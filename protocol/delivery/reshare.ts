@@ -44,13 +44,13 @@ export const feldmanSplit = (key: Uint8Array, total: number, threshold: number, 
     coefficients.reduceRight((sum, number) => Fn.add(Fn.mul(sum, BigInt(place)), number), Fn.ZERO);
   return {
     points: concatBytes(...coefficients.map((number) => openCurve().publicKey(Fn.toBytes(number)))),
-    values: Array.from({ length: total }, (_, at) => Fn.toBytes(valueAt(at + 1))),
+    values: Array.from({ length: total }, (_, position) => Fn.toBytes(valueAt(position + 1))),
   };
 };
 
 const decodePoints = (points: Uint8Array) =>
-  Array.from({ length: points.length / publicKeyBytes }, (_, at) =>
-    Point.fromBytes(points.subarray(at * publicKeyBytes, (at + 1) * publicKeyBytes)),
+  Array.from({ length: points.length / publicKeyBytes }, (_, position) =>
+    Point.fromBytes(points.subarray(position * publicKeyBytes, (position + 1) * publicKeyBytes)),
   );
 
 /** Checks that `points` holds `count` valid points and that the first one commits to the value being split. */
@@ -83,15 +83,15 @@ export const commitmentAt = (points: Uint8Array, place: number): Uint8Array =>
 /** Computes the Lagrange coefficients for interpolation at zero. */
 const lagrangeWeights = (indexes: readonly number[]): readonly bigint[] =>
   indexes.map((place) => {
-    const others = indexes.filter((other) => other !== place);
+    const otherIndexes = indexes.filter((otherIndex) => otherIndex !== place);
     const product = (factors: readonly number[]): bigint =>
       factors.reduce((sum, factor) => Fn.mul(sum, Fn.create(BigInt(factor))), Fn.ONE);
-    return Fn.div(product(others), product(others.map((other) => other - place)));
+    return Fn.div(product(otherIndexes), product(otherIndexes.map((otherIndex) => otherIndex - place)));
   });
 
 const interpolate = (indexes: readonly number[], values: readonly Uint8Array[]): Uint8Array => {
   const weights = lagrangeWeights(indexes);
-  const terms = values.map((value, at) => Fn.mul(weights[at] ?? Fn.ZERO, Fn.fromBytes(value)));
+  const terms = values.map((value, position) => Fn.mul(weights[position] ?? Fn.ZERO, Fn.fromBytes(value)));
   return Fn.toBytes(terms.reduce((sum, term) => Fn.add(sum, term), Fn.ZERO));
 };
 
@@ -99,11 +99,14 @@ const interpolate = (indexes: readonly number[], values: readonly Uint8Array[]):
  * Computes one commitment of the new polynomial. This takes up to a millisecond per part.
  * @throws if colluding holders chose parts that sum to the point at infinity
  */
-export const combineCommitments = (parts: readonly Pick<SubShare, 'place' | 'points'>[], at: number): Uint8Array => {
+export const combineCommitments = (
+  parts: readonly Pick<SubShare, 'place' | 'points'>[],
+  position: number,
+): Uint8Array => {
   const weights = lagrangeWeights(parts.map(({ place }) => place));
-  const begin = at * publicKeyBytes;
+  const offset = position * publicKeyBytes;
   const terms = parts.map(({ points }, part) =>
-    Point.fromBytes(points.subarray(begin, begin + publicKeyBytes)).multiplyUnsafe(weights[part] ?? Fn.ZERO),
+    Point.fromBytes(points.subarray(offset, offset + publicKeyBytes)).multiplyUnsafe(weights[part] ?? Fn.ZERO),
   );
   return terms.reduce((sum, term) => sum.add(term), Point.ZERO).toBytes();
 };
@@ -152,10 +155,10 @@ const buildResharedShare = (
   total: number,
   index: number,
   value: Uint8Array,
-  from: ResharableSecret,
+  secret: ResharableSecret,
 ): Share => {
   const header = Uint8Array.of(resharedVersion, threshold, total, index);
-  const body = concatBytes(header, from.points, value, from.sealed);
+  const body = concatBytes(header, secret.points, value, secret.sealed);
   return readResharedShare(concatBytes(body, sha256(body)));
 };
 
@@ -177,13 +180,13 @@ export const readResharedShare = (bytes: Uint8Array): Share => {
  * Recovers the secret from enough shares of one backup.
  * @throws ShareError that identifies a forged share; DecryptionError
  */
-export const combineResharedShares = (shares: readonly Share[], nameOf: (at: number) => string): Uint8Array => {
+export const combineResharedShares = (shares: readonly Share[], nameOf: (position: number) => string): Uint8Array => {
   const values = shares.map(keyValueOf);
-  for (const [at, { bytes, index, threshold }] of shares.entries()) {
+  for (const [position, { bytes, index, threshold }] of shares.entries()) {
     const points = bytes.subarray(headerBytes, headerBytes + threshold * publicKeyBytes);
     // A share entered as words has no commitments.
-    if (points.length > 0 && !verifyShareValue(points, index, values[at] ?? emptyBytes))
-      throw new ShareError('shares', `${nameOf(at)} was forged: it fails verification against its backup`);
+    if (points.length > 0 && !verifyShareValue(points, index, values[position] ?? emptyBytes))
+      throw new ShareError('shares', `${nameOf(position)} was forged: it fails verification against its backup`);
   }
   const key = interpolate(
     shares.map(({ index }) => index),
@@ -217,7 +220,7 @@ const subShareSchema = z.object({
   points: bytesSchema,
   /** The sub-share, sealed for the new holder. */
   sealed: bytesSchema,
-  /** Authenticates the system key (`markOf`). Older clients do not send it. */
+  /** Authenticates the system key (`systemKeyMac`). Clients up to version 0.3 do not send it. */
   mark: bytesSchema.optional(),
 });
 export type SubShare = z.infer<typeof subShareSchema>;
@@ -230,7 +233,7 @@ const subShareBundleSchema = z.object({
   index: z.int(),
   sealed: bytesSchema,
   parts: z.array(subShareSchema).min(1),
-  /** The signed holder set as JSON. It and the system key are absent if an older version started the resharing. */
+  /** The signed holder set as JSON. It and the system key are absent if a version up to 0.3 started the resharing. */
   circle: z.string().optional(),
   system_key: z.string().optional(),
 });
@@ -239,8 +242,8 @@ export type SubShareBundle = z.infer<typeof subShareBundleSchema>;
 /** The version byte that marks a delivery as parts rather than a share. */
 const subShareBundleVersion = 4;
 
-export const encodeSubShareBundle = (given: SubShareBundle): Uint8Array =>
-  concatBytes(Uint8Array.of(subShareBundleVersion), encode(given));
+export const encodeSubShareBundle = (bundle: SubShareBundle): Uint8Array =>
+  concatBytes(Uint8Array.of(subShareBundleVersion), encode(bundle));
 
 export const isSubShareBundle = (bytes: Uint8Array): boolean => bytes[0] === subShareBundleVersion;
 
@@ -251,11 +254,11 @@ const shareContextOf = (
 ): ShareContext => ({ deliveryId: reshare_id, clientId, backupId: backup_id, share: place, timestamp: 0 });
 
 /** Splits a holder's share and seals one part for each new holder. */
-export const splitShare = (share: Share, given: ReshareRecipients, random: RandomBytes) => {
-  const { points, values } = feldmanSplit(keyValueOf(share), given.to.length, given.threshold, random);
-  const sealed = given.to.map(({ client_id, public_key }, at) => {
-    const context = shareContextOf(given, client_id, share.index);
-    return sealShare(openCurve(), public_key, values[at] ?? emptyBytes, context, random);
+export const splitShare = (share: Share, recipients: ReshareRecipients, random: RandomBytes) => {
+  const { points, values } = feldmanSplit(keyValueOf(share), recipients.to.length, recipients.threshold, random);
+  const sealed = recipients.to.map(({ client_id, public_key }, position) => {
+    const context = shareContextOf(recipients, client_id, share.index);
+    return sealShare(openCurve(), public_key, values[position] ?? emptyBytes, context, random);
   });
   return { points, parts: sealed, values };
 };
@@ -273,26 +276,30 @@ export interface AssembledShare {
  * Decrypts a client's parts with its private key and assembles the new share.
  * @throws ShareError that lists the holders whose parts are invalid
  */
-export const assembleShare = (given: SubShareBundle, clientId: string, secret: Uint8Array): AssembledShare => {
-  const { index, sealed, total } = given;
-  const values = given.parts.map((item) => {
+export const assembleShare = (bundle: SubShareBundle, clientId: string, secret: Uint8Array): AssembledShare => {
+  const { index, sealed, total } = bundle;
+  const values = bundle.parts.map((item) => {
     try {
-      const value = openShare(openCurve(), secret, item.sealed, shareContextOf(given, clientId, item.place));
+      const value = openShare(openCurve(), secret, item.sealed, shareContextOf(bundle, clientId, item.place));
       return verifyShareValue(item.points, index, value) ? value : undefined;
     } catch {
       return undefined;
     }
   });
-  const invalidSenders = given.parts.filter((_, at) => values[at] === undefined).map(({ client_id }) => client_id);
+  const invalidSenders = bundle.parts
+    .filter((_, position) => values[position] === undefined)
+    .map(({ client_id }) => client_id);
   if (invalidSenders.length > 0)
     throw new ShareError(
       'share',
       `the part from ${invalidSenders.join(', ')} is invalid or was sealed for another key`,
     );
-  const threshold = (given.parts[0]?.points.length ?? 0) / publicKeyBytes;
-  const points = concatBytes(...Array.from({ length: threshold }, (_, at) => combineCommitments(given.parts, at)));
+  const threshold = (bundle.parts[0]?.points.length ?? 0) / publicKeyBytes;
+  const points = concatBytes(
+    ...Array.from({ length: threshold }, (_, position) => combineCommitments(bundle.parts, position)),
+  );
   const validValues = values.filter((item) => item !== undefined);
-  const indexes = given.parts.map(({ place }) => place);
+  const indexes = bundle.parts.map(({ place }) => place);
   const share = buildResharedShare(threshold, total, index, interpolate(indexes, validValues), { points, sealed });
   return { share, values: validValues };
 };

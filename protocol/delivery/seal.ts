@@ -109,7 +109,7 @@ const agreeWith = (curve: Curve, secret: Uint8Array, ephemeral: Uint8Array): Uin
 
 // ── Signatures (identical over NATS, REST and gRPC) ──
 
-const domainSeparator = (what: string): Uint8Array => utf8(`isochron/delivery.${what}/v1`);
+const domainSeparator = (purpose: string): Uint8Array => utf8(`isochron/delivery.${purpose}/v1`);
 
 /** The HPKE `info` value for sending a new secret to the server. */
 export const backupInfo: Uint8Array = utf8('isochron/backup/v1');
@@ -127,13 +127,13 @@ export type SignedKind = 'request' | 'batch' | 'confirm' | 'status' | 'contribut
 
 /**
  * Returns the bytes that a client signs.
- * @param about the request-specific fields, in the order given in docs/wire.md
+ * @param fields the request-specific fields, in the order given in docs/wire.md
  */
 export const requestBytes = (
   cluster: string,
   kind: SignedKind,
   { client_id, nonce, timestamp }: SignedFields,
-  about: readonly (string | Uint8Array)[],
+  fields: readonly (string | Uint8Array)[],
 ): Uint8Array =>
   lengthPrefixed([
     domainSeparator(kind),
@@ -141,7 +141,7 @@ export const requestBytes = (
     utf8(client_id),
     utf8(nonce),
     u64Bytes(timestamp),
-    ...about.map((part) => (typeof part === 'string' ? utf8(part) : part)),
+    ...fields.map((part) => (typeof part === 'string' ? utf8(part) : part)),
   ]);
 
 /**

@@ -86,17 +86,17 @@ const splitKey = async (secret: Uint8Array, total: number, threshold: number, ra
 export const readShare = (bytes: Uint8Array): Share => {
   const [version, threshold = 0, total = 0, index = 0] = bytes;
   if (isResharedVersion(version)) return readResharedShare(bytes);
-  const begin = headerBytes + total * digestBytes;
+  const valueOffset = headerBytes + total * digestBytes;
   if (
     (version !== 1 && version !== 2) ||
-    bytes.length <= begin + 1 ||
+    bytes.length <= valueOffset + 1 ||
     index < 1 ||
     index > total ||
     threshold < sharesMin
   )
     throw new ShareError('share', 'this is not a backup share');
-  const commitments = bytes.subarray(headerBytes, begin);
-  const value = bytes.subarray(begin);
+  const commitments = bytes.subarray(headerBytes, valueOffset);
+  const value = bytes.subarray(valueOffset);
   const expected = commitments.subarray((index - 1) * digestBytes, index * digestBytes);
   if (!equalBytes(commitmentOf(version, index, bytes.subarray(4, headerBytes), value), expected))
     throw new ShareError('share', 'the share was changed');
@@ -110,18 +110,19 @@ export const readShare = (bytes: Uint8Array): Share => {
  */
 export const combineShares = async (
   shares: readonly Share[],
-  nameOf: (at: number) => string = (at) => `share ${at + 1}`,
+  nameOf: (position: number) => string = (position) => `share ${position + 1}`,
 ): Promise<Uint8Array> => {
   const [first] = shares;
   if (first === undefined) throw new ShareError('shares', 'expected shares, got none');
-  for (const [at, { backupId, index }] of shares.entries()) {
+  for (const [position, { backupId, index }] of shares.entries()) {
     if (backupId !== first.backupId)
       throw new ShareError(
         'shares',
-        `${nameOf(at)} belongs to backup ${backupId}, but ${nameOf(0)} belongs to ${first.backupId}`,
+        `${nameOf(position)} belongs to backup ${backupId}, but ${nameOf(0)} belongs to ${first.backupId}`,
       );
-    const firstIndex = shares.findIndex((other) => other.index === index);
-    if (firstIndex < at) throw new ShareError('shares', `${nameOf(at)} is the same share as ${nameOf(firstIndex)}`);
+    const firstIndex = shares.findIndex((candidate) => candidate.index === index);
+    if (firstIndex < position)
+      throw new ShareError('shares', `${nameOf(position)} is the same share as ${nameOf(firstIndex)}`);
   }
   if (shares.length < first.threshold)
     throw new ShareError('shares', `expected ${first.threshold} shares of this backup, got ${shares.length}`);
@@ -160,9 +161,9 @@ export const shareFromText = (text: string): Share =>
 
 /** @throws ShareError */
 export const firstShareIn = (text: string, warn: (problem: string) => void): Share => {
-  const [first, ...others] = sharesFromText(text);
+  const [first, ...otherShares] = sharesFromText(text);
   if (!isIntact(first)) throw first;
-  if (others.length > 0) warn(`contains ${others.length + 1} shares, and only the first is used`);
+  if (otherShares.length > 0) warn(`contains ${otherShares.length + 1} shares, and only the first is used`);
   return first;
 };
 
@@ -175,20 +176,20 @@ export const isIntact = (parsed: ParsedShare | undefined): parsed is Share =>
 /** Parses every share in a text. A share that appears repeatedly, as in a quoted reply, is returned once. */
 export const sharesFromText = (text: string): readonly [ParsedShare, ...ParsedShare[]] => {
   const mailParts = decodeMailParts(text).filter((part) => sharePrefixPattern.test(part));
-  const labelled = labelledSharesIn(mailParts.length === 0 ? [text] : mailParts);
+  const labelled = parseLabelledShares(mailParts.length === 0 ? [text] : mailParts);
   // An email may also have parts without a transfer encoding.
-  const unencoded = mailParts.length === 0 ? [] : labelledSharesIn([text]).filter(isIntact);
+  const unencoded = mailParts.length === 0 ? [] : parseLabelledShares([text]).filter(isIntact);
   const distinct = new Map<unknown, ParsedShare>();
-  for (const parsed of [...labelled, ...unencoded, ...wordSharesIn(text, labelled.length > 0)]) {
+  for (const parsed of [...labelled, ...unencoded, ...parseWordShares(text, labelled.length > 0)]) {
     const key = isIntact(parsed) ? shareSummary(parsed) : parsed;
     if (!distinct.has(key)) distinct.set(key, parsed);
   }
-  const [first, ...others] = distinct.values();
+  const [first, ...otherShares] = distinct.values();
   const expected =
     text.length > inputCharsMax
       ? tooLongText
       : `expected a line that begins with ${sharePrefix}, or the words of a printed share`;
-  return [first ?? new ShareError('share', expected), ...others];
+  return [first ?? new ShareError('share', expected), ...otherShares];
 };
 
 const tooLongText = `expected at most ${inputCharsMax} characters`;
@@ -205,30 +206,32 @@ const catchShareError = <T>(parse: () => T): T | ShareError => {
 /** This many leading characters identify a share, because they include its index and random bytes. */
 const identifyingChars = 24;
 
-const labelledSharesIn = (texts: readonly string[]): readonly ParsedShare[] => {
-  const namedIds = texts.flatMap(backupIdsIn);
-  const found = texts
+const parseLabelledShares = (texts: readonly string[]): readonly ParsedShare[] => {
+  const namedIds = texts.flatMap(findBackupIds);
+  const sections = texts
     .flatMap((text) => text.split(sharePrefixPattern).slice(1))
     .map((section) => ({
       start: unwrapPastedText(section).slice(0, identifyingChars),
       parsed: catchShareError(() => shareFromLines(section, namedIds)),
     }));
   // A mangled copy of an intact share is not damage. The HTML part of an email often contains one.
-  const intactStarts = new Set(found.filter(({ parsed }) => isIntact(parsed)).map(({ start }) => start));
-  return found.filter(({ parsed, start }) => isIntact(parsed) || !intactStarts.has(start)).map(({ parsed }) => parsed);
+  const intactStarts = new Set(sections.filter(({ parsed }) => isIntact(parsed)).map(({ start }) => start));
+  return sections
+    .filter(({ parsed, start }) => isIntact(parsed) || !intactStarts.has(start))
+    .map(({ parsed }) => parsed);
 };
 
 /** The shortest share has this many words. */
 const shareWordsMin = 20;
 
 /** Parses word lists: the whole text, or else each paragraph, or else each line. */
-const wordSharesIn = (text: string, hasLabel: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
+const parseWordShares = (text: string, hasLabel: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
   const bytes = hasLabel ? undefined : catchShareError(() => fromWords(text));
   if (bytes instanceof Uint8Array) return [shareFromWords(bytes)];
-  const [separator, ...finer] = separators;
+  const [separator, ...finerSeparators] = separators;
   const parts = (separator === undefined ? [] : text.split(separator))
     .filter((part) => (part.match(/[a-z]{4,}/gi) ?? []).length >= shareWordsMin)
-    .flatMap((part) => wordSharesIn(part, sharePrefixPattern.test(part), finer));
+    .flatMap((part) => parseWordShares(part, sharePrefixPattern.test(part), finerSeparators));
   return bytes === undefined || parts.some(isIntact) ? parts : [bytes];
 };
 
@@ -238,7 +241,7 @@ const trailingLinesMax = 20;
 /** Matches the backup ID in a `shareSummary` line that was copied along with the share. */
 const backupIdPattern = /backup((?:[\s>]*[0-9a-f]){32})/gi;
 
-const backupIdsIn = (text: string): readonly string[] =>
+const findBackupIds = (text: string): readonly string[] =>
   Array.from(text.matchAll(backupIdPattern), ([, id = '']) => unwrapPastedText(id).toLowerCase());
 
 /**
@@ -249,13 +252,17 @@ const backupIdsIn = (text: string): readonly string[] =>
 const shareFromLines = (text: string, namedIds: readonly string[]): Share => {
   if (text.length > inputCharsMax) throw new ShareError('share', tooLongText);
   const lines = text.split(/\r\n?|\n/).map(unwrapPastedText);
-  const hasSummary = backupIdsIn(text).length > 0;
+  const hasSummary = findBackupIds(text).length > 0;
   const last = lines.findIndex((line) => !/^[\w+/]*$/.test(line));
   // The last line may end with a quotation mark or a full stop.
-  const own = lines.slice(0, last + 1 || lines.length).map((line) => /^[\w+/]*/.exec(line)?.[0] ?? '');
-  for (let lineCount = own.length; lineCount > 0 && lineCount >= own.length - trailingLinesMax; lineCount--) {
+  const base64Lines = lines.slice(0, last + 1 || lines.length).map((line) => /^[\w+/]*/.exec(line)?.[0] ?? '');
+  for (
+    let lineCount = base64Lines.length;
+    lineCount > 0 && lineCount >= base64Lines.length - trailingLinesMax;
+    lineCount--
+  ) {
     try {
-      const share = readShare(fromBase64(padBase64(own.slice(0, lineCount).join('')), 'share'));
+      const share = readShare(fromBase64(padBase64(base64Lines.slice(0, lineCount).join('')), 'share'));
       if (hasSummary && !namedIds.includes(share.backupId)) break;
       return share;
     } catch {
@@ -289,11 +296,11 @@ export const shareToWords = ({
   return toWords(concatBytes(header, fromHex(backupId), value));
 };
 
-const shareFromWords = (read: Uint8Array): Share => {
-  const isReshared = read[0] === resharedMarker;
-  const own = read.subarray(isReshared ? 1 : 0);
-  const [threshold = 0, total = 0, index = 0] = own;
-  const backupId = toHex(own.subarray(3, 3 + idBytes));
-  const share = { backupId, threshold, total, index, value: own.subarray(3 + idBytes), bytes: emptyBytes };
+const shareFromWords = (decodedBytes: Uint8Array): Share => {
+  const isReshared = decodedBytes[0] === resharedMarker;
+  const body = decodedBytes.subarray(isReshared ? 1 : 0);
+  const [threshold = 0, total = 0, index = 0] = body;
+  const backupId = toHex(body.subarray(3, 3 + idBytes));
+  const share = { backupId, threshold, total, index, value: body.subarray(3 + idBytes), bytes: emptyBytes };
   return isReshared ? { ...share, isReshared } : share;
 };

@@ -73,14 +73,14 @@ const holderSetSchema = z.object({
 export type SignedHolderSet = z.infer<typeof holderSetSchema>;
 
 const documentKinds = {
-  manifest: ['application/vnd.isochron.delivery-manifest+json', manifestSchema],
-  circle: ['application/vnd.isochron.delivery-circle+json', holderSetSchema],
+  manifest: { payloadType: 'application/vnd.isochron.delivery-manifest+json', schema: manifestSchema },
+  circle: { payloadType: 'application/vnd.isochron.delivery-circle+json', schema: holderSetSchema },
 } as const;
 type DocumentKind = keyof typeof documentKinds;
-type Document<K extends DocumentKind> = z.infer<(typeof documentKinds)[K][1]>;
+type Document<K extends DocumentKind> = z.infer<(typeof documentKinds)[K]['schema']>;
 
 export const signDocument = <K extends DocumentKind>(kind: K, document: Document<K>, signer: Signer): Envelope =>
-  signEnvelope(documentKinds[kind][0], utf8(JSON.stringify(document)), signer);
+  signEnvelope(documentKinds[kind].payloadType, utf8(JSON.stringify(document)), signer);
 
 export interface VerifiedDocument<T> {
   readonly document: T;
@@ -99,7 +99,7 @@ export const verifyDocument = <K extends DocumentKind>(
   envelope: unknown,
   { cluster, systemKey }: { readonly cluster: string; readonly systemKey: string },
 ): VerifiedDocument<Document<K>> => {
-  const [payloadType, schema] = documentKinds[kind];
+  const { payloadType, schema } = documentKinds[kind];
   const reject = (reason: string, cause?: unknown): never => {
     throw new DeliveryError('SIGNATURE_INVALID', `the signed document cannot be used: ${reason}`, {}, cause);
   };
@@ -124,7 +124,7 @@ export const verifyDocument = <K extends DocumentKind>(
 
 /**
  * Returns the authorisation of the administrator who approved this holder's key, or undefined if none did.
- * @param known authorisations that the caller already has, because older clients did not send theirs
+ * @param known authorisations that the caller already has, because clients up to version 0.2 did not send theirs
  */
 export const findApprovingAdmin = (
   { cluster, systemKey, known = [] }: KeyTrust,

@@ -18,14 +18,17 @@ const wordsMax = 250;
 const checksumOf = (bytes: Uint8Array): Uint8Array => sha256(bytes).subarray(0, checksumBytes);
 
 export const toWords = (bytes: Uint8Array): readonly string[] => {
-  const all = concatBytes(bytes, checksumOf(bytes));
-  const found: string[] = [];
-  for (let bit = 0; bit < all.length * 8; bit += bitsPerWord) {
-    const at = bit >> 3;
-    const accumulator = ((all[at] ?? 0) << 16) | ((all[at + 1] ?? 0) << 8) | (all[at + 2] ?? 0);
-    found.push(words[(accumulator >> (24 - bitsPerWord - (bit & 7))) & (words.length - 1)] ?? '');
+  const checksummedBytes = concatBytes(bytes, checksumOf(bytes));
+  const mnemonic: string[] = [];
+  for (let bit = 0; bit < checksummedBytes.length * 8; bit += bitsPerWord) {
+    const index = bit >> 3;
+    const accumulator =
+      ((checksummedBytes[index] ?? 0) << 16) |
+      ((checksummedBytes[index + 1] ?? 0) << 8) |
+      (checksummedBytes[index + 2] ?? 0);
+    mnemonic.push(words[(accumulator >> (24 - bitsPerWord - (bit & 7))) & (words.length - 1)] ?? '');
   }
-  return found;
+  return mnemonic;
 };
 
 const indexOfWord = (word: string): number | undefined => indexByPrefix.get(word.slice(0, prefixLength));
@@ -37,12 +40,13 @@ const indexOfWord = (word: string): number | undefined => indexByPrefix.get(word
  */
 export const fromWords = (text: string): Uint8Array | undefined => {
   const tokens = text.toLowerCase().match(/[a-z]+|\d+/g) ?? [];
-  const typed = tokens.filter((token) => !isNumber(token));
-  const unknownCount = typed.filter((word) => indexOfWord(word) === undefined).length;
-  if (typed.length < wordsMin || typed.length > wordsMax || 2 * unknownCount >= typed.length) return undefined;
+  const inputWords = tokens.filter((token) => !isNumber(token));
+  const unknownCount = inputWords.filter((word) => indexOfWord(word) === undefined).length;
+  if (inputWords.length < wordsMin || inputWords.length > wordsMax || 2 * unknownCount >= inputWords.length)
+    return undefined;
   const bytesInTypedOrder =
-    unknownCount === 0 ? decodeIfChecksumValid(typed.map((word) => indexOfWord(word) ?? 0)) : undefined;
-  return bytesInTypedOrder ?? decode(sortNumberedWords(tokens) ?? typed);
+    unknownCount === 0 ? decodeIfChecksumValid(inputWords.map((word) => indexOfWord(word) ?? 0)) : undefined;
+  return bytesInTypedOrder ?? decode(sortNumberedWords(tokens) ?? inputWords);
 };
 
 const isNumber = (token = ''): boolean => /^\d/.test(token);
@@ -54,67 +58,72 @@ const isNumber = (token = ''): boolean => /^\d/.test(token);
  */
 const sortNumberedWords = (tokens: readonly string[]): readonly string[] | undefined => {
   const numbersFollowWords = !isNumber(tokens[0]) && isNumber(tokens.at(-1));
-  const found: { readonly place: number; readonly word: string }[] = [];
+  const numberedWords: { readonly place: number; readonly word: string }[] = [];
   let next: number | undefined;
   for (const token of numbersFollowWords ? tokens.toReversed() : tokens) {
     if (isNumber(token)) next = Number(token);
-    else if (next !== undefined) found.push({ place: next++, word: token });
+    else if (next !== undefined) numberedWords.push({ place: next++, word: token });
   }
-  found.sort((a, b) => a.place - b.place);
-  const first = found[0]?.place === 0 ? 0 : 1;
-  const at = found.findIndex(({ place }, i) => place !== first + i);
-  if (at < 0) return found.length < wordsMin ? undefined : found.map(({ word }) => word);
+  numberedWords.sort((a, b) => a.place - b.place);
+  const first = numberedWords[0]?.place === 0 ? 0 : 1;
+  const index = numberedWords.findIndex(({ place }, i) => place !== first + i);
+  if (index < 0) return numberedWords.length < wordsMin ? undefined : numberedWords.map(({ word }) => word);
   // If there are only a few numbers, they may be line numbers.
-  if (2 * tokens.filter(isNumber).length <= found.length) return undefined;
-  const place = found[at]?.place ?? 0;
-  const problem = place < first + at ? `word number ${place} appears twice` : `word number ${first + at} is missing`;
+  if (2 * tokens.filter(isNumber).length <= numberedWords.length) return undefined;
+  const place = numberedWords[index]?.place ?? 0;
+  const problem =
+    place < first + index ? `word number ${place} appears twice` : `word number ${first + index} is missing`;
   throw new ShareError('share', problem);
 };
 
 /** @throws ShareError that identifies the wrong word, if there is only one */
-const decode = (typed: readonly string[]): Uint8Array => {
-  const numbers = typed.map(indexOfWord);
-  const unknownIndexes = [...numbers.keys()].filter((at) => numbers[at] === undefined);
-  const known = numbers.map((number) => number ?? 0);
-  const bytes = unknownIndexes.length === 0 ? decodeIfChecksumValid(known) : undefined;
+const decode = (inputWords: readonly string[]): Uint8Array => {
+  const numbers = inputWords.map(indexOfWord);
+  const unknownIndexes = [...numbers.keys()].filter((index) => numbers[index] === undefined);
+  const wordValues = numbers.map((number) => number ?? 0);
+  const bytes = unknownIndexes.length === 0 ? decodeIfChecksumValid(wordValues) : undefined;
   if (bytes !== undefined) return bytes;
   const suggestion =
     unknownIndexes.length > 1
       ? undefined
-      : findCorrection(known, unknownIndexes.length === 1 ? unknownIndexes : [...known.keys()]);
-  const at = suggestion?.at ?? unknownIndexes[0];
-  if (at === undefined) {
+      : findCorrection(wordValues, unknownIndexes.length === 1 ? unknownIndexes : [...wordValues.keys()]);
+  const index = suggestion?.at ?? unknownIndexes[0];
+  if (index === undefined) {
     const advice = 'check them against the printed sheet, and type each word with its number';
     throw new ShareError(
       'share',
-      `a word is wrong or missing, or these ${typed.length} words are out of order; ${advice}`,
+      `a word is wrong or missing, or these ${inputWords.length} words are out of order; ${advice}`,
     );
   }
   const hint = suggestion === undefined ? 'is not in the list' : `should be '${suggestion.word}'`;
-  throw new ShareError('share', `word ${at + 1}, '${typed[at]}', ${hint}`);
+  throw new ShareError('share', `word ${index + 1}, '${inputWords[index]}', ${hint}`);
 };
 
 /** Returns the decoded bytes, or undefined if the checksum does not match. */
 const decodeIfChecksumValid = (numbers: readonly number[]): Uint8Array | undefined => {
-  const all = new Uint8Array((numbers.length * bitsPerWord) >> 3);
+  const checksummedBytes = new Uint8Array((numbers.length * bitsPerWord) >> 3);
   let accumulator = 0;
   let bits = 0;
-  let at = 0;
+  let index = 0;
   for (const number of numbers) {
     accumulator = ((accumulator << bitsPerWord) | number) & 0xfffff;
-    for (bits += bitsPerWord; bits >= 8; bits -= 8) all[at++] = accumulator >> (bits - 8);
+    for (bits += bitsPerWord; bits >= 8; bits -= 8) checksummedBytes[index++] = accumulator >> (bits - 8);
   }
   // The padding of the last word may be as long as a byte, so two lengths are possible.
-  const ends = [all.length, all.length - 1].map((end) => end - checksumBytes).filter((end) => end > 0);
-  const end = ends.find((end) => equalBytes(checksumOf(all.subarray(0, end)), all.subarray(end, end + checksumBytes)));
-  return end === undefined ? undefined : all.subarray(0, end);
+  const ends = [checksummedBytes.length, checksummedBytes.length - 1]
+    .map((end) => end - checksumBytes)
+    .filter((end) => end > 0);
+  const end = ends.find((end) =>
+    equalBytes(checksumOf(checksummedBytes.subarray(0, end)), checksummedBytes.subarray(end, end + checksumBytes)),
+  );
+  return end === undefined ? undefined : checksummedBytes.subarray(0, end);
 };
 
 /** Searches the given positions for a single-word substitution that makes the checksum match. */
 const findCorrection = (numbers: readonly number[], positions: readonly number[]) => {
-  for (const at of positions)
+  for (const index of positions)
     for (const [number, word] of words.entries())
-      if (decodeIfChecksumValid(numbers.with(at, number)) !== undefined) return { at, word };
+      if (decodeIfChecksumValid(numbers.with(index, number)) !== undefined) return { at: index, word };
   return undefined;
 };
 
@@ -182,4 +191,6 @@ const words: readonly string[] = `
   .trim()
   .split(/\s+/);
 
-const indexByPrefix: ReadonlyMap<string, number> = new Map(words.map((word, at) => [word.slice(0, prefixLength), at]));
+const indexByPrefix: ReadonlyMap<string, number> = new Map(
+  words.map((word, index) => [word.slice(0, prefixLength), index]),
+);

@@ -13,7 +13,8 @@ const scalarOf = (secret: Uint8Array): bigint => {
 
 /** Computes the modular inverse with Fermat's little theorem, which applies because the order is prime. */
 const invert = (number: bigint): bigint => {
-  let [result, base] = [1n, number % subgroupOrder];
+  let result = 1n;
+  let base = number % subgroupOrder;
   for (let exponent = subgroupOrder - 2n; exponent > 0n; exponent >>= 1n) {
     if (exponent & 1n) result = (result * base) % subgroupOrder;
     base = (base * base) % subgroupOrder;

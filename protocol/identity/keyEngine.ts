@@ -72,14 +72,15 @@ const validateKeys = (keys: unknown): EngineKeys => {
     keys.catch(() => undefined);
     throw new KeyEngineError('returned a promise, but must return the keys synchronously');
   }
-  const found = (typeof keys === 'object' && keys !== null ? keys : {}) as Partial<EngineKeys>;
+  const candidateKeys = (typeof keys === 'object' && keys !== null ? keys : {}) as Partial<EngineKeys>;
   for (const name of keyNames) {
-    const key: unknown = found[name];
+    const key: unknown = candidateKeys[name];
     if (key instanceof Uint8Array && key.length === keyBytes) continue;
-    const actual = key instanceof Uint8Array ? `${key.length} bytes` : key === undefined ? 'nothing' : typeof key;
+    const typeName = key === undefined ? 'nothing' : typeof key;
+    const actual = key instanceof Uint8Array ? `${key.length} bytes` : typeName;
     throw new KeyEngineError(`returned ${actual} for ${name}, expected a Uint8Array of ${keyBytes} bytes`);
   }
-  return found as EngineKeys;
+  return candidateKeys as EngineKeys;
 };
 
 /** Wraps an engine in a derivation that validates its results and throws `KeyEngineError` on failure. */
@@ -131,9 +132,10 @@ export const selfTestDerivation = (derive: DeriveKeys): void => {
         planDigest: bytes(32, 5),
       },
     );
-  const [one, other] = [deriveSample(), deriveSample()];
+  const firstKeys = deriveSample();
+  const secondKeys = deriveSample();
   for (const name of ['featureKey', 'sessionKey', 'digest'] as const)
-    if (!equalBytes(one[name], other[name]))
+    if (!equalBytes(firstKeys[name], secondKeys[name]))
       throw new KeyEngineError(
         'returned different keys for the same arguments; it must be deterministic because both ends call it',
       );

@@ -127,7 +127,7 @@ type Measurement = Pick<DeriveRequest, 'features' | 'featureVector'>;
 export const hasMeasurement = ({ features, featureVector }: Measurement): boolean =>
   features !== undefined || featureVector !== undefined;
 
-/** Returns the `measurement` field of a reply. Cached keys and replies from older validators have only a channel. */
+/** Returns the `measurement` field of a reply. Cached keys and replies from versions up to 0.5 have only a channel. */
 export const measurementField = (
   request: Measurement,
   { channel, measurement }: Pick<KeyMaterialReply, 'channel' | 'measurement'>,

@@ -15,7 +15,14 @@ import { epochNumber, hex } from '../declaration.ts';
 import type { FeatureBits, KeyContext } from '../identity/featureKeys.ts';
 import type { RandomBytes } from '../identity/identity.ts';
 import { makeSketch, openSketch, sketchBitsMax } from './bch.ts';
-import { inferAntennaCounts, isWithinAntennaCounts, type LinkVector, placeCountOf, type WindowId } from './history.ts';
+import {
+  inferAntennaCounts,
+  isSameWindow,
+  isWithinAntennaCounts,
+  type LinkVector,
+  placeCountOf,
+  type WindowId,
+} from './history.ts';
 import {
   AgreementError,
   applyMask,
@@ -101,7 +108,7 @@ export const offerPlaces = (device: AgreementParty): PlacesOffer => {
 export const answerPlaces = (validator: AgreementParty, offer: PlacesOffer): PlacesAnswer => {
   requireMac(offer.mac, offerMac(validator, offer));
   const windows = offer.windows
-    .filter((wanted) => validator.windows.some((own) => isSameWindow(own, wanted)))
+    .filter((id) => validator.windows.some((vector) => isSameWindow(vector, id)))
     .slice(0, agreedWindowsMax);
   const selectedWindows = selectWindows(validator, windows);
   const usable = commonUsablePlaces(selectedWindows, offer.usable);
@@ -126,10 +133,10 @@ export const sketchBits = (
   requireMac(answer.mac, answerMac(device, offer, answer));
   const { windows, usable } = answer;
   const selectedWindows = selectWindows(device, windows);
-  const own = quantiseAll(device, selectedWindows, commonUsablePlaces(selectedWindows, usable));
-  const bits = selectCommonBits(own, answer.mask);
+  const localBits = quantiseAll(device, selectedWindows, commonUsablePlaces(selectedWindows, usable));
+  const bits = selectCommonBits(localBits, answer.mask);
   const proof = createAuthenticator(device)('proof', bits);
-  const sketch = { windows, usable, mask: packBits(own.mask), helper: packBits(makeSketch(bits, random)), proof };
+  const sketch = { windows, usable, mask: packBits(localBits.mask), helper: packBits(makeSketch(bits, random)), proof };
   return { sketch: { ...sketch, mac: sketchMac(device, sketch) }, bits: featureBitsOf(bits) };
 };
 
@@ -140,11 +147,11 @@ export const sketchBits = (
 export const recoverBits = (validator: AgreementParty, sketch: BitsSketch): FeatureBits => {
   requireMac(sketch.mac, sketchMac(validator, sketch));
   const selectedWindows = selectWindows(validator, sketch.windows);
-  const own = selectCommonBits(
+  const localBits = selectCommonBits(
     quantiseAll(validator, selectedWindows, commonUsablePlaces(selectedWindows, sketch.usable)),
     sketch.mask,
   );
-  const bits = openSketch(unpackBits(sketch.helper, own.length), own);
+  const bits = openSketch(unpackBits(sketch.helper, localBits.length), localBits);
   if (bits === undefined || !equalBytes(createAuthenticator(validator)('proof', bits), sketch.proof))
     throw new AgreementError('NOT_RECIPROCAL');
   return featureBitsOf(bits);
@@ -152,16 +159,14 @@ export const recoverBits = (validator: AgreementParty, sketch: BitsSketch): Feat
 
 // ── Places and bits of one end ───────────────────────────────────────────────
 
-const isSameWindow = (a: WindowId, b: WindowId): boolean => a.epoch === b.epoch && a.window === b.window;
-
 /**
- * Returns this end's windows in the order of `wanted`. Duplicates are rejected so that no bit counts twice.
+ * Returns this end's windows in the order of `ids`. Duplicates are rejected so that no bit counts twice.
  * @throws AgreementError WINDOW_UNKNOWN
  */
-const selectWindows = (end: AgreementParty, wanted: readonly WindowId[]): readonly LinkVector[] => {
-  const found = end.windows.filter((own) => wanted.some((id) => isSameWindow(own, id)));
-  if (found.length === 0 || found.length !== wanted.length) throw new AgreementError('WINDOW_UNKNOWN');
-  return wanted.flatMap((id) => found.filter((own) => isSameWindow(own, id)));
+const selectWindows = (party: AgreementParty, ids: readonly WindowId[]): readonly LinkVector[] => {
+  const matchingWindows = party.windows.filter((vector) => ids.some((id) => isSameWindow(vector, id)));
+  if (matchingWindows.length === 0 || matchingWindows.length !== ids.length) throw new AgreementError('WINDOW_UNKNOWN');
+  return ids.flatMap((id) => matchingWindows.filter((vector) => isSameWindow(vector, id)));
 };
 
 /** Returns the places where the channel was measured in all windows. */
@@ -182,15 +187,19 @@ const bitwiseAnd = (a: Bits, b: Bits): Bits => a.map((bit, i) => bit & (b[i] ?? 
  * @throws AgreementError TOO_FEW_PLACES
  */
 const commonUsablePlaces = (windows: readonly LinkVector[], packed: Uint8Array): Bits => {
-  const own = usablePlacesIn(windows);
-  const tones = windows[0]?.tones ?? own.length;
-  const [ours, theirs] = [inferAntennaCounts(own.length, tones), inferAntennaCounts(8 * packed.length, tones)];
-  const shared = {
-    validator: Math.min(ours.validator, theirs.validator),
-    device: Math.min(ours.device, theirs.device),
+  const localBits = usablePlacesIn(windows);
+  const tones = windows[0]?.tones ?? localBits.length;
+  const localAntennas = inferAntennaCounts(localBits.length, tones);
+  const peerAntennas = inferAntennaCounts(8 * packed.length, tones);
+  const commonAntennas = {
+    validator: Math.min(localAntennas.validator, peerAntennas.validator),
+    device: Math.min(localAntennas.device, peerAntennas.device),
   };
-  const common = bitwiseAnd(own, unpackBits(packed, own.length)).subarray(0, placeCountOf(shared, tones));
-  const measured = countOnes(own.filter((_, place) => isWithinAntennaCounts(shared, place, tones)));
+  const common = bitwiseAnd(localBits, unpackBits(packed, localBits.length)).subarray(
+    0,
+    placeCountOf(commonAntennas, tones),
+  );
+  const measured = countOnes(localBits.filter((_, place) => isWithinAntennaCounts(commonAntennas, place, tones)));
   const places = countOnes(common);
   if (places === 0 || places < usableFractionMin * measured)
     throw new AgreementError('TOO_FEW_PLACES', { places, measured });
@@ -219,11 +228,11 @@ const quantiseAll = ({ config }: AgreementParty, windows: readonly LinkVector[],
  * Returns this end's bits at the places that both masks keep.
  * @throws AgreementError TOO_FEW_BITS, NOT_RECIPROCAL
  */
-const selectCommonBits = (own: { readonly mask: Bits; readonly bits: Bits }, packed: Uint8Array): Bits => {
-  const bits = applyMask(own.bits, bitwiseAnd(own.mask, unpackBits(packed, own.mask.length)));
+const selectCommonBits = (localBits: { readonly mask: Bits; readonly bits: Bits }, packed: Uint8Array): Bits => {
+  const bits = applyMask(localBits.bits, bitwiseAnd(localBits.mask, unpackBits(packed, localBits.mask.length)));
   if (bits.length < commonBitsMin)
     throw new AgreementError('TOO_FEW_BITS', { bits: bits.length, bitsMin: commonBitsMin });
-  if (bits.length < keptFractionMin * countOnes(own.mask)) throw new AgreementError('NOT_RECIPROCAL');
+  if (bits.length < keptFractionMin * countOnes(localBits.mask)) throw new AgreementError('NOT_RECIPROCAL');
   return bits.subarray(0, sketchBitsMax);
 };
 
@@ -234,18 +243,19 @@ const createAuthenticator = ({ linkSecret, terms }: AgreementParty) => {
   const label = utf8('isochron/agreement');
   const info = lengthPrefixed([label, utf8(domain), u32Bytes(epoch), deviceMac, validatorMac, planDigest]);
   const key = hkdfSha256(linkSecret, nonce, info, 32);
-  return (what: string, ...parts: readonly Uint8Array[]) => hmacSha256(key, lengthPrefixed([utf8(what), ...parts]));
+  return (purpose: string, ...parts: readonly Uint8Array[]) =>
+    hmacSha256(key, lengthPrefixed([utf8(purpose), ...parts]));
 };
 
 const windowBytes = (windows: readonly WindowId[]): Uint8Array =>
   lengthPrefixed(windows.flatMap(({ epoch, window }) => [u32Bytes(epoch), u32Bytes(window)]));
 
-const offerMac = (end: AgreementParty, { windows, usable }: Omit<PlacesOffer, 'mac'>): Uint8Array =>
-  createAuthenticator(end)('offer', windowBytes(windows), usable);
-const answerMac = (end: AgreementParty, offer: PlacesOffer, { windows, usable, mask }: Omit<PlacesAnswer, 'mac'>) =>
-  createAuthenticator(end)('answer', offer.mac, windowBytes(windows), usable, mask);
-const sketchMac = (end: AgreementParty, { windows, usable, mask, helper, proof }: Omit<BitsSketch, 'mac'>) =>
-  createAuthenticator(end)('sketch', windowBytes(windows), usable, mask, helper, proof);
+const offerMac = (party: AgreementParty, { windows, usable }: Omit<PlacesOffer, 'mac'>): Uint8Array =>
+  createAuthenticator(party)('offer', windowBytes(windows), usable);
+const answerMac = (party: AgreementParty, offer: PlacesOffer, { windows, usable, mask }: Omit<PlacesAnswer, 'mac'>) =>
+  createAuthenticator(party)('answer', offer.mac, windowBytes(windows), usable, mask);
+const sketchMac = (party: AgreementParty, { windows, usable, mask, helper, proof }: Omit<BitsSketch, 'mac'>) =>
+  createAuthenticator(party)('sketch', windowBytes(windows), usable, mask, helper, proof);
 
 const requireMac = (mac: Uint8Array, expected: Uint8Array): void => {
   if (!equalBytes(mac, expected)) throw new AgreementError('HELPER_FORGED');

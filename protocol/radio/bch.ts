@@ -38,9 +38,10 @@ const degreeOf = (polynomial: number): number => 31 - Math.clz32(polynomial);
  * @throws RangeError if there is none
  */
 const polynomialFor = (count: number): number => {
-  const found = polynomials.find((one) => 2 ** degreeOf(one) > count);
-  if (found === undefined) throw new RangeError(`${count} bits exceed the maximum codeword length of ${sketchBitsMax}`);
-  return found;
+  const polynomial = polynomials.find((candidate) => 2 ** degreeOf(candidate) > count);
+  if (polynomial === undefined)
+    throw new RangeError(`${count} bits exceed the maximum codeword length of ${sketchBitsMax}`);
+  return polynomial;
 };
 
 /** Computes the syndrome. It is zero for a code word, and xⁱ if the bit with that power is wrong. */
@@ -62,12 +63,12 @@ const xor = (a: Bits, b: Bits): Bits => a.map((bit, i) => bit ^ (b[i] ?? 0));
 /** Hides the bits by XORing them with a random code word. */
 export const makeSketch = (bits: Bits, random: RandomBytes): Bits => {
   const polynomial = polynomialFor(bits.length);
-  const parity = degreeOf(polynomial);
-  const message = bits.length - parity;
+  const parityBits = degreeOf(polynomial);
+  const messageBits = bits.length - parityBits;
   const word = new Uint8Array(bits.length);
-  word.set(unpackBits(random(Math.ceil(message / 8)), message));
+  word.set(unpackBits(random(Math.ceil(messageBits / 8)), messageBits));
   const remainder = syndromeOf(word, polynomial);
-  for (let i = 0; i < parity; i++) word[message + i] = (remainder >> (parity - 1 - i)) & 1;
+  for (let i = 0; i < parityBits; i++) word[messageBits + i] = (remainder >> (parityBits - 1 - i)) & 1;
   return xor(bits, word);
 };
 
@@ -81,7 +82,8 @@ export const openSketch = (sketch: Bits, bits: Bits): Bits | undefined => {
   const correctedBits = bits.slice();
   if (remainder === 0) return correctedBits;
   const order = 2 ** degreeOf(polynomial);
-  for (let [place, power] = [bits.length - 1, 1]; place >= 0; place--) {
+  let power = 1;
+  for (let place = bits.length - 1; place >= 0; place--) {
     if (power === remainder) return correctedBits.with(place, (correctedBits[place] ?? 0) ^ 1);
     power <<= 1;
     if (power >= order) power ^= polynomial;

@@ -76,15 +76,15 @@ export const estimateEntropy = (
   const rows = windows.map((values) => quantiseWindow(values, alpha));
   const average = averageOf(rows);
   const guesser = new MaskGuesser(rows);
-  const entropyOfGuesses = (guess: (row: QuantisedWindow, last: QuantisedWindow, at: number) => string) =>
+  const entropyOfGuesses = (guess: (row: QuantisedWindow, last: QuantisedWindow, index: number) => string) =>
     patternEntropyBits(rows.slice(1).map((row, i) => guess(row, rows[i] ?? row, i + 1)));
   const plainBits = patternEntropyBits(rows.map(({ mask, bits }) => `${mask.join('')}${bits.join('')}`));
   const freshBits = Math.min(
     plainBits,
     entropyOfGuesses((row) => errorPattern(row, average)),
     entropyOfGuesses((row) => errorPattern(row, guesser.guess(row.mask))),
-    entropyOfGuesses((row, last) => errorPattern(row, last.above)),
-    entropyOfGuesses((row, last, at) => errorPattern(row, (mostSimilar(rows, at) ?? last).above)),
+    entropyOfGuesses((row, last) => errorPattern(row, last.deviations)),
+    entropyOfGuesses((row, last, index) => errorPattern(row, (mostSimilar(rows, index) ?? last).deviations)),
   );
   const nearBits = entropyOfGuesses((row, last) => errorPattern(row, nearbyAmplitudes(row, last, correlation)));
   return { windows: rows.length, plainBits, freshBits, nearBits: Math.min(freshBits, nearBits) };
@@ -92,14 +92,14 @@ export const estimateEntropy = (
 
 /** A window's selected places, with their deviations from the mean amplitude and their bits. */
 interface QuantisedWindow extends Quantised {
-  readonly above: Float64Array;
+  readonly deviations: Float64Array;
 }
 
 const quantiseWindow = (values: ArrayLike<number>, alpha: number): QuantisedWindow => {
   let sum = 0;
   for (let i = 0; i < values.length; i++) sum += values[i] ?? 0;
   const mean = sum / values.length;
-  return { ...quantise(values, alpha), above: Float64Array.from(values, (value) => value - mean) };
+  return { ...quantise(values, alpha), deviations: Float64Array.from(values, (value) => value - mean) };
 };
 
 /** Returns the positions at which a guess is wrong, encoded as a string that is empty for a correct guess. */
@@ -116,26 +116,31 @@ const similarity = (a: Bits, b: Bits): number => {
   return count;
 };
 
-const mostSimilar = (rows: readonly QuantisedWindow[], at: number): QuantisedWindow | undefined => {
+const mostSimilar = (rows: readonly QuantisedWindow[], index: number): QuantisedWindow | undefined => {
   let best: QuantisedWindow | undefined;
   let maxCount = -1;
-  for (let i = Math.max(0, at - lookbackWindows); i < at; i++) {
+  for (let i = Math.max(0, index - lookbackWindows); i < index; i++) {
     const row = rows[i];
-    const count = row === undefined ? 0 : similarity(row.mask, rows[at]?.mask ?? row.mask);
-    if (count > maxCount) [best, maxCount] = [row, count];
+    const count = row === undefined ? 0 : similarity(row.mask, rows[index]?.mask ?? row.mask);
+    if (count > maxCount) {
+      best = row;
+      maxCount = count;
+    }
   }
   return best;
 };
 
 const averageOf = (rows: readonly QuantisedWindow[]): Float64Array => {
-  const sum = new Float64Array(rows[0]?.above.length ?? 0);
-  for (const { above } of rows) for (let i = 0; i < sum.length; i++) sum[i] = (sum[i] ?? 0) + (above[i] ?? 0);
+  const sum = new Float64Array(rows[0]?.deviations.length ?? 0);
+  for (const { deviations } of rows) for (let i = 0; i < sum.length; i++) sum[i] = (sum[i] ?? 0) + (deviations[i] ?? 0);
   return sum;
 };
 
 /** Simulates a nearby attacker's amplitudes by mixing this window with another one. */
-const nearbyAmplitudes = (row: QuantisedWindow, other: QuantisedWindow, correlation: number): Float64Array =>
-  row.above.map((value, i) => correlation * value + Math.sqrt(1 - correlation ** 2) * (other.above[i] ?? 0));
+const nearbyAmplitudes = (row: QuantisedWindow, otherRow: QuantisedWindow, correlation: number): Float64Array =>
+  row.deviations.map(
+    (value, i) => correlation * value + Math.sqrt(1 - correlation ** 2) * (otherRow.deviations[i] ?? 0),
+  );
 
 // ── Predicting from the mask alone ──
 
@@ -158,41 +163,44 @@ class Frequencies {
   readonly #totals = new Float64Array(runLengthMax + 1).fill(2);
 
   count(length: number, isHit: boolean): void {
-    const at = Math.min(length, runLengthMax);
-    this.#totals[at] = (this.#totals[at] ?? 0) + 1;
-    if (isHit) this.#hits[at] = (this.#hits[at] ?? 0) + 1;
+    const index = Math.min(length, runLengthMax);
+    this.#totals[index] = (this.#totals[index] ?? 0) + 1;
+    if (isHit) this.#hits[index] = (this.#hits[index] ?? 0) + 1;
   }
 
   of(length: number): number {
-    const at = Math.min(length, runLengthMax);
-    return (this.#hits[at] ?? 1) / (this.#totals[at] ?? 2);
+    const index = Math.min(length, runLengthMax);
+    return (this.#hits[index] ?? 1) / (this.#totals[index] ?? 2);
   }
 }
 
-type QuantisedWindows = readonly (Quantised & { readonly above: ArrayLike<number> })[];
+type QuantisedWindows = readonly (Quantised & { readonly deviations: ArrayLike<number> })[];
 
 /** Determines whether each place is correlated with the previous one. */
 const findCorrelatedNeighbours = (rows: QuantisedWindows): readonly boolean[] =>
   Array.from({ length: rows[0]?.mask.length ?? 0 }, (_, i) => {
-    let [both, one, other] = [0, 0, 0];
-    for (const { above } of rows) {
-      const [a, b] = [above[i - 1] ?? 0, above[i] ?? 0];
-      both += a * b;
-      one += a * a;
-      other += b * b;
+    let sumOfProducts = 0;
+    let previousSumOfSquares = 0;
+    let sumOfSquares = 0;
+    for (const { deviations } of rows) {
+      const a = deviations[i - 1] ?? 0;
+      const b = deviations[i] ?? 0;
+      sumOfProducts += a * b;
+      previousSumOfSquares += a * a;
+      sumOfSquares += b * b;
     }
-    return both > correlationMin * Math.sqrt(one * other);
+    return sumOfProducts > correlationMin * Math.sqrt(previousSumOfSquares * sumOfSquares);
   });
 
 const runsOf = (mask: Uint8Array, links: readonly boolean[]): readonly PlaceRun[] => {
   const runs: PlaceRun[] = [];
   let isFirst = true;
-  for (let at = 0; at < mask.length; at++) {
-    if (links[at] !== true) isFirst = true;
-    if (mask[at] !== 1) continue;
-    const from = at;
-    while (mask[at + 1] === 1 && links[at + 1] === true) at++;
-    runs.push({ from, to: at, gap: isFirst ? 0 : from - (runs.at(-1)?.to ?? from) });
+  for (let index = 0; index < mask.length; index++) {
+    if (links[index] !== true) isFirst = true;
+    if (mask[index] !== 1) continue;
+    const from = index;
+    while (mask[index + 1] === 1 && links[index + 1] === true) index++;
+    runs.push({ from, to: index, gap: isFirst ? 0 : from - (runs.at(-1)?.to ?? from) });
     isFirst = false;
   }
   return runs;
@@ -226,30 +234,32 @@ class MaskGuesser {
   /** Returns the most likely bits (Viterbi algorithm), as 1 or −1 for each kept place. */
   guess(mask: Uint8Array): Int8Array {
     const runs = runsOf(mask, this.#links);
-    const guessed = new Int8Array(mask.length);
+    const guessedBits = new Int8Array(mask.length);
     /** Back pointers: for each run, the previous run's most likely bit given that this run is low or high. */
     const backPointers: (readonly [number, number])[] = [];
     let logLikelihoods: readonly [number, number] = [0, 0];
     for (const { from, to, gap } of runs) {
-      const [change, high] = [gap === 0 ? 0.5 : this.#bitFlips.of(gap), this.#highRuns.of(to - from + 1)];
-      const [stay, flip] = [Math.log(1 - change), Math.log(change)];
+      const flipProbability = gap === 0 ? 0.5 : this.#bitFlips.of(gap);
+      const highProbability = this.#highRuns.of(to - from + 1);
+      const logStay = Math.log(1 - flipProbability);
+      const logFlip = Math.log(flipProbability);
       const best = [
-        logLikelihoods[0] + stay >= logLikelihoods[1] + flip ? 0 : 1,
-        logLikelihoods[1] + stay >= logLikelihoods[0] + flip ? 1 : 0,
+        logLikelihoods[0] + logStay >= logLikelihoods[1] + logFlip ? 0 : 1,
+        logLikelihoods[1] + logStay >= logLikelihoods[0] + logFlip ? 1 : 0,
       ] as const;
       backPointers.push(best);
       logLikelihoods = [
-        Math.max(logLikelihoods[0] + stay, logLikelihoods[1] + flip) + Math.log(1 - high),
-        Math.max(logLikelihoods[1] + stay, logLikelihoods[0] + flip) + Math.log(high),
+        Math.max(logLikelihoods[0] + logStay, logLikelihoods[1] + logFlip) + Math.log(1 - highProbability),
+        Math.max(logLikelihoods[1] + logStay, logLikelihoods[0] + logFlip) + Math.log(highProbability),
       ];
     }
     let bit: 0 | 1 = logLikelihoods[1] > logLikelihoods[0] ? 1 : 0;
-    for (let at = runs.length - 1; at >= 0; at--) {
-      const { from, to } = runs[at] as PlaceRun;
-      guessed.fill(bit === 1 ? 1 : -1, from, to + 1);
-      bit = backPointers[at]?.[bit] === 1 ? 1 : 0;
+    for (let index = runs.length - 1; index >= 0; index--) {
+      const { from, to } = runs[index] as PlaceRun;
+      guessedBits.fill(bit === 1 ? 1 : -1, from, to + 1);
+      bit = backPointers[index]?.[bit] === 1 ? 1 : 0;
     }
-    return guessed;
+    return guessedBits;
   }
 }
 

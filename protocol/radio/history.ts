@@ -62,7 +62,7 @@ export const inferAntennaCounts = (places: number, tones: number): AntennaCounts
 export const placeCountOf = ({ validator, device }: AntennaCounts, tones: number): number =>
   tones * (antennaPairIndex(validator - 1, device - 1) + 1);
 
-/** Checks whether a place belongs to an antenna pair within `shape`. */
+/** Checks whether a place belongs to an antenna pair within the given antenna counts. */
 export const isWithinAntennaCounts = ({ validator, device }: AntennaCounts, place: number, tones: number): boolean => {
   const pair = Math.floor(place / tones);
   return pair % validatorAntennasMax < validator && pair / validatorAntennasMax < device;
@@ -70,10 +70,10 @@ export const isWithinAntennaCounts = ({ validator, device }: AntennaCounts, plac
 
 /** Drops repeated frames, which are not new measurements. */
 const distinctFrames = (frames: readonly Float64Array[]): readonly Float64Array[] => {
-  const known = new Map(
+  const framesByHash = new Map(
     frames.map((frame) => [toHex(sha256(new Uint8Array(frame.buffer, frame.byteOffset, frame.byteLength))), frame]),
   );
-  return [...known.values()];
+  return [...framesByHash.values()];
 };
 
 /**
@@ -81,25 +81,31 @@ const distinctFrames = (frames: readonly Float64Array[]): readonly Float64Array[
  * @param framesMin the required number of distinct frames
  * @throws AgreementError TOO_FEW_FRAMES
  */
-export const linkVectorOf = (measured: MeasuredWindow, role: 'device' | 'validator', framesMin: number): LinkVector => {
-  const { epoch, window, usable, receivers, transmitters } = measured;
-  const frames = distinctFrames(measured.frames);
+export const linkVectorOf = (
+  measurement: MeasuredWindow,
+  role: 'device' | 'validator',
+  framesMin: number,
+): LinkVector => {
+  const { epoch, window, usable, receivers, transmitters } = measurement;
+  const frames = distinctFrames(measurement.frames);
   if (frames.length < framesMin) throw new AgreementError('TOO_FEW_FRAMES', { frames: frames.length, framesMin });
   const tones = usable.length / (receivers * transmitters);
   const isDevice = role === 'device';
   const validators = Math.min(isDevice ? transmitters : receivers, validatorAntennasMax);
   const places = placeCountOf({ validator: validators, device: isDevice ? receivers : transmitters }, tones);
   const vector = { epoch, window, tones, usable: new Uint8Array(places), values: new Float32Array(places) };
-  for (let from = 0; from < usable.length; from++) {
-    const pair = Math.floor(from / tones);
-    const [receiver, transmitter] = [Math.floor(pair / transmitters), pair % transmitters];
-    const [validator, device] = isDevice ? [transmitter, receiver] : [receiver, transmitter];
+  for (let sourceIndex = 0; sourceIndex < usable.length; sourceIndex++) {
+    const pair = Math.floor(sourceIndex / tones);
+    const receiver = Math.floor(pair / transmitters);
+    const transmitter = pair % transmitters;
+    const validator = isDevice ? transmitter : receiver;
+    const device = isDevice ? receiver : transmitter;
     if (validator >= validators) continue;
-    const to = antennaPairIndex(validator, device) * tones + (from % tones);
+    const targetIndex = antennaPairIndex(validator, device) * tones + (sourceIndex % tones);
     let sum = 0;
-    for (const frame of frames) sum += frame[from] ?? 0;
-    vector.usable[to] = usable[from] ?? 0;
-    vector.values[to] = sum / frames.length;
+    for (const frame of frames) sum += frame[sourceIndex] ?? 0;
+    vector.usable[targetIndex] = usable[sourceIndex] ?? 0;
+    vector.values[targetIndex] = sum / frames.length;
   }
   return vector;
 };
@@ -117,7 +123,7 @@ const agreedWindowsMin = 3;
 const isEqual = (a: Float32Array, b: Float32Array): boolean =>
   a.length === b.length && a.every((value, i) => value === b[i]);
 
-const isSameWindow = (a: WindowId, b: WindowId): boolean => a.epoch === b.epoch && a.window === b.window;
+export const isSameWindow = (a: WindowId, b: WindowId): boolean => a.epoch === b.epoch && a.window === b.window;
 
 const isRecent = (window: WindowId, epoch: number): boolean => window.epoch === epoch || window.epoch === epoch - 1;
 
@@ -140,10 +146,10 @@ export class LinkHistory {
    * Adds a window unless it is already known.
    * @param sampleCount the number of frames that the configuration requires
    */
-  add(measured: MeasuredWindow, sampleCount: number): void {
-    if (this.#windows.some((known) => isSameWindow(known, measured))) return;
+  add(measurement: MeasuredWindow, sampleCount: number): void {
+    if (this.#windows.some((storedWindow) => isSameWindow(storedWindow, measurement))) return;
     try {
-      const vector = linkVectorOf(measured, this.#role, Math.ceil(sampleCount / 2));
+      const vector = linkVectorOf(measurement, this.#role, Math.ceil(sampleCount / 2));
       const isRepeated = this.#windows.some(({ values }) => isEqual(values, vector.values));
       this.#fault = isRepeated ? 'WINDOW_REPEATED' : undefined;
       if (!isRepeated) this.#windows = [...this.#windows.slice(1 - historyWindowsMax), vector];
@@ -158,14 +164,16 @@ export class LinkHistory {
    * @throws AgreementError with the reason if there are none
    */
   unspent(epoch: number): readonly LinkVector[] {
-    const windows = this.#windows.filter((known) => isRecent(known, epoch) && !this.#usedWindows.has(known));
+    const windows = this.#windows.filter(
+      (storedWindow) => isRecent(storedWindow, epoch) && !this.#usedWindows.has(storedWindow),
+    );
     if (windows.length === 0) throw new AgreementError(this.#fault ?? 'NO_WINDOW');
     return windows.toReversed();
   }
 
   /** Whether any window was measured in this or the previous epoch. */
   hasWindowsFor(epoch: number): boolean {
-    return this.#windows.some((known) => isRecent(known, epoch));
+    return this.#windows.some((storedWindow) => isRecent(storedWindow, epoch));
   }
 
   /** Marks windows as used. */

@@ -1,6 +1,7 @@
 /**
  * Quantises amplitudes into bits (Mathur et al., MobiCom 2008): 1 above mean + α·σ and 0 below mean − α·σ. Places in
- * between have no bit. A mask records which places have one, and only places in both ends' masks are used.
+ * between have no bit. A mask records which places have one, and only places in both ends' masks are used. A place is
+ * one subcarrier of one antenna pair.
  *
  * With α = 0.8, the bits of simulated links were identical in all of 3,000 windows at 20 dB, and differed by at most
  * one bit in 99% of windows at 10 dB. With only one end's mask, 17% of the bits of real capture pairs differ.
@@ -55,7 +56,7 @@ export const selectPlaces = (config: QuantiserConfig, usable: Uint8Array): reado
   const places = Array.from(usable.keys()).filter((place) => usable[place] === 1);
   const placesMin = Math.min(config.subcarrierCount, subcarriersMin);
   if (places.length < placesMin) throw new AgreementError('TOO_FEW_PLACES', { places: places.length, placesMin });
-  return selectSubcarriers(config, places.length).map((drawn) => places[drawn] ?? 0);
+  return selectSubcarriers(config, places.length).map((index) => places[index] ?? 0);
 };
 
 export const quantise = (values: ArrayLike<number>, alpha: number): Quantised => {
@@ -65,12 +66,13 @@ export const quantise = (values: ArrayLike<number>, alpha: number): Quantised =>
   for (let i = 0; i < length; i++) sum += values[i] ?? 0;
   const mean = sum / length;
   for (let i = 0; i < length; i++) squares += ((values[i] ?? 0) - mean) ** 2;
-  const guard = alpha * Math.sqrt(squares / length);
-  const [mask, bits] = [new Uint8Array(length), new Uint8Array(length)];
+  const guardBand = alpha * Math.sqrt(squares / length);
+  const mask = new Uint8Array(length);
+  const bits = new Uint8Array(length);
   for (let i = 0; i < length; i++) {
     const deviation = (values[i] ?? 0) - mean;
-    mask[i] = Math.abs(deviation) > guard ? 1 : 0;
-    bits[i] = deviation > guard ? 1 : 0;
+    mask[i] = Math.abs(deviation) > guardBand ? 1 : 0;
+    bits[i] = deviation > guardBand ? 1 : 0;
   }
   return { mask, bits };
 };

@@ -56,8 +56,8 @@ export const featureConfigDigest = (config: Omit<FeatureConfig, 'digest'> | Feat
  * @throws WireError if a value does not fit in its wire field; BytesTextError
  */
 export const isFeatureConfigIntact = (config: AnyFeatureConfig): boolean => {
-  const { digest, ...others } = featureConfigOf(config);
-  return digest.length === 32 && equalBytes(digest, featureConfigDigest(others));
+  const { digest, ...digestedFields } = featureConfigOf(config);
+  return digest.length === 32 && equalBytes(digest, featureConfigDigest(digestedFields));
 };
 
 /** Values of a configuration that do not come from the cluster's parameters. */
@@ -80,15 +80,15 @@ export const makeFeatureConfig = (
     Parameters,
     'pilotPlan' | 'measurementWindowMs' | 'sampleCount' | 'subcarrierCount' | 'quantizationAlpha'
   >,
-  draw: FeatureConfigInputs,
+  inputs: FeatureConfigInputs,
 ): FeatureConfig => {
   const config = {
-    version: draw.version,
-    configId: draw.configId,
-    pilotPlan: { ...parameters.pilotPlan, trainingPattern: draw.trainingPattern },
+    version: inputs.version,
+    configId: inputs.configId,
+    pilotPlan: { ...parameters.pilotPlan, trainingPattern: inputs.trainingPattern },
     measurementWindowMs: parameters.measurementWindowMs,
     sampleCount: parameters.sampleCount,
-    subcarrierSeed: draw.seed,
+    subcarrierSeed: inputs.seed,
     subcarrierCount: parameters.subcarrierCount,
     quantizationAlpha: parameters.quantizationAlpha,
   };
@@ -101,7 +101,7 @@ function* pseudorandomWords(seed: Uint8Array): Generator<number, never> {
   for (let counter = 0; ; counter++) {
     const digest = sha256(seed, label, u32Bytes(counter));
     const view = new DataView(digest.buffer, digest.byteOffset, digest.length);
-    for (let at = 0; at < 32; at += 4) yield view.getUint32(at);
+    for (let offset = 0; offset < 32; offset += 4) yield view.getUint32(offset);
   }
 }
 
@@ -135,13 +135,13 @@ export const selectSubcarriers = (
   const count = Math.min(requestedCount, total);
   const words = pseudorandomWords(seed);
   const remaining = Uint32Array.from({ length: total }, (_, index) => index);
-  const chosen: number[] = [];
+  const subcarriers: number[] = [];
   for (let k = total; k > total - count; k--) {
     const j = randomBelow(words, k);
-    chosen.push(remaining[j] ?? 0);
+    subcarriers.push(remaining[j] ?? 0);
     remaining[j] = remaining[k - 1] ?? 0;
   }
-  return chosen.sort((a, b) => a - b);
+  return subcarriers.sort((a, b) => a - b);
 };
 
 /**

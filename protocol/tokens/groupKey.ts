@@ -49,10 +49,10 @@ const majorityOf = (validators: number): number => Math.floor(validators / 2) + 
  * The threshold after the number of validators has changed. A majority stays a majority. A threshold of 1 is never raised,
  * because validators need a restart before they can sign together, and no tokens would be issued until then.
  */
-export const adjustThreshold = (before: number, validatorsBefore: number, validators: number): number => {
-  if (before === 1 || before < majorityOf(validatorsBefore)) return Math.min(before, validators);
-  if (before === majorityOf(validatorsBefore)) return majorityOf(validators);
-  return Math.min(validators, Math.max(before, majorityOf(validators)));
+export const adjustThreshold = (oldThreshold: number, validatorsBefore: number, validators: number): number => {
+  if (oldThreshold === 1 || oldThreshold < majorityOf(validatorsBefore)) return Math.min(oldThreshold, validators);
+  if (oldThreshold === majorityOf(validatorsBefore)) return majorityOf(validators);
+  return Math.min(validators, Math.max(oldThreshold, majorityOf(validators)));
 };
 
 /**
@@ -97,14 +97,14 @@ const dealFrost = (frost: FROST, validators: number, threshold: number, random: 
   const identifierOf = (index: number): string => frost.Identifier.fromNumber(index);
   const identifiers = indices(validators).map(identifierOf);
   const rng = (length = 32) => Uint8Array.from(random(length));
-  const dealt = frost.trustedDealer({ min: threshold, max: validators }, identifiers, undefined, rng);
-  const commitments = dealt.public.commitments;
+  const dealing = frost.trustedDealer({ min: threshold, max: validators }, identifiers, undefined, rng);
+  const commitments = dealing.public.commitments;
   const groupKey = requireField(commitments[0], 'commitments');
   const verifyingShares = identifiers.map((identifier) =>
-    requireField(dealt.public.verifyingShares[identifier], 'verifyingShares'),
+    requireField(dealing.public.verifyingShares[identifier], 'verifyingShares'),
   );
   const shareOf = (index: number) => {
-    const secret = requireField(dealt.secretShares[identifierOf(index)]?.signingShare, 'signingShare');
+    const secret = requireField(dealing.secretShares[identifierOf(index)]?.signingShare, 'signingShare');
     return withChecksum(
       concatBytes(
         encodeShareHeader({ threshold, validators, index, groupKey }),
@@ -132,8 +132,10 @@ const formatVersion = 1;
 const checksumBytes = 8;
 
 const keysOffset = magic.length + 4;
-/** Byte offsets of the index and the secret within a share. */
-export const [indexAt, secretAt] = [keysOffset - 1, keysOffset + 32] as const;
+/** The byte offset of the index within a share. */
+export const indexAt = keysOffset - 1;
+/** The byte offset of the secret within a share. */
+export const secretAt = keysOffset + 32;
 
 interface ShareHeader {
   /** Number of validators that must sign together. */
@@ -186,10 +188,11 @@ type Bytes = Uint8Array<ArrayBuffer>;
  */
 export const parseGroupShare = async (bytes: Uint8Array): Promise<GroupShare> => {
   const parsedHeader = readShareHeader(bytes);
-  const at = (position: number): Bytes => bytes.slice(keysOffset + 32 * position, keysOffset + 32 * (position + 1));
+  const readElement = (position: number): Bytes =>
+    bytes.slice(keysOffset + 32 * position, keysOffset + 32 * (position + 1));
   return parsedHeader.threshold === 1
-    ? parseSeedShare(parsedHeader, at(1))
-    : parseFrostShare(await loadFrost(), parsedHeader, at);
+    ? parseSeedShare(parsedHeader, readElement(1))
+    : parseFrostShare(await loadFrost(), parsedHeader, readElement);
 };
 
 const parseSeedShare = (parsedHeader: ShareHeader, seed: Uint8Array): GroupShare => {
@@ -198,15 +201,19 @@ const parseSeedShare = (parsedHeader: ShareHeader, seed: Uint8Array): GroupShare
   return { ...parsedHeader, scheme: 'ed25519', seed };
 };
 
-const parseFrostShare = (frost: FROST, parsedHeader: ShareHeader, at: (position: number) => Bytes): GroupShare => {
+const parseFrostShare = (
+  frost: FROST,
+  parsedHeader: ShareHeader,
+  readElement: (position: number) => Bytes,
+): GroupShare => {
   const { threshold, validators, index, groupKey } = parsedHeader;
-  const identifierOf = (of: number): string => frost.Identifier.fromNumber(of);
-  const commitments = Array.from({ length: threshold }, (_, i) => at(2 + i));
+  const identifierOf = (shareIndex: number): string => frost.Identifier.fromNumber(shareIndex);
+  const commitments = Array.from({ length: threshold }, (_, i) => readElement(2 + i));
   const verifyingShares = Object.fromEntries(
-    indices(validators).map((i) => [identifierOf(i), at(1 + threshold + i)] as const),
+    indices(validators).map((i) => [identifierOf(i), readElement(1 + threshold + i)] as const),
   );
   const frostPublic = { signers: { min: threshold, max: validators }, commitments, verifyingShares };
-  const secret = { identifier: identifierOf(index), signingShare: at(1) };
+  const secret = { identifier: identifierOf(index), signingShare: readElement(1) };
   if (!equalBytes(requireField(commitments[0], 'commitments'), groupKey))
     throw new GroupKeyError('commitments', 'do not belong to this group key');
   try {
@@ -251,27 +258,30 @@ export const dealTokenKey = async (
   routeSecret = random(secretBytes),
 ): Promise<DealtTokenKey> => {
   const validators = validatorsOf(members);
-  const dealt = await dealGroupKey({
+  const dealing = await dealGroupKey({
     validators: validators.length,
     random,
     ...(threshold === undefined ? {} : { threshold }),
   });
-  const shares = new Map(validators.map(({ name }, at) => [name, dealt.shares[at] ?? new Uint8Array()]));
-  const template = Uint8Array.from(dealt.shares[0] ?? []).subarray(0, -checksumBytes);
+  const shares = new Map(validators.map(({ name }, index) => [name, dealing.shares[index] ?? new Uint8Array()]));
+  const template = Uint8Array.from(dealing.shares[0] ?? []).subarray(0, -checksumBytes);
   template[indexAt] = 0;
   template.fill(0, secretAt, secretAt + secretBytes);
   const seal = ({ kexKey, name }: Member): readonly [string, Uint8Array] => {
     const share = shares.get(name) ?? new Uint8Array();
-    const own = concatBytes(share.subarray(indexAt, indexAt + 1), share.subarray(secretAt, secretAt + secretBytes));
-    return [name, sealFor(kexKey, own, shareSealContext(template), random)];
+    const indexAndSecret = concatBytes(
+      share.subarray(indexAt, indexAt + 1),
+      share.subarray(secretAt, secretAt + secretBytes),
+    );
+    return [name, sealFor(kexKey, indexAndSecret, shareSealContext(template), random)];
   };
-  const { groupKey } = dealt;
+  const { groupKey } = dealing;
   const routes = new Map(
     validators.map(({ kexKey, name }) => [name, sealFor(kexKey, routeSecret, routesContext, random)]),
   );
   return {
     groupKey,
-    threshold: dealt.threshold,
+    threshold: dealing.threshold,
     shares,
     tokenShares: { template, sealed: new Map(validators.map(seal)), routes },
   };
@@ -288,8 +298,8 @@ export const openRouteSecret = (
   name: string,
   opener: SealRecipient,
 ): Uint8Array | undefined => {
-  const own = routes?.get(name);
-  return own && openSealed(own, opener, routesContext);
+  const sealedSecret = routes?.get(name);
+  return sealedSecret && openSealed(sealedSecret, opener, routesContext);
 };
 
 /**
@@ -301,12 +311,12 @@ export const openTokenShare = (
   name: string,
   opener: SealRecipient,
 ): Uint8Array | undefined => {
-  const own = sealed.get(name);
-  if (own === undefined) return undefined;
-  const opened = openSealed(own, opener, shareSealContext(template));
+  const sealedSecret = sealed.get(name);
+  if (sealedSecret === undefined) return undefined;
+  const indexAndSecret = openSealed(sealedSecret, opener, shareSealContext(template));
   const share = Uint8Array.from(template);
-  share.set(opened.subarray(0, 1), indexAt);
-  share.set(opened.subarray(1), secretAt);
+  share.set(indexAndSecret.subarray(0, 1), indexAt);
+  share.set(indexAndSecret.subarray(1), secretAt);
   return withChecksum(share);
 };
 
@@ -368,7 +378,7 @@ export interface ThresholdSigner {
 /** Creates a signer for one validator's share. */
 export const createThresholdSigner = async (share: ThresholdShare): Promise<ThresholdSigner> => {
   const frost = await loadFrost();
-  const { secret, index: own } = share;
+  const { secret, index: ownIndex } = share;
   const toNonceCommitments = (commitments: readonly Commitment[]): NonceCommitments[] =>
     commitments.map(({ index, hiding, binding }) => ({
       identifier: frost.Identifier.fromNumber(index),
@@ -378,12 +388,12 @@ export const createThresholdSigner = async (share: ThresholdShare): Promise<Thre
   return {
     prepare: (random) => {
       const { nonces, commitments } = frost.commit(secret, (length = 32) => Uint8Array.from(random(length)));
-      return { nonces, commitment: { index: own, hiding: commitments.hiding, binding: commitments.binding } };
+      return { nonces, commitment: { index: ownIndex, hiding: commitments.hiding, binding: commitments.binding } };
     },
     sign: ({ nonces }, commitments, message) => {
       try {
         return {
-          index: own,
+          index: ownIndex,
           part: frost.signShare(secret, share.public, nonces, toNonceCommitments(commitments), message),
         };
       } catch (cause) {

@@ -204,13 +204,18 @@ export class Revocations {
    * @returns the entries that changed the set
    */
   merge(entries: readonly Revocation[], epoch: number): readonly Revocation[] {
-    const first = oldestRelevantEpoch(epoch, this.#tolerance);
+    const oldestEpoch = oldestRelevantEpoch(epoch, this.#tolerance);
     // An entry far in the future is implausible and would never expire.
-    const last = epoch + this.#tolerance + extraEpochs;
+    const newestEpoch = epoch + this.#tolerance + extraEpochs;
     return entries.filter((entry) => {
-      const known = this.#epochs.get(toHex(entry.matId));
-      if (entry.epoch < first || entry.epoch > last || (known !== undefined && known >= entry.epoch)) return false;
-      if (known === undefined && this.#epochs.size >= mergedRevocationsMax) return false;
+      const storedEpoch = this.#epochs.get(toHex(entry.matId));
+      if (
+        entry.epoch < oldestEpoch ||
+        entry.epoch > newestEpoch ||
+        (storedEpoch !== undefined && storedEpoch >= entry.epoch)
+      )
+        return false;
+      if (storedEpoch === undefined && this.#epochs.size >= mergedRevocationsMax) return false;
       this.#set(toHex(entry.matId), entry.epoch);
       this.#version++;
       return true;
@@ -219,24 +224,24 @@ export class Revocations {
 
   /** Deletes the entries of expired tokens and returns whether there were any. */
   forget(epoch: number): boolean {
-    const first = oldestRetainedEpoch(epoch, this.#tolerance);
-    const before = this.#epochs.size;
-    for (const [matId, entryEpoch] of this.#epochs) if (entryEpoch < first) this.#delete(matId);
-    return this.#epochs.size < before;
+    const oldestEpoch = oldestRetainedEpoch(epoch, this.#tolerance);
+    const sizeBefore = this.#epochs.size;
+    for (const [matId, entryEpoch] of this.#epochs) if (entryEpoch < oldestEpoch) this.#delete(matId);
+    return this.#epochs.size < sizeBefore;
   }
 
   /** Counts the entries that are relevant in `epoch`. */
   count(epoch: number): number {
-    const first = oldestRelevantEpoch(epoch, this.#tolerance);
+    const oldestEpoch = oldestRelevantEpoch(epoch, this.#tolerance);
     let count = 0;
-    for (const entryEpoch of this.#epochs.values()) if (entryEpoch >= first) count++;
+    for (const entryEpoch of this.#epochs.values()) if (entryEpoch >= oldestEpoch) count++;
     return count;
   }
 
   /** Returns the entries that are relevant in `epoch`, sorted by ID. */
   entries(epoch: number): readonly (readonly [matId: string, epoch: number])[] {
-    const first = oldestRelevantEpoch(epoch, this.#tolerance);
-    return [...this.#epochs].filter(([, entryEpoch]) => entryEpoch >= first).sort(([a], [b]) => (a < b ? -1 : 1));
+    const oldestEpoch = oldestRelevantEpoch(epoch, this.#tolerance);
+    return [...this.#epochs].filter(([, entryEpoch]) => entryEpoch >= oldestEpoch).sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
   /**
@@ -244,8 +249,8 @@ export class Revocations {
    * even if their current epochs differ.
    */
   hash(epoch: number): Uint8Array {
-    const known = this.#cachedHash;
-    if (known?.version === this.#version && known.epoch === epoch) return known.hash;
+    const cached = this.#cachedHash;
+    if (cached?.version === this.#version && cached.epoch === epoch) return cached.hash;
     const hash = revocationsHash(this.entries(epoch));
     this.#cachedHash = { version: this.#version, epoch, hash };
     return hash;
