@@ -91,7 +91,8 @@ const isCanonicalY = (y: Uint8Array): boolean => {
  */
 export const isSafeEd25519Key = (key: Uint8Array): boolean => {
   if (key.length !== 32) return false;
-  const y = key.slice();
+  // `slice` would not copy a `Buffer`, so clearing the sign bit would change the key itself.
+  const y = Uint8Array.from(key);
   y[31] = (y[31] ?? 0) & 0x7f;
   return isCanonicalY(y) && !smallOrderY.has(toHex(y));
 };

@@ -37,6 +37,15 @@ describe.each(implementations)('%s', (_name, crypto) => {
     },
   );
 
+  it('verifies with a public key in a Buffer, and leaves the key unchanged', () => {
+    const signer = crypto.createSigner(new Uint8Array(32).fill(2));
+    const publicKey = Buffer.from(signer.publicKey);
+    const message = utf8('abc');
+    expect(publicKey[31], 'the sign bit must be set').toBeGreaterThanOrEqual(0x80);
+    expect(crypto.ed25519Verify(publicKey, message, signer.sign(message))).toBe(true);
+    expect(toHex(publicKey)).toBe(toHex(signer.publicKey));
+  });
+
   it('computes the shared secret of RFC 7748 §6.1', () => {
     const { alice, alicePublic, bob, bobPublic, shared } = rfc7748;
     expect(toHex(crypto.x25519Public(fromHex(alice)))).toBe(alicePublic);
