@@ -127,7 +127,7 @@ const announce = (
   for (const name of [...removedNames, ...gossipTargets(world, nonClientNames(snapshot)), 'host'])
     offerTo(world, name, newSnapshot);
   log.info('membership_changed', { seq: snapshot.seq, members: snapshot.members.length, removed: removedNames.length });
-  self.send({ type: 'snapshot.taken', snapshot, isMember: isListed(world, newSnapshot) });
+  self.send({ type: 'snapshot.accepted', snapshot, isMember: isListed(world, newSnapshot) });
 };
 
 /** Checks whether the snapshot lists this node with its current key. */

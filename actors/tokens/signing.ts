@@ -1,13 +1,12 @@
 /**
  * Threshold signing of a token with FROST (RFC 9591 §5). The validator that received the request is the coordinator. It
  * collects commitments in advance, has each chosen validator check and sign the token, and aggregates the signature
- * shares. Pending requests are kept out of the statechart's context, which is public.
+ * shares.
  */
 
 import type { BusRequest } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
 import type { ChosenSigner, CommitmentPool, RoundFailure, SignedToken, SigningRound } from '../../machines/mat.ts';
-import type { SignerTask } from '../../machines/signer.ts';
 import { fromBase64, fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Members } from '../../protocol/membership/types.ts';
@@ -17,10 +16,12 @@ import { decodeMat, generateMatId } from '../../protocol/tokens/mats.ts';
 import type { CommitmentJson, MatReply, SignRequest } from '../../protocol/tokens/verbs.ts';
 import { encodeUnsigned, signedBytes } from '../../protocol/wire.ts';
 import { deferred } from '../../timing/promises.ts';
-import { DeadlineError, deadline, delay } from '../../timing/waiting.ts';
+import { delay } from '../../timing/waiting.ts';
 import { assertEpochTolerated, clusterNow, membersFact } from '../facts.ts';
+import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
-import { type SignerResult, signer } from './signer.ts';
+import { PendingRequests } from './pendingRequests.ts';
+import { runSignerTask, SignerError } from './signerTasks.ts';
 
 /** This validator has no share of the group key. */
 export class NoShareError extends IsochronError {
@@ -51,105 +52,9 @@ export interface TokenRequest {
 
 export type TokenCaller = Pick<BusRequest, 'from' | 'timeoutMs'>;
 
-interface PendingReply<T> {
-  readonly resolve: (value: T) => void;
-  readonly reject: (error: Error) => void;
-}
-
-/**
- * Timeout for a signer task. Loading the key share and preparing commitments can take a second on a slow, busy machine.
- */
-const taskTimeoutMs = 5_000;
-/** Maximum wait for a token. It is shorter than the longest request timeout, so that the reply can give the reason. */
-const tokenTimeoutMs = 30_000;
-
-/**
- * The signer failed, for example because it was restarted. `signers` lists those whose signature shares were invalid.
- */
-class SignerError extends IsochronError {
-  readonly signers: readonly number[];
-
-  constructor(message: string, signers: readonly number[]) {
-    super('SIGNER_FAILED', 503, message);
-    this.signers = signers;
-  }
-}
-
-class PendingRequests {
-  readonly #world: NodeActorWorld;
-  readonly #tasks = new Map<number, PendingReply<unknown>>();
-  readonly #tokens = new Map<number, PendingReply<Uint8Array> & { readonly request: TokenRequest }>();
-  #lastCallId = 0;
-
-  constructor(world: NodeActorWorld) {
-    this.#world = world;
-  }
-
-  /**
-   * Sends a task to the signer and waits for the result.
-   * @throws SignerError, DeadlineError
-   */
-  runTask(task: SignerTask): Promise<unknown> {
-    const call = ++this.#lastCallId;
-    const work = { call, by: this.#world.self.id, task };
-    const done = new Promise<unknown>((resolve, reject) => this.#tasks.set(call, { resolve, reject }));
-    const sent = this.#world.actor(signer).send({ type: 'work.wanted', work });
-    void Promise.resolve(sent).then(
-      (isDelivered) => isDelivered || this.settle(call, { message: 'the signer is not running', signers: [] }),
-    );
-    const resultWithTimeout = deadline(this.#world.clock, taskTimeoutMs, () => done, { what: 'the signer' });
-    return resultWithTimeout.finally(() => this.#tasks.delete(call));
-  }
-
-  /** Completes a task with the signer's result. */
-  settle(call: number, outcome: SignerResult): void {
-    const pendingTask = this.#tasks.get(call);
-    if ('value' in outcome) pendingTask?.resolve(outcome.value);
-    else pendingTask?.reject(new SignerError(outcome.message, outcome.signers));
-  }
-
-  /**
-   * Queues a token for threshold signing and waits for it.
-   * @throws MAT_NOT_SIGNED, DeadlineError
-   */
-  async token(request: TokenRequest, caller: TokenCaller): Promise<Uint8Array> {
-    const call = ++this.#lastCallId;
-    const signed = new Promise<Uint8Array>((resolve, reject) => this.#tokens.set(call, { resolve, reject, request }));
-    const { clock, self } = this.#world;
-    const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
-    self.send({ type: 'token.wanted', call, timeoutMs });
-    try {
-      return await deadline(clock, timeoutMs, () => signed, { what: 'the validators' });
-    } catch (error) {
-      if (error instanceof DeadlineError) self.send({ type: 'token.abandoned', call });
-      throw error;
-    } finally {
-      this.#tokens.delete(call);
-    }
-  }
-
-  requestOf(call: number): TokenRequest | undefined {
-    return this.#tokens.get(call)?.request;
-  }
-
-  deliver(call: number, token: Uint8Array): void {
-    this.#tokens.get(call)?.resolve(token);
-  }
-
-  reject(calls: readonly number[], reason: string): void {
-    const error = new IsochronError('MAT_NOT_SIGNED', 503, `the token was not signed: ${reason}`);
-    for (const call of calls) this.#tokens.get(call)?.reject(error);
-  }
-}
-
-const pendingByWorld = new WeakMap<NodeActorWorld, PendingRequests>();
-
-/** Returns the pending requests of an incarnation, which its effects and request handlers share. */
-export const getPendingRequests = (world: NodeActorWorld): PendingRequests => {
-  const known = pendingByWorld.get(world) ?? new PendingRequests(world);
-  pendingByWorld.set(world, known);
-  return known;
-};
+export const pendingTokens = perIncarnation(
+  (world) => new PendingRequests<TokenRequest, Uint8Array>(world, 'the validators'),
+);
 
 // ── The two rounds ───────────────────────────────────────────────────────────
 
@@ -163,13 +68,13 @@ const signerTimeoutMs = 1_500;
 const commitmentsTimeoutMs = 3_000;
 
 export class SigningRoundError extends Error implements RoundFailure {
-  readonly silent: readonly string[];
-  readonly cheated: readonly string[];
+  readonly unresponsive: readonly string[];
+  readonly faulty: readonly string[];
 
-  constructor(message: string, { silent = [], cheated = [] }: Partial<RoundFailure> = {}) {
+  constructor(message: string, { unresponsive = [], faulty = [] }: Partial<RoundFailure> = {}) {
     super(message);
-    this.silent = silent;
-    this.cheated = cheated;
+    this.unresponsive = unresponsive;
+    this.faulty = faulty;
   }
 }
 
@@ -190,10 +95,10 @@ const reportExclusion = (
 export const collectCommitments = async (world: NodeActorWorld, signal: AbortSignal): Promise<CommitmentPool> => {
   const { bus, clock, facts, identity } = world;
   const share = readShareHeader(identity.groupShare() ?? new Uint8Array());
-  const own = toHex(share.groupKey);
-  const ask = async (name: string): Promise<readonly Commitment[]> => {
+  const ownGroupKey = toHex(share.groupKey);
+  const requestCommitments = async (name: string): Promise<readonly Commitment[]> => {
     if (name === identity.name)
-      return (await getPendingRequests(world).runTask({
+      return (await runSignerTask(world, {
         type: 'prepare',
         count: commitmentsPerRequest,
       })) as Commitment[];
@@ -205,53 +110,69 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
       { count: commitmentsPerRequest },
       options,
     );
-    return groupKey === own ? commitments.map(commitmentOf).filter(({ index }) => index <= share.validators) : [];
+    return groupKey === ownGroupKey
+      ? commitments.map(commitmentFromJson).filter(({ index }) => index <= share.validators)
+      : [];
   };
-  const stock: Record<string, readonly Commitment[]> = {};
-  const isEnough = deferred<void>();
-  const asked = (facts.get(membersFact)?.validators ?? []).map(async ({ name }) => {
-    const received = await ask(name).catch(() => []);
-    if (received.length === 0) return;
-    stock[name] = received;
-    if (Object.keys(stock).length === share.threshold) isEnough.resolve();
+  const commitmentPool: Record<string, readonly Commitment[]> = {};
+  const thresholdReached = deferred<void>();
+  const requests = (facts.get(membersFact)?.validators ?? []).map(async ({ name }) => {
+    const newCommitments = await requestCommitments(name).catch(() => []);
+    if (newCommitments.length === 0) return;
+    commitmentPool[name] = newCommitments;
+    if (Object.keys(commitmentPool).length === share.threshold) thresholdReached.resolve();
   });
   // A hung validator must not delay the queued tokens.
-  await Promise.race([Promise.all(asked), isEnough.promise.then(() => delay(clock, stragglerWaitMs, signal))]);
-  return { ...stock };
+  await Promise.race([
+    Promise.all(requests),
+    thresholdReached.promise.then(() => delay(clock, stragglerWaitMs, signal)),
+  ]);
+  return { ...commitmentPool };
 };
 
 /**
  * Round two: returns the signed token.
  * @throws SigningRoundError listing the validators that did not reply or sent invalid shares
  */
-export const runSigningRound = async (world: NodeActorWorld, { call, signers }: SigningRound): Promise<SignedToken> => {
+export const runSigningRound = async (
+  world: NodeActorWorld,
+  { requestId, signers }: SigningRound,
+): Promise<SignedToken> => {
   const startedMs = world.clock.elapsed();
-  const asked = getPendingRequests(world).requestOf(call);
+  const tokenRequest = pendingTokens(world).get(requestId)?.request;
   const members = world.facts.get(membersFact);
-  if (asked === undefined || !members) throw new SigningRoundError('the token request timed out');
+  if (tokenRequest === undefined || !members) throw new SigningRoundError('the token request timed out');
   const chosenSigners = [...signers].sort((a, b) => a.commitment.index - b.commitment.index);
   const issuers = chosenSigners.flatMap(({ name }) => members.byName(name)?.mac ?? []);
-  const { signed, withSignature } = encodeUnsigned(newToken(world, asked, issuers), world.identity.cluster);
+  const { signed: messageToSign, withSignature } = encodeUnsigned(
+    newToken(world, tokenRequest, issuers),
+    world.identity.cluster,
+  );
   const commitments = chosenSigners.map(({ commitment }) => commitment);
-  const { proof, deviceMac } = asked;
+  const { proof, deviceMac } = tokenRequest;
   const request: SignRequest = {
     token: toBase64(withSignature(new Uint8Array(signatureBytes))),
     ...(proof === undefined ? {} : { proof }),
     ...(deviceMac === undefined ? {} : { deviceMac }),
     commitments: commitments.map(commitmentToJson),
   };
-  const parts = await collectShares(world, chosenSigners, request, signed);
+  const signatureShares = await collectShares(world, chosenSigners, request, messageToSign);
   try {
-    const signature = await getPendingRequests(world).runTask({ type: 'join', commitments, message: signed, parts });
+    const signature = await runSignerTask(world, {
+      type: 'join',
+      commitments,
+      message: messageToSign,
+      parts: signatureShares,
+    });
     return { token: withSignature(signature as Uint8Array), tookMs: world.clock.elapsed() - startedMs };
   } catch (error) {
-    const indices = error instanceof SignerError ? error.signers : [];
-    const cheated = chosenSigners
-      .filter(({ commitment }) => indices.includes(commitment.index))
+    const faultyIndices = error instanceof SignerError ? error.signers : [];
+    const faulty = chosenSigners
+      .filter(({ commitment }) => faultyIndices.includes(commitment.index))
       .map(({ name }) => name);
     const message = errorText(error);
-    for (const name of cheated) reportExclusion(world, 'cheated', name, message);
-    throw new SigningRoundError(message, { cheated });
+    for (const name of faulty) reportExclusion(world, 'cheated', name, message);
+    throw new SigningRoundError(message, { faulty });
   }
 };
 
@@ -263,18 +184,21 @@ const collectShares = async (
 ): Promise<readonly SignatureShare[]> => {
   const { bus, identity } = world;
   const commitments = chosenSigners.map(({ commitment }) => commitment);
-  const ask = async ({ name, commitment }: ChosenSigner): Promise<SignatureShare> => {
+  const requestShare = async ({ name, commitment }: ChosenSigner): Promise<SignatureShare> => {
     if (name === identity.name)
-      return (await getPendingRequests(world).runTask({ type: 'sign', commitments, message })) as SignatureShare;
+      return (await runSignerTask(world, { type: 'sign', commitments, message })) as SignatureShare;
     const { part } = await askVerb(bus, name, 'signer.sign', request, { timeoutMs: signerTimeoutMs });
     return { index: commitment.index, part: fromHex(part) };
   };
-  const settled = await Promise.allSettled(chosenSigners.map(ask));
-  const silent = chosenSigners.filter((_, at) => settled[at]?.status === 'rejected').map(({ name }) => name);
-  for (const [at, one] of settled.entries())
-    if (one.status === 'rejected') reportExclusion(world, 'silent', chosenSigners[at]?.name ?? '', String(one.reason));
-  if (silent.length > 0) throw new SigningRoundError('a validator did not sign', { silent });
-  return settled.flatMap((one) => (one.status === 'fulfilled' ? [one.value] : []));
+  const outcomes = await Promise.allSettled(chosenSigners.map(requestShare));
+  const unresponsive = chosenSigners
+    .filter((_, index) => outcomes[index]?.status === 'rejected')
+    .map(({ name }) => name);
+  for (const [index, outcome] of outcomes.entries())
+    if (outcome.status === 'rejected')
+      reportExclusion(world, 'silent', chosenSigners[index]?.name ?? '', String(outcome.reason));
+  if (unresponsive.length > 0) throw new SigningRoundError('a validator did not sign', { unresponsive });
+  return outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
 };
 
 // ── Token encoding ──
@@ -303,8 +227,8 @@ export const validateSignRequest = (world: NodeActorWorld, { token, commitments 
   const { beaconFreshnessMs, matRegion, matTtlMs } = world.config.parameters;
   const members = world.facts.get(membersFact);
   const areValidators = mat.issuers.every((mac) => members?.byMac(mac)?.role === 'validator');
-  const own = toHex(world.identity.mac);
-  if (!areValidators || mat.issuers.length !== commitments.length || !mat.issuers.some((mac) => toHex(mac) === own))
+  const ownMac = toHex(world.identity.mac);
+  if (!areValidators || mat.issuers.length !== commitments.length || !mat.issuers.some((mac) => toHex(mac) === ownMac))
     throw new UnsignableError('issuers');
   if (mat.region !== matRegion) throw new UnsignableError('region');
   if (mat.ttlMs !== matTtlMs) throw new UnsignableError('ttlMs');
@@ -314,7 +238,7 @@ export const validateSignRequest = (world: NodeActorWorld, { token, commitments 
 };
 
 /** Returns the bytes that the signature covers. */
-export const signedBytesOf = (mat: Mat, clusterId: string): Uint8Array =>
+export const tokenSignedBytes = (mat: Mat, clusterId: string): Uint8Array =>
   signedBytes('mat', clusterId, mat.bytes.subarray(0, -signatureBytes));
 
 export const matReply = (token: Uint8Array, members: Members | null | undefined): MatReply => {
@@ -340,7 +264,7 @@ export const commitmentToJson = ({ index, hiding, binding }: Commitment): Commit
   hiding: toHex(hiding),
   binding: toHex(binding),
 });
-export const commitmentOf = ({ index, hiding, binding }: CommitmentJson): Commitment => ({
+export const commitmentFromJson = ({ index, hiding, binding }: CommitmentJson): Commitment => ({
   index,
   hiding: fromHex(hiding),
   binding: fromHex(binding),

@@ -1,6 +1,7 @@
 /** The child process of one trial. It is the caller of the system, and sends its results to the parent. */
 import { overloadTrial, serviceCapacity } from './overload.ts';
 import type { Results, Size } from './plan.ts';
+import { realisticTrial } from './realistic.ts';
 import { contestants } from './rivals.ts';
 import { scaleTrial } from './scale.ts';
 import type { Storage } from './systems/isochron.ts';
@@ -16,6 +17,7 @@ for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.once(event, () 
 
 const run = (): Promise<Results> => {
   if (part === 'rivals') return contestants[system]!.run(directory, size);
+  if (part === 'realistic') return realisticTrial(directory, system, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);
   return overloadTrial(directory, system as Storage, size, part === 'capacity' ? serviceCapacity : undefined);
 };

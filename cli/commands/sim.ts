@@ -12,6 +12,7 @@ import type { Arguments } from '../arguments.ts';
 import type { Context } from '../command.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { wrappedTableLines } from '../render/table.ts';
+import { resolveActorsModule } from '../sim/actorsModule.ts';
 import { type ChosenRuns, chooseRuns } from '../sim/chooseRuns.ts';
 import { SimulationProgress } from '../sim/progress.ts';
 import {
@@ -32,10 +33,11 @@ export type ScenarioRunner = Pick<SimulationPool, 'run' | 'close'>;
 export const run = async (
   context: Context,
   args: Arguments<'sim'>,
-  createPool: (threads: number) => ScenarioRunner = (threads) => new SimulationPool(threads),
+  createPool: (threads: number, actorsUrl?: string) => ScenarioRunner = (...options) => new SimulationPool(...options),
 ): Promise<ExitCode | undefined> => {
   if (args.list) return listScenarios(context);
-  return new Simulations(context, args, createPool).run();
+  const actorsUrl = await resolveActorsModule(context.cwd, args.actors);
+  return new Simulations(context, args, (threads) => createPool(threads, actorsUrl)).run();
 };
 
 const listScenarios = ({ output }: Context): undefined => {
@@ -147,7 +149,8 @@ class Simulations {
     const scenario = failedRun?.shortest ?? failedRun?.result.scenario;
     if (out !== undefined && scenario !== undefined) {
       writeFileSync(resolve(cwd, out), `${scenarioJson(scenario)}\n`);
-      this.#printNote(`${out}: ${commandText(['sim', '--scenario', out])}`);
+      const { actors } = this.#args;
+      this.#printNote(`${out}: ${commandText(['sim', '--scenario', out, ...(actors ? ['--actors', actors] : [])])}`);
     }
     if (out !== undefined && scenario === undefined) this.#printNote(`all invariants held, so ${out} was not written`);
     if (file === undefined) return;

@@ -21,7 +21,7 @@ interface SentBeacon {
 /** The beacon that a node accepted, and its resulting clock. `baseMs` is cluster time minus monotonic time. */
 interface AcceptedBeacon {
   readonly beacon: Beacon;
-  readonly head: string;
+  readonly leader: string;
   readonly baseMs: number;
   /** The node's measurements of the current leader's clock. */
   readonly samples: readonly unknown[] | null;
@@ -54,7 +54,7 @@ export const acceptedBeacons: Invariant = {
      * fresh.
      */
     const windowMs = (type: string): number =>
-      freshnessWindows * beaconFreshnessMs + (type === 'time.answered' ? beaconTimeoutMs : 0);
+      freshnessWindows * beaconFreshnessMs + (type === 'timeReply.received' ? beaconTimeoutMs : 0);
     /**
      * A new leader's time may differ from its predecessor's. Until the receiver has measured it, freshness can be
      * checked only against the receiver's own clock.
@@ -68,7 +68,7 @@ export const acceptedBeacons: Invariant = {
       (beacon.term > previousBeacon.term || samples?.length === 0) &&
       Math.abs((cluster.clockOf(node)?.elapsed() ?? 0) + baseMs - beacon.timestampMs) <= beaconFreshnessMs;
     const checkAccepted = (node: string, accepted: AcceptedBeacon, type: string): void => {
-      const { beacon, head: leader } = accepted;
+      const { beacon, leader } = accepted;
       const origin = sentBeacons.get(beaconKey(beacon));
       const previousBeacon = lastBeacons.get(node);
       lastBeacons.set(node, beacon);
@@ -97,14 +97,11 @@ export const acceptedBeacons: Invariant = {
       },
       handled: ({ node, actor, event, context }) => {
         if (actor !== 'epoch') return;
-        const {
-          beacon,
-          head: leader,
-          baseMs,
-          samples,
-        } = context as { readonly [K in keyof AcceptedBeacon]: AcceptedBeacon[K] | null };
+        const { beacon, leader, baseMs, samples } = context as {
+          readonly [K in keyof AcceptedBeacon]: AcceptedBeacon[K] | null;
+        };
         if (beacon === null || leader === null || baseMs === null || beacon === lastBeacons.get(node)) return;
-        checkAccepted(node, { beacon, head: leader, baseMs, samples }, event.type);
+        checkAccepted(node, { beacon, leader, baseMs, samples }, event.type);
       },
     };
   },
@@ -229,7 +226,7 @@ export const soonResynchronized: Invariant = {
         receivedAtMs.delete(to);
       },
       handled: ({ node, actor, event }) => {
-        if (actor !== 'epoch' || event.type !== 'beacon.heard' || traitors.size > 0) return;
+        if (actor !== 'epoch' || event.type !== 'beacon.unconfirmed' || traitors.size > 0) return;
         if (receivedAtMs.has(node) || !isResyncing(node)) return;
         const sinceMs = nowMs();
         receivedAtMs.set(node, sinceMs);
@@ -257,7 +254,7 @@ export const refusedReplays: Invariant = {
         if (type === 'started') accepted.set(node, new Map());
       },
       handled: ({ node, actor, event }) => {
-        if (actor !== 'epoch' || event.type !== 'time.requested') return;
+        if (actor !== 'epoch' || event.type !== 'timeRequest.received') return;
         const { from, nonce } = event as TimeRequestEvent;
         const nodeNonces = accepted.get(node);
         const key = `${from} ${toHex(nonce)}`;
