@@ -50,7 +50,11 @@ export type BlockEvent =
 const noProgress = { appliedBlocks: 0, peer: null, failedPeers: [] };
 
 const incrementalSync = setup({
-  types: { input: {} as IncrementalSyncInput, context: {} as IncrementalSyncContext, events: {} as StrategyEvent | BlockEvent },
+  types: {
+    input: {} as IncrementalSyncInput,
+    context: {} as IncrementalSyncContext,
+    events: {} as StrategyEvent | BlockEvent,
+  },
   actors: {
     linkHeaders: task<LocalHeight>(),
     /** Holds the current block and reports each step. It fails after a rollback. */
@@ -104,7 +108,11 @@ export const incrementalSyncMachine = incrementalSync.createMachine({
         id: 'link',
         src: 'linkHeaders',
         onDone: [
-          { guard: { type: 'isTargetReached', params: taskOutput<LocalHeight> }, target: 'verifying', actions: setHeight },
+          {
+            guard: { type: 'isTargetReached', params: taskOutput<LocalHeight> },
+            target: 'verifying',
+            actions: setHeight,
+          },
           { target: 'downloading', actions: setHeight },
         ],
         onError: endWithError,
@@ -135,7 +143,11 @@ export const incrementalSyncMachine = incrementalSync.createMachine({
           entry: 'applyBlock',
           on: {
             'block.applied': [
-              { guard: { type: 'isTargetReached', params: eventHeight }, target: '#incrementalSync.verifying', actions: countBlock },
+              {
+                guard: { type: 'isTargetReached', params: eventHeight },
+                target: '#incrementalSync.verifying',
+                actions: countBlock,
+              },
               { target: 'requesting', actions: countBlock },
             ],
             'block.rejected': 'changingPeer',

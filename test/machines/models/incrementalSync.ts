@@ -16,13 +16,21 @@ const afterPeerFailure = ({ failedPeers }: IncrementalSyncContext, peer: string 
   return { ...(failedPeers.length === 0 ? startsRequesting : runsOutOfPeers), context };
 };
 
-const predict = (state: string, trigger: string, { before: { context }, event }: Step<IncrementalSyncContext>): Expected => {
+const predict = (
+  state: string,
+  trigger: string,
+  { before: { context }, event }: Step<IncrementalSyncContext>,
+): Expected => {
   const { height, peer = context.peer } = event;
   if (trigger === 'strategy.reset') return { state: 'idle' };
   if (trigger === 'error') return endsWithReport;
   switch (`${state}: ${trigger}`) {
     case 'idle: strategy.start':
-      return { state: 'linking', effects: ['linkHeaders'], context: { height, targetHeight, appliedBlocks: 0, peer: null, failedPeers: [] } };
+      return {
+        state: 'linking',
+        effects: ['linkHeaders'],
+        context: { height, targetHeight, appliedBlocks: 0, peer: null, failedPeers: [] },
+      };
     case 'linking: done':
       if (event.output.height === targetHeight) return { ...startsVerifying, context: event.output };
       return { state: 'requesting', effects: ['runDownloads', 'requestBlock'], context: event.output };
