@@ -1,6 +1,5 @@
 /** Chooses the storage of durable actors from the World, and reports what happens to it in the log and the metrics. */
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import type { Parameters } from '../../protocol/parameters.ts';
 import type { StorageObserver } from '../../storage/actorStorage.ts';
 import type { Broker } from '../../storage/broker.ts';
 import type { World } from '../world/world.ts';

@@ -2,7 +2,6 @@
 import type { AnyEventObject } from 'xstate';
 import { randomId } from '../../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
-import type { Parameters } from '../../../protocol/parameters.ts';
 import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';

@@ -31,7 +31,7 @@ const hold = async (write: Write, definition: AnyDefinition = counter, more: Par
   const { clock, random } = run.world;
   const broker = new MemoryBroker(new MemoryBrokerServer(run.clock, random), run.clock);
   const joining = vi.spyOn(Shards, 'join').mockResolvedValue({ processId: 'me', owned: () => undefined } as never);
-  vi.spyOn(LayoutRegistry.prototype, 'resolve').mockResolvedValueOnce('commit-log');
+  vi.spyOn(LayoutRegistry.prototype, 'resolve').mockResolvedValueOnce({ layout: 'commit-log' });
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [keyed(definition)] });
   await createSystem({ tree, world: { ...run.world, broker }, attributeErrors: false });
   const [{ listener }] = joining.mock.calls[0] as [ShardsOptions];
