@@ -4,7 +4,7 @@ import { connect, type Socket } from 'node:net';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { messageOf } from '../../cluster/errors.ts';
 import { readServerInfo } from '../../cluster/host/serverInfo.ts';
-import { findServers } from '../../cluster/membership/joining.ts';
+import { findServers } from '../../cluster/membership/discovery.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
