@@ -309,7 +309,9 @@ export class LogReader implements RecordSource {
       // A compaction removes tombstones, so a deletion that has already left the log needs a listing.
       const mayHaveMissedDeletion = !isIncremental || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
       if (mayHaveMissedDeletion && shardsWithRecords.has(shard)) {
-        const listings = shard.names.recordFilters.map((slotFilter) => listSubjects(stream, slotFilter, reachedSeq));
+        const listings = shard.names.recordFilters.map((slotFilter) =>
+          listSubjects(stream, clock, slotFilter, reachedSeq),
+        );
         const subjects = new Set((await Promise.all(listings)).flat());
         for (const token of shard.scanned)
           if (!changes.has(token) && !subjects.has(shard.names.record(token)))

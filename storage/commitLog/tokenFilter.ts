@@ -24,7 +24,7 @@ interface TokenFilterOptions {
   readonly stream: Stream;
   readonly names: ShardNames;
   readonly tail: LogTail;
-  readonly context: Pick<LayoutContext, 'reporter' | 'watermarks'>;
+  readonly context: Pick<LayoutContext, 'clock' | 'reporter' | 'watermarks'>;
   /** Rejects if the record stream has lost a checkpoint. */
   readonly verify: () => Promise<void>;
 }
@@ -88,7 +88,7 @@ export class TokenFilter {
     const checkpointSeq = context.watermarks.markOf(names.savedSource);
     await verify();
     for (const filter of names.recordFilters) {
-      const subjects = await listSubjects(stream, filter, checkpointSeq);
+      const subjects = await listSubjects(stream, context.clock, filter, checkpointSeq);
       if (subjects.length >= listingMax) return false;
       for (const subject of subjects) this.add(tokenIn(subject));
     }

@@ -82,9 +82,14 @@ export const currentLast = async (stream: Stream, clock: Timers, subject: string
 
 export const outdatedError = (): BrokerError => new BrokerError('unavailable', 'the server returned outdated records');
 
-/** Lists the subjects that match a filter. @throws BrokerError if the replica has not reached `expectedSeq` */
-export const listSubjects = async (stream: Stream, filter: string, expectedSeq: number): Promise<readonly string[]> => {
-  const { subjects = {}, lastSeq = 0 } = (await stream.state(filter).catch(undefinedIfMissing)) ?? {};
-  if (lastSeq < expectedSeq) throw outdatedError();
-  return Object.keys(subjects);
+/** Lists the subjects that match a filter. @throws BrokerError if no replica has reached `expectedSeq` */
+export const listSubjects = async (
+  stream: Stream,
+  clock: Timers,
+  filter: string,
+  expectedSeq: number,
+): Promise<readonly string[]> => {
+  const list = () => stream.state(filter).catch(undefinedIfMissing);
+  const listing = await readUntilCurrent(clock, list, (state) => (state?.lastSeq ?? 0) >= expectedSeq);
+  return Object.keys(listing?.subjects ?? {});
 };

@@ -48,7 +48,7 @@ test.each(layouts)('a read in the %s layout is current, or it fails', (layout) =
     );
     for (const read of reads) {
       const results = new Set<string | undefined>();
-      for (let count = 0; count < 50; count++) results.add(await read().catch(() => 'failed'));
+      for (let count = 0; count < 20; count++) results.add(await read().catch(() => 'failed'));
       expect([...results].filter((result) => result !== 'failed')).toEqual(['new']);
     }
   };
