@@ -16,28 +16,29 @@ export type KeyRotationInput = {
   /** Delay before a retry. */
   readonly retryMs: number;
   /** Number of epochs for which keys are retained after their own epoch ends. */
-  readonly epochsKept: number;
-  /** Whether this node is a device with a radio. */
-  readonly startsAgreements?: boolean;
+  readonly retentionEpochs: number;
+  /** Such a device starts each epoch with a key agreement. */
+  readonly isDeviceWithRadio?: boolean;
 };
 export type KeyRotationContext = KeyRotationInput & {
   /** The current epoch, or null while the node is not synchronised. */
   readonly epoch: number | null;
   /** The validator with which a device derives its keys. It is null on a validator, and while there is no leader. */
   readonly home: string | null;
+  /** Number of devices that have keys for this epoch. */
   readonly devices: number;
   /** Source of the channel bits. With `test` the bits are public, and only the link secret protects the keys. */
   readonly channel: 'test' | 'sampler';
   /** Number of channel key agreements in this epoch. */
-  readonly agreed: number;
+  readonly agreements: number;
   /** Number of agreements for the next epoch, which begins slightly earlier on some devices. */
-  readonly agreedEarly: number;
+  readonly earlyAgreements: number;
   /** Number of times that this epoch's first agreement has been retried. */
   readonly retries: number;
   /** Error code that explains why the keys do not use a measured channel, or null if they do. */
   readonly reason: string | null;
   /** Entropy of the channel in the last agreement, or null before the first agreement. */
-  readonly worth: AgreementEntropy | null;
+  readonly entropy: AgreementEntropy | null;
 };
 
 export type ClockUpdate = {
@@ -46,10 +47,12 @@ export type ClockUpdate = {
   readonly isSynchronized: boolean;
 };
 export type KeyRotationEvent =
-  | ({ readonly type: 'clock.told' } & ClockUpdate)
+  /** The epoch, the leader or the synchronisation status has changed. */
+  | ({ readonly type: 'clock.updated' } & ClockUpdate)
   /** The device's radio has finished a measurement window. */
   | { readonly type: 'channel.measured' }
-  | { readonly type: 'device.agreed'; readonly epoch: number; readonly worth: AgreementEntropy }
+  /** A device has completed a key agreement with this validator. */
+  | { readonly type: 'device.agreed'; readonly epoch: number; readonly entropy: AgreementEntropy }
   /** Holdover has lasted too long, so this node's keys are no longer valid. */
   | { readonly type: 'resync.forced' };
 
@@ -59,15 +62,15 @@ export type DerivedKeys = { readonly devices: number; readonly isAgreed?: boolea
 export type RotationParams = KeysInput & { readonly devices: number };
 export type DeleteKeysParams = { readonly before: number };
 export type KeyFailure = { readonly error: unknown };
-export type AgreementParams = { readonly worth: AgreementEntropy };
+export type AgreementParams = { readonly entropy: AgreementEntropy };
 export type NoChannelParams = { readonly reason: string };
 
 /** The reason stays `NO_WINDOW` until a radio has measured a window. */
 const initialKeyStatus = {
   devices: 0,
   channel: 'test',
-  agreed: 0,
-  agreedEarly: 0,
+  agreements: 0,
+  earlyAgreements: 0,
   retries: 0,
   reason: 'NO_WINDOW',
 } as const;
@@ -89,12 +92,12 @@ const keysInput = ({ context }: { context: KeyRotationContext }): KeysInput => (
   home: context.home,
 });
 
-const codeOf = (error: unknown): string => {
+const errorCode = (error: unknown): string => {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
   return typeof code === 'string' ? code : 'CRASH';
 };
-const failureReasonOf = ({ event }: { event: { readonly error: unknown } }): NoChannelParams => ({
-  reason: codeOf(event.error),
+const failureReason = ({ event }: { event: { readonly error: unknown } }): NoChannelParams => ({
+  reason: errorCode(event.error),
 });
 
 const keyRotation = setup({
@@ -118,35 +121,35 @@ const keyRotation = setup({
     reportAgreementFailure: action<NoChannelParams>(),
 
     adoptEpoch: assign(({ context, event }) => {
-      const { epoch, home } = narrowEvent(event, 'clock.told');
-      const agreed = context.agreedEarly;
-      return { epoch, home, ...initialKeyStatus, agreed, ...(agreed > 0 && measuredKeyStatus) };
+      const { epoch, home } = narrowEvent(event, 'clock.updated');
+      const agreements = context.earlyAgreements;
+      return { epoch, home, ...initialKeyStatus, agreements, ...(agreements > 0 && measuredKeyStatus) };
     }),
     countDevices: assign((_, { devices }: { readonly devices: number }) => ({ devices })),
-    countAgreement: assign(({ context }, { worth }: AgreementParams) => ({
+    countAgreement: assign(({ context }, { entropy }: AgreementParams) => ({
       ...measuredKeyStatus,
-      agreed: context.agreed + 1,
-      worth,
+      agreements: context.agreements + 1,
+      entropy,
     })),
     adoptAgreement: assign(measuredKeyStatus),
-    countEarlyAgreement: assign(({ context }, { worth }: AgreementParams) => ({
-      agreedEarly: context.agreedEarly + 1,
-      worth,
+    countEarlyAgreement: assign(({ context }, { entropy }: AgreementParams) => ({
+      earlyAgreements: context.earlyAgreements + 1,
+      entropy,
     })),
     countRetry: assign(({ context }) => ({ retries: context.retries + 1 })),
     recordReason: assign((_, { reason }: NoChannelParams) => ({ reason })),
     clearEpoch: assign({ epoch: null, ...initialKeyStatus }),
   },
   guards: {
-    startsAgreements: ({ context }) => context.startsAgreements === true,
+    isDeviceWithRadio: ({ context }) => context.isDeviceWithRadio === true,
     canRetrySoon: ({ context }, { reason }: NoChannelParams) =>
       transientReasons.has(reason) && context.retries < firstAgreementRetriesMax,
     isAlreadyAgreed: (_, { isAgreed }: DerivedKeys) => isAgreed === true,
     areKeysInUse: (_, { reason }: NoChannelParams) => reason === 'KEYS_IN_USE',
     isForNextEpoch: ({ context, event }) => narrowEvent(event, 'device.agreed').epoch - 1 === context.epoch,
-    isSynchronized: ({ event }) => narrowEvent(event, 'clock.told').isSynchronized,
+    isSynchronized: ({ event }) => narrowEvent(event, 'clock.updated').isSynchronized,
     isNewEpochOrLeader: ({ context, event }) => {
-      const { epoch, home } = narrowEvent(event, 'clock.told');
+      const { epoch, home } = narrowEvent(event, 'clock.updated');
       return epoch !== context.epoch || home !== context.home;
     },
   },
@@ -156,12 +159,12 @@ const keyRotation = setup({
 const deleteExpiredKeys = {
   type: 'deleteExpiredKeys',
   params: ({ context, event }: { context: KeyRotationContext; event: ClockUpdate }): DeleteKeysParams => ({
-    before: event.epoch - context.epochsKept,
+    before: event.epoch - context.retentionEpochs,
   }),
 } as const;
 
-const derivedKeysOf = ({ event }: { event: { readonly output: DerivedKeys } }): DerivedKeys => event.output;
-const countDevices = { type: 'countDevices', params: derivedKeysOf } as const;
+const derivedKeys = ({ event }: { event: { readonly output: DerivedKeys } }): DerivedKeys => event.output;
+const countDevices = { type: 'countDevices', params: derivedKeys } as const;
 const reportRotation = {
   type: 'reportRotation',
   params: ({ context }: { context: KeyRotationContext }): RotationParams => ({
@@ -171,23 +174,25 @@ const reportRotation = {
 } as const;
 const countAgreement = {
   type: 'countAgreement',
-  params: ({ event }: { event: { readonly output: AgreementEntropy } }): AgreementParams => ({ worth: event.output }),
+  params: ({ event }: { event: { readonly output: AgreementEntropy } }): AgreementParams => ({ entropy: event.output }),
 } as const;
 const recordAgreementFailure = [
-  { type: 'recordReason', params: failureReasonOf },
-  { type: 'reportAgreementFailure', params: failureReasonOf },
+  { type: 'recordReason', params: failureReason },
+  { type: 'reportAgreementFailure', params: failureReason },
 ] as const;
 
 export const keyRotationMachine = keyRotation.createMachine({
   id: 'keyRotation',
-  context: ({ input }) => ({ ...input, epoch: null, home: null, worth: null, ...initialKeyStatus }),
+  description:
+    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. A device with a radio first agrees with the leader on bits measured from their channel.',
+  context: ({ input }) => ({ ...input, epoch: null, home: null, entropy: null, ...initialKeyStatus }),
   initial: 'waiting',
   invoke: { id: 'fleet', src: 'replicateFleet' },
   states: {
     waiting: {
       description: 'Does not know the epoch yet, so it derives no keys.',
       on: {
-        'clock.told': [
+        'clock.updated': [
           { guard: 'isSynchronized', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
           { actions: deleteExpiredKeys },
         ],
@@ -197,7 +202,9 @@ export const keyRotationMachine = keyRotation.createMachine({
       description: 'Derives keys for every new epoch, even without a leader.',
       initial: 'starting',
       on: {
-        'clock.told': { guard: 'isNewEpochOrLeader', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
+        'clock.updated': { guard: 'isNewEpochOrLeader', target: 'active', actions: ['adoptEpoch', deleteExpiredKeys] },
+        // Only `ready` starts an agreement. The measurement is stored, so the other states can ignore the event.
+        'channel.measured': {},
         'device.agreed': [
           { guard: 'isForNextEpoch', actions: { type: 'countEarlyAgreement', params: ({ event }) => event } },
           { actions: { type: 'countAgreement', params: ({ event }) => event } },
@@ -206,7 +213,7 @@ export const keyRotationMachine = keyRotation.createMachine({
       states: {
         starting: {
           description: 'A device with a radio starts with a key agreement. Other nodes derive their keys directly.',
-          always: [{ guard: 'startsAgreements', target: 'firstAgreement' }, { target: 'deriving' }],
+          always: [{ guard: 'isDeviceWithRadio', target: 'firstAgreement' }, { target: 'deriving' }],
         },
         firstAgreement: {
           description: "Agrees on bits from the recent windows, while the leader holds back this epoch's keys.",
@@ -220,7 +227,7 @@ export const keyRotationMachine = keyRotation.createMachine({
             },
             onError: [
               {
-                guard: { type: 'canRetrySoon', params: failureReasonOf },
+                guard: { type: 'canRetrySoon', params: failureReason },
                 target: 'awaitingLeader',
                 actions: 'countRetry',
               },
@@ -241,7 +248,7 @@ export const keyRotationMachine = keyRotation.createMachine({
             input: keysInput,
             onDone: [
               {
-                guard: { type: 'isAlreadyAgreed', params: derivedKeysOf },
+                guard: { type: 'isAlreadyAgreed', params: derivedKeys },
                 target: 'agreed',
                 actions: [countDevices, 'adoptAgreement', reportRotation],
               },
@@ -268,7 +275,7 @@ export const keyRotationMachine = keyRotation.createMachine({
             onDone: { target: 'agreed', actions: countAgreement },
             onError: [
               {
-                guard: { type: 'areKeysInUse', params: failureReasonOf },
+                guard: { type: 'areKeysInUse', params: failureReason },
                 target: 'inUse',
                 actions: recordAgreementFailure,
               },

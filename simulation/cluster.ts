@@ -2,14 +2,17 @@
  * Deterministic simulation of a whole cluster in virtual time. Each node runs the production actors on a virtual World.
  * All randomness comes from one seed, so the same seed reproduces a failure.
  */
+
+import type { NodeChildren } from '../actors/application/api.ts';
 import { clockFact } from '../actors/facts.ts';
 import { ledgerChildren } from '../actors/ledger/ledger.ts';
 import { createNode, type NodeOptions } from '../actors/node.ts';
 import { sampler } from '../actors/radio/sampler.ts';
-import { verifyToken } from '../actors/tokens/mat.ts';
+import { verifyToken } from '../actors/tokens/verify.ts';
 import { createNodeIdentity, type NodeWorld } from '../actors/world.ts';
 import type { Bus } from '../bus/bus.ts';
-import { type InTransit, MemoryAir, type MemoryBus, MemoryHub } from '../bus/memory.ts';
+import { type InTransit, type MemoryBus, MemoryHub } from '../bus/memory.ts';
+import { MemoryAir } from '../bus/memoryUdp.ts';
 import type { Air } from '../bus/udp.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { type ClusterMaterial, generateClusterMaterial, type NodeMaterial } from '../protocol/material.ts';
@@ -32,6 +35,7 @@ import type { Log, Metrics, Sample } from '../runtime/world/world.ts';
 import { type CrashEffect, createMemoryStore, type MemoryStore, type StoreImage } from '../storage/memory/store.ts';
 import type { OpenTables } from '../storage/store.ts';
 import type { Clock } from '../timing/clock.ts';
+import { defineSimulatedApplication, watchApplicationCrashes } from './application.ts';
 import { type Lift, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
 import type { Deed } from './scenario.ts';
 import { MessageSteps, type ProtocolStep, stepOfWrite } from './steps.ts';
@@ -69,6 +73,8 @@ export interface SimulationOptions {
   readonly openTables?: (node: string) => OpenTables;
   /** The key derivation function that every node uses. Default: none. */
   readonly deriveKeys?: NodeWorld['deriveKeys'];
+  /** The `children` function of an `actors` module, whose actors then run on the nodes. Default: none. */
+  readonly actors?: NodeChildren | undefined;
   /** Replaces actor definitions, to test that the invariants detect injected bugs. */
   readonly replace?: NodeOptions['replace'];
   /** Creates the logger of a node. Default: nothing is logged. */
@@ -125,6 +131,8 @@ export class SimulatedCluster {
   readonly #crashOnWrite = new Map<string, CrashEffect>();
   /** Nodes that exited although no fault killed them, which indicates a bug. */
   readonly failures: string[] = [];
+  /** @internal The distinct errors that the actors from the `actors` option have thrown. */
+  readonly applicationCrashes = new Set<string>();
 
   private constructor(
     options: SimulationOptions,
@@ -252,11 +260,13 @@ export class SimulatedCluster {
         genesisMs: startsAtMs,
         systemKey: this.material.system.publicKey,
         membership: this.#replacements.get(name)?.membership ?? this.material.membership,
-        hardware: hardwareOf(this.#options.radio?.(name)),
+        hardware: hardwareConfig(this.#options.radio?.(name)),
         start: { number: String(++this.#startCount).padStart(16, '0'), place: name },
       },
     };
+    const application = defineSimulatedApplication(this.#options.actors, node);
     const system = createNode({
+      application: application && { supervisor: application, askOwn: bus.askOwn.bind(bus) },
       sampler: anyDefinition(sampler),
       world,
       role: node.role,
@@ -268,22 +278,24 @@ export class SimulatedCluster {
     });
     this.#running.set(name, { system, store, clock, metrics, world, bus });
     share.follow(system);
+    if (application !== undefined)
+      watchApplicationCrashes(system, application, (crash) => this.applicationCrashes.add(crash));
     void system.start();
   }
 
   /**
-   * Kills a node as SIGKILL would, so that it sends no more messages. `fate` determines whether its last write
+   * Kills a node as SIGKILL would, so that it sends no more messages. `writeOutcome` determines whether its last write
    * survives.
    */
-  crash(name: string, fate: CrashEffect = 'keep'): void {
-    const running = this.#running.get(name);
+  crash(name: string, writeOutcome: CrashEffect = 'keep'): void {
+    const runningNode = this.#running.get(name);
     this.#crashOnWrite.delete(name);
-    if (running === undefined) return;
+    if (runningNode === undefined) return;
     this.#running.delete(name);
-    this.#hub.kill(running.bus);
+    this.#hub.kill(runningNode.bus);
     this.#udpNetwork.kill(name);
-    running.clock.halt();
-    this.#disks.set(name, running.store.crash(fate));
+    runningNode.clock.halt();
+    this.#disks.set(name, runningNode.store.crash(writeOutcome));
   }
 
   /** Replaces the disk of a stopped node with an empty one. */
@@ -297,8 +309,8 @@ export class SimulatedCluster {
   }
 
   /** Kills a node during its next disk write. */
-  crashInWrite(name: string, fate: CrashEffect): void {
-    this.#crashOnWrite.set(name, fate);
+  crashInWrite(name: string, writeOutcome: CrashEffect): void {
+    this.#crashOnWrite.set(name, writeOutcome);
   }
 
   /** Sets the wall clock error that a node will have at its next start, as if its clock battery had failed. */
@@ -352,8 +364,8 @@ export class SimulatedCluster {
 
   /** Kills an actor, which its supervisor then restarts. Returns false if the actor is not running. */
   async killActor(node: string, actor: string): Promise<boolean> {
-    const killed = this.ask(node, 'supervisor.kill', { id: `${node}/${actor}`, by: 'simulation' });
-    return killed.then(
+    const killRequest = this.ask(node, 'supervisor.kill', { id: `${node}/${actor}`, by: 'simulation' });
+    return killRequest.then(
       () => true,
       () => false,
     );
@@ -396,7 +408,9 @@ export class SimulatedCluster {
   }
 
   #connect(node: string, role: Role, clock: Clock): MemoryBus {
-    const validators = this.nodes.filter((name) => name !== node && this.member(name).role === 'validator');
+    const validators = this.material.nodes
+      .filter((member) => member.name !== node && member.role === 'validator')
+      .map(({ name }) => name);
     return this.#hub.connect({ cluster: 'sim', node, role, clock, random: this.#random, validators });
   }
 
@@ -495,20 +509,20 @@ export class SimulatedCluster {
   #onWrite(name: string, keys: readonly string[]): void {
     const wasRunning = this.isRunning(name);
     if (this.#stepHooks.size > 0) this.#runStepHooks(stepOfWrite(name, keys));
-    const fate = this.#crashOnWrite.get(name);
-    if (fate !== undefined) this.crash(name, fate);
+    const writeOutcome = this.#crashOnWrite.get(name);
+    if (writeOutcome !== undefined) this.crash(name, writeOutcome);
     if (wasRunning && !this.isRunning(name))
       throw new IsochronError('KILLED', 503, `${name} was killed during a write`);
   }
 
   #runningNode(name: string): RunningNode {
-    const running = this.#running.get(name);
-    if (running === undefined) throw new Error(`${name} is not running`);
-    return running;
+    const runningNode = this.#running.get(name);
+    if (runningNode === undefined) throw new Error(`${name} is not running`);
+    return runningNode;
   }
 }
 
-const hardwareOf = (source: string | undefined) => (source === undefined ? undefined : { source });
+const hardwareConfig = (source: string | undefined) => (source === undefined ? undefined : { source });
 
 const descendantIds = ({ children }: TreeNode): readonly string[] =>
   children.flatMap((child) => [child.id, ...descendantIds(child)]);

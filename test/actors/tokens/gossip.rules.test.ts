@@ -30,10 +30,10 @@ const gossipOf = (type: 'gossip' | 'gossip_digest', from: string, signer = from)
 const isRevoked = ({ world }: TestNode, matId = revocation.matId): boolean => revocations.of(world).known.has(matId);
 
 describe.each([
-  ['gossip.digest', 'gossip_digest', 'digest.heard'],
-  ['gossip.known', 'gossip_digest', 'known.heard'],
-  ['gossip.entries', 'gossip', 'revocations.heard'],
-  ['gossip.revoked', 'gossip', 'revocations.heard'],
+  ['gossip.digest', 'gossip_digest', 'digest.received'],
+  ['gossip.known', 'gossip_digest', 'digestReply.received'],
+  ['gossip.entries', 'gossip', 'revocations.received'],
+  ['gossip.revoked', 'gossip', 'revocations.received'],
 ] as const)('after a valid %s', (topic, type, event) => {
   const valid = gossipOf(type, 'validator-1');
   const prepare = () => {
@@ -67,9 +67,9 @@ test('a received revocation changes the digest and survives a restart', () => {
   const node = new TestNode();
   const { effects, eventFor } = node.load(gossip);
   const emptyDigest = gossipOf('gossip_digest', 'validator-1');
-  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ agrees: true });
+  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ isMatch: true });
   effects.mergeRevocations({ revocations: [revocation] });
-  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ agrees: false });
+  expect(eventFor('validator-1', 'gossip.digest', emptyDigest)).toMatchObject({ isMatch: false });
   expect(isRevoked(node.restart())).toBe(true);
 });
 
@@ -125,8 +125,8 @@ test.each([
   [15, false],
 ])('in epoch %i, a revocation requested in epoch 10 is still stored: %s', async (now, isStored) => {
   const node = new TestNode();
-  const { request, effects } = node.load(gossip);
-  await request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
+  const { effects } = node.load(gossip);
+  await node.start(mat).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
   effects.pruneRevocations({ epoch: now });
   expect([isRevoked(node), isRevoked(node.restart())]).toEqual([isStored, isStored]);
 });
@@ -135,7 +135,7 @@ test('a revocation is acknowledged and broadcast only once it is stored', async 
   const node = new TestNode();
   const broadcasts: unknown[] = [];
   node.connect('validator-1').hear('gossip.revoked', (message) => void broadcasts.push(message));
-  const revoke = () => node.load(gossip).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
+  const revoke = () => node.start(mat).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
   node.store.resize(0);
   await expect(revoke()).rejects.toMatchObject({ code: 'STORE_FULL' });
   expect(broadcasts).toHaveLength(0);
@@ -163,7 +163,7 @@ test.each([{ device: 'device-1' }, { device: toHex(macOf('device-1')) }, { devic
     recordIssued(node.world, tokenOf(1, 1, 9));
     const listing = { tokens: [tokenOf(2, 1, 11), tokenOf(3, 2, 10)], last: 2, more: false, pseudonyms: [] };
     for (const name of ['validator-1', 'validator-3']) node.connect(name).answer('mat.list', () => listing);
-    await node.load(gossip).request('operator', 'mat.revoke', target);
+    await node.start(mat).request('operator', 'mat.revoke', target);
     expect([1, 2, 3].map((id) => isRevoked(node, filled(16, id)))).toEqual([true, true, false]);
   },
 );
@@ -187,11 +187,11 @@ test('only a sole validator skips the confirmation of its revocations', () => {
 test.each([
   [7_500, false],
   [7_501, true],
-])('an epoch that lasts %i ms indicates a suspend: %s', (durationMs, hasSlept) => {
+])('an epoch that lasts %i ms indicates a suspend: %s', (durationMs, wasSuspended) => {
   const node = new TestNode();
   const { eventForFact } = node.load(gossip);
   node.clock.advanceSync(durationMs);
-  expect(eventForFact(clockFact, node.facts.get(clockFact)!)).toMatchObject({ hasSlept });
+  expect(eventForFact(clockFact, node.facts.get(clockFact)!)).toMatchObject({ wasSuspended });
 });
 
 test('the digest depends on the ID and the epoch of a revocation', () => {
@@ -226,7 +226,7 @@ test.each([
   for (const name of ['validator-1', 'validator-3'])
     node.connect(name).answer('mat.list', () => ({ tokens: [], last: 0, more: false, pseudonyms: [] }));
   const devicePseudonym = '01'.repeat(12);
-  await node.load(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
+  await node.start(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
   await node.clock.advanceTo(startMs + ageMs);
-  expect(await node.load(gossip).request('operator', 'mat.revoke', { devicePseudonym })).toMatchObject({ revoked });
+  expect(await node.start(mat).request('operator', 'mat.revoke', { devicePseudonym })).toMatchObject({ revoked });
 });

@@ -1,0 +1,53 @@
+/**
+ * Follows remote state by polling, and polls early when a broadcast suggests a change. The broadcast is only a hint, so
+ * it needs no verification, and losing it merely delays the update.
+ */
+import type { Topic } from '../protocol/topics.ts';
+import type { Clock } from '../timing/clock.ts';
+import { Timeout } from '../timing/timeout.ts';
+import type { Bus, Unsubscribe } from './bus.ts';
+
+/** The delay between a hint and its poll. It limits the request rate during a burst of hints. */
+const hintDelayMs = 50;
+
+interface PollingOptions {
+  readonly bus: Pick<Bus, 'hear' | 'onStatus'>;
+  readonly clock: Clock;
+  readonly hintTopic: Topic;
+  readonly intervalMs: number;
+  /** Calls never overlap. The function must handle its own errors. */
+  readonly poll: () => Promise<void>;
+}
+
+/** Polls until the returned function is called or the bus is closed. The first poll follows after one interval. */
+export const startPolling = ({ bus, clock, hintTopic, intervalMs, poll }: PollingOptions): Unsubscribe => {
+  const timer = new Timeout(clock);
+  let isStopped = false;
+  let hasHint = false;
+
+  const schedule = (): void => timer.start(hasHint ? hintDelayMs : intervalMs, runPoll);
+  const runPoll = (): void => {
+    hasHint = false;
+    void poll().finally(() => {
+      if (!isStopped) schedule();
+    });
+  };
+  schedule();
+
+  const unsubscribeHints = bus.hear(hintTopic, () => {
+    if (hasHint) return;
+    hasHint = true;
+    // A poll that is in progress may have missed the change, and schedules the next one when it ends.
+    if (timer.isPending) schedule();
+  });
+  const unsubscribeStatus = bus.onStatus(({ type }) => {
+    if (type === 'closed') stop();
+  });
+  const stop = (): void => {
+    isStopped = true;
+    timer.cancel();
+    unsubscribeHints();
+    unsubscribeStatus();
+  };
+  return stop;
+};
