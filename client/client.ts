@@ -11,7 +11,7 @@ import { type FeatureBits, matProof, pseudonymOf } from '../protocol/identity/fe
 import { MacError, parseMac } from '../protocol/identity/identity.ts';
 import { openKeys, type SealRecipient } from '../protocol/identity/seal.ts';
 import { type KeyRequest, measurementField } from '../protocol/identity/verbs.ts';
-import { clientCallOptions, clientOptions } from '../protocol/libraryOptions.ts';
+import { clientCallOptions, clientOptions, tokenVerifierOptions } from '../protocol/libraryOptions.ts';
 import type { FeatureConfig } from '../protocol/messages.ts';
 import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import { featureConfigFromJson } from '../protocol/time/featureConfig.ts';
@@ -19,9 +19,11 @@ import type { EpochReply } from '../protocol/time/verbs.ts';
 import { type Verb, type VerbReply, type VerbRequest, verbs } from '../protocol/verbs.ts';
 import { createClock } from '../runtime/clock/clock.ts';
 import { createRandom } from '../runtime/world/random.ts';
+import { watchEpoch } from './epochWatch.ts';
 import { LoginError, NoSealKeyError, ReplyError } from './errors.ts';
 import { type ClientLogin, readLogin } from './login.ts';
 import { askService } from './service.ts';
+import { openTokenVerifier, type TokenVerifier } from './tokenVerifier.ts';
 
 export { type ClientLogin, readLogin };
 
@@ -100,6 +102,14 @@ export class Client {
     return this.#ask('epoch.get', {}, options);
   }
 
+  /**
+   * Calls `listener` with the current epoch, and again whenever the epoch, the leader or `synchronized` changes.
+   * `synchronized` is also false while the cluster is unreachable. Resolves with a function that unsubscribes.
+   */
+  watchEpoch(listener: (epoch: EpochReply) => void): Promise<() => void> {
+    return watchEpoch({ bus: this.#bus, clock: createClock(), fetchEpoch: () => this.epoch() }, listener);
+  }
+
   /** Checks whether an epoch is within tolerance (`is_epoch_valid`). */
   async isEpochValid(epoch: number, options?: CallOptions): Promise<boolean> {
     return (await this.#ask('epoch.valid', { epoch }, options)).valid;
@@ -127,7 +137,7 @@ export class Client {
    */
   async keysByPseudonym(pseudonym: Uint8Array | string, options?: CallOptions): Promise<ClientKeys | undefined> {
     this.#requireSealKey();
-    return this.#findKeys({ pseudonym: hexOf(pseudonym) }, options);
+    return this.#findKeys({ pseudonym: asHex(pseudonym) }, options);
   }
 
   async #findKeys(request: VerbRequest<'keys.get'>, options?: CallOptions): Promise<ClientKeys | undefined> {
@@ -159,15 +169,15 @@ export class Client {
 
   /** Issues a token to the owner of these keys (`issue_mat_token`). Only a proof is sent, never the keys. */
   async issueToken({ featureKey, pseudonym, epoch, deviceMac }: ProvableKeys, options?: CallOptions): Promise<Token> {
-    const proof = toHex(matProof(bytesOf(featureKey), epoch, bytesOf(pseudonym)));
+    const proof = toHex(matProof(asBytes(featureKey), epoch, asBytes(pseudonym)));
     const request = {
-      devicePseudonym: hexOf(pseudonym),
+      devicePseudonym: asHex(pseudonym),
       epoch,
       proof,
       // The MAC address lets a validator find keys that another validator derived.
-      ...(deviceMac === undefined ? {} : { deviceMac: hexOf(deviceMac) }),
+      ...(deviceMac === undefined ? {} : { deviceMac: asHex(deviceMac) }),
     };
-    return tokenOf(await this.#ask('mat.issue', request, options));
+    return toToken(await this.#ask('mat.issue', request, options));
   }
 
   /** Checks whether a token is currently valid, and returns the reason if it is not (`verify_mat_token`). */
@@ -181,6 +191,15 @@ export class Client {
   }
 
   /**
+   * Creates an offline token verifier, which follows key changes and revocations in the background. It rejects all
+   * tokens once it has been out of contact for `maxAgeMs`, which defaults to half of the token lifetime.
+   */
+  tokenVerifier(options: { readonly maxAgeMs?: number } = {}): Promise<TokenVerifier> {
+    warnAboutUnknownOptions('tokenVerifier', options, tokenVerifierOptions);
+    return openTokenVerifier(this.#bus, createClock(), options.maxAgeMs);
+  }
+
+  /**
    * Revokes a token on all validators (`revoke_mat_token`). Returns false if no validator knows a valid token with that
    * ID. Only validators and operators may call this.
    * @param token the token or its `matId`
@@ -189,9 +208,7 @@ export class Client {
     token: Uint8Array | string | Pick<Token, 'matId'> | ServiceToken,
     options?: CallOptions,
   ): Promise<boolean> {
-    const isId = typeof token === 'string' || ArrayBuffer.isView(token);
-    const matId = isId ? token : 'matId' in token ? token.matId : token.mat.matId;
-    return (await this.#ask('mat.revoke', { matId: hexOf(matId) }, options)).revoked;
+    return (await this.#ask('mat.revoke', { matId: asHex(toTokenId(token)) }, options)).revoked;
   }
 
   /** Waits for pending replies, then disconnects. */
@@ -305,8 +322,13 @@ export interface ProvableKeys {
 /** A token as returned by `askService`. */
 export type ServiceToken = VerbReply<'mat.issue'>;
 
-const bytesOf = (value: Uint8Array | string): Uint8Array => (typeof value === 'string' ? fromHex(value) : value);
-const hexOf = (value: Uint8Array | string): string => (typeof value === 'string' ? value : toHex(value));
+const asBytes = (value: Uint8Array | string): Uint8Array => (typeof value === 'string' ? fromHex(value) : value);
+const asHex = (value: Uint8Array | string): string => (typeof value === 'string' ? value : toHex(value));
+
+const toTokenId = (token: Parameters<Client['revokeToken']>[0]): Uint8Array | string => {
+  if (typeof token === 'string' || ArrayBuffer.isView(token)) return token;
+  return 'matId' in token ? token.matId : token.mat.matId;
+};
 
 /** An admission token (MAT). */
 export interface Token {
@@ -331,7 +353,7 @@ export type Verdict = VerbReply<'mat.verify'>;
 const isNotFound = (error: unknown): boolean =>
   error instanceof RemoteError && error.status === 404 && error.code !== 'UNKNOWN_VERB';
 
-const tokenOf = ({ mat, token }: VerbReply<'mat.issue'>): Token => ({
+const toToken = ({ mat, token }: VerbReply<'mat.issue'>): Token => ({
   bytes: fromBase64(token),
   matId: fromHex(mat.matId),
   epoch: mat.epoch,

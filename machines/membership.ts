@@ -9,11 +9,12 @@ import { narrowEvent } from './assertedEvent.ts';
 
 export type MembershipContext = { readonly snapshot: Snapshot | null; readonly reason: string | null };
 export type MembershipEvent =
+  /** An operator has the stored membership verified again. */
   | { readonly type: 'operator.verify' }
   /** Another machine is running under this node's name and has replaced it. */
   | { readonly type: 'name.taken'; readonly reason: string }
   /** A newer snapshot was verified and stored. `isMember` is true if it lists this node. */
-  | { readonly type: 'snapshot.taken'; readonly snapshot: Snapshot; readonly isMember: boolean };
+  | { readonly type: 'snapshot.accepted'; readonly snapshot: Snapshot; readonly isMember: boolean };
 export type RejectionParams = { readonly reason: string };
 type SnapshotParams = { readonly snapshot: Snapshot };
 
@@ -36,26 +37,28 @@ const membership = setup({
     rejectSnapshot: assign((_, { reason }: RejectionParams) => ({ snapshot: null, reason })),
   },
   guards: {
-    isMember: ({ event }) => narrowEvent(event, 'snapshot.taken').isMember,
+    isMember: ({ event }) => narrowEvent(event, 'snapshot.accepted').isMember,
     isReplaced: ({ event }) => (event as unknown as ErrorEvent).error.code === 'MEMBERSHIP_NAME_TAKEN',
   },
 });
 
-const reasonOf = ({ event }: { event: { readonly error: unknown } }): RejectionParams => ({
+const rejectionReason = ({ event }: { event: { readonly error: unknown } }): RejectionParams => ({
   reason: (event.error as MembershipError).message,
 });
 
-const removalReasonOf = ({ event }: { event: SnapshotParams }): RejectionParams => ({
+const removalReason = ({ event }: { event: SnapshotParams }): RejectionParams => ({
   reason: `members: snapshot ${event.snapshot.seq} does not list this node`,
 });
 
 const rejectionActions = [
-  { type: 'rejectSnapshot', params: reasonOf },
-  { type: 'reportRejection', params: reasonOf },
+  { type: 'rejectSnapshot', params: rejectionReason },
+  { type: 'reportRejection', params: rejectionReason },
 ] as const;
 
 export const membershipMachine = membership.createMachine({
   id: 'membership',
+  description:
+    "Holds the signed snapshot that lists the cluster's members and their keys, and replaces it when a newer one arrives.",
   context: { snapshot: null, reason: null },
   initial: 'verifying',
   invoke: { id: 'memberSync', src: 'syncWithMembers' },
@@ -67,7 +70,7 @@ export const membershipMachine = membership.createMachine({
         { type: 'reportRejection', params: ({ event }) => event },
       ],
     },
-    'snapshot.taken': [
+    'snapshot.accepted': [
       {
         guard: 'isMember',
         target: '.confirmed',
@@ -76,8 +79,8 @@ export const membershipMachine = membership.createMachine({
       {
         target: '.unconfigured',
         actions: [
-          { type: 'rejectSnapshot', params: removalReasonOf },
-          { type: 'reportRejection', params: removalReasonOf },
+          { type: 'rejectSnapshot', params: removalReason },
+          { type: 'reportRejection', params: removalReason },
         ],
       },
     ],
@@ -105,7 +108,7 @@ export const membershipMachine = membership.createMachine({
     replaced: {
       description: "Another machine has taken over this node's name. No other actor runs here.",
       // A newer snapshot does not end this state. It is still stored, and determines which machine keeps the name.
-      on: { 'operator.verify': 'verifying', 'snapshot.taken': {} },
+      on: { 'operator.verify': 'verifying', 'snapshot.accepted': {} },
     },
     unconfigured: {
       description: 'There is no valid membership that lists this node, so all messages are ignored.',

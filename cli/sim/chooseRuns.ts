@@ -74,7 +74,7 @@ const withOverrides = (json: unknown, overrides: Overrides): unknown =>
   typeof json === 'object' && json !== null && !Array.isArray(json) ? { ...json, ...overrides } : json;
 
 /** The options that affect a run's result. Others, such as `--jobs`, are left out of the reproduction command. */
-const reproducedOptions = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset'] as const;
+const reproducedOptions = ['scenario', 'hours', 'minutes', 'validators', 'devices', 'preset', 'actors'] as const;
 
 const buildReproductionArgs = (args: Arguments<'sim'>, seed: number): readonly string[] => {
   const options = reproducedOptions.flatMap((name) => {

@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
+import type { MemoryHub } from '../../bus/memory.ts';
 import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import { checkServers } from '../../bus/nats/servers.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -17,7 +18,7 @@ import { hasLoopbackHost, isOwnUser, isSameOrigin, toHttpErrorResponse } from '.
 import type { Gatherer } from '../status/gather.ts';
 import { keyProof, Timeline } from '../status/timeline.ts';
 import type { LogLine } from '../status/view.ts';
-import { bridgeWebSocket } from './bridge.ts';
+import { bridgeToHub, bridgeWebSocket } from './bridge.ts';
 import { createProgramHub, type ProgramHub } from './programs.ts';
 import { RunStore } from './runStore.ts';
 import { notFoundResponse, serveStaticFile } from './staticFiles.ts';
@@ -138,6 +139,8 @@ interface WebUiOptions {
     | undefined;
   /** A plain NATS server whose applications are shown instead of a cluster. */
   readonly server?: ServerLogin;
+  /** The in-memory bus of the applications without NATS, which are shown instead of a cluster. */
+  readonly localHub?: MemoryHub;
   /** The hub for inspected applications. */
   readonly programs: ProgramHub;
   /** The request handler for synced folders, if any are shown. */
@@ -226,11 +229,11 @@ const createHistoryRoutes = (history: ClusterHistory): readonly Route[] => {
   ];
 };
 
-const describeServer = ({ cluster, folders, server }: WebUiOptions): object => ({
+const describeServer = ({ cluster, folders, localHub, server }: WebUiOptions): object => ({
   version,
   cluster: cluster?.name ?? null,
   systemKey: cluster?.systemKey ?? null,
-  server: server && checkServers(server).servers.join(', '),
+  server: localHub ? 'this machine' : server && checkServers(server).servers.join(', '),
   inboxPrefix: server?.inboxPrefix,
   hasFolders: folders !== undefined,
 });
@@ -238,7 +241,7 @@ const describeServer = ({ cluster, folders, server }: WebUiOptions): object => (
 // ── WebSocket proxy ─────────────────────────────────────────────────────────
 
 const handleUpgrade = async (
-  { cluster, clock, server }: WebUiOptions,
+  { cluster, clock, localHub, server }: WebUiOptions,
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> => {
@@ -248,5 +251,6 @@ const handleUpgrade = async (
   // The bridge requires no key, so it is restricted to the user who runs this server.
   if (isAllowed && server !== undefined && (await isOwnUser(socket)))
     return bridgeWebSocket(request, socket, server, clock);
+  if (isAllowed && localHub !== undefined && (await isOwnUser(socket))) return bridgeToHub(request, socket, localHub);
   socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
 };

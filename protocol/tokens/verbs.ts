@@ -11,6 +11,7 @@ import {
   type Verbs,
 } from '../declaration.ts';
 import { matReasons } from './mats.ts';
+import { verifierStateVerb } from './verifierState.ts';
 
 const matSchema = z.object({
   matId: hex(16),
@@ -112,6 +113,7 @@ export const tokenVerbs = {
     ...publicQuery,
     answeredBy: ['validator'],
   },
+  'mat.state': verifierStateVerb,
   'mat.list': {
     summary: 'Lists the valid tokens known to this validator, including tokens issued by other validators.',
     request: z.object({
@@ -159,6 +161,12 @@ export const tokenVerbs = {
           'When `revoked` is false, indicates whether the token had already been revoked. Absent in replies from older versions.',
         ),
       matIds: z.array(hex(16)).optional().describe('IDs of the tokens issued to the device or pseudonym.'),
+      cutoffs: z
+        .int()
+        .optional()
+        .describe(
+          'Number of pseudonyms whose earlier tokens are all revoked, even those missing from `matIds`. Absent up to version 0.5.',
+        ),
     }),
     askedBy: ['validator', ...operatorRoles],
     answeredBy: ['validator'],

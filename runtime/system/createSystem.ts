@@ -19,8 +19,9 @@ import { isModuleLoading } from '../isolation/builtModule.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
 import { checkOptions } from '../options/check.ts';
 import { nameLengthMax, optionTable } from '../options/table.ts';
+import { warnOnce } from '../options/warnings.ts';
 import type { ChildOutcome } from '../supervisor/child.ts';
-import { checkNesting, checkSupervisor } from '../supervisor/defineSupervisor.ts';
+import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';
 import { type ExitReason, isAbnormal } from '../supervisor/model.ts';
 import type { SupervisorUnit } from '../supervisor/supervisor.ts';
 import {
@@ -38,6 +39,7 @@ import {
   countChildren,
   whichChildren,
 } from '../supervisor/views.ts';
+import { warnNotInspectable } from '../world/inspection.ts';
 import { type LibraryWorldOptions, type OpenWorld, openWorld } from '../world/libraryWorld.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
 import type { DeadLetterQuery, LettersFound } from './deadLetters.ts';
@@ -56,7 +58,7 @@ import { type ActorRef, createActorRef } from './ref.ts';
 import { attributeStrayErrors } from './strayErrors.ts';
 import { System } from './system.ts';
 
-/** Options of `createSystem`. Only `tree` is required. */
+/** Options of `createSystem`. Only `tree` is required, or `children` in its place. */
 export interface CreateSystemOptions extends LibraryWorldOptions {
   readonly tree: SupervisorDefinition;
   /**
@@ -83,6 +85,13 @@ export interface CreateSystemOptions extends LibraryWorldOptions {
   readonly staysUp?: boolean;
 }
 
+/** The short form of the options, with `children` instead of `tree`. */
+interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
+  /** The children of a default root supervisor, which is named `root` and has the strategy `one_for_one`. */
+  readonly children: readonly ChildDefinition[];
+  readonly tree?: undefined;
+}
+
 /** Options for starting a child from a dynamic supervisor's template. */
 export interface PoolChild<M extends AnyStateMachine> {
   /** The child's name. Default: the template's name followed by a number. */
@@ -100,11 +109,30 @@ export interface StopOptions {
 type SupervisorSelector = string | SupervisorDefinition;
 
 /**
- * Starts a supervision tree and resolves when every child is up.
+ * Starts a supervision tree and resolves when every child is up. Pass either `tree`, or `children` for a default
+ * supervisor that restarts each child independently.
  * @throws DefinitionError listing every problem in the tree; StartFailedError if a child fails to start; the store's or
  * the bus's error if either cannot be opened
  */
-export const createSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
+export const createSystem = async (options: CreateSystemOptions | OptionsWithChildren): Promise<ActorSystem> =>
+  startSystem({ ...options, tree: resolveTree(options) });
+
+const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): SupervisorDefinition => {
+  if (options.tree !== undefined) {
+    if ('children' in options && options.children !== undefined)
+      warnOnce('ISOCHRON_INVALID_OPTION', 'createSystem', 'ignores `children`, because it also has a `tree`');
+    return options.tree;
+  }
+  if (!Array.isArray(options.children))
+    throw new DefinitionError(
+      'createSystem',
+      'children',
+      'must be a list, unless you pass a `tree` from defineSupervisor()',
+    );
+  return defineSupervisor({ name: 'root', strategy: 'one_for_one', children: options.children });
+};
+
+const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
   if (isModuleLoading()) throw new DefinitionError(options.tree.name, 'module', startedOnImportMessage);
   checkOptions(options.tree?.name ?? 'createSystem', options, optionTable.createSystem);
   requireXStateParts(missingInternalsOf(createActor(createMachine({}))));
@@ -114,13 +142,13 @@ export const createSystem = async (options: CreateSystemOptions): Promise<ActorS
   warnIfModuleMissing(supervisorChild(options.tree));
   const { world, close } = await resolveWorld(options);
   runDueWork(world.clock);
-  const uninstall = options.attributeErrors === false ? doNothing : attributeStrayErrors();
+  const stopAttributingErrors = options.attributeErrors === false ? doNothing : attributeStrayErrors();
   const untrackSignals = options.world === undefined ? trackSignals() : doNothing;
   const cleanUp = async (): Promise<void> => {
     // Exceptions thrown by exiting actors arrive in the next turn of the event loop, and rejections one turn later.
     // Waiting for them requires the real clock.
     const clock = createClock();
-    clock.after(0, () => clock.after(0, uninstall));
+    clock.after(0, () => clock.after(0, stopAttributingErrors));
     untrackSignals();
     await close();
   };
@@ -140,10 +168,12 @@ const isFailure = (reason: ExitReason): boolean =>
 
 /** Opens a World, unless the caller supplied one. A supplied World is closed by the caller. */
 const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> => {
-  const { tree, namespace, world: own } = options;
+  const { tree, namespace, world: customWorld } = options;
+  if (customWorld !== undefined && options.inspect) warnNotInspectable('it has a custom World');
   // A supplied World keeps its own service identity, unless a namespace is given.
-  if (own !== undefined && namespace === undefined) return { world: own, close: doNothing };
-  const { world, close } = own === undefined ? await openWorld(options) : { world: own, close: doNothing };
+  if (customWorld !== undefined && namespace === undefined) return { world: customWorld, close: doNothing };
+  const { world, close } =
+    customWorld === undefined ? await openWorld(options) : { world: customWorld, close: doNothing };
   return { world: { ...world, service: { tree: tree.name, namespace } }, close };
 };
 
@@ -151,7 +181,7 @@ const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> =>
  * Runs a command that starts a child, and waits for the outcome.
  * @throws the command's errors; ChildStartError
  */
-const startAndWait = (id: () => string, command: (settled: (outcome: ChildOutcome) => void) => void): Promise<void> =>
+const startAndWait = (id: () => string, command: (onSettled: (outcome: ChildOutcome) => void) => void): Promise<void> =>
   new Promise((resolve, reject) => {
     command((outcome) => {
       const { type } = outcome;
@@ -182,12 +212,12 @@ export class ActorSystem {
   /** @internal Use `createSystem`. */
   constructor(
     world: ProgramWorld,
-    { tree, world: own, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
+    { tree, world: customWorld, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
     cleanUp: () => Promise<void>,
   ) {
-    this.#lifetime = new ProcessLifetime(own === undefined ? tree.name : undefined, staysUp);
+    this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp);
     this.#world = world;
-    this.#storageChoice = { store, nats, world: own };
+    this.#storageChoice = { store, nats, world: customWorld };
     const system = new System({ world, tree, metered, onExit: doNothing, namesHolders: log !== undefined });
     const cleanupSkipped = new Promise<void>((resolve) => {
       this.#skipCleanup = resolve;
@@ -196,7 +226,7 @@ export class ActorSystem {
       try {
         await Promise.race([cleanUp(), cleanupSkipped]);
       } finally {
-        this.#finish(own === undefined && this.#isUp && !this.#stopping.signal.aborted && isFailure(reason));
+        this.#finish(customWorld === undefined && this.#isUp && !this.#stopping.signal.aborted && isFailure(reason));
       }
       return reason;
     });
@@ -212,7 +242,7 @@ export class ActorSystem {
       throw error;
     }
     this.#isUp = true;
-    this.#lifetime.begins();
+    this.#lifetime.markStarted();
   }
 
   /**
@@ -241,10 +271,10 @@ export class ActorSystem {
     this.#exited.then(cancel, cancel);
   }
 
-  #finish(gaveUp: boolean): void {
+  #finish(hasFailed: boolean): void {
     this.#stopping.abort();
     this.#restoreSignals?.();
-    this.#lifetime.over(gaveUp);
+    this.#lifetime.markExited(hasFailed);
     if (this.#stoppedBySignal && this.#system.unresponsive.size > 0) forceExitSoon(this.#system.unresponsive);
   }
 
@@ -254,7 +284,7 @@ export class ActorSystem {
    * the process exits with code 1.
    */
   get exited(): Promise<ExitReason> {
-    return this.#lifetime.read(this.#exited);
+    return this.#lifetime.trackExited(this.#exited);
   }
 
   /** Stops the system at the end of an `await using` block. */
@@ -274,16 +304,16 @@ export class ActorSystem {
   ): ActorRef<M, Replies, Errors>;
   /** Returns a reference to the actor with this id or name. Its events and state are not type-checked. */
   actor(id: string): ActorRef;
-  actor(which: string | { readonly name: string }, name?: string): ActorRef {
+  actor(target: string | { readonly name: string }, name?: string): ActorRef {
     return createActorRef(
       this.#system,
-      typeof which === 'string' ? this.#idOf(which) : this.#system.idOfActor(which.name, name),
+      typeof target === 'string' ? this.#idOf(target) : this.#system.idOfActor(target.name, name),
     );
   }
 
   /** Reads a keyed actor's stored state without activating the actor. Resolves with undefined if there is no state. */
   async peek<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<View<M> | undefined> {
-    const { actors, token } = this.#byKey(definition, key);
+    const { actors, token } = this.#resolveKeyed(definition, key);
     const view = await actors.reading.peek(token);
     return view && publicView(view);
   }
@@ -298,7 +328,7 @@ export class ActorSystem {
     query: HistoryWanted = {},
   ): Promise<readonly PastStep[]> {
     checkOptions('history', query, optionTable.history);
-    const { actors, token } = this.#byKey(definition, key);
+    const { actors, token } = this.#resolveKeyed(definition, key);
     return (await actors.reading.history(token, query)) ?? [];
   }
 
@@ -315,7 +345,7 @@ export class ActorSystem {
     } = {},
   ): Promise<KeysFound> {
     checkOptions('keys', query, optionTable.keys);
-    return this.#byKey(definition, 'any').actors.reading.keys(query);
+    return this.#resolveKeyed(definition, 'any').actors.reading.keys(query);
   }
 
   /**
@@ -323,11 +353,11 @@ export class ActorSystem {
    * had none.
    */
   async forget<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<boolean> {
-    const keyed = this.#byKey(definition, key);
+    const keyed = this.#resolveKeyed(definition, key);
     return keyed.actors.forget(keyed.token, keyed.key);
   }
 
-  #byKey({ name }: { readonly name: string }, key: string) {
+  #resolveKeyed({ name }: { readonly name: string }, key: string) {
     const id = this.#system.idOfActor(name, key);
     const keyed = this.#system.byKey(id);
     if (keyed === undefined) throw new UnitNotFoundError(id);
@@ -339,7 +369,7 @@ export class ActorSystem {
    * correct and resend events.
    * @param name the child's name, if it differs from the definition's name
    */
-  deadLettersOf({ name: own }: { readonly name: string }, name = own): KeptLetters {
+  deadLettersOf(definition: { readonly name: string }, name = definition.name): KeptLetters {
     return new KeptLetters(() => this.#system.deadLettersOf(this.#idOf(name)));
   }
 
@@ -357,7 +387,7 @@ export class ActorSystem {
   get internals(): SystemInternals {
     const isKeyed = (name: string) =>
       this.#system.has(this.#idOf(name)) && this.#system.child(this.#idOf(name)).hasKeys;
-    return { world: this.#world, stopping: this.#stopping.signal, isKeyed, byKey: this.#byKey.bind(this) };
+    return { world: this.#world, stopping: this.#stopping.signal, isKeyed, byKey: this.#resolveKeyed.bind(this) };
   }
 
   // ── Children ──────────────────────────────────────────────────────────────
@@ -382,7 +412,7 @@ export class ActorSystem {
     if ('kind' in child) {
       // A malformed child may have no name, so the name is read only after `add` has checked it.
       const id = (): string => this.#idOf(nameOf(child));
-      await startAndWait(id, (settled) => supervisor.add(child, settled));
+      await startAndWait(id, (onSettled) => supervisor.add(child, onSettled));
       warnIfStoreMissing(child, this.#storageChoice);
       return createActorRef(this.#system, id());
     }
@@ -391,7 +421,7 @@ export class ActorSystem {
     const id = this.#idOf(name);
     await startAndWait(
       () => id,
-      (settled) => supervisor.addFromTemplate(name, input, settled),
+      (onSettled) => supervisor.addFromTemplate(name, input, onSettled),
     );
     return createActorRef(this.#system, id);
   }
@@ -409,10 +439,10 @@ export class ActorSystem {
    * @throws CommandRefusedError (`RUNNING`, `RESTARTING`, `NOT_FOUND`, …), ChildStartError
    */
   async restartChild(id: string): Promise<void> {
-    const { supervisor, name, id: full } = this.#system.child(this.#idOf(id));
+    const { supervisor, name, id: fullId } = this.#system.child(this.#idOf(id));
     await startAndWait(
-      () => full,
-      (settled) => supervisor.command('command.start', name, settled),
+      () => fullId,
+      (onSettled) => supervisor.command('command.start', name, onSettled),
     );
   }
 
@@ -483,9 +513,9 @@ export class ActorSystem {
   }
 
   #nextName(pool: SupervisorDefinition): string {
-    const number = `-${++this.#lastChildNumber}`;
-    const base = pool.template === undefined ? pool.name : nameOf(pool.template);
-    const name = `${base.slice(0, nameLengthMax - number.length)}${number}`;
+    const suffix = `-${++this.#lastChildNumber}`;
+    const baseName = pool.template === undefined ? pool.name : nameOf(pool.template);
+    const name = `${baseName.slice(0, nameLengthMax - suffix.length)}${suffix}`;
     return this.#system.has(this.#idOf(name)) ? this.#nextName(pool) : name;
   }
 }

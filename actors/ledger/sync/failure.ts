@@ -1,7 +1,7 @@
 /** Explains why a sync cannot continue, and classifies failures as transient or permanent. */
 import { errorText } from '../../../protocol/errors.ts';
 import { WireError } from '../../../protocol/tlv.ts';
-import type { PeerId } from '../chain.ts';
+import type { BlockRange, PeerId } from '../chain.ts';
 import { NoPeerError, PeerFaultError, type PeersFault, TooFewPeersError, UselessReplyError } from '../errors.ts';
 import type { SyncContext } from './context.ts';
 
@@ -9,25 +9,30 @@ const listedPeersMax = 3;
 
 /** Summarises the most recent error of every peer. */
 export const summarizePeerErrors = ({ peers, chain }: Pick<SyncContext, 'peers' | 'chain'>): PeersFault => {
-  const { all } = peers;
-  if (all.length === 0) return { text: 'no known peers', cause: undefined };
-  const texts = new Map<string, PeerId[]>();
-  for (const peer of all) {
-    const [error, banned] = [peers.errorOf(peer), peers.bannedFor(peer)];
-    const fallbackText = banned === undefined ? 'no answer' : `temporarily banned (${banned})`;
+  const { all: peerNames } = peers;
+  if (peerNames.length === 0) return { text: 'no known peers', cause: undefined };
+  const peersByError = new Map<string, PeerId[]>();
+  for (const peer of peerNames) {
+    const error = peers.errorOf(peer);
+    const banReason = peers.bannedFor(peer);
+    const fallbackText = banReason === undefined ? 'no answer' : `temporarily banned (${banReason})`;
     const text = error === undefined ? fallbackText : textWithCause(error);
-    texts.set(text, [...(texts.get(text) ?? []), peer]);
+    peersByError.set(text, [...(peersByError.get(text) ?? []), peer]);
   }
-  const parts = [...texts].slice(0, listedPeersMax).map(([text, names]) => `${formatPeerNames(names)}: ${text}`);
-  const errors = all.map((peer) => peers.errorOf(peer));
+  const parts = [...peersByError].slice(0, listedPeersMax).map(([text, names]) => `${formatPeerNames(names)}: ${text}`);
+  const errors = peerNames.map((peer) => peers.errorOf(peer));
   const areAllFaulty = errors.every((error) => error instanceof PeerFaultError);
   const hint = `. If every peer fails like this, the fault is probably local: check the chain name ('${chain}'), \`validators\` and \`format\``;
   return { text: parts.join('; ') + (areAllFaulty ? hint : ''), cause: errors.find((error) => error !== undefined) };
 };
 
+export const noPeerError = (context: Pick<SyncContext, 'peers' | 'chain'>, range: BlockRange): NoPeerError =>
+  new NoPeerError(range, summarizePeerErrors(context));
+
 /** Formats an error together with its cause. Errors such as `fetch failed` give the reason only in the cause. */
 const textWithCause = (error: unknown): string => {
-  const [text, { cause }] = [errorText(error), Object(error) as { readonly cause?: unknown }];
+  const text = errorText(error);
+  const { cause } = Object(error) as { readonly cause?: unknown };
   return cause === undefined || text.includes(errorText(cause)) ? text : `${text}: ${errorText(cause)}`;
 };
 
@@ -77,32 +82,33 @@ export class FailureTracker {
   }
 
   /** Whether the sync keeps failing for a reason that is not transient. */
-  get areHopeless(): boolean {
+  get isPermanent(): boolean {
     return this.#stalledFailures >= stalledFailuresMax && !isTransient(this.last, this.#context);
   }
 
   /** Resets the failure count for a new sync request. */
-  startOver(): void {
+  reset(): void {
     this.#stalledFailures = 0;
   }
 
-  /** Runs work, and records the error if it fails. */
-  async noting<T>(work: () => T | Promise<T>): Promise<T> {
+  /** Runs work, and records the error if it fails without having been cancelled. */
+  async track<T>(signal: AbortSignal, work: () => T | Promise<T>): Promise<T> {
     try {
       return await work();
     } catch (error) {
-      if ((error as Partial<Error>).name !== 'AbortError') this.note(error);
+      if (!signal.aborted) this.record(error);
       throw error;
     }
   }
 
-  note(failure: unknown): void {
-    const [before, error] = [errorText(this.last), errorText(failure)];
+  record(failure: unknown): void {
+    const previousError = errorText(this.last);
+    const error = errorText(failure);
     this.last = failure;
     const { blocks, feed, log } = this.#context;
-    const reached = blocks.height + (feed?.height ?? 0);
-    this.#stalledFailures = reached > this.#lastHeight ? 1 : this.#stalledFailures + 1;
-    this.#lastHeight = reached;
-    if (error !== before && !isTransient(failure, this.#context)) log.error('sync_fault', { error });
+    const combinedHeight = blocks.height + (feed?.height ?? 0);
+    this.#stalledFailures = combinedHeight > this.#lastHeight ? 1 : this.#stalledFailures + 1;
+    this.#lastHeight = combinedHeight;
+    if (error !== previousError && !isTransient(failure, this.#context)) log.error('sync_fault', { error });
   }
 }
