@@ -21,6 +21,9 @@ interface Transaction {
   segmentFailure?: unknown;
 }
 
+/** A segment may not fit on the disk, belong in a damaged part of the file, or have a key that is too long. */
+const segmentErrorCodes = ['STORE_FULL', 'STORE_UNREADABLE', 'STORE_INVALID'] as const;
+
 export class GroupCommit {
   readonly #store: Store;
   readonly #clock: Clock;
@@ -71,8 +74,9 @@ export class GroupCommit {
     try {
       writeRecords(changes, segments);
     } catch (error) {
-      // On a nearly full disk, the states take priority over their history.
-      if (transaction.segments === undefined || !isStoreError(error, 'STORE_FULL')) throw error;
+      // The states take priority over the history, which may even be another actor's.
+      const maySegmentBeCause = segmentErrorCodes.some((code) => isStoreError(error, code));
+      if (transaction.segments === undefined || !maySegmentBeCause) throw error;
       transaction.segmentFailure = error;
       writeRecords(changes, {});
     }
