@@ -2,7 +2,7 @@
  * Finds the token in a subject or a store key. A token is one dot-separated part, except that a token that starts with `==`
  * may contain dots, because releases up to 0.5 stored some long keys unescaped.
  */
-import type { RecordChange } from './actorStorage.ts';
+import type { Partition, RecordChange } from './actorStorage.ts';
 
 /** Splits text that ends with a token at its dots, but not at those within the token. */
 export const splitWithToken = (text: string): string[] => {
@@ -15,6 +15,10 @@ const pageMark = '=p';
 
 /** Returns the token under which one of an actor's pages is stored like a record. The slot is one digit. */
 export const pageToken = (token: string, slot: number): string => `${pageMark}${slot}${token}`;
+
+/** A token with dots gets no pages, because `splitWithToken` would split their tokens at those dots. */
+export const canHavePages = ({ hasPages }: Partition, token: string): boolean =>
+  hasPages === true && !token.includes('.');
 
 export const isPageToken = (token: string): boolean => token.startsWith(pageMark);
 

@@ -4,6 +4,8 @@ import { randomId } from '../../../protocol/bytes.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type {
   ActorStorage,
+  PageChanges,
+  Partition,
   Placement,
   PlacementListener,
   StorageObserver,
@@ -20,10 +22,12 @@ import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { LocalSingletonStore } from '../../../storage/embedded/singletonStore.ts';
 import { openApplicationStore } from '../../../storage/sqlite/store.ts';
+import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import type { Random } from '../../world/world.ts';
-import { keyOf } from '../record.ts';
+import { mayReferToPages, pageSlots } from '../activation/requests/storedRequests.ts';
+import { keyOf, tryDecodeRecord } from '../record.ts';
 import { toSingletonRecord } from '../singleton/compat.ts';
 import { isActor } from './backup.ts';
 import { type RestoredSingleton, restoredSingleton } from './restoredInbox.ts';
@@ -182,13 +186,26 @@ class Restore {
 
   async #commit({ actor, name: token, data, dueMs }: StoredItem): Promise<void> {
     const partition = await waitFor(this.#settings, actor, () => this.#placements.get(actor)?.owned(token));
-    await Promise.all(partition.commit([{ token, data, dueMs }]));
+    const pages = this.#settings.replaces ? await findPageDeletions(partition, token) : undefined;
+    await Promise.all(partition.commit([{ token, data, pages, dueMs }]));
   }
 
   async close(): Promise<void> {
     await Promise.all([...this.#placements.values()].map((placement) => placement.close()));
   }
 }
+
+/** A restored record refers to no pages, so those of the record that it replaces would outlive the actor's expiry. */
+const findPageDeletions = async (partition: Partition, token: string): Promise<PageChanges | undefined> => {
+  const oldRecord = canHavePages(partition, token) ? await partition.get(token) : undefined;
+  if (oldRecord === undefined) return undefined;
+  // A damaged record does not show whether it had pages.
+  if (!mayReferToPages(oldRecord.data) && tryDecodeRecord(oldRecord.data) !== undefined) return undefined;
+  const deletions = new Map<number, undefined>();
+  for (const slot of pageSlots)
+    if ((await partition.get(pageToken(token, slot))) !== undefined) deletions.set(slot, undefined);
+  return deletions.size > 0 ? deletions : undefined;
+};
 
 const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find: () => T | undefined): Promise<T> => {
   const result = await pollUntil<T>(clock, find, { intervalMs: pollMs, timeoutMs: claimTimeoutMs });

@@ -2,7 +2,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import { isStoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import { pageToken } from '../../../storage/tokens.ts';
+import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
@@ -13,7 +13,8 @@ import { andThen } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { ActorHistory } from '../activation/history.ts';
 import { isRequest } from '../activation/outcomes.ts';
-import { damagedPageReason, type PageStorage } from '../activation/requests/storedRequests.ts';
+import type { PageLoss } from '../activation/requests/requestTable.ts';
+import { type PageStorage, pageLossReasons } from '../activation/requests/storedRequests.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import {
   encodeRecord,
@@ -235,13 +236,29 @@ export class KeyedActor implements DrainableActor {
   #createPageStorage(loader: RecordLoader, checkActive: () => void): PageStorage {
     const { partition, token } = this;
     const { world } = this.#host;
-    // A record and its pages must fit into one message, and `splitWithToken` would split a page's token at its dots.
-    const isWritable = partition.hasPages === true && recordLimitOf(world) === recordBytesMax && !token.includes('.');
+    // A record and its pages must fit into one message.
+    const isWritable = canHavePages(partition, token) && recordLimitOf(world) === recordBytesMax;
     return {
       isWritable,
-      read: async (slot) => (await loader.load(pageToken(token, slot), checkActive))?.data,
-      reportDamage: () => world.log.error('store_entry_damaged', { key: this.#id, reason: damagedPageReason }),
+      read: (slot) =>
+        loader.load(pageToken(token, slot), checkActive).then(
+          (page) => page?.data,
+          (error: unknown) => this.#throwReadError(error),
+        ),
+      onLoss: (loss) => this.#onPageLoss(loss),
     };
+  }
+
+  /** Once ids are lost, any request with an id may be a retry. It is refused unless the definition accepts data loss. */
+  #onPageLoss(loss: PageLoss): void {
+    const { definition, world } = this.#host;
+    const reason = pageLossReasons[loss];
+    if (loss === 'ids' && definition.durable?.unreadable !== 'restart') {
+      this.#host.reportUnreadable(this.#id, reason);
+      // On a broker, the page may be intact, and merely rewritten by a process that has taken over.
+      throw new UnreadableRecordError(this.#id, reason, this.partition.isShared);
+    }
+    world.log.error('store_entry_damaged', { key: this.#id, reason });
   }
 
   #write({ record, erases, pages }: PendingRecord<RecordSnapshot>, { dueMs, waiter }: CommitDetails): Promise<void> {

@@ -49,6 +49,9 @@ export interface RequestDetails {
 /** This is a type alias, because an interface is not assignable to `StoreValue`. */
 export type PagedTable = { readonly rows: StoredQueue; readonly replies: StoredQueue };
 
+/** Without its id, a retry would be handled again. Without its reply, it is still recognised. */
+export type PageLoss = 'ids' | 'replies';
+
 const unknownTag = new Uint8Array(tagBytes);
 
 /** A request is looked up several times in a row, so the last sender id stays parsed. */
@@ -92,12 +95,13 @@ export class RequestTable {
     this.#onLoaded();
   }
 
-  /** Fills an empty table. Returns false if a page is missing or damaged, in which case the older requests are lost. */
-  loadPages({ rows, replies }: PagedTable, readPage: PageReader): boolean {
+  /** Fills an empty table. If a page is missing or damaged, it returns what the older requests have lost. */
+  loadPages({ rows, replies }: PagedTable, readPage: PageReader): PageLoss | undefined {
     const hasAllRows = this.#rowQueue.load(rows, readPage);
     const hasAllReplies = this.#replyQueue.load(replies, readPage);
     this.#onLoaded();
-    return hasAllRows && hasAllReplies;
+    if (!hasAllRows) return 'ids';
+    return hasAllReplies ? undefined : 'replies';
   }
 
   #onLoaded(): void {

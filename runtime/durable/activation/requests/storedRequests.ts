@@ -7,22 +7,31 @@ import type { StoreValue } from '../../../../storage/store.ts';
 import { type InlineTable, inlineRowBytes } from './inlineFormat.ts';
 import { currentSlots, storedLength, usedSlots } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
-import { type PagedTable, RequestTable, replySlots, rowSlots } from './requestTable.ts';
+import { type PagedTable, type PageLoss, RequestTable, replySlots, rowSlots } from './requestTable.ts';
 
 /** The suffixes of the record's entries. A record has either the first two or the last. */
 export const outcomesSuffix = '.answers';
 export const detailsSuffix = '.replies';
 export const pagedSuffix = '.requests';
 
-export const damagedPageReason =
-  'a page of its request ids is damaged, so retries of older requests are not recognised';
+export const pageLossReasons: Readonly<Record<PageLoss, string>> = {
+  ids: 'a page of its request ids is damaged, so retries of older requests cannot be recognised',
+  replies: 'a page of its replies is damaged, so retries of older requests get no reply',
+};
+
+export const pageSlots: readonly number[] = [...rowSlots, ...replySlots];
+
+/** A quick test of an encoded record. It is also true if the actor's own data contains the suffix. */
+export const mayReferToPages = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
+  Buffer.from(buffer, byteOffset, length).includes(pagedSuffix);
 
 /** The pages of one actor. */
 export interface PageStorage {
   /** Whether a table may move to pages. */
   readonly isWritable: boolean;
   read(slot: number): Promise<Uint8Array | undefined>;
-  reportDamage(): void;
+  /** @throws if the rest of the table must not be used */
+  onLoss(loss: PageLoss): void;
 }
 
 const readPages = async (storage: PageStorage | undefined, slots: readonly number[]) =>
@@ -54,8 +63,10 @@ export class StoredRequests {
   async #loadPages(paged: PagedTable): Promise<void> {
     const slots = [...currentSlots(rowSlots, paged.rows), ...currentSlots(replySlots, paged.replies)];
     const pages = await readPages(this.#storage, slots);
-    this.table = new RequestTable();
-    if (!this.table.loadPages(paged, (slot) => pages.get(slot))) this.#storage?.reportDamage();
+    const table = new RequestTable();
+    const loss = table.loadPages(paged, (slot) => pages.get(slot));
+    if (loss !== undefined) this.#storage?.onLoss(loss);
+    this.table = table;
   }
 
   /** Empties the table, and makes the next commit delete its pages. */
@@ -64,10 +75,10 @@ export class StoredRequests {
     this.table = undefined;
   }
 
-  /** Returns the slots that hold a page, even if its record was damaged, removed by force or replaced by a restore. */
+  /** Returns the slots that hold a page, even if its record was damaged or removed by force. */
   async findStoredSlots(): Promise<readonly number[]> {
     if (this.#storage?.isWritable !== true) return [];
-    const pages = await readPages(this.#storage, [...rowSlots, ...replySlots]);
+    const pages = await readPages(this.#storage, pageSlots);
     return [...pages.keys()].filter((slot) => pages.get(slot) !== undefined);
   }
 

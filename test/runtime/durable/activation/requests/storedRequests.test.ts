@@ -1,8 +1,9 @@
 /** Request ids in pages: what a request writes, and that deduplication, deletion and backups stay exact. */
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { syntheticSenderId } from '../../../../../runtime/durable/activation/outcomes.ts';
 import { withInlinePages } from '../../../../../runtime/durable/activation/requests/inlinePages.ts';
 import { RequestTable } from '../../../../../runtime/durable/activation/requests/requestTable.ts';
+import { restoreItems } from '../../../../../runtime/durable/admin/restoreRecords.ts';
 import { keyed } from '../../../../../runtime/durable/keyed/keyed.ts';
 import { decodeRecord } from '../../../../../runtime/durable/record.ts';
 import { createSeededRandom } from '../../../../../runtime/world/random.ts';
@@ -11,6 +12,7 @@ import { Shard } from '../../../../../storage/distributed/shard.ts';
 import { readSharedItems } from '../../../../../storage/distributed/storedItems.ts';
 import { LocalPartition } from '../../../../../storage/embedded/partition.ts';
 import { readLocalItems } from '../../../../../storage/embedded/storedItems.ts';
+import { StoreError } from '../../../../../storage/errors.ts';
 import { withPages } from '../../../../../storage/tokens.ts';
 import { counter } from '../../../../support/durable/counter.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../../support/durable/deployment.ts';
@@ -23,13 +25,15 @@ const collect = async (items: AsyncIterable<StoredItem>): Promise<StoredItem[]> 
   return list;
 };
 
-const startCounter = async (kind: StorageKind) => {
+const startCounter = async (kind: StorageKind, definition = counter) => {
   const { start, settle, connect, clock } = createDeployment(kind);
-  let process = await start([keyed(counter)]);
-  const request = (id: number) => process.system.actor(counter, 'a').request({ type: 'add', by: 1 }, { id: `${id}` });
+  let process = await start([keyed(definition)]);
+  const request = (id: number) =>
+    process.system.actor(definition, 'a').request({ type: 'add', by: 1 }, { id: `${id}` });
   return {
     settle,
     clock,
+    connect,
     request,
     process: () => process,
     /** The reply to a first attempt equals its id, as long as no request has been handled twice. */
@@ -38,7 +42,7 @@ const startCounter = async (kind: StorageKind) => {
     items: () => (kind === 'a broker' ? readSharedItems(connect(), 'local', clock) : readLocalItems(process.store)),
     crash: async () => {
       process.kill();
-      process = await start([keyed(counter)]);
+      process = await start([keyed(definition)]);
     },
   };
 };
@@ -59,7 +63,7 @@ test('a table that is reloaded from its pages equals one that stayed in memory',
     table.flushLongTails(pages);
     const stored = table.toPaged();
     table = new RequestTable();
-    expect(table.loadPages(stored, (slot) => pages.get(slot))).toBe(true);
+    expect(table.loadPages(stored, (slot) => pages.get(slot))).toBeUndefined();
     const [actual, expected] = [table, reference].map((source) =>
       Buffer.concat(Object.values(source.toInline()).flat()).toString('hex'),
     );
@@ -128,18 +132,77 @@ describe.each(storageKinds)('on %s', { tags: 'slow' }, (kind) => {
   });
 });
 
-test('a damaged page is reported, and the pages of a damaged record are deleted with it', {
-  tags: 'slow',
-}, async () => {
-  const { counts, crash, process, settle, items } = await startCounter('a local store');
-  await counts(range(1, 400));
-  process().store.put('pg.counter.=p0a', new Uint8Array(9));
+describe('damage', { tags: 'slow' }, () => {
+  const idPageKey = 'pg.counter.=p0a';
+  const startDamaged = async (key: string, definition = counter) => {
+    const testbed = await startCounter('a local store', definition);
+    await testbed.counts(range(1, 100));
+    testbed.process().store.put(key, new Uint8Array(9));
+    await testbed.crash();
+    return testbed;
+  };
+
+  test.each(['damaged', 'missing', 'unreadable'])(
+    'if a page of ids is %s, no retry is handled again',
+    async (fault) => {
+      const { request, process, settle, items } = await startDamaged(idPageKey);
+      const { store, system, logged } = process();
+      if (fault === 'missing') store.delete(idPageKey);
+      expect(await collect(withInlinePages(items()))).toMatchObject([
+        { damage: expect.stringContaining('request ids') },
+      ]);
+      const actor = system.actor(counter, 'a');
+      await settle(actor.send({ type: 'add', by: 1 }));
+      if (fault === 'unreadable') {
+        const get = vi.spyOn(LocalPartition.prototype, 'get');
+        get.mockRejectedValue(new StoreError('STORE_UNREADABLE', 'app.db', 'damaged'));
+        onTestFinished(() => get.mockRestore());
+      }
+      for (const id of [1, 2]) expect(await settle(request(id))).toMatchObject({ reason: 'unreadable' });
+      expect((await settle(actor.request({ type: 'add', by: 1 }))).reply).toEqual({ count: 102 });
+      expect(logged('state_waits')).toHaveLength(1);
+    },
+  );
+
+  test("with `unreadable: 'restart'`, the actor continues without the lost ids", async () => {
+    const durable = { ...counter.durable, version: 1, unreadable: 'restart' } as const;
+    const { counts, process } = await startDamaged(idPageKey, { ...counter, durable });
+    expect(await counts([101])).toEqual([101]);
+    expect(process().logged('store_entry_damaged')).toHaveLength(1);
+  });
+
+  test('a damaged page of replies loses only those replies', async () => {
+    const { counts } = await startDamaged('pg.counter.=p4a');
+    await expect(counts([1])).rejects.toMatchObject({ code: 'REPLY_EXPIRED' });
+    expect(await counts([101])).toEqual([101]);
+  });
+
+  test('a backup of an actor with lost ids accepts requests again', async () => {
+    const { counts, process, items } = await startDamaged(idPageKey);
+    const [{ data }] = (await collect(withInlinePages(items()))) as [StoredItem];
+    process().store.put('keyed.counter.a', data);
+    expect(await counts([101])).toEqual([101]);
+  });
+
+  test.each(['keyed.counter.a', idPageKey])('`forget` deletes all pages although %s is damaged', async (key) => {
+    const { process, settle } = await startDamaged(key);
+    await settle(process().system.forget(counter, 'a'));
+    expect(process().store.keys('pg.')).toEqual([]);
+  });
+});
+
+test('a restore deletes the pages of the record that it replaces', { tags: 'slow' }, async () => {
+  const { counts, crash, process, settle, items, connect, clock } = await startCounter('a broker');
+  await counts(range(1, 100));
+  await process().stop();
+  const backup = await settle(collect(withInlinePages(items())));
+  const settings = { place: 'nats://memory', broker: connect(), clock: clock.clockOf(), random: createSeededRandom(9) };
+  async function* readBackup(): AsyncGenerator<StoredItem> {
+    yield* backup;
+  }
+  await settle(restoreItems(readBackup, { ...settings, replaces: true }));
+  const [item] = await settle(collect(items()));
+  expect(range(0, 9).filter((slot) => item?.readPage?.(slot) !== undefined)).toEqual([]);
   await crash();
-  expect(await collect(withInlinePages(items()))).toMatchObject([{ damage: expect.stringContaining('request ids') }]);
-  expect(await counts([373])).toEqual([373]);
-  expect(process().logged('store_entry_damaged')).toHaveLength(1);
-  process().store.put('keyed.counter.a', new Uint8Array(9));
-  await crash();
-  await settle(process().system.forget(counter, 'a'));
-  expect(process().store.keys('pg.')).toEqual([]);
+  expect(await counts([1, 101])).toEqual([1, 101]);
 });
