@@ -22,6 +22,7 @@ export const readVerifierState = (world: NodeActorWorld, request: VerifierStateR
   const entries = revocationsHash === request.revocationsHash ? [] : revocationSet.entries(epoch);
   const remainingEntries = entries.filter(([matId]) => matId > (request.after ?? ''));
   return {
+    request,
     validator: identity.name,
     nowMs: clusterNow(world),
     genesisMs: config.genesisMs,

@@ -8,21 +8,25 @@
 import { z } from 'zod';
 import { fromHex } from '../bytes.ts';
 import { epochNumber, hex, nodeName, publicQuery, type VerbSpec } from '../declaration.ts';
+import { IsochronError } from '../errors.ts';
 import { epochAt, epochsAround } from '../time/epochs.ts';
 import { decodeMat, hasClusterPrefix, type MatReason, Revocations, validateMat } from './mats.ts';
 
 /** Maximum number of revocations per reply, which is about a third of the default NATS message limit. */
 export const revocationsPerReplyMax = 5_000;
 
+const requestSchema = z.object({
+  revocationsHash: hex(32)
+    .optional()
+    .describe('The hash from an earlier reply. If it is unchanged, no revocations are listed.'),
+  after: hex(16).optional().describe('Lists only the revocations whose ID sorts after this one.'),
+});
+
 export const verifierStateVerb = {
   summary: 'Returns the keys, time and revocations that are needed to verify tokens offline.',
-  request: z.object({
-    revocationsHash: hex(32)
-      .optional()
-      .describe('The hash from an earlier reply. If it is unchanged, no revocations are listed.'),
-    after: hex(16).optional().describe('Lists only the revocations whose ID sorts after this one.'),
-  }),
+  request: requestSchema,
   reply: z.object({
+    request: requestSchema.describe('The request, which determines the revocations that are omitted.'),
     validator: nodeName.describe('The validator that replied, from which any further pages must be requested.'),
     nowMs: z.number().describe('Cluster time, Unix ms.'),
     genesisMs: z.number().describe('The start of epoch 0, Unix ms.'),
@@ -77,17 +81,17 @@ export class VerifierStateReplica {
 
   /**
    * Fetches the current state, and returns whether the revocations changed. Calls must not overlap.
-   * @throws the errors of `fetchPage`, in which case the copy is unchanged
+   * @throws REPLY_INVALID or the errors of `fetchPage`, in which case the copy is unchanged
    */
   async refresh(): Promise<boolean> {
-    const { clock, fetchPage } = this.#options;
+    const { clock } = this.#options;
     const sentAtMs = clock.elapsed();
     const sentAtWallMs = clock.now();
-    const reply = await fetchPage('any', { revocationsHash: this.#latest?.reply.revocationsHash });
+    const reply = await this.#fetchPage('any', { revocationsHash: this.#latest?.reply.revocationsHash });
     const timedReply = { reply, sentAtMs, sentAtWallMs, roundTripMs: clock.elapsed() - sentAtMs };
     const entries = [...reply.revocations];
     for (let page = reply; page.more; ) {
-      page = await fetchPage(reply.validator, { after: entries.at(-1)?.matId });
+      page = await this.#fetchPage(reply.validator, { after: entries.at(-1)?.matId });
       entries.push(...page.revocations);
     }
 
@@ -143,6 +147,17 @@ export class VerifierStateReplica {
       isRevoked: (mat) => this.#revocations?.covers(mat) === true,
       isStale: this.isStale,
     });
+  }
+
+  /**
+   * Clients that share a key also share an inbox prefix, so one of them can have its own reply sent to another. Such a
+   * reply may omit revocations that this copy lacks.
+   */
+  async #fetchPage(to: string, request: VerifierStateRequest): Promise<VerifierStateReply> {
+    const reply = await this.#options.fetchPage(to, request);
+    if (reply.request.revocationsHash === request.revocationsHash && reply.request.after === request.after)
+      return reply;
+    throw new IsochronError('REPLY_INVALID', 502, `${reply.validator} replied to a different mat.state request`);
   }
 
   #ageOf({ sentAtMs, sentAtWallMs }: TimedReply): number {

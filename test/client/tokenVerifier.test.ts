@@ -6,7 +6,7 @@ import { newToken } from '../../actors/tokens/signing.ts';
 import { readVerifierState } from '../../actors/tokens/verifierState.ts';
 import { verifyToken } from '../../actors/tokens/verify.ts';
 import { openTokenVerifier } from '../../client/tokenVerifier.ts';
-import { fromHex, toBase64 } from '../../protocol/bytes.ts';
+import { fromHex, toBase64, toHex } from '../../protocol/bytes.ts';
 import { createSigner } from '../../protocol/crypto.ts';
 import type { MatFields } from '../../protocol/messages.ts';
 import { cutoffId } from '../../protocol/tokens/mats.ts';
@@ -24,8 +24,10 @@ const setUp = async (maxAgeMs?: number) => {
   node.setMembers({ groupKey: groupSigner.publicKey });
   updateGroupKeys(world);
   const bus = node.connect('validator-2');
-  const source = { world };
-  bus.answer('mat.state', ({ payload }) => readVerifierState(source.world, payload as VerifierStateRequest));
+  const source = { world, requestOverrides: {} };
+  bus.answer('mat.state', ({ payload }) =>
+    readVerifierState(source.world, { ...(payload as VerifierStateRequest), ...source.requestOverrides }),
+  );
   bus.setReady(true);
   const opening = openTokenVerifier(node.connect('device-1'), clock, maxAgeMs);
   const verifier = await settled<Awaited<typeof opening>>(node, opening);
@@ -73,6 +75,19 @@ test('a broadcast revocation applies before the next poll, and a lagging validat
 test('the revocation of a pseudonym applies even if its broadcast is lost', async () => {
   const { clock, fields, revoke, sign, verifier } = await setUp();
   revoke(fromHex(cutoffId(fields.devicePseudonym, fields.issuedAtMs + 1)));
+  await clock.advance(1_000);
+  expect(verifier.verify(sign()).reason).toBe('revoked');
+});
+
+test.each(['after', 'revocationsHash'] as const)('a reply for another `%s` hides no revocation', async (field) => {
+  const { clock, fields, revoke, sign, source, verifier } = await setUp();
+  revoke(fields.matId);
+  const { revocationsHash } = readVerifierState(source.world, {});
+  const otherRequest = { after: toHex(fields.matId), revocationsHash };
+  source.requestOverrides = { [field]: otherRequest[field] };
+  await clock.advance(3_000);
+  expect(verifier.verify(sign()).reason).toBe('stale_view');
+  source.requestOverrides = {};
   await clock.advance(1_000);
   expect(verifier.verify(sign()).reason).toBe('revoked');
 });
