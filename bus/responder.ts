@@ -53,10 +53,13 @@ import {
 
 /**
  * Maximum number of requests in progress. A higher limit would only waste memory, because callers time out within
- * seconds.
+ * seconds. Built-in and application-defined verbs are counted separately, so that an application's hanging handlers
+ * cannot block keys, tokens or the command that would restart them.
  */
 export const requestsInFlightMax = 1_024;
 const nsPerMs = 1_000_000;
+
+type VerbKind = 'builtIn' | 'application';
 
 interface ServedVerb extends Readonly<Record<VerbRoute, Endpoint | undefined>> {
   readonly verb: string;
@@ -102,7 +105,7 @@ export class Responder {
   #unsubscribeAny: Unsubscribe | undefined;
   /** The only verbs that are currently served, or undefined for all. */
   #allowedVerbs: ReadonlySet<string> | undefined;
-  #inFlight = 0;
+  readonly #inFlight: Record<VerbKind, number> = { builtIn: 0, application: 0 };
   /** The reply subjects of the requests in progress that may be hedged. */
   readonly #hedgeableReplies = new Set<string>();
   #onIdle: (() => void)[] = [];
@@ -171,8 +174,12 @@ export class Responder {
 
   /** Resolves when all requests in progress have been replied to. */
   idle(): Promise<void> {
-    if (this.#inFlight === 0) return Promise.resolve();
+    if (this.#isIdle()) return Promise.resolve();
     return new Promise((resolve) => this.#onIdle.push(resolve));
+  }
+
+  #isIdle(): boolean {
+    return this.#inFlight.builtIn === 0 && this.#inFlight.application === 0;
   }
 
   /** Subscribes when the first verb is served. */
@@ -223,7 +230,8 @@ export class Responder {
   #invoke(served: ServedVerb, context: ReplyContext, from: string, frame: Frame): void {
     const { endpoint, format, traceparent } = context;
     const payload = checkRequest(served.spec, decodeFrame(frame, format));
-    if (this.#inFlight >= requestsInFlightMax) throw busyError();
+    const kind = served.spec === undefined ? 'application' : 'builtIn';
+    if (this.#inFlight[kind] >= requestsInFlightMax) throw busyError();
     const timeoutMs = timeoutOf(frame.headers);
     const result = served.handler({
       from,
@@ -238,19 +246,19 @@ export class Responder {
       this.#succeed(context, result);
       return;
     }
-    this.#inFlight++;
+    this.#inFlight[kind]++;
     if (served.any !== undefined) this.#hedgeableReplies.add(context.reply);
     result.then(
-      (value) => this.#finish(context, () => this.#succeed(context, value)),
-      (error) => this.#finish(context, () => this.#fail(context, error)),
+      (value) => this.#finish(kind, context, () => this.#succeed(context, value)),
+      (error) => this.#finish(kind, context, () => this.#fail(context, error)),
     );
   }
 
-  #finish(context: ReplyContext, reply: () => void): void {
+  #finish(kind: VerbKind, context: ReplyContext, reply: () => void): void {
     this.#hedgeableReplies.delete(context.reply);
-    this.#inFlight--;
+    this.#inFlight[kind]--;
     reply();
-    if (this.#inFlight > 0) return;
+    if (!this.#isIdle()) return;
     for (const resolve of this.#onIdle.splice(0)) resolve();
   }
 

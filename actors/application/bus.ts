@@ -34,14 +34,22 @@ export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => S
         return deadline(clock, serviceTimeoutMs, call, { what: method });
       }
       checkVerbName(verb);
+      rejectCustomSubject(options?.subject);
       const isLocal = to === bus.node && verb.startsWith(applicationVerbPrefix);
       return isLocal ? askOwnActor(verb, request, options) : bus.ask(to, verb, request, options);
     },
     answer: (verb, handler, customSubject) => {
       checkVerbName(verb);
-      if (customSubject?.subject !== undefined)
-        throw new BusNameError('subject', customSubject.subject, 'no custom subject on a cluster node');
+      rejectCustomSubject(customSubject?.subject);
       return bus.answer(verb, handler, customSubject);
+    },
+    say: (topic, payload, options) => {
+      rejectCustomSubject(options?.subject);
+      bus.say(topic, payload, options);
+    },
+    hear: (topic, handler, customSubject) => {
+      rejectCustomSubject(customSubject?.subject);
+      return bus.hear(topic, handler, customSubject);
     },
   });
 };
@@ -50,6 +58,11 @@ export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => S
 const checkVerbName = (verb: string): void => {
   if (!Object.hasOwn(verbs, verb) && !verb.startsWith(applicationVerbPrefix))
     throw new BusNameError('verb', verb, `a name that starts with '${applicationVerbPrefix}' on a cluster node`);
+};
+
+/** The NATS permissions deny custom subjects, so a one-way message would be lost without an error. */
+const rejectCustomSubject = (subject: string | undefined): void => {
+  if (subject !== undefined) throw new BusNameError('subject', subject, 'no custom subject on a cluster node');
 };
 
 /** Encodes and decodes a payload, so that local and remote receivers get the same value. */

@@ -3,6 +3,7 @@ import { expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { askNode, type NodeChildren, nodeFacts } from '../../../actors/application/api.ts';
 import { builtInNames } from '../../../actors/application/supervisor.ts';
+import { requestsInFlightMax } from '../../../bus/responder.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import { defineActor, hears } from '../../../runtime/core/define.ts';
 import { flattenTree } from '../../../runtime/observability/health.ts';
@@ -79,6 +80,9 @@ test('actors call other nodes and their own in the same way, but only under the 
     });
   await expect(bus.ask('validator-1', 'shop.price')).rejects.toThrow("starts with 'app.'");
   expect(() => bus.answer('app.price', () => ({}), { subject: 'shop.price' })).toThrow('no custom subject');
+  expect(() => bus.say('app.changed', {}, { subject: 'shop.changed' })).toThrow('no custom subject');
+  expect(() => bus.hear('app.changed', () => {}, { subject: 'shop.changed' })).toThrow('no custom subject');
+  await expect(bus.ask('', 'app.price', {}, { subject: 'shop.price' })).rejects.toThrow('no custom subject');
 });
 
 test('every node reports the leader, its keys and revocations, even after an outage', { tags: 'slow' }, async () => {
@@ -118,6 +122,20 @@ test('a crash loop restarts neither a built-in actor nor a sibling', async () =>
   expect(restartedChildren.map(({ actor }) => actor)).toEqual(['failsToStart', 'failsSoon']);
   for (const { restarts } of restartedChildren) expect(restarts).toBeGreaterThan(6);
   expect(cluster.isSynchronized('validator-1')).toBe(true);
+});
+
+test('hanging handlers do not block the built-in RPC methods', { tags: 'slow' }, async () => {
+  const hangs = defineActor({
+    name: 'hangs',
+    machine: createMachine({}),
+    serves: ({ answer }) => [answer(defineVerb('app.hang'), () => new Promise(() => {}))],
+  });
+  const cluster = await running({ actors: () => [actor(hangs)], validators: 1 }, 3_000);
+  const bus = actorBus(cluster, 'device-1');
+  const callHandler = () => bus.ask('validator-1', 'app.hang', {}, { timeoutMs: 100 }).catch(({ code }) => code);
+  await settled(cluster, Promise.all(Array.from({ length: requestsInFlightMax }, callHandler)));
+  expect(await settled(cluster, callHandler())).toBe('BUSY');
+  expect(await ask(cluster, 'validator-1', 'epoch.get', {})).toMatchObject({ synchronized: true });
 });
 
 test('an escalation stops only the application', async () => {
