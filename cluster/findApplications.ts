@@ -6,6 +6,12 @@ import type { LocalApplications } from './localApplications.ts';
 
 const inspectionHint = 'to reach an application without NATS, start it with ISOCHRON_INSPECT=1';
 
+const selectsServer = ({ globals }: Caller): boolean => globals.dir !== undefined || globals.nats !== undefined;
+
+/** Whether a command may use applications after this error, because the user did not mean a particular cluster. */
+export const allowsApplications = (caller: Caller, error: ClusterUnavailableError): boolean =>
+  !selectsServer(caller) && !caller.env.ISOCHRON_DIR && !(error instanceof ClusterStoppedError);
+
 /**
  * Calls `onApplications` if `ISOCHRON_INSPECT` is set, or if `onServer` finds neither a cluster nor a server.
  * `--dir` and `--nats` always select `onServer`.
@@ -16,16 +22,14 @@ export const withServerOrApplications = async <T>(
   onServer: () => Promise<T>,
   onApplications: (applications: LocalApplications) => T | Promise<T>,
 ): Promise<T> => {
-  const { env, globals } = caller;
-  if (globals.dir !== undefined || globals.nats !== undefined) return onServer();
+  if (selectsServer(caller)) return onServer();
   const connect = async () => (await import('./localApplications.ts')).connectLocalApplications(caller);
-  const requestedApplications = isInspectionRequested(env) ? await connect() : undefined;
+  const requestedApplications = isInspectionRequested(caller.env) ? await connect() : undefined;
   if (requestedApplications !== undefined) return onApplications(requestedApplications);
   try {
     return await onServer();
   } catch (error) {
-    if (!(error instanceof ClusterUnavailableError) || error instanceof ClusterStoppedError || env.ISOCHRON_DIR)
-      throw error;
+    if (!(error instanceof ClusterUnavailableError) || !allowsApplications(caller, error)) throw error;
     let hint = inspectionHint;
     const applications = await connect().catch((failure: unknown) => {
       // The user may be looking for a cluster, so an unusable socket directory must not hide the first error.

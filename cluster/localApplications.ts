@@ -23,11 +23,13 @@ export interface LocalApplications {
 }
 
 /**
- * Connects to all inspectable applications until the command exits. Returns undefined if there are none.
+ * Connects to all inspectable applications until the command exits. If there are none, it returns undefined, or with
+ * `waitForFirst` waits until one starts or the command exits.
  * @throws UsageError if two applications have the same name; BusDeniedError if the socket directory is not private
  */
 export const connectLocalApplications = async (
   caller: Pick<Caller, 'clock' | 'env' | 'onExit'>,
+  { waitForFirst = false } = {},
 ): Promise<LocalApplications | undefined> => {
   const { clock, env } = caller;
   const hub = new MemoryHub({ clock });
@@ -56,8 +58,8 @@ export const connectLocalApplications = async (
     }
     return duplicates;
   };
-  const rescanUntilExit = async (): Promise<void> => {
-    for (;;) {
+  const rescanWhile = async (shouldContinue: () => boolean): Promise<void> => {
+    while (shouldContinue()) {
       await sleepUnlessAborted(clock, rescanIntervalMs, exit.signal);
       if (exit.signal.aborted) return;
       await scan();
@@ -69,7 +71,8 @@ export const connectLocalApplications = async (
     throw new UsageError(
       `the processes ${links.get(duplicate.name)?.pid} and ${duplicate.pid} are both named '${duplicate.name}'; stop one, or set ISOCHRON_INSPECT to the absolute path of a separate directory for one of them and for this command`,
     );
+  if (waitForFirst) await rescanWhile(() => links.size === 0);
   if (links.size === 0) return undefined;
-  rescanUntilExit().catch((error: unknown) => process.emitWarning(messageOf(error)));
+  rescanWhile(() => true).catch((error: unknown) => process.emitWarning(messageOf(error)));
   return { hub, names: [...links.keys()].sort() };
 };

@@ -139,8 +139,8 @@ interface WebUiOptions {
     | undefined;
   /** A plain NATS server whose applications are shown instead of a cluster. */
   readonly server?: ServerLogin;
-  /** The in-memory bus of the applications without NATS, which are shown instead of a cluster. */
-  readonly localHub?: MemoryHub;
+  /** Returns the in-memory bus of the applications without NATS, once there is one. It is shown instead of a cluster. */
+  readonly getLocalHub?: () => MemoryHub | undefined;
   /** The hub for inspected applications. */
   readonly programs: ProgramHub;
   /** The request handler for synced folders, if any are shown. */
@@ -229,11 +229,11 @@ const createHistoryRoutes = (history: ClusterHistory): readonly Route[] => {
   ];
 };
 
-const describeServer = ({ cluster, folders, localHub, server }: WebUiOptions): object => ({
+const describeServer = ({ cluster, folders, getLocalHub, server }: WebUiOptions): object => ({
   version,
   cluster: cluster?.name ?? null,
   systemKey: cluster?.systemKey ?? null,
-  server: localHub ? 'this machine' : server && checkServers(server).servers.join(', '),
+  server: getLocalHub?.() ? 'this machine' : server && checkServers(server).servers.join(', '),
   inboxPrefix: server?.inboxPrefix,
   hasFolders: folders !== undefined,
 });
@@ -241,7 +241,7 @@ const describeServer = ({ cluster, folders, localHub, server }: WebUiOptions): o
 // ── WebSocket proxy ─────────────────────────────────────────────────────────
 
 const handleUpgrade = async (
-  { cluster, clock, localHub, server }: WebUiOptions,
+  { cluster, clock, getLocalHub, server }: WebUiOptions,
   request: IncomingMessage,
   socket: Socket,
 ): Promise<void> => {
@@ -251,6 +251,7 @@ const handleUpgrade = async (
   // The bridge requires no key, so it is restricted to the user who runs this server.
   if (isAllowed && server !== undefined && (await isOwnUser(socket)))
     return bridgeWebSocket(request, socket, server, clock);
+  const localHub = getLocalHub?.();
   if (isAllowed && localHub !== undefined && (await isOwnUser(socket))) return bridgeToHub(request, socket, localHub);
   socket.end('HTTP/1.1 403 Forbidden\r\nConnection: close\r\nContent-Length: 0\r\n\r\n');
 };

@@ -8,6 +8,7 @@ import { socketDirectory } from '../../bus/local/sockets.ts';
 import { actor, type CreateSystemOptions, createSystem, defineActor, keyed } from '../../index.ts';
 import { createCli } from '../support/cli.ts';
 import { captureWarnings } from '../support/runtime/warnings.ts';
+import { until } from '../support/until.ts';
 import { openBrowser } from '../support/web/browser.ts';
 
 const machine = createMachine({ initial: 'placed', states: { placed: { on: { pay: 'paid' } }, paid: {} } });
@@ -99,6 +100,15 @@ test('the socket of a killed application is removed', { tags: 'slow' }, async ()
   expect(readdirSync(directory)).toEqual([expect.stringContaining(`.${pid}.`)]);
   await startShop();
   expect(readdirSync(directory)).toEqual([expect.stringContaining(`.${process.pid}.`)]);
+});
+
+test('the web UI finds an application that starts after it', { tags: 'slow' }, async () => {
+  const { cli } = setUp();
+  const { console: url } = await cli.start(['viz', '--port', '0', '--json']).line('console');
+  const fetchServer = async () => ((await (await fetch(`${url}about`)).json()) as { server?: string }).server;
+  expect(await fetchServer()).toBeUndefined();
+  await startShop();
+  expect(await until('the web UI to find the application', fetchServer)).toBe('this machine');
 });
 
 test('the web UI shows a live statechart, even after the application restarts', { tags: 'slow' }, async () => {

@@ -37,7 +37,7 @@ const tabs: readonly { readonly view: PageView; readonly title: string }[] = [
   { view: 'programs', title: 'Applications' },
 ];
 
-/** For synced folders, the Applications tab is added only while an application is reporting. */
+/** For synced folders and servers, the Applications tab is added only while an application is reporting. */
 const folderTabs: typeof tabs = [
   { view: 'folders', title: 'Folders' },
   { view: 'conflicts', title: 'Conflicts' },
@@ -47,7 +47,7 @@ const programTabs: typeof tabs = [{ view: 'programs', title: 'Applications' }];
 const serverTabs: typeof tabs = [{ view: 'actors', title: 'Actors' }];
 const shownTabs = $derived.by(() => {
   if (session.about?.cluster !== null) return tabs;
-  if (session.about.server !== undefined) return serverTabs;
+  if (session.about.server !== undefined) return programs.isEmpty ? serverTabs : [...serverTabs, ...programTabs];
   if (!session.about.hasFolders) return programTabs;
   return programs.isEmpty ? folderTabs : [...folderTabs, ...programTabs];
 });

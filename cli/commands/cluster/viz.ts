@@ -8,11 +8,12 @@ import type { MemoryHub } from '../../../bus/memory.ts';
 import type { ServerLogin } from '../../../bus/nats/credentials.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { listApplications, tryFindCluster } from '../../../cluster/connect.ts';
-import { ClusterUnavailableError, UsageError } from '../../../cluster/errors.ts';
+import { ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
 import { clusterPaths, readClusterFiles, readNkey } from '../../../cluster/files/clusterFiles.ts';
 import { withFileErrors } from '../../../cluster/files/read.ts';
-import { withServerOrApplications } from '../../../cluster/findApplications.ts';
+import { allowsApplications, withServerOrApplications } from '../../../cluster/findApplications.ts';
 import { type FoundCluster, NoClusterError } from '../../../cluster/findCluster.ts';
+import { connectLocalApplications } from '../../../cluster/localApplications.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { simulateMachine } from '../../../cluster/webUi/play.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
@@ -71,13 +72,34 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
     return await withServerOrApplications(
       context,
       () => showOverNats(context, access),
-      async ({ hub }) => printAndWait(context, await serveStandalone(context, { localHub: hub }, access)),
+      async ({ hub }) => printAndWait(context, await serveStandalone(context, { getLocalHub: () => hub }, access)),
     );
   } catch (error) {
     if (as === 'operator' || !(error instanceof ClusterUnavailableError)) throw error;
     context.output.message(error.message);
-    return printAndWait(context, await serveApplications(context, { port }));
+    const page = allowsApplications(context, error)
+      ? await serveBeforeApplications(context, port)
+      : await serveApplications(context, { port });
+    return printAndWait(context, page);
   }
+};
+
+/** Serves the applications that report to the web UI, and adds the supervised ones when the first of them starts. */
+const serveBeforeApplications = async (context: Context, port: number | undefined): Promise<string> => {
+  const { clock, env, onExit, output } = context;
+  let hub: MemoryHub | undefined;
+  const programs = createProgramHub({ clock, runs: createRunStore(env) });
+  const { url, close } = await serveConsole({ clock, cluster: undefined, getLocalHub: () => hub, programs, port });
+  onExit(close);
+  connectLocalApplications(context, { waitForFirst: true }).then(
+    (applications) => {
+      if (applications === undefined) return;
+      hub = applications.hub;
+      output.message(`The application '${applications.names[0]}' has started. Open ${url}/#viewer= in a new tab.`);
+    },
+    (error: unknown) => output.message(messageOf(error)),
+  );
+  return `${url}/`;
 };
 
 const showOverNats = async (context: Context, { as, port }: AccessOptions): Promise<ExitCode | undefined> => {
@@ -131,7 +153,7 @@ const serveApplications = async (context: Context, { file, name, input, port }: 
 /** Serves the web UI for applications without a cluster, which are on a NATS server or behind local sockets. */
 const serveStandalone = async (
   { clock, env, onExit }: Context,
-  source: { readonly server: ServerLogin } | { readonly localHub: MemoryHub },
+  source: { readonly server: ServerLogin } | { readonly getLocalHub: () => MemoryHub },
   { as, port }: AccessOptions,
 ): Promise<string> => {
   const programs = createProgramHub({ clock, runs: createRunStore(env) });
