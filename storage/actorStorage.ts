@@ -9,6 +9,10 @@ import type { FailureReporter } from './retry.ts';
 /** Receives what operators need to know about storage. */
 export interface StorageObserver extends FailureReporter {
   ownershipChanged(change: 'acquired' | 'released' | 'lost' | 'paused' | 'resumed', partition: string): void;
+  /** Some processes own nothing, because there are more of them than shards. */
+  tooFewShards?(shards: number, processes: number): void;
+  /** The option `shards` has no effect, because the definition was created with another count. */
+  shardCountDiffers?(stored: number, configured: number): void;
 }
 
 /** Tells which processes are alive. A restarted process has a new id. */
@@ -24,6 +28,7 @@ export interface Liveness {
  * paused former owner sends late.
  */
 export interface FencingToken {
+  /** The name of the partition or lease. */
   readonly of: string;
   readonly number: number;
   /** Raises the number above the given one, if this process still owns the partition. */
@@ -54,6 +59,8 @@ export interface Ownership extends Liveness {
 /** For this long after a crash, the first event of each actor is a suspect. Senders retry sooner than that. */
 export const crashWindowMs = 30_000;
 
+export const dueScanIntervalMs = 30_000;
+
 export interface StoredRecord {
   readonly data: Uint8Array;
   /** How far the writer's clock was ahead of this partition's clock, in milliseconds. */
@@ -67,10 +74,15 @@ export interface CommitWaiter {
   readonly onSent: (name: string) => void;
 }
 
+/** The new content of an actor's pages by slot (0 to 9), or undefined to delete a page. */
+export type PageChanges = ReadonlyMap<number, Uint8Array | undefined>;
+
 export interface RecordChange {
   readonly token: string;
   /** The new record, or undefined to delete it. */
   readonly data: Uint8Array | undefined;
+  /** They are stored atomically with the record. A deleted record has only deleted pages. */
+  readonly pages?: PageChanges | undefined;
   /** When the actor must be activated, in Unix milliseconds. */
   readonly dueMs: number | undefined;
   /** Whether earlier versions of the record must be erased from disk. This is expensive. */
@@ -82,8 +94,17 @@ export interface RecordChange {
 export interface Partition extends Ownership {
   /** Whether a process with another version of the definition may own the records next. */
   readonly isShared: boolean;
+  /** How many of a definition's hash slots a shard holds. */
+  readonly hashSlotCount?: number;
   /** Whether the previous owner is silent but still connected, so that its tasks may still be running. */
   readonly mayRunElsewhere: boolean;
+  /**
+   * Whether a commit may write pages: data beside a record that changes less often, and that `get` reads by its
+   * `pageToken`. Releases up to 0.5 would overlook pages, so they must be unable to open storage that has any.
+   */
+  readonly hasPages?: boolean;
+  /** Whether `dueTimes` has left out distant times, and must be called again after `dueScanIntervalMs`. */
+  readonly hasLaterDueTimes?: boolean;
   /**
    * Returns a promise to wait for before state is served from memory, unless ownership was proven a moment ago. It
    * rejects if another process owns the records.
@@ -154,10 +175,17 @@ export type StandIn =
 
 export type SharedStandIn = Extract<StandIn, { kind: 'shared' }>;
 
+/** Remembers across restarts that no finished actor outlives `JoinOptions.keepMs`, which saves a scan of all records. */
+export interface AppliedRetention {
+  readonly isApplied: boolean;
+  markApplied(): void;
+}
+
 /** Decides which process owns which partition, and carries requests to the owner. */
 export interface Placement extends Liveness, PartitionOwner {
   readonly records: RecordSource;
   readonly standIn: StandIn | undefined;
+  readonly retention?: AppliedRetention;
   /** Returns the name of a record's partition, even if another process owns it. */
   partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */
@@ -208,6 +236,8 @@ export interface JoinOptions {
   readonly ownsPartitions: boolean;
   /** The version of the definition in this process. */
   readonly version: number;
+  /** How long this process retains finished actors. */
+  readonly keepMs?: number | undefined;
   readonly listener: PlacementListener;
 }
 
@@ -230,6 +260,10 @@ export interface StoredItem {
   readonly name: string;
   readonly data: Uint8Array;
   readonly dueMs?: number | undefined;
+  /** Reads one of the record's pages. A backup has none, because `withInlinePages` folds them into the record. */
+  readonly readPage?: (slot: number) => Uint8Array | undefined;
+  /** Describes the part of the actor that could not be read. */
+  readonly damage?: string;
 }
 
 /** The CBOR content of a `singleton` item. */

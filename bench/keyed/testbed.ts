@@ -1,18 +1,20 @@
 /** Starts the servers and processes of a trial. All of them listen on loopback only, and exit with the trial. */
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { Agent, request } from 'node:http';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
+import { jetstreamManager } from '@nats-io/jetstream';
 import { startNatsServer } from '../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
+import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { BenchError, findPeers } from '../report.ts';
 
 const retryLimitMs = 60_000;
@@ -89,6 +91,34 @@ export const watch = (name: string, child: ChildProcess): ChildProcess => {
 export const startProcess = (directory: string, command: string, args: readonly string[]): ChildProcess =>
   watch(command, spawn(command, args, { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] }));
 
+/** Starts a cluster whose servers sync every write. Returns the URL of one, once all of them can hold a stream. */
+export const startNatsCluster = async (directory: string, size: number): Promise<string> => {
+  const ports = await pickPorts(2 * size);
+  const routes = ports.slice(size).map((port) => `nats://127.0.0.1:${port}`);
+  for (let index = 0; index < size; index++) {
+    const name = `server-${index}`;
+    const config = `
+      server_name: ${name}
+      listen: "127.0.0.1:${ports[index]}"
+      jetstream { store_dir: ${JSON.stringify(join(directory, name))}, sync_interval: always }
+      cluster { name: bench, listen: "127.0.0.1:${ports[size + index]}", routes: ${JSON.stringify(routes)} }`;
+    writeFileSync(join(directory, `${name}.conf`), config);
+    startProcess(directory, findNatsServer(), ['--config', `${name}.conf`]);
+  }
+  const url = `nats://127.0.0.1:${ports[0]}`;
+  const createProbeStream = async (): Promise<void> => {
+    const connection = await connectJetStream({ servers: url, node: 'probe' });
+    try {
+      const { streams } = await jetstreamManager(connection);
+      await streams.add({ name: 'probe', num_replicas: size });
+    } finally {
+      await connection.close();
+    }
+  };
+  await retry('the NATS cluster to start', createProbeStream, 250);
+  return url;
+};
+
 /** Kills a process with SIGKILL, and waits until it has exited. */
 export const kill = async (child: ChildProcess): Promise<void> => {
   const exited = once(child, 'exit');
@@ -100,7 +130,7 @@ export const kill = async (child: ChildProcess): Promise<void> => {
  * Repeats `attempt` until it neither throws nor returns false.
  * @throws BenchError after a minute, with the last error
  */
-export const retry = async (what: string, attempt: () => unknown, everyMs = 20): Promise<void> => {
+export const retry = async (description: string, attempt: () => unknown, everyMs = 20): Promise<void> => {
   const endMs = performance.now() + retryLimitMs;
   let lastError = '';
   while (performance.now() < endMs) {
@@ -111,7 +141,7 @@ export const retry = async (what: string, attempt: () => unknown, everyMs = 20):
     }
     await sleep(everyMs);
   }
-  throw new BenchError(`timed out after a minute waiting for ${what}${lastError}`);
+  throw new BenchError(`timed out after a minute waiting for ${description}${lastError}`);
 };
 
 /** Returns a JSON client for a local port. It uses `node:http`, because `fetch` would charge the rivals more CPU time. */
@@ -125,7 +155,8 @@ export const httpClient = (port: number) => {
         const chunks: Buffer[] = [];
         reply.on('data', (chunk: Buffer) => chunks.push(chunk)).once('error', reject);
         reply.once('end', () => {
-          const [status, text] = [reply.statusCode ?? 0, Buffer.concat(chunks).toString()];
+          const status = reply.statusCode ?? 0;
+          const text = Buffer.concat(chunks).toString();
           if (status >= 200 && status < 300) resolve(JSON.parse(text));
           else reject(new BenchError(`POST ${path} returned status ${status}: ${text}`));
         });

@@ -12,14 +12,13 @@ import type { ActorsByKey } from '../core/keyedActors.ts';
 import type { MailboxOptions } from '../core/mailbox.ts';
 import { isInWatchedDispatch } from '../core/watchedDispatch.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
-import { type Backoff, backoffDelayMs, describeExit, type ExitReason } from '../supervisor/model.ts';
+import { type Backoff, backoffDelayMs, type ExitReason } from '../supervisor/model.ts';
 import { type ProgramContext, startProgram, type Unit, type UnitHooks, type UnitView } from '../supervisor/tree.ts';
-import type { RuntimeWorld } from '../world/runtimeWorld.ts';
-import type { Counter, Histogram } from '../world/world.ts';
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';
 import type { PoolStatus } from './job.ts';
+import { JobMeters } from './jobMeters.ts';
 import {
   AbortListeners,
   PoolStoppedError,
@@ -43,6 +42,7 @@ interface PoolOptions extends Omit<WorkerOptions, 'site'> {
   /** The backoff for retrying a job, and for restarting a worker that failed without a job. */
   readonly backoff: Backoff;
   readonly keepMs: number | undefined;
+  readonly shards?: number | undefined;
 }
 
 /** In the phase `ending`, the pool accepts no more jobs, but running jobs may finish. */
@@ -53,7 +53,7 @@ type PoolState =
 export class JobPool implements Unit, WorkerHooks {
   readonly id: string;
   readonly #options: PoolOptions;
-  readonly #site: ProgramContext;
+  readonly #context: ProgramContext;
   readonly #hooks: UnitHooks;
   readonly #queue: TaskQueue;
   readonly #workers: readonly Worker[];
@@ -71,7 +71,7 @@ export class JobPool implements Unit, WorkerHooks {
   constructor(options: PoolOptions, site: ProgramContext, hooks: UnitHooks) {
     this.id = site.id;
     this.#options = options;
-    this.#site = site;
+    this.#context = site;
     this.#hooks = hooks;
     this.#queue = new TaskQueue(options.queue);
     this.#meters = new JobMeters(site.world, options.job.name, () => this.status());
@@ -81,7 +81,7 @@ export class JobPool implements Unit, WorkerHooks {
   }
 
   get clock(): Clock {
-    return this.#site.world.clock;
+    return this.#context.world.clock;
   }
 
   get byKey(): ActorsByKey | undefined {
@@ -105,9 +105,9 @@ export class JobPool implements Unit, WorkerHooks {
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
     return startProgram(
-      defineDurableJobs(name, keepMs, { run, running: this.runningDurable, actors }),
+      defineDurableJobs(name, { keepMs, shards: this.#options.shards }, { run, running: this.runningDurable, actors }),
       hooks,
-      this.#site,
+      this.#context,
     );
   }
 
@@ -128,31 +128,32 @@ export class JobPool implements Unit, WorkerHooks {
 
   status(): PoolStatus {
     const workers = this.#workers.map(({ id, isUp, task, incarnation, pid }) => {
-      const state = task !== undefined ? ('busy' as const) : isUp ? ('idle' as const) : ('starting' as const);
+      const stateWithoutTask = isUp ? ('idle' as const) : ('starting' as const);
+      const state = task === undefined ? stateWithoutTask : ('busy' as const);
       return { id, state, incarnation, pid };
     });
-    const retrying = [...this.#backoffs.values()].filter((task) => task !== undefined).length;
+    const retryCount = [...this.#backoffs.values()].filter((task) => task !== undefined).length;
     const running = workers.filter(({ state }) => state === 'busy').length;
-    return { waiting: this.#queue.size + retrying, running, ...this.#meters.counts, workers };
+    return { waiting: this.#queue.size + retryCount, running, ...this.#meters.counts, workers };
   }
 
   run(input: unknown, { signal, withinMs, onProgress, begins, isDurable = false }: TaskOptions): Promise<unknown> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (!this.#isOpen) return Promise.reject(new PoolStoppedError(this.id, this.#state.exit));
-    const { clock } = this.#site.world;
+    const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
       const sinceMs = clock.elapsed();
       const settled = (outcome: TaskOutcome): void => this.#meters.settled(outcome, clock.elapsed() - sinceMs);
       const task = new Task(++this.#callCount, input, { resolve, reject, settled, onProgress, begins });
-      task.trace = this.#site.world.tracing?.here();
+      task.trace = this.#context.world.tracing?.here();
       if (signal !== undefined) task.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(task, reason)));
       if (withinMs !== undefined) {
-        const late = (): void => this.#cancel(task, new DeadlineError(`a job of ${this.id}`, withinMs));
-        const timer = clock.after(withinMs, late);
+        const onTimeout = (): void => this.#cancel(task, new DeadlineError(`a job of ${this.id}`, withinMs));
+        const timer = clock.after(withinMs, onTimeout);
         task.onEnd(() => clock.cancel(timer));
       }
-      const refused = this.#queue.put(task, isDurable);
-      refused?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
+      const refusedTask = this.#queue.put(task, isDurable);
+      refusedTask?.fail(new QueueFullError(this.id, this.#options.queue.capacity), 'refused');
       this.#assignTasks();
     });
   }
@@ -204,14 +205,14 @@ export class JobPool implements Unit, WorkerHooks {
     const hadBegun = task.state === 'running';
     this.#queue.remove(task);
     task.fail(reason, 'given up');
-    const worker = this.#workers.find((one) => one.task === task);
+    const worker = this.#workers.find((candidate) => candidate.task === task);
     if (worker === undefined) return;
     if (!hadBegun) {
       this.#releaseWorker(worker);
       return;
     }
     worker.send({ type: 'abort', call: task.call });
-    this.#site.world.clock.after(abortGraceMs, () => {
+    this.#context.world.clock.after(abortGraceMs, () => {
       if (worker.task === task) worker.kill();
     });
   }
@@ -291,7 +292,7 @@ export class JobPool implements Unit, WorkerHooks {
   }
 
   #backOff(failures: number, task: Task | undefined, run: () => void): void {
-    const { clock, random } = this.#site.world;
+    const { clock, random } = this.#context.world;
     const timer = clock.after(backoffDelayMs(this.#options.backoff, failures, random.fraction()), () => {
       this.#backoffs.delete(timer);
       run();
@@ -321,7 +322,7 @@ export class JobPool implements Unit, WorkerHooks {
     this.#state = { phase: 'ending', exit: reason };
     // Durable jobs must not be marked as failed, because they resume in another process or after a restart.
     this.#durableJobs?.kill();
-    const { clock } = this.#site.world;
+    const { clock } = this.#context.world;
     const tasks = [...this.#queue.takeAll(), ...this.#backoffs.values()];
     for (const timer of this.#backoffs.keys()) clock.cancel(timer);
     this.#backoffs.clear();
@@ -335,59 +336,5 @@ export class JobPool implements Unit, WorkerHooks {
     this.#state = { phase: 'over', exit };
     this.#meters.close();
     this.#hooks.exited(exit);
-  }
-}
-
-const secondsPerMs = 1e-3;
-
-/** The counters of a pool, for its status and its metrics. */
-class JobMeters {
-  readonly #world: RuntimeWorld;
-  readonly #pool: string;
-  readonly #unregister: () => void;
-  readonly #doneCounter: Counter;
-  readonly #durationHistogram: Histogram;
-  readonly counts = { done: 0, failed: 0, retried: 0 };
-
-  constructor(world: RuntimeWorld, pool: string, now: () => { readonly waiting: number; readonly running: number }) {
-    const { metrics } = world;
-    this.#world = world;
-    this.#pool = pool;
-    this.#doneCounter = metrics.counter('jobs_total', { pool, outcome: 'done' });
-    this.#durationHistogram = metrics.histogram('job_seconds', { pool });
-    this.#unregister = metrics.beforeRead(() => this.#updateGauges(now()));
-  }
-
-  settled(outcome: TaskOutcome, tookMs: number): void {
-    this.#durationHistogram.observe(tookMs * secondsPerMs);
-    if (outcome === 'done') {
-      this.counts.done++;
-      this.#doneCounter.add();
-    } else {
-      this.counts.failed++;
-      this.#world.metrics.count('jobs_total', { pool: this.#pool, outcome });
-    }
-  }
-
-  retried(): void {
-    this.counts.retried++;
-    this.#world.metrics.count('job_retries_total', { pool: this.#pool });
-  }
-
-  /** Counts an unexpected worker exit. */
-  lost(worker: string, reason: ExitReason): void {
-    this.#world.metrics.count('job_workers_lost_total', { pool: this.#pool, reason: reason.type });
-    this.#world.log.warn('worker_replaced', { unit: worker, reason: describeExit(reason) });
-  }
-
-  close(): void {
-    this.#unregister();
-    this.#updateGauges({ waiting: 0, running: 0 });
-  }
-
-  #updateGauges({ waiting, running }: { readonly waiting: number; readonly running: number }): void {
-    const { metrics } = this.#world;
-    metrics.gauge('jobs_waiting', waiting, { pool: this.#pool });
-    metrics.gauge('jobs_running', running, { pool: this.#pool });
   }
 }

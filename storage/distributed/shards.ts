@@ -1,5 +1,5 @@
 /**
- * The placement port for many processes: the records of a definition are spread over 32 shards, and heartbeats decide
+ * The placement port for many processes: the records of a definition are spread over its shards, and heartbeats decide
  * which process should own each shard.
  *
  * Ownership is in doubt when the server stops echoing heartbeats, or when a replicated write does not complete, as
@@ -16,6 +16,7 @@ import { randomId } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { settlesWithin } from '../../timing/waiting.ts';
 import type {
+  AppliedRetention,
   JoinOptions,
   PartitionOwner,
   Placement,
@@ -26,7 +27,7 @@ import type {
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../broker.ts';
 import { AckReceiver } from './acks.ts';
 import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
-import { type ActorAddress, baseSubject, heartbeatSubject, requestSubject, shardOf } from './layout.ts';
+import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf } from './layout.ts';
 import { ServerClock } from './serverClock.ts';
 import { Shard } from './shard.ts';
 import type { Layout, LayoutContext } from './shardStore.ts';
@@ -47,6 +48,9 @@ const probeIntervalMs = 2_000;
 const probeTimeoutMs = 2_000;
 /** The server's clock may be wrong after a boot, until it reaches a time service. */
 const clockMeasureIntervalMs = 300_000;
+
+/** During a rolling deployment, processes may outnumber shards for this long without a warning. */
+const surplusGraceMs = 10_000;
 
 interface OwnedShard {
   readonly shard: Shard;
@@ -71,11 +75,13 @@ export class Shards implements Placement {
   readonly #lostShardSubscriptions = new Map<number, Subscription>();
   readonly #clock: ServerClock;
   readonly #claimSubscription: Subscription | undefined;
-  readonly #owned = new Map<number, OwnedShard>();
+  readonly #ownedShards = new Map<number, OwnedShard>();
   /** When each of the claims in progress began. */
   readonly #claimStartTimes = new Map<number, number>();
   #measureAtMs: number;
   #probeAtMs = 0;
+  /** When to warn that processes outnumber shards. It is undefined while they do not. */
+  #warnAtMs: number | undefined;
   #isProbing = false;
   #isClosed = false;
 
@@ -90,13 +96,12 @@ export class Shards implements Placement {
     this.#acks = new AckReceiver(broker, baseSubject(address), processId, clock);
     this.#clock = serverClock;
     this.#measureAtMs = clock.elapsed() + clockMeasureIntervalMs;
-    const subject = heartbeatSubject(address);
+
     this.#heartbeats = new Heartbeats({
       broker,
-      subject,
+      address,
       processId,
       version,
-      shardCount: address.shardCount,
       clock,
       onChange: () => this.#rebalance(),
     });
@@ -129,12 +134,22 @@ export class Shards implements Placement {
     return credentials && { kind: 'shared', credentials, ...address, processId: this.processId, version, hungSubjects };
   }
 
+  get retention(): AppliedRetention {
+    const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
+    return {
+      isApplied: shards.every(({ isRetentionApplied }) => isRetentionApplied),
+      markApplied: () => {
+        for (const shard of shards) shard.markRetentionApplied();
+      },
+    };
+  }
+
   hasDied(processId: string): boolean {
     return this.#heartbeats.hasDied(processId);
   }
 
   owned(token: string): Shard | undefined {
-    const owned = this.#owned.get(shardOf(token, this.#options.address));
+    const owned = this.#ownedShards.get(shardOf(token, this.#options.address));
     return owned?.phase === 'active' && this.#heartbeats.isValid ? owned.shard : undefined;
   }
 
@@ -164,7 +179,7 @@ export class Shards implements Placement {
 
   async handOver(): Promise<void> {
     this.#heartbeats.retire();
-    await Promise.all([...this.#owned.values()].map((owned) => this.#drain(owned)));
+    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#drain(owned)));
   }
 
   async close(): Promise<void> {
@@ -173,7 +188,7 @@ export class Shards implements Placement {
     this.#unsubscribeReconnect?.();
     this.#stopRejectingRequests(() => true);
     await this.#layout.close();
-    await Promise.all([...this.#owned.values()].map((owned) => this.#release(owned)));
+    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#release(owned)));
     this.#heartbeats.leave(true);
     this.#claimSubscription?.unsubscribe();
     this.#acks.close();
@@ -189,7 +204,7 @@ export class Shards implements Placement {
     this.#watermarks.stop();
     this.#unsubscribeReconnect?.();
     this.#stopRejectingRequests(() => true);
-    for (const owned of this.#owned.values()) this.#dropLostShard(owned);
+    for (const owned of this.#ownedShards.values()) this.#dropLostShard(owned);
   }
 
   #rebalance(): void {
@@ -197,17 +212,29 @@ export class Shards implements Placement {
       this.#pauseAll();
       return;
     }
-    const assigned = this.#heartbeats.assignedShards();
-    this.#stopRejectingRequests((number) => !assigned.has(number));
-    for (const [number, owned] of this.#owned) {
+    const assignedShards = this.#heartbeats.assignedShards();
+    this.#stopRejectingRequests((number) => !assignedShards.has(number));
+    for (const [number, owned] of this.#ownedShards) {
       if (owned.phase === 'paused') void this.#confirm(owned);
-      else if (owned.phase === 'active' && !assigned.has(number)) void this.#drain(owned);
+      else if (owned.phase === 'active' && !assignedShards.has(number)) void this.#drain(owned);
     }
     if (this.#isClosed) return;
     void this.#probe();
+    this.#checkProcessCount();
     if (this.#heartbeats.mayClaim)
-      for (const number of assigned)
-        if (!this.#owned.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
+      for (const number of assignedShards)
+        if (!this.#ownedShards.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
+  }
+
+  #checkProcessCount(): void {
+    const { address, clock, observer } = this.#options;
+    const { processCount } = this.#heartbeats;
+    if (processCount <= shardCountOf(address)) this.#warnAtMs = undefined;
+    else if (this.#warnAtMs === undefined) this.#warnAtMs = clock.elapsed() + surplusGraceMs;
+    else if (clock.elapsed() >= this.#warnAtMs) {
+      this.#warnAtMs = Number.POSITIVE_INFINITY;
+      observer.tooFewShards?.(shardCountOf(address), processCount);
+    }
   }
 
   /**
@@ -215,7 +242,7 @@ export class Shards implements Placement {
    * whether or not the stream accepts it, so a write has to decide who owns the shard.
    */
   #onPeerClaim({ subject, data }: IncomingMessage): void {
-    const owned = this.#owned.get(Number(subject.split('.').at(-2)));
+    const owned = this.#ownedShards.get(Number(subject.split('.').at(-2)));
     if (owned?.phase !== 'active' || Buffer.from(data).toString() === this.processId) return;
     // A fenced write reports the loss of its shard.
     owned.shard.confirm().catch((error: unknown) => {
@@ -229,20 +256,22 @@ export class Shards implements Placement {
    */
   async #probe(): Promise<void> {
     const { clock, observer } = this.#options;
-    const shards = [...this.#owned.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
+    const shards = [...this.#ownedShards.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
     const nowMs = clock.elapsed();
-    const measures = nowMs >= this.#measureAtMs;
-    const [stalest] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
-    if (this.#isProbing || stalest === undefined) return;
-    if (!measures && nowMs < Math.max(this.#probeAtMs, stalest.confirmedMs + probeIntervalMs)) return;
+    const isClockMeasurementDue = nowMs >= this.#measureAtMs;
+    const [stalestShard] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
+    if (this.#isProbing || stalestShard === undefined) return;
+    if (!isClockMeasurementDue && nowMs < Math.max(this.#probeAtMs, stalestShard.confirmedMs + probeIntervalMs)) return;
     this.#isProbing = true;
     this.#probeAtMs = nowMs + probeIntervalMs;
-    if (measures) this.#measureAtMs = nowMs + clockMeasureIntervalMs;
+    if (isClockMeasurementDue) this.#measureAtMs = nowMs + clockMeasureIntervalMs;
     let isFenced = false;
-    const write = (measures ? stalest.measureClock() : stalest.probe()).catch((error: unknown) => {
-      isFenced = error instanceof LeaseLostError;
-      if (!isFenced) observer.failed('write', error);
-    });
+    const write = (isClockMeasurementDue ? stalestShard.measureClock() : stalestShard.probe()).catch(
+      (error: unknown) => {
+        isFenced = error instanceof LeaseLostError;
+        if (!isFenced) observer.failed('write', error);
+      },
+    );
     if (!(await settlesWithin(clock, probeTimeoutMs, write)) || isFenced) this.#pauseAll();
     this.#isProbing = false;
   }
@@ -250,7 +279,7 @@ export class Shards implements Placement {
   #pauseAll(): void {
     const { clock, listener } = this.#options;
     const { isCutOff, isValid } = this.#heartbeats;
-    for (const owned of this.#owned.values()) {
+    for (const owned of this.#ownedShards.values()) {
       if (isCutOff || (owned.phase === 'releasing' && !isValid)) this.#dropLostShard(owned);
       else if (owned.phase === 'active') {
         owned.phase = 'paused';
@@ -270,7 +299,7 @@ export class Shards implements Placement {
       if (!(error instanceof LeaseLostError)) this.#options.observer.failed('claim', error);
       this.#dropLostShard(owned);
     }
-    if (this.#owned.get(shard.number) !== owned) return;
+    if (this.#ownedShards.get(shard.number) !== owned) return;
     owned.phase = this.#heartbeats.isValid ? 'active' : 'paused';
     if (owned.phase !== 'active') return;
     // This may be another server, with another clock.
@@ -306,7 +335,7 @@ export class Shards implements Placement {
         onVersionRequired: (required) => this.#heartbeats.announceRequired(number, required),
       });
       observer.succeeded('claim');
-      this.#stopRejectingRequests((refused) => refused === number);
+      this.#stopRejectingRequests((refusedShard) => refusedShard === number);
       if (this.#isClosed || !this.#heartbeats.isValid) {
         shard.abandon();
         return;
@@ -322,7 +351,7 @@ export class Shards implements Placement {
         if (shard.isHeld) listener.requested(owner, request.data, (response) => request.respond(response));
       });
       owned = { shard, requests, phase: 'active', pausedMs: 0 };
-      this.#owned.set(number, owned);
+      this.#ownedShards.set(number, owned);
       this.#heartbeats.noteRequired(number, version);
       this.#reportOwnership('acquired', owned);
       listener.acquired(shard);
@@ -342,9 +371,9 @@ export class Shards implements Placement {
     this.#lostShardSubscriptions.set(number, broker.subscribe(requestSubject(address, number), refuse));
   }
 
-  #stopRejectingRequests(isOver: (number: number) => boolean): void {
+  #stopRejectingRequests(shouldStop: (number: number) => boolean): void {
     for (const [number, subscription] of this.#lostShardSubscriptions) {
-      if (!isOver(number)) continue;
+      if (!shouldStop(number)) continue;
       subscription.unsubscribe();
       this.#lostShardSubscriptions.delete(number);
     }
@@ -368,7 +397,7 @@ export class Shards implements Placement {
     const drain = async (): Promise<void> => {
       this.#heartbeats.hold(shard.number, true);
       await this.#options.listener.finishTasks?.(shard);
-      if (this.#owned.get(shard.number) === owned) await this.#release(owned);
+      if (this.#ownedShards.get(shard.number) === owned) await this.#release(owned);
     };
     owned.drained ??= drain();
     return owned.drained;
@@ -390,8 +419,8 @@ export class Shards implements Placement {
     await shard.release().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) observer.failed('write', error);
     });
-    if (this.#owned.get(shard.number) !== owned) return;
-    this.#owned.delete(shard.number);
+    if (this.#ownedShards.get(shard.number) !== owned) return;
+    this.#ownedShards.delete(shard.number);
     this.#heartbeats.hold(shard.number, false);
     shard.abandon();
     this.#reportOwnership('released', owned);
@@ -399,8 +428,8 @@ export class Shards implements Placement {
 
   #dropLostShard(owned: OwnedShard): void {
     const { shard, requests, phase } = owned;
-    if (this.#owned.get(shard.number) !== owned) return;
-    this.#owned.delete(shard.number);
+    if (this.#ownedShards.get(shard.number) !== owned) return;
+    this.#ownedShards.delete(shard.number);
     this.#heartbeats.hold(shard.number, false);
     requests.unsubscribe();
     shard.abandon();
