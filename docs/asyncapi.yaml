@@ -7211,6 +7211,18 @@ components:
     MatStateReply:
       type: object
       properties:
+        request:
+          type: object
+          properties:
+            revocationsHash:
+              description: The hash from an earlier reply. If it is unchanged, no revocations are listed.
+              type: string
+              pattern: ^[0-9a-f]{64}$
+            after:
+              description: Lists only the revocations whose ID sorts after this one.
+              type: string
+              pattern: ^[0-9a-f]{32}$
+          description: The request, which determines the revocations that are omitted.
         validator:
           type: string
           pattern: ^[a-z0-9-]{1,32}$
@@ -7278,6 +7290,7 @@ components:
           type: boolean
           description: Whether more revocations follow.
       required:
+        - request
         - validator
         - nowMs
         - genesisMs
