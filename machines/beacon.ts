@@ -6,7 +6,7 @@
  */
 import { assign, setup } from 'xstate';
 import type { Beacon } from '../protocol/messages.ts';
-import { epochAt } from '../protocol/time/epochs.ts';
+import { epochAt, epochStart } from '../protocol/time/epochs.ts';
 import { configVersionAt } from '../protocol/time/featureConfig.ts';
 import { action } from '../runtime/core/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
@@ -62,6 +62,11 @@ const epochToAnnounce = ({ timing }: BeaconContext, event: BeaconEvent): number 
   return Math.max(epochAt(timestampMs, timing), acceptedEpoch);
 };
 
+const msUntilRotation = ({ epoch, timestampMs, timing }: BeaconContext): number => {
+  const rotationEpoch = configVersionAt(epoch, timing) * timing.configRotationEpochs;
+  return epochStart(rotationEpoch, timing) - timestampMs;
+};
+
 const beacon = setup({
   types: {
     input: {} as BeaconInput,
@@ -82,12 +87,17 @@ const beacon = setup({
     advanceEpoch: assign(({ context, event }) => ({ epoch: epochToAnnounce(context, event) })),
     recordConfigVersion: assign(({ event }) => ({ configVersion: narrowEvent(event, 'config.rotated').version })),
     recordBeacon: assign(({ event }) => ({ lastBeacon: narrowEvent(event, 'beacon.sent').beacon })),
-    /** Counts from the time when this beacon was due, so that delays do not add up. Missed beacons are skipped. */
-    scheduleNext: assign(({ context: { nextBeaconAtMs, timing }, event }) => {
+    /**
+     * Counts from the time when this beacon was due, so that delays do not add up. Missed beacons are skipped. A rotation
+     * brings the next beacon forward, because devices need the new configuration to agree on that epoch's keys.
+     */
+    scheduleNext: assign(({ context, event }) => {
+      const { nextBeaconAtMs, timing } = context;
       const { atMs } = narrowEvent(event, 'beacon.sent');
       const dueAtMs = nextBeaconAtMs ?? atMs;
       const missedBeacons = Math.max(0, Math.floor((atMs - dueAtMs) / timing.beaconIntervalMs));
-      return { nextBeaconAtMs: dueAtMs + (missedBeacons + 1) * timing.beaconIntervalMs };
+      const intervalEndMs = dueAtMs + (missedBeacons + 1) * timing.beaconIntervalMs;
+      return { nextBeaconAtMs: Math.min(intervalEndMs, atMs + msUntilRotation(context)) };
     }),
   },
   guards: {

@@ -33,7 +33,9 @@ const predict = (state: string, trigger: string, { before, event }: Step<BeaconC
     case 'rotatingConfig config.rotated':
       return { ...sending, context: { configVersion: event.version } };
     case 'sending beacon.sent': {
-      const delayMs = nextBeaconAtMs === null ? 100 : delayByLateness.get(event.atMs - nextBeaconAtMs)!;
+      const intervalMs = nextBeaconAtMs === null ? 100 : delayByLateness.get(event.atMs - nextBeaconAtMs)!;
+      const rotationAtMs = before.context.epoch < 2 ? 2_000 : 4_000;
+      const delayMs = Math.min(intervalMs, rotationAtMs - before.context.timestampMs);
       return { state: 'waiting', delayMs, context: { lastBeacon: event.beacon, nextBeaconAtMs: event.atMs + delayMs } };
     }
     case 'waiting after':
