@@ -128,10 +128,12 @@ export const eventText = (event: { readonly type: string } | undefined): string 
   return `${/^\d+$/.test(rest[0] ?? '') ? rest.at(-1) : rest.join('.')} ${outcome}`;
 };
 
-/** Formats an event's payload, without its type. */
+/** Formats an event's payload, without its type. A truncated payload, which has `cut: true`, ends with an ellipsis. */
 export const eventFieldsText = ({ type: _, ...fields }: { readonly type: string }, lengthMax?: number): string => {
-  const text = valueText(fields, lengthMax);
-  return text === '{}' ? '' : text.replace(/^\{|\}$/g, '');
+  const { cut, ...remainingFields }: Record<string, unknown> = fields;
+  const isTruncated = cut === true;
+  const text = valueText(isTruncated ? remainingFields : fields, lengthMax).replace(/^\{|\}$/g, '');
+  return isTruncated && !text.endsWith('…') ? `${text} …`.trimStart() : text;
 };
 
 /** Formats a transition's trigger, such as `after 1 s` or `done`. */
