@@ -11,7 +11,7 @@
  * The queue sheds load: it refuses a request that could not be signed before its caller's timeout, and drops one whose
  * timeout has passed.
  */
-import { assign, setup } from 'xstate';
+import { assign, initialTransition, setup, transition } from 'xstate';
 import type { Commitment } from '../protocol/tokens/groupKey.ts';
 import { action, task } from '../runtime/core/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
@@ -433,3 +433,10 @@ export const matMachine = mat.createMachine({
     },
   },
 });
+
+/** Returns the actions that a revocation event causes. They are the same in every state, so no actor is needed. */
+export const decideRevocation = (event: MatEvent): readonly { readonly type: string; readonly params: unknown }[] => {
+  const [snapshot] = initialTransition(matMachine, { self: '', threshold: 1, capacity: 0 });
+  const [, actions] = transition(matMachine, snapshot, event);
+  return actions;
+};

@@ -1,5 +1,5 @@
 /**
- * Effects of `machines/gossip.ts`, and the RPC method that lists tokens. Validators compare a hash of their
+ * Effects of `machines/gossip.ts`, and the RPC methods that list and revoke tokens. Validators compare a hash of their
  * revocations, so those that agree send only the same small signed digest until something changes.
  */
 import type { BusMessage } from '../../bus/bus.ts';
@@ -19,7 +19,7 @@ import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { fetchTokens, listTokens, otherValidators, takeHasNewTokens } from './issuedTokens.ts';
 import { revocations } from './revocations.ts';
-import { encodeRevocationMessages, gossipHeader } from './revoke.ts';
+import { encodeRevocationMessages, gossipHeader, revokeTokens } from './revoke.ts';
 import { readVerifierState } from './verifierState.ts';
 
 /** With this many validators or more, one partner per round spreads updates too slowly on a lossy network. */
@@ -257,5 +257,6 @@ export const gossip = defineNodeActor({
   answers: (world): AnswersOf<typeof gossipMachine> => ({
     'mat.state': (_snapshot, { payload }) => readVerifierState(world, payload),
     'mat.list': (_snapshot, { payload }) => listTokens(world, payload),
+    'mat.revoke': (_snapshot, request) => revokeTokens(world, request),
   }),
 });

@@ -1,6 +1,6 @@
 /**
  * Effects of `machines/mat.ts`: issues admission tokens to devices that prove possession of their pseudonym's keys, and
- * serves requests to verify, revoke and co-sign tokens.
+ * serves requests to verify and co-sign tokens.
  */
 
 import { type MatEvent, matMachine } from '../../machines/mat.ts';
@@ -26,7 +26,7 @@ import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { updateGroupKeys } from './groupKeys.ts';
 import { dropExpiredTokens, recordIssued } from './issuedTokens.ts';
 import { checkProof, pseudonymOfDevice } from './keys.ts';
-import { revocationEffects, revokeTokens } from './revoke.ts';
+import { revocationEffects } from './revoke.ts';
 import type { SignerResult } from './signer.ts';
 import { runSignerTask, settleSignerTask } from './signerTasks.ts';
 import {
@@ -177,7 +177,10 @@ export const mat = defineNodeActor({
   effects: (world) => {
     const tokens = pendingTokens(world);
     return {
-      ...revocationEffects(world),
+      ...revocationEffects(world, {
+        send: (event) => void world.self.send(event),
+        onRevoked: (tokenCount) => countTokens(world, 'revoked', tokenCount),
+      }),
       signAlone: ({ requestId }) => {
         const pendingToken = tokens.get(requestId);
         pendingToken?.resolve(signAlone(world, pendingToken.request));
@@ -230,7 +233,6 @@ export const mat = defineNodeActor({
         rejectionLog.warn('token_refused', { reason, matId: matId && toHex(matId), from: request.from });
         return { valid: false, reason };
       },
-      'mat.revoke': (_, request) => revokeTokens(world, request),
       'signer.prepare': (_, { payload }) => prepareCommitments(world, payload.count),
       'signer.sign': (_, { payload, from }) => createSignatureShare(world, from, payload),
     };

@@ -5,10 +5,12 @@
  * of its pseudonyms, which covers the tokens that no validator can list. The pseudonyms survive, because keys are stored
  * and copied to all validators. An unreachable validator may still have handed out keys that no other has received, so
  * the statechart then reports the result as incomplete.
+ *
+ * `gossip` receives the requests, because an operator who has stopped `mat` must still be able to revoke tokens.
  */
 import type { BusRequest } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
-import type { MatEvent, matMachine, RevocationCoverage } from '../../machines/mat.ts';
+import { decideRevocation, type MatEvent, type matMachine, type RevocationCoverage } from '../../machines/mat.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';
@@ -17,6 +19,8 @@ import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import type { EffectsOf } from '../../runtime/core/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
+import { memo } from '../../runtime/world/memory.ts';
+import { DeadlineError } from '../../timing/waiting.ts';
 import { clusterNow, currentEpoch, NotSynchronizedError } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import { perIncarnation } from '../perIncarnation.ts';
@@ -25,7 +29,6 @@ import { deviceName, hasRecentIndex, otherValidators, pollValidators, validToken
 import { macOfDevice, peerTimeoutMs } from './keys.ts';
 import { PendingRequests } from './pendingRequests.ts';
 import { revocations } from './revocations.ts';
-import { countTokens } from './tokenCounts.ts';
 
 /** Checks whether any validator knows a valid token with this ID. */
 const isValidToken = async (world: NodeActorWorld, matId: string): Promise<boolean> => {
@@ -45,11 +48,19 @@ interface RevocationRequest {
   readonly coverage: RevocationCoverage;
 }
 
-/** This is longer than all requests of a revocation together, so it runs out only if the actor is paused. */
+/** This is longer than all requests of a revocation together. */
 const revocationTimeoutMs = 30_000;
+/** After this long, a revocation is repeated without the `mat` actor. Repeating one is harmless. */
+const matTimeoutMs = 250;
 
 const pendingRevocations = perIncarnation(
   (world) => new PendingRequests<RevocationRequest, void>(world, 'the revocation'),
+);
+
+/** Gives the effects of `mat` access to the requests that `gossip` has received. */
+const sharedRevocations = memo(
+  'mat.revocations',
+  (): PendingRequests<RevocationRequest, void> | undefined => undefined,
 );
 
 const countUnrevoked = (world: NodeActorWorld, ids: readonly string[]): number =>
@@ -64,12 +75,29 @@ const submitRevocation = async (world: NodeActorWorld, revocation: RevocationReq
   const newEntries = newTokens + countUnrevoked(world, revocation.cutoffIds);
   // Gossip can fill the list beyond the limit.
   const freeEntries = Math.max(0, revocationsMax - revocations.of(world).known.size);
-  await pendingRevocations(world).submit(revocation, {
-    timeoutMs: revocationTimeoutMs,
-    start: (requestId) =>
-      world.self.send({ type: 'revocation.requested', requestId, newEntries, freeEntries } satisfies MatEvent),
-  });
+  const requests = pendingRevocations(world);
+  sharedRevocations.set(world, requests);
+  const submitTo = (statechart: { send(event: MatEvent): unknown }, timeoutMs: number): Promise<void> =>
+    requests.submit(revocation, {
+      timeoutMs,
+      start: (requestId) => statechart.send({ type: 'revocation.requested', requestId, newEntries, freeEntries }),
+    });
+  try {
+    await submitTo(world.actor('mat'), matTimeoutMs);
+  } catch (error) {
+    if (!(error instanceof DeadlineError)) throw error;
+    await submitTo(createFallback(world), revocationTimeoutMs);
+  }
   return newTokens > 0;
+};
+
+/** Carries out the decisions of the `mat` statechart while its actor is down. */
+const createFallback = (world: NodeActorWorld) => {
+  const send = (event: MatEvent): void => {
+    for (const { type, params } of decideRevocation(event)) void effects[type as keyof typeof effects](params as never);
+  };
+  const effects = revocationEffects(world, { send });
+  return { send };
 };
 
 /** Revokes a token by ID, or all tokens of a device or pseudonym. Each known token is written to the audit log. */
@@ -116,15 +144,21 @@ const findOwnerTokens = async (
   };
 };
 
-export const revocationEffects = (world: NodeActorWorld) => {
-  const requests = pendingRevocations(world);
-  const send = (event: MatEvent): void => void world.self.send(event);
+interface RevocationCallbacks {
+  readonly send: (event: MatEvent) => void;
+  readonly onRevoked?: (tokenCount: number) => void;
+}
+
+export const revocationEffects = (world: NodeActorWorld, { send, onRevoked }: RevocationCallbacks) => {
+  const findRequest = (requestId: number) => sharedRevocations.of(world)?.get(requestId);
   return {
     storeRevocation: ({ requestId }) => {
-      const pending = requests.get(requestId);
+      const pending = findRequest(requestId);
       if (pending === undefined) return;
       try {
+        const newTokens = countUnrevoked(world, pending.request.matIds);
         storeAndBroadcast(world, pending.request);
+        onRevoked?.(newTokens);
         send({ type: 'revocation.stored', requestId, ...pending.request.coverage });
       } catch (error) {
         pending.reject(error);
@@ -133,13 +167,13 @@ export const revocationEffects = (world: NodeActorWorld) => {
     refuseRevocation: ({ requestId }) => {
       const message = `the limit of ${revocationsMax} revocations has been reached; retry after older revocations expire`;
       const details = { limit: revocationsMax };
-      requests.get(requestId)?.reject(new IsochronError('REVOCATIONS_FULL', 507, message, { details }));
+      findRequest(requestId)?.reject(new IsochronError('REVOCATIONS_FULL', 507, message, { details }));
     },
     checkUptimes: async ({ requestId }) =>
       send({ type: 'uptimes.checked', requestId, restarted: await findRecentlyStarted(world) }),
-    confirmRevocation: ({ requestId }) => requests.get(requestId)?.resolve(),
+    confirmRevocation: ({ requestId }) => findRequest(requestId)?.resolve(),
     reportIncomplete: ({ requestId, validators, reason }) => {
-      const pending = requests.get(requestId);
+      const pending = findRequest(requestId);
       if (pending === undefined) return;
       const { subject, matIds } = pending.request;
       const message = `the known tokens of ${subject} are revoked, but others may still be valid, because ${validators.join(', ')} ${reason}; repeat the command later, or wait ${world.config.parameters.matTtlMs / 1_000} s for them to expire`;
@@ -178,7 +212,6 @@ const storeAndBroadcast = (world: NodeActorWorld, { matIds, cutoffIds }: Revocat
   // A token ID does not reveal its epoch, so assume the latest epoch that is currently accepted.
   const latestEpoch = epoch + world.config.parameters.epochTolerance;
   const entries = [...matIds, ...cutoffIds].map((id) => ({ matId: fromHex(id), epoch: latestEpoch }));
-  countTokens(world, 'revoked', countUnrevoked(world, matIds));
   const revocationList = revocations.of(world);
   revocationList.merge(entries, epoch);
   revocationList.save();

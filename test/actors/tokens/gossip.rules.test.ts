@@ -12,6 +12,7 @@ import { Members } from '../../../protocol/membership/types.ts';
 import type { Gossip, Revocation } from '../../../protocol/messages.ts';
 import { revocationsHash } from '../../../protocol/tokens/mats.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
+import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, firstSnapshot, macOf, signAs, startMs, TestNode } from '../../support/cluster/testNode.ts';
 
 const revocation = { matId: filled(16, 1), epoch: 10 };
@@ -126,7 +127,7 @@ test.each([
 ])('in epoch %i, a revocation requested in epoch 10 is still stored: %s', async (now, isStored) => {
   const node = new TestNode();
   const { effects } = node.load(gossip);
-  await node.start(mat).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
+  await requestRevocation(node, { matId: toHex(revocation.matId) });
   effects.pruneRevocations({ epoch: now });
   expect([isRevoked(node), isRevoked(node.restart())]).toEqual([isStored, isStored]);
 });
@@ -135,7 +136,7 @@ test('a revocation is acknowledged and broadcast only once it is stored', async 
   const node = new TestNode();
   const broadcasts: unknown[] = [];
   node.connect('validator-1').hear('gossip.revoked', (message) => void broadcasts.push(message));
-  const revoke = () => node.start(mat).request('operator', 'mat.revoke', { matId: toHex(revocation.matId) });
+  const revoke = () => requestRevocation(node, { matId: toHex(revocation.matId) });
   node.store.resize(0);
   await expect(revoke()).rejects.toMatchObject({ code: 'STORE_FULL' });
   expect(broadcasts).toHaveLength(0);
@@ -163,7 +164,7 @@ test.each([{ device: 'device-1' }, { device: toHex(macOf('device-1')) }, { devic
     recordIssued(node.world, tokenOf(1, 1, 9));
     const listing = { tokens: [tokenOf(2, 1, 11), tokenOf(3, 2, 10)], last: 2, more: false, pseudonyms: [] };
     for (const name of ['validator-1', 'validator-3']) node.connect(name).answer('mat.list', () => listing);
-    await node.start(mat).request('operator', 'mat.revoke', target);
+    await requestRevocation(node, target);
     expect([1, 2, 3].map((id) => isRevoked(node, filled(16, id)))).toEqual([true, true, false]);
   },
 );
@@ -228,5 +229,5 @@ test.each([
   const devicePseudonym = '01'.repeat(12);
   await node.start(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
   await node.clock.advanceTo(startMs + ageMs);
-  expect(await node.start(mat).request('operator', 'mat.revoke', { devicePseudonym })).toMatchObject({ revoked });
+  expect(await requestRevocation(node, { devicePseudonym })).toMatchObject({ revoked });
 });

@@ -3,6 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { clockFact, membersFact, revocationsStaleFact } from '../../../actors/facts.ts';
 import { keyring } from '../../../actors/identity/keyring.ts';
+import { gossip } from '../../../actors/tokens/gossip.ts';
 import { updateGroupKeys } from '../../../actors/tokens/groupKeys.ts';
 import { validTokens } from '../../../actors/tokens/issuedTokens.ts';
 import { mat } from '../../../actors/tokens/mat.ts';
@@ -28,6 +29,7 @@ import type { MatReason } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import { FactBoard } from '../../../runtime/core/facts.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
+import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
 import { claimOf, keysOf } from '../../support/cluster/tokens.ts';
 
@@ -135,7 +137,7 @@ describe('verification', () => {
     const node = new TestNode();
     node.connect('validator-3').answer('mat.verify', () => ({ valid: true, reason: 'ok' }));
     updateGroupKeys(node.world);
-    await node.start(mat).request('operator', 'mat.revoke', { matId: toHex(fields.matId) });
+    await requestRevocation(node, { matId: toHex(fields.matId) });
     expect(await node.load(mat).request('device-1', 'mat.verify', { token: toBase64(tokenOf()) })).toEqual({
       valid: false,
       reason: 'revoked',
@@ -175,7 +177,7 @@ describe('the statechart', () => {
     const verify = () => request('device-1', 'mat.verify', { token: reply.token });
     await verify();
     for (let attempt = 0; attempt < 2; attempt++) {
-      await request('operator', 'mat.revoke', { matId: reply.mat.matId });
+      await node.load(gossip).request('operator', 'mat.revoke', { matId: reply.mat.matId });
       await verify();
       await node.clock.advance(100);
     }

@@ -9,6 +9,7 @@ import { cutoffId, Revocations } from '../../../protocol/tokens/mats.ts';
 import type { MatReply } from '../../../protocol/tokens/verbs.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
 import { treeOf } from '../../support/cluster/clusterViews.ts';
+import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
 import { ask, running, settled, verdict } from '../../support/cluster/tokens.ts';
 
@@ -16,7 +17,7 @@ const peers = ['validator-1', 'validator-3'];
 const emptyList = { tokens: [], last: 0, more: false };
 const grant = (node: TestNode, devicePseudonym: string) =>
   node.start(mat).request('operator', 'mat.grant', { devicePseudonym, epoch: 10 });
-const revoke = (node: TestNode) => node.start(mat).request('operator', 'mat.revoke', { device: 'device-1' });
+const revoke = (node: TestNode) => requestRevocation(node, { device: 'device-1' });
 const verify = (node: TestNode, { token }: MatReply) => verifyToken(node.world, fromBase64(token));
 
 test('tokens from before a restart are revoked, but later tokens and those of other devices are not', async () => {
@@ -90,7 +91,7 @@ test.each([
   const stopAnswering = node.connect('validator-3').answer('mat.list', () => list);
   await request('operator', 'mat.list', { fresh: true });
   stopAnswering();
-  const reply = node.start(mat).request('operator', 'mat.revoke', { devicePseudonym: '01'.repeat(12) });
+  const reply = requestRevocation(node, { devicePseudonym: '01'.repeat(12) });
   expect(await reply.catch((error: unknown) => error)).toMatchObject(expected);
 });
 
@@ -122,4 +123,20 @@ test('a token is revoked while its issuer is down, and the issuer rejects it aft
   cluster.start('validator-2');
   await cluster.clock.advance(3_000);
   for (const node of ['validator-1', 'validator-2']) expect(await verdict(cluster, node, token)).toBe('revoked');
+});
+
+test('without the mat actor, an incomplete revocation is still reported', async () => {
+  const reply = new TestNode().load(gossip).request('operator', 'mat.revoke', { device: 'device-1' });
+  await expect(reply).rejects.toMatchObject({ code: 'REVOCATION_INCOMPLETE' });
+});
+
+test.each(['mat', 'identity'])('an operator who has stopped %s can still revoke', { tags: 'slow' }, async (name) => {
+  const cluster = await running({}, 10_500);
+  const reply = await ask<MatReply>(cluster, 'validator-1', 'mat.grant', {
+    devicePseudonym: '01'.repeat(12),
+    epoch: 3,
+  });
+  await ask(cluster, 'validator-1', 'supervisor.stop', { id: `validator-1/${name}` });
+  expect(await ask(cluster, 'validator-1', 'mat.revoke', { matId: reply.mat.matId })).toEqual({ revoked: true });
+  expect(await verdict(cluster, 'validator-2', reply.token)).toBe('revoked');
 });

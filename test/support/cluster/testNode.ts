@@ -123,6 +123,7 @@ type Receiver = (message: BusMessage, snapshot: unknown) => { readonly type: str
 type Handler = (snapshot: unknown, request: BusRequest, about: object) => unknown;
 
 export class TestNode {
+  readonly #startedActors = new Map<string, ActorWorld['self']>();
   readonly facts = new FactBoard();
   readonly clock: VirtualClock;
   readonly store: MemoryStore;
@@ -164,7 +165,7 @@ export class TestNode {
       facts: this.facts,
       memory: new MemoStore(),
       self,
-      actor: () => self,
+      actor: (actorName: string) => this.#startedActors.get(actorName) ?? self,
     } as unknown as NodeActorWorld;
     this.setMembers({});
     this.setClock({});
@@ -211,6 +212,7 @@ export class TestNode {
       return true;
     };
     const world = { ...this.world, self: { id: this.world.self.id, send } } as unknown as ActorWorld;
+    this.#startedActors.set(definition.name, world.self);
     const handlers = this.load(definition, {}, world);
     const effects = handlers.effects as unknown as Record<string, (params: unknown) => void>;
     const machine: AnyStateMachine = definition.machine;
