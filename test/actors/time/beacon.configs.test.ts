@@ -141,7 +141,7 @@ test('config.get returns the current configuration', async () => {
 });
 
 test('a device has the new configuration at the start of its epoch, in time for the first key agreement', async () => {
-  const cluster = await settledCluster();
+  const cluster = await running({ parameters: { beaconIntervalMs: 930 } });
   const rotationMs = Date.UTC(2026, 0, 1) + 10 * cluster.parameters.epochDurationMs;
   await cluster.clock.advance(rotationMs + 20 - cluster.clock.now());
   expect(configOf(cluster, Node).version).toBe(2);
