@@ -39,8 +39,8 @@ type Declaration =
 
 const sources = new Map<string, ts.SourceFile>();
 const sourceOf = (file: string): ts.SourceFile => {
-  const known = sources.get(file);
-  if (known !== undefined) return known;
+  const cached = sources.get(file);
+  if (cached !== undefined) return cached;
   const source = ts.createSourceFile(file, readFileSync(join(root, file), 'utf8'), ts.ScriptTarget.Latest, true);
   sources.set(file, source);
   return source;
@@ -50,34 +50,36 @@ const isExported = (statement: ts.Statement): boolean =>
   ts.canHaveModifiers(statement) &&
   ts.getModifiers(statement)?.some(({ kind }) => kind === ts.SyntaxKind.ExportKeyword) === true;
 
-const declaredIn = (statement: ts.Statement): readonly Declaration[] => {
+const listDeclarations = (statement: ts.Statement): readonly Declaration[] => {
   if (ts.isVariableStatement(statement)) return statement.declarationList.declarations;
-  const isOne =
+  const isDeclaration =
     ts.isClassDeclaration(statement) ||
     ts.isFunctionDeclaration(statement) ||
     ts.isInterfaceDeclaration(statement) ||
     ts.isTypeAliasDeclaration(statement);
-  return isOne ? [statement] : [];
+  return isDeclaration ? [statement] : [];
 };
 
 const nameOf = ({ name }: Declaration): string => name?.getText() ?? '';
 
 /** Returns a file's exports by name, including re-exports from other files in the repository. */
 const exportsOf = (file: string): ReadonlyMap<string, Declaration> => {
-  const found = new Map<string, Declaration>();
+  const declarations = new Map<string, Declaration>();
   for (const statement of sourceOf(file).statements) {
-    if (isExported(statement)) for (const one of declaredIn(statement)) found.set(nameOf(one), one);
+    if (isExported(statement))
+      for (const declaration of listDeclarations(statement)) declarations.set(nameOf(declaration), declaration);
     if (!ts.isExportDeclaration(statement) || statement.moduleSpecifier === undefined) continue;
     const from = join(dirname(file), (statement.moduleSpecifier as ts.StringLiteral).text);
     const { exportClause } = statement;
-    if (exportClause === undefined) for (const [name, one] of exportsOf(from)) found.set(name, one);
+    if (exportClause === undefined)
+      for (const [name, declaration] of exportsOf(from)) declarations.set(name, declaration);
     else if (ts.isNamedExports(exportClause))
       for (const { name, propertyName } of exportClause.elements) {
-        const one = exportsOf(from).get((propertyName ?? name).text);
-        if (one !== undefined) found.set(name.text, one);
+        const declaration = exportsOf(from).get((propertyName ?? name).text);
+        if (declaration !== undefined) declarations.set(name.text, declaration);
       }
   }
-  return found;
+  return declarations;
 };
 
 // ── Text ────────────────────────────────────────────────────────────────────
@@ -94,12 +96,12 @@ const commentOf = (node: ts.Node): string => {
   const owner = ts.isVariableDeclaration(node) ? node.parent.parent : node;
   const docs = ts.getJSDocCommentsAndTags(owner).filter(ts.isJSDoc).at(-1);
   if (docs === undefined) return '';
-  const tagged = (docs.tags ?? []).flatMap((tag) => {
+  const tagTexts = (docs.tags ?? []).flatMap((tag) => {
     const text = oneLine(ts.getTextOfJSDocComment(tag.comment) ?? '');
     if (ts.isJSDocParameterTag(tag)) return [`\`${tag.name.getText()}\`: ${text.replace(/^- /, '')}`];
     return tag.tagName.text === 'throws' ? [`Throws ${text}`] : [];
   });
-  const all = [oneLine(ts.getTextOfJSDocComment(docs.comment) ?? ''), ...tagged].filter((part) => part !== '');
+  const all = [oneLine(ts.getTextOfJSDocComment(docs.comment) ?? ''), ...tagTexts].filter((part) => part !== '');
   return all.map((part) => (/[.!?:)`]$/.test(part) ? part : `${part}.`)).join(' ');
 };
 
@@ -123,15 +125,17 @@ const isPrivate = (member: ts.ClassElement | ts.TypeElement): boolean =>
 /** Formats a parameter. A destructured parameter is shown as `options`. */
 const parameterText = ({ name, type, questionToken, initializer, dotDotDotToken }: ts.ParameterDeclaration): string => {
   const isOptional = questionToken !== undefined || initializer !== undefined;
-  const shown = ts.isIdentifier(name) ? name.text : 'options';
-  const start = `${dotDotDotToken === undefined ? '' : '...'}${shown}${isOptional ? '?' : ''}`;
+  const displayName = ts.isIdentifier(name) ? name.text : 'options';
+  const start = `${dotDotDotToken === undefined ? '' : '...'}${displayName}${isOptional ? '?' : ''}`;
   return type === undefined ? start : `${start}: ${type.getText()}`;
 };
 
 /** Formats the signature of a function or method. */
 const signatureOf = (name: string, node: ts.SignatureDeclaration): string => {
   const generic =
-    node.typeParameters === undefined ? '' : `<${node.typeParameters.map((one) => one.getText()).join(', ')}>`;
+    node.typeParameters === undefined
+      ? ''
+      : `<${node.typeParameters.map((declaration) => declaration.getText()).join(', ')}>`;
   const parameters = node.parameters.map(parameterText).join(', ');
   return oneLine(`${name}${generic}(${parameters})${node.type === undefined ? '' : `: ${node.type.getText()}`}`);
 };
@@ -156,9 +160,9 @@ const isImplementation = (member: ts.Node, before: ts.Node | undefined): boolean
   before.name.getText() === member.name.getText() &&
   member.body !== undefined;
 
-const membersOf = (members: readonly (ts.ClassElement | ts.TypeElement)[]): readonly string[] => {
+const memberTable = (members: readonly (ts.ClassElement | ts.TypeElement)[]): readonly string[] => {
   const rows = members
-    .filter((member, at) => !isPrivate(member) && !isImplementation(member, members[at - 1]))
+    .filter((member, index) => !isPrivate(member) && !isImplementation(member, members[index - 1]))
     .flatMap((member) => {
       const text = memberText(member);
       return text === '' ? [] : [`| ${code(text)} | ${cell(commentOf(member))} |`];
@@ -171,56 +175,59 @@ const membersOf = (members: readonly (ts.ClassElement | ts.TypeElement)[]): read
 /** Returns the examples of an entry point by function name. Each example starts with a `// ── name, name` line. */
 export const examplesOf = (entryPoint: EntryPoint): ReadonlyMap<string, string> => {
   const file = join(root, 'examples/api', `${entryPoint.replace('isochron/', '')}.mjs`);
-  const found = new Map<string, string>();
-  if (!existsSync(file)) return found;
+  const examples = new Map<string, string>();
+  if (!existsSync(file)) return examples;
   for (const part of readFileSync(file, 'utf8')
     .split(/^\/\/ ── /m)
     .slice(1)) {
     const end = part.indexOf('\n');
     const text = part.slice(end).trim();
-    for (const name of part.slice(0, end).split(', ')) found.set(name.trim(), text);
+    for (const name of part.slice(0, end).split(', ')) examples.set(name.trim(), text);
   }
-  return found;
+  return examples;
 };
 
-const functionOf = (one: Declaration): ts.SignatureDeclaration | undefined => {
-  if (ts.isFunctionDeclaration(one)) return one;
-  const value = ts.isVariableDeclaration(one) ? one.initializer : undefined;
+const functionOf = (declaration: Declaration): ts.SignatureDeclaration | undefined => {
+  if (ts.isFunctionDeclaration(declaration)) return declaration;
+  const value = ts.isVariableDeclaration(declaration) ? declaration.initializer : undefined;
   return value !== undefined && ts.isArrowFunction(value) ? value : undefined;
 };
 
 /** Returns the call signatures of a function, or of a constant that is cast to an interface in the same file. */
-const callsOf = (name: string, one: Declaration): readonly string[] => {
-  const made = functionOf(one);
-  if (made !== undefined) return [signatureOf(name, made)];
-  let value = ts.isVariableDeclaration(one) ? one.initializer : undefined;
-  let type = ts.isVariableDeclaration(one) ? one.type : undefined;
+const callSignatures = (name: string, declaration: Declaration): readonly string[] => {
+  const signature = functionOf(declaration);
+  if (signature !== undefined) return [signatureOf(name, signature)];
+  let value = ts.isVariableDeclaration(declaration) ? declaration.initializer : undefined;
+  let type = ts.isVariableDeclaration(declaration) ? declaration.type : undefined;
   while (value !== undefined && ts.isAsExpression(value)) {
     type ??= value.type;
     value = value.expression;
   }
   if (type === undefined || !ts.isTypeReferenceNode(type)) return [];
-  const wanted = type.typeName.getText();
-  const found = one
+  const typeName = type.typeName.getText();
+  const callableInterface = declaration
     .getSourceFile()
-    .statements.find((node) => ts.isInterfaceDeclaration(node) && node.name.text === wanted);
-  return found === undefined || !ts.isInterfaceDeclaration(found)
+    .statements.find((node) => ts.isInterfaceDeclaration(node) && node.name.text === typeName);
+  return callableInterface === undefined || !ts.isInterfaceDeclaration(callableInterface)
     ? []
-    : found.members.filter(ts.isCallSignatureDeclaration).map((call) => signatureOf(name, call));
+    : callableInterface.members.filter(ts.isCallSignatureDeclaration).map((call) => signatureOf(name, call));
 };
 
 /** Returns the names of the functions that an entry point exports. */
 export const functionsOf = (entryPoint: EntryPoint): readonly string[] =>
-  [...exportsOf(entryPoints[entryPoint])].flatMap(([name, one]) => (callsOf(name, one).length > 0 ? [name] : []));
+  [...exportsOf(entryPoints[entryPoint])].flatMap(([name, declaration]) =>
+    callSignatures(name, declaration).length > 0 ? [name] : [],
+  );
 
-const isError = (name: string, one: Declaration): boolean => ts.isClassDeclaration(one) && name.endsWith('Error');
+const isError = (name: string, declaration: Declaration): boolean =>
+  ts.isClassDeclaration(declaration) && name.endsWith('Error');
 
-const functionSection = (name: string, one: Declaration, example: string | undefined): readonly string[] => [
+const functionSection = (name: string, declaration: Declaration, example: string | undefined): readonly string[] => [
   `### ${name}`,
   '',
-  ...(commentOf(one) === '' ? [] : [prose(commentOf(one)), '']),
+  ...(commentOf(declaration) === '' ? [] : [prose(commentOf(declaration)), '']),
   '```ts',
-  ...callsOf(name, one),
+  ...callSignatures(name, declaration),
   '```',
   '',
   ...(example === undefined ? [] : ['```js', example, '```', '']),
@@ -233,104 +240,115 @@ const functionSections = (
 ): readonly string[] => {
   const examples = examplesOf(entryPoint);
   const order = [...examples.keys()];
-  const placeOf = (name: string): number => (examples.has(name) ? order.indexOf(name) : order.length);
-  const sorted = functions.toSorted(([a], [b]) => placeOf(a) - placeOf(b));
-  return sorted.flatMap(([name, one], at) => {
+  const exampleIndex = (name: string): number => (examples.has(name) ? order.indexOf(name) : order.length);
+  const sorted = functions.toSorted(([a], [b]) => exampleIndex(a) - exampleIndex(b));
+  return sorted.flatMap(([name, declaration], index) => {
     const example = examples.get(name);
-    const next = sorted[at + 1]?.[0] ?? '';
-    return functionSection(name, one, example === examples.get(next) ? undefined : example);
+    const next = sorted[index + 1]?.[0] ?? '';
+    return functionSection(name, declaration, example === examples.get(next) ? undefined : example);
   });
 };
 
 /** Resolves an interface name in the declaration's own file or its imports. */
-const interfaceOf = (name: string, one: ts.Node): ts.InterfaceDeclaration | undefined => {
-  const { fileName, statements } = one.getSourceFile();
-  const own = statements.find((node) => ts.isInterfaceDeclaration(node) && node.name.text === name);
-  if (own !== undefined) return own as ts.InterfaceDeclaration;
+const interfaceOf = (name: string, declaration: ts.Node): ts.InterfaceDeclaration | undefined => {
+  const { fileName, statements } = declaration.getSourceFile();
+  const localInterface = statements.find((node) => ts.isInterfaceDeclaration(node) && node.name.text === name);
+  if (localInterface !== undefined) return localInterface as ts.InterfaceDeclaration;
   const from = statements.filter(ts.isImportDeclaration).find(({ importClause }) => {
     const names = importClause?.namedBindings;
-    return names !== undefined && ts.isNamedImports(names) && names.elements.some((each) => each.name.text === name);
+    return (
+      names !== undefined &&
+      ts.isNamedImports(names) &&
+      names.elements.some((specifier) => specifier.name.text === name)
+    );
   });
   const path = (from?.moduleSpecifier as ts.StringLiteral | undefined)?.text;
-  const found = path?.startsWith('.') ? exportsOf(join(dirname(fileName), path)).get(name) : undefined;
-  return found !== undefined && ts.isInterfaceDeclaration(found) ? found : undefined;
+  const imported = path?.startsWith('.') ? exportsOf(join(dirname(fileName), path)).get(name) : undefined;
+  return imported !== undefined && ts.isInterfaceDeclaration(imported) ? imported : undefined;
 };
 
-const basesOf = (one: Declaration): readonly ts.InterfaceDeclaration[] =>
-  (ts.isInterfaceDeclaration(one) ? (one.heritageClauses ?? []) : []).flatMap(({ types }) =>
-    types.flatMap((type) => interfaceOf(type.getText(), one) ?? []),
+const basesOf = (declaration: Declaration): readonly ts.InterfaceDeclaration[] =>
+  (ts.isInterfaceDeclaration(declaration) ? (declaration.heritageClauses ?? []) : []).flatMap(({ types }) =>
+    types.flatMap((type) => interfaceOf(type.getText(), declaration) ?? []),
   );
 
 /** Returns the members of an interface, including inherited ones. */
-const allMembers = (one: ts.InterfaceDeclaration): readonly ts.TypeElement[] => {
-  const own = new Set(one.members.map(({ name }) => name?.getText()));
-  const inherited = basesOf(one).flatMap(allMembers);
-  return [...one.members, ...inherited.filter(({ name }) => !own.has(name?.getText()))];
+const allMembers = (declaration: ts.InterfaceDeclaration): readonly ts.TypeElement[] => {
+  const ownNames = new Set(declaration.members.map(({ name }) => name?.getText()));
+  const inherited = basesOf(declaration).flatMap(allMembers);
+  return [...declaration.members, ...inherited.filter(({ name }) => !ownNames.has(name?.getText()))];
 };
 
-const typeSection = (name: string, one: Declaration): readonly string[] => {
-  const heritage = ts.isInterfaceDeclaration(one) || ts.isClassDeclaration(one) ? one.heritageClauses : undefined;
+const typeSection = (name: string, declaration: Declaration): readonly string[] => {
+  const heritage =
+    ts.isInterfaceDeclaration(declaration) || ts.isClassDeclaration(declaration)
+      ? declaration.heritageClauses
+      : undefined;
   // Base interfaces that could be resolved are merged into the table, so they need no `extends` line.
-  const areFound = basesOf(one).length === (heritage ?? []).flatMap(({ types }) => [...types]).length;
-  const above = areFound ? '' : (heritage ?? []).map((clause) => clause.getText()).join(' ');
-  const head = [`#### ${name}`, '', ...[prose(commentOf(one))].filter((text) => text !== ''), ''];
-  if (ts.isTypeAliasDeclaration(one)) {
+  const areBasesResolved = basesOf(declaration).length === (heritage ?? []).flatMap(({ types }) => [...types]).length;
+  const heritageText = areBasesResolved ? '' : (heritage ?? []).map((clause) => clause.getText()).join(' ');
+  const heading = [`#### ${name}`, '', ...[prose(commentOf(declaration))].filter((text) => text !== ''), ''];
+  if (ts.isTypeAliasDeclaration(declaration)) {
     // The fields of an intersection type are listed in a table too.
-    const parts: readonly ts.TypeNode[] = ts.isIntersectionTypeNode(one.type) ? [...one.type.types] : [one.type];
+    const parts: readonly ts.TypeNode[] = ts.isIntersectionTypeNode(declaration.type)
+      ? [...declaration.type.types]
+      : [declaration.type];
     const fieldsOf = (part: ts.TypeNode): readonly ts.TypeElement[] => {
       if (ts.isTypeLiteralNode(part)) return [...part.members];
-      const named = parts.length > 1 ? interfaceOf(part.getText(), one) : undefined;
+      const named = parts.length > 1 ? interfaceOf(part.getText(), declaration) : undefined;
       return named === undefined ? [] : allMembers(named);
     };
     const rest = parts.filter((part) => fieldsOf(part).length === 0).map((part) => part.getText());
-    const shown = rest.length === 0 ? [] : [code(rest.join(' & ')).replaceAll('\\|', '|'), ''];
-    return [...head, ...shown, ...membersOf(parts.flatMap(fieldsOf))];
+    const typeLines = rest.length === 0 ? [] : [code(rest.join(' & ')).replaceAll('\\|', '|'), ''];
+    return [...heading, ...typeLines, ...memberTable(parts.flatMap(fieldsOf))];
   }
-  const members = ts.isInterfaceDeclaration(one)
-    ? membersOf(allMembers(one))
-    : membersOf(ts.isClassDeclaration(one) ? [...one.members] : []);
-  return [...head, ...(above === '' ? [] : [`${code(above)}`, '']), ...members];
+  const members = ts.isInterfaceDeclaration(declaration)
+    ? memberTable(allMembers(declaration))
+    : memberTable(ts.isClassDeclaration(declaration) ? [...declaration.members] : []);
+  return [...heading, ...(heritageText === '' ? [] : [`${code(heritageText)}`, '']), ...members];
 };
 
 /** Formats an error class, with its code if the constructor sets one. */
-const errorRow = (name: string, one: Declaration): string => {
-  const [, found] = /super\(\s*'([A-Z_]+)'/.exec(one.getText()) ?? [];
-  return `| \`${name}\` | ${found === undefined ? '' : `\`${found}\``} | ${cell(commentOf(one))} |`;
+const errorRow = (name: string, declaration: Declaration): string => {
+  const [, errorCode] = /super\(\s*'([A-Z_]+)'/.exec(declaration.getText()) ?? [];
+  return `| \`${name}\` | ${errorCode === undefined ? '' : `\`${errorCode}\``} | ${cell(commentOf(declaration))} |`;
 };
 
-const section = (entryPoint: EntryPoint, shown: Map<string, EntryPoint>): readonly string[] => {
+const section = (entryPoint: EntryPoint, documentedIn: Map<string, EntryPoint>): readonly string[] => {
   const all = [...exportsOf(entryPoints[entryPoint])];
-  const old = all.filter(([name]) => shown.has(name)).map(([name]) => `[\`${name}\`](#${name.toLowerCase()})`);
-  const added = all.filter(([name]) => !shown.has(name));
-  for (const [name] of added) shown.set(name, entryPoint);
-  const functions = added.filter(([name, one]) => callsOf(name, one).length > 0);
-  const errors = added.filter(([name, one]) => isError(name, one));
+  const reexportLinks = all
+    .filter(([name]) => documentedIn.has(name))
+    .map(([name]) => `[\`${name}\`](#${name.toLowerCase()})`);
+  const added = all.filter(([name]) => !documentedIn.has(name));
+  for (const [name] of added) documentedIn.set(name, entryPoint);
+  const functions = added.filter(([name, declaration]) => callSignatures(name, declaration).length > 0);
+  const errors = added.filter(([name, declaration]) => isError(name, declaration));
   const others = added.filter((entry) => !functions.includes(entry) && !errors.includes(entry));
-  const values = others.filter(([, one]) => ts.isVariableDeclaration(one));
-  const types = others.filter(([, one]) => !ts.isVariableDeclaration(one));
-  const about = /^\/\*\*([\s\S]*?)\*\//.exec(sourceOf(entryPoints[entryPoint]).text)?.[1] ?? '';
+  const values = others.filter(([, declaration]) => ts.isVariableDeclaration(declaration));
+  const types = others.filter(([, declaration]) => !ts.isVariableDeclaration(declaration));
+  const headerComment = /^\/\*\*([\s\S]*?)\*\//.exec(sourceOf(entryPoints[entryPoint]).text)?.[1] ?? '';
   return [
     `## ${entryPoint}`,
     '',
-    prose(oneLine(about.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? '')),
+    prose(oneLine(headerComment.split('```')[0]?.replace(/^\s*\* ?/gm, '') ?? '')),
     '',
-    ...(old.length === 0 ? [] : [`This module also exports ${old.join(', ')}.`, '']),
+    ...(reexportLinks.length === 0 ? [] : [`This module also exports ${reexportLinks.join(', ')}.`, '']),
     ...functionSections(functions, entryPoint),
     ...(values.length === 0 ? [] : [`### Constants in ${entryPoint}`, '', '| Name | Description |', '|---|---|']),
-    ...values.map(([name, one]) => `| \`${name}\` | ${cell(commentOf(one))} |`),
+    ...values.map(([name, declaration]) => `| \`${name}\` | ${cell(commentOf(declaration))} |`),
     ...(values.length === 0 ? [] : ['']),
     ...(errors.length === 0
       ? []
       : [`### Errors in ${entryPoint}`, '', '| Class | `code` | Description |', '|---|---|---|']),
-    ...errors.map(([name, one]) => errorRow(name, one)),
+    ...errors.map(([name, declaration]) => errorRow(name, declaration)),
     ...(errors.length === 0 ? [] : ['']),
     ...(types.length === 0 ? [] : [`### Types in ${entryPoint}`, '']),
-    ...types.flatMap(([name, one]) => typeSection(name, one)),
+    ...types.flatMap(([name, declaration]) => typeSection(name, declaration)),
   ];
 };
 
 export const apiPage = (): string => {
-  const shown = new Map<string, EntryPoint>();
+  const documentedIn = new Map<string, EntryPoint>();
   const links = (Object.keys(entryPoints) as EntryPoint[]).map(
     (entryPoint) => `[\`${entryPoint}\`](#${entryPoint.replace('/', '')})`,
   );
@@ -341,7 +359,7 @@ export const apiPage = (): string => {
     '',
     `The package has these entry points: ${links.join(' · ')}. For an introduction, see [Your first supervised actor](supervision.md).`,
     '',
-    ...(Object.keys(entryPoints) as EntryPoint[]).flatMap((entryPoint) => section(entryPoint, shown)),
+    ...(Object.keys(entryPoints) as EntryPoint[]).flatMap((entryPoint) => section(entryPoint, documentedIn)),
   ]
     .join('\n')
     .replace(/\n{3,}/g, '\n\n')

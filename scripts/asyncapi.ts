@@ -21,11 +21,11 @@ export const ref = (path: string): JsonObject => ({ $ref: `#/${path}` });
 const schemaPath = 'components/schemas';
 
 /** Turns `epoch.get` into `EpochGet`, because component names cannot contain dots. */
-const pascal = (dotted: string): string =>
+const toPascalCase = (dotted: string): string =>
   dotted.replace(/(^|\.)(\w)/g, (_, __, letter: string) => letter.toUpperCase());
 
 /** Named schemas that several RPC methods share. */
-const shared: readonly (readonly [string, z.ZodType])[] = [
+const sharedSchemas: readonly (readonly [string, z.ZodType])[] = [
   ['TreeNode', treeNodeSchema],
   ['ExitReason', exitReasonSchema],
   ['LiveEnvelope', liveEnvelopeSchema],
@@ -76,19 +76,20 @@ export const tidy = (value: unknown): Json => {
 
 const schemas = (): JsonObject => {
   const registry = z.registry<{ id: string }>();
-  for (const [id, schema] of shared) registry.add(schema, { id });
+  for (const [id, schema] of sharedSchemas) registry.add(schema, { id });
   for (const [verb, { request, reply }] of Object.entries<VerbSpec>(verbs)) {
     // A schema object can be registered under only one name, but some methods share one (the empty request), so it is
     // cloned.
-    registry.add(request.clone(), { id: `${pascal(verb)}Request` });
-    if (!shared.some(([, schema]) => schema === reply)) registry.add(reply.clone(), { id: `${pascal(verb)}Reply` });
+    registry.add(request.clone(), { id: `${toPascalCase(verb)}Request` });
+    if (!sharedSchemas.some(([, schema]) => schema === reply))
+      registry.add(reply.clone(), { id: `${toPascalCase(verb)}Reply` });
   }
   const generated = z.toJSONSchema(registry, { target: 'draft-7', io: 'input', uri: (id) => `#/${schemaPath}/${id}` });
   return { ...(tidy(generated.schemas) as JsonObject), Error: errorSchema };
 };
 
 const replySchema = (verb: string, { reply }: VerbSpec): string =>
-  shared.find(([, schema]) => schema === reply)?.[0] ?? `${pascal(verb)}Reply`;
+  sharedSchemas.find(([, schema]) => schema === reply)?.[0] ?? `${toPascalCase(verb)}Reply`;
 
 const parameter = (description: string): JsonObject => ({ description });
 const parameters = {
@@ -105,7 +106,7 @@ const parameters = {
 const channelParameters = (...names: readonly (keyof typeof parameters)[]): JsonObject =>
   Object.fromEntries(names.map((name) => [name === 'toOrAny' ? 'to' : name, ref(`components/parameters/${name}`)]));
 
-const traced: JsonObject = { headers: ref('components/schemas/Headers') };
+const traceHeaders: JsonObject = { headers: ref('components/schemas/Headers') };
 
 const verbChannels = ([verb, spec]: readonly [string, VerbSpec]): readonly (readonly [string, JsonObject])[] => [
   [
@@ -114,7 +115,7 @@ const verbChannels = ([verb, spec]: readonly [string, VerbSpec]): readonly (read
       address: `iso.v1.{cluster}.ask.{to}.{from}.${verb}`,
       summary: spec.summary,
       parameters: channelParameters('cluster', spec.any ? 'toOrAny' : 'to', 'from'),
-      messages: { request: { ...traced, payload: ref(`${schemaPath}/${pascal(verb)}Request`) } },
+      messages: { request: { ...traceHeaders, payload: ref(`${schemaPath}/${toPascalCase(verb)}Request`) } },
     },
   ],
   replyChannel(verb, replySchema(verb, spec)),
@@ -125,7 +126,7 @@ const replyChannel = (verb: string, schema: string): readonly [string, JsonObjec
   {
     address: null,
     messages: {
-      reply: { ...traced, payload: ref(`${schemaPath}/${schema}`) },
+      reply: { ...traceHeaders, payload: ref(`${schemaPath}/${schema}`) },
       error: ref('components/messages/error'),
     },
   },
@@ -169,7 +170,7 @@ const topicChannel = ([topic, spec]: readonly [string, TopicSpec]): readonly [st
     parameters: spec.mode === 'say' ? channelParameters('cluster', 'from') : channelParameters('cluster', 'to', 'from'),
     messages: {
       frame: {
-        ...traced,
+        ...traceHeaders,
         contentType: contentTypes.tlv,
         summary: `TLV type 0x${messageTypes[spec.radio].toString(16).padStart(2, '0')}, as specified in docs/wire.md.`,
         payload: { type: 'string', format: 'binary' },
@@ -214,7 +215,7 @@ const keyedChannels: readonly (readonly [string, JsonObject])[] = [
         address: `{subject}.${method}`,
         summary: keyedMethodSummaries[method],
         parameters: channelParameters('subject'),
-        messages: { request: { ...traced, payload: ref(`${schemaPath}/Keyed${pascal(method)}Request`) } },
+        messages: { request: { ...traceHeaders, payload: ref(`${schemaPath}/Keyed${toPascalCase(method)}Request`) } },
       },
     ],
     replyChannel(`keyed.${method}`, reply),
@@ -225,7 +226,7 @@ const keyedChannels: readonly (readonly [string, JsonObject])[] = [
       address: '{subject}.changed.{key}',
       summary: keyedMethodSummaries.changed,
       parameters: channelParameters('subject', 'key'),
-      messages: { state: { ...traced, payload: ref(`${schemaPath}/KeyedState`) } },
+      messages: { state: { ...traceHeaders, payload: ref(`${schemaPath}/KeyedState`) } },
     },
   ],
 ];

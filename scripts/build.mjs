@@ -31,9 +31,9 @@ const tsc = join(root, 'node_modules', 'typescript-7', 'bin', 'tsc');
 if (!existsSync(tsc)) {
   // An installation without development packages (`npm ci --omit=dev`) has no compiler and uses the existing dist/.
   if (existsSync(join(dist, 'cli', 'main.js'))) process.exit(0);
-  const isLeftOut = process.env.NODE_ENV === 'production';
-  const why = isLeftOut ? 'npm omitted the compiler because NODE_ENV is production' : 'the compiler is missing';
-  fail(`${why}: run \`npm ci --include=dev\``);
+  const isProduction = process.env.NODE_ENV === 'production';
+  const reason = isProduction ? 'npm omitted the compiler because NODE_ENV is production' : 'the compiler is missing';
+  fail(`${reason}: run \`npm ci --include=dev\``);
 }
 const stamp = join(dist, '.built');
 const digest = digestOfSources();
@@ -49,7 +49,7 @@ try {
 } catch ({ message }) {
   fail(`the sources have changed since the last build, but this user cannot write to dist/: ${message}`);
 }
-const declaring = writeDeclarations(root, tsc).catch(({ message }) => fail(message));
+const pendingDeclarations = writeDeclarations(root, tsc).catch(({ message }) => fail(message));
 const { bundle, withSlashes } = await import('./bundle.mjs');
 const { webUi } = await import('./webUi.mjs');
 const { elk } = await import('./elk.mjs');
@@ -58,7 +58,7 @@ const files = new Map(
   built.flat().map((file) => [withSlashes(file.fileName), 'code' in file ? file.code : file.source]),
 );
 for (const [path, text] of files) replace(join(dist, path), text);
-const declarations = new Set((await declaring).map(withSlashes));
+const declarations = new Set((await pendingDeclarations).map(withSlashes));
 removeLeftovers();
 const Executable = 0o755;
 const bin = join(dist, 'cli', 'main.js');
@@ -85,16 +85,16 @@ function digestOfSources() {
 function replace(path, text) {
   if (existsSync(path) && readFileSync(path).equals(Buffer.from(text))) return;
   mkdirSync(dirname(path), { recursive: true });
-  const next = `${path}.${process.pid}`;
-  writeFileSync(next, text);
-  renameSync(next, path);
+  const temporaryPath = `${path}.${process.pid}`;
+  writeFileSync(temporaryPath, text);
+  renameSync(temporaryPath, path);
 }
 
 /** Deletes outputs whose source no longer exists, so that nothing can import them, and outdated web UI assets. */
 function removeLeftovers() {
   for (const path of readdirSync(dist, { recursive: true, encoding: 'utf8' }).map(withSlashes)) {
-    const isOurs = /\.d\.ts$|\.js(\.map)?$|^chunks\/|^visualizer\/webUi\/assets\//.test(path);
-    if (isOurs && !files.has(path) && !declarations.has(path)) rmSync(join(dist, path));
+    const isBuildOutput = /\.d\.ts$|\.js(\.map)?$|^chunks\/|^visualizer\/webUi\/assets\//.test(path);
+    if (isBuildOutput && !files.has(path) && !declarations.has(path)) rmSync(join(dist, path));
   }
 }
 

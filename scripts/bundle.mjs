@@ -28,16 +28,16 @@ const entries =
 const publishedAs = { actor: 'runtime/actor', ledger: 'actors/ledger/index' };
 
 /** The entry module of actor threads, and the module that actor definitions import. */
-const guest = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;
+const guestPattern = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;
 
 /** Entries that do not load the runtime. All other entries share the runtime's chunks with isolated actors. */
-const light = /(cli\/main|client\/.*|hardware\/index)\.ts$/;
+const lightEntryPattern = /(cli\/main|client\/.*|hardware\/index)\.ts$/;
 
 /** The entry whose chunks browsers load, so that they must not contain modules that need Node.js. */
 const browser = /client\/remote\/index\.ts$/;
 
 /** Folders that are not published, so their code needs separate chunks. */
-const tools = /^(bench|scripts|test)\//;
+const unpublishedPattern = /^(bench|scripts|test)\//;
 
 /**
  * zod is compiled in because it consists of nearly a hundred modules, and nats.js because it works only with a single
@@ -94,7 +94,7 @@ export const bundle = async (root) => {
   });
   const { output } = await build.generate({
     chunkFileNames: ({ moduleIds }) =>
-      moduleIds.every((id) => tools.test(withSlashes(relative(root, id))))
+      moduleIds.every((id) => unpublishedPattern.test(withSlashes(relative(root, id))))
         ? 'test/chunks/[name].js'
         : 'chunks/[name].js',
     sourcemap: true,
@@ -140,9 +140,9 @@ const browserCryptography = (root) => ({
 /** All modules that tsc compiles. */
 const sourcesOf = (root) => {
   const { include } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'));
-  const within = (folder) => readdirSync(join(root, folder), { recursive: true }).map((path) => join(folder, path));
+  const listFolder = (folder) => readdirSync(join(root, folder), { recursive: true }).map((path) => join(folder, path));
   return include
-    .flatMap((path) => (path.endsWith('.ts') ? [path] : within(path)))
+    .flatMap((path) => (path.endsWith('.ts') ? [path] : listFolder(path)))
     .filter((path) => path.endsWith('.ts') && !path.includes('node_modules'))
     .map(withSlashes);
 };
@@ -166,10 +166,10 @@ const ownFiles = (root, sources) => {
       handler(code, id) {
         const file = files.get(withSlashes(relative(root, id)));
         if (file === undefined) return null;
-        const places = urlsIn(this.parse(code, { lang: 'ts' }));
-        const parts = places.map(([, end], i) => code.slice(end, places[i + 1]?.[0]));
+        const ranges = findMetaUrlRanges(this.parse(code, { lang: 'ts' }));
+        const parts = ranges.map(([, end], i) => code.slice(end, ranges[i + 1]?.[0]));
         return {
-          code: [code.slice(0, places[0]?.[0]), ...parts].join(`import.meta.ROLLUP_FILE_URL_${file}`),
+          code: [code.slice(0, ranges[0]?.[0]), ...parts].join(`import.meta.ROLLUP_FILE_URL_${file}`),
           map: null,
         };
       },
@@ -178,30 +178,31 @@ const ownFiles = (root, sources) => {
 };
 
 /** Positions of `import.meta.url` in the code, without those in strings. */
-const urlsIn = (node) => {
+const findMetaUrlRanges = (node) => {
   if (node === null || typeof node !== 'object') return [];
   // A package resolves from a chunk just as well, and file tracers recognise only the literal expression.
   if (node.type === 'CallExpression' && node.callee.name === 'createRequire') return [];
   if (node.type === 'MemberExpression' && node.object.type === 'MetaProperty' && node.property.name === 'url') {
     return [[node.start, node.end]];
   }
-  return Object.values(node).flatMap(urlsIn);
+  return Object.values(node).flatMap(findMetaUrlRanges);
 };
 
 /** Groups modules by the entries that reach them, so that no entry loads modules that it does not need. */
 const chunkNamer = (entryFiles) => {
-  let reached;
+  let importers;
   const names = new Map();
   return (id, graph) => {
-    reached ??= reachedBy(entryFiles, graph);
-    const { by, isEntry } = reached.get(id) ?? {};
-    const isOfGuest = by?.some((start) => guest.test(withSlashes(start))) && !id.endsWith('guestThread.ts');
+    importers ??= reachedBy(entryFiles, graph);
+    const { by, isEntry } = importers.get(id) ?? {};
+    const isLoadedByGuest =
+      by?.some((start) => guestPattern.test(withSlashes(start))) && !id.endsWith('guestThread.ts');
     // The code of an entry must run only when that entry is loaded.
-    if (by === undefined || (isEntry && !isOfGuest)) return null;
+    if (by === undefined || (isEntry && !isLoadedByGuest)) return null;
     // A thread reloads its code after each crash, and an extra file costs it more time than some unused code.
-    const isLight = by.some((start) => entryFiles.includes(start) && light.test(withSlashes(start)));
+    const isLight = by.some((start) => entryFiles.includes(start) && lightEntryPattern.test(withSlashes(start)));
     const isForBrowser = by.some((start) => browser.test(withSlashes(start)));
-    const reachedFrom = isOfGuest ? `guest, ${isLight}, ${isForBrowser}` : by.join('|');
+    const reachedFrom = isLoadedByGuest ? `guest, ${isLight}, ${isForBrowser}` : by.join('|');
     if (!names.has(reachedFrom))
       names.set(reachedFrom, `${names.size}-${basename(id).replace(/^builtin:.*-|\..*/, '')}`);
     return names.get(reachedFrom);
@@ -211,15 +212,15 @@ const chunkNamer = (entryFiles) => {
 /** The entries from which each module is reached. */
 const reachedBy = (entryFiles, graph) => {
   const starts = new Set(entryFiles);
-  const reached = new Map();
+  const importers = new Map();
   for (const start of starts) {
-    const found = new Set([start]);
-    for (const id of found) {
+    const reachableIds = new Set([start]);
+    for (const id of reachableIds) {
       const { importedIds = [], dynamicallyImportedIds = [] } = graph.getModuleInfo(id) ?? {};
-      reached.set(id, { by: [...(reached.get(id)?.by ?? []), start], isEntry: starts.has(id) });
-      for (const imported of importedIds) found.add(imported);
-      for (const later of dynamicallyImportedIds) starts.add(later);
+      importers.set(id, { by: [...(importers.get(id)?.by ?? []), start], isEntry: starts.has(id) });
+      for (const imported of importedIds) reachableIds.add(imported);
+      for (const dynamicImport of dynamicallyImportedIds) starts.add(dynamicImport);
     }
   }
-  return reached;
+  return importers;
 };

@@ -13,7 +13,7 @@ import { formatMessage } from 'publint/utils';
 import { installValidators } from './validators/install.mjs';
 
 const root = fileURLToPath(new URL('..', import.meta.url));
-const work = mkdtempSync(join(tmpdir(), 'isochron-packages-'));
+const temporaryDir = mkdtempSync(join(tmpdir(), 'isochron-packages-'));
 
 const filesIn = (folder, extension) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
@@ -40,7 +40,7 @@ const missingTargets = (folder, extension, reference) =>
   );
 
 const problemsOf = async (archive) => {
-  const unpacked = mkdtempSync(join(work, 'unpacked-'));
+  const unpacked = mkdtempSync(join(temporaryDir, 'unpacked-'));
   execFileSync('tar', ['xzf', archive, '-C', unpacked]);
   const folder = join(unpacked, 'package');
   return [
@@ -54,13 +54,13 @@ const problemsOf = async (archive) => {
 };
 
 try {
-  execFileSync(process.execPath, ['scripts/package.mjs', work], { cwd: root, stdio: 'pipe' });
-  for (const archive of filesIn(work, '.tgz')) {
-    const problems = await problemsOf(join(work, archive));
+  execFileSync(process.execPath, ['scripts/package.mjs', temporaryDir], { cwd: root, stdio: 'pipe' });
+  for (const archive of filesIn(temporaryDir, '.tgz')) {
+    const problems = await problemsOf(join(temporaryDir, archive));
     for (const problem of problems) process.stderr.write(`${basename(archive)}: ${problem}\n`);
     if (problems.length > 0) process.exitCode = 1;
     else process.stdout.write(`${basename(archive)} passes publint and arethetypeswrong\n`);
   }
 } finally {
-  rmSync(work, { recursive: true, force: true });
+  rmSync(temporaryDir, { recursive: true, force: true });
 }

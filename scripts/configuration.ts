@@ -24,8 +24,8 @@ const link = (text: string): string =>
 const fieldRows = (schema: Described, path = ''): readonly string[] =>
   Object.entries(shapeOf(schema) ?? {}).flatMap(([name, field]) => {
     const text = descriptionOf(field);
-    const own = text === '' ? [] : [`| \`${path}${name}\` | ${link(text)} |`];
-    return [...own, ...fieldRows(field, `${path}${name}.`)];
+    const ownRows = text === '' ? [] : [`| \`${path}${name}\` | ${link(text)} |`];
+    return [...ownRows, ...fieldRows(field, `${path}${name}.`)];
   });
 
 const valueText = (value: unknown): string => {
@@ -40,15 +40,16 @@ const parameterRows = (
   field: Readonly<Record<string, unknown>>,
   path = '',
 ): readonly string[] =>
-  Object.entries(shapeOf(schema) ?? {}).flatMap(([name, one]) => {
-    if (shapeOf(one) !== undefined) {
-      const within = (values: Readonly<Record<string, unknown>>) => values[name] as Readonly<Record<string, unknown>>;
-      return parameterRows(one, within(lab), within(field), `${path}${name}.`);
+  Object.entries(shapeOf(schema) ?? {}).flatMap(([name, parameter]) => {
+    if (shapeOf(parameter) !== undefined) {
+      const nestedValues = (values: Readonly<Record<string, unknown>>) =>
+        values[name] as Readonly<Record<string, unknown>>;
+      return parameterRows(parameter, nestedValues(lab), nestedValues(field), `${path}${name}.`);
     }
     const values = [lab[name], field[name]].map(valueText);
-    const shown = values[0] === values[1] ? values[0] : values.join(' / ');
+    const defaultText = values[0] === values[1] ? values[0] : values.join(' / ');
     return [
-      `| \`${path}${name}\` | ${shown} | ${describeRange(one as z.ZodType) ?? ''} | ${link(descriptionOf(one))} |`,
+      `| \`${path}${name}\` | ${defaultText} | ${describeRange(parameter as z.ZodType) ?? ''} | ${link(descriptionOf(parameter))} |`,
     ];
   });
 
@@ -96,6 +97,6 @@ export const configurationPage = (): string =>
     '',
     '| Variable | Description |',
     '|---|---|',
-    ...Object.entries(variables).map(([name, does]) => `| \`${name}\` | ${link(does)} |`),
+    ...Object.entries(variables).map(([name, description]) => `| \`${name}\` | ${link(description)} |`),
     '',
   ].join('\n');

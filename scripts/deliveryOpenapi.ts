@@ -23,17 +23,17 @@ type ClientVerb =
   | 'delivery.status'
   | 'delivery.contribute';
 
-const operation = (verb: ClientVerb, asked: JsonObject): JsonObject => ({
+const operation = (verb: ClientVerb, requestFields: JsonObject): JsonObject => ({
   operationId: verb.replace('delivery.', ''),
   summary: verbs[verb].summary,
-  ...asked,
+  ...requestFields,
   responses: {
     '200': { description: 'A successful response.', content: jsonOf(verbs[verb].reply) },
     default: ref('components/responses/error'),
   },
 });
 
-const posted = (verb: ClientVerb): JsonObject => ({
+const postOperation = (verb: ClientVerb): JsonObject => ({
   post: operation(verb, { requestBody: { required: true, content: jsonOf(verbs[verb].request) } }),
 });
 
@@ -56,10 +56,10 @@ const document = (): JsonObject => ({
   },
   servers: [{ url: 'https://{host}', variables: { host: { default: 'localhost:7410' } } }],
   paths: {
-    [restPaths.request]: posted('delivery.request'),
-    [restPaths.batch]: posted('delivery.batch'),
-    [restPaths.confirm]: posted('delivery.confirm'),
-    [restPaths.contribute]: posted('delivery.contribute'),
+    [restPaths.request]: postOperation('delivery.request'),
+    [restPaths.batch]: postOperation('delivery.batch'),
+    [restPaths.confirm]: postOperation('delivery.confirm'),
+    [restPaths.contribute]: postOperation('delivery.contribute'),
     [`${restPaths.status}{delivery_id}`]: {
       get: operation('delivery.status', { parameters: statusParameters() }),
     },

@@ -19,10 +19,10 @@ const letters = [
 const measure = async ({ letters, url }) => {
   const face = new FontFace('Drawn', `url(${url})`, { weight: '100 900' });
   document.fonts.add(await face.load());
-  const pen = document.createElement('canvas').getContext('2d');
+  const context = document.createElement('canvas').getContext('2d');
   const widths = (weight) => {
-    pen.font = `${weight} 1000px Drawn`;
-    return [...letters].map((letter) => Math.round(pen.measureText(letter).width));
+    context.font = `${weight} 1000px Drawn`;
+    return [...letters].map((letter) => Math.round(context.measureText(letter).width));
   };
   return { 400: widths(400), 500: widths(500), 600: widths(600) };
 };

@@ -178,6 +178,6 @@ export const logPage = (): string =>
     '',
     '| Problem | Reasons |',
     '|---|---|',
-    ...Object.entries(refusals).map(([what, reasons]) => `| ${what} | ${reasons} |`),
+    ...Object.entries(refusals).map(([problem, reasons]) => `| ${problem} | ${reasons} |`),
     '',
   ].join('\n');

@@ -13,7 +13,7 @@ import {
 /** Escapes `|`, which would end the cell. */
 const cell = (text: string): string => text.replaceAll('|', '\\|');
 
-const listed = (values: readonly string[]): string =>
+const formatAlternatives = (values: readonly string[]): string =>
   values
     .map((value) => `\`${value}\``)
     .join(', ')
@@ -21,7 +21,7 @@ const listed = (values: readonly string[]): string =>
 
 const labelText = ({ labels }: MetricSpec): string =>
   Object.entries(labels)
-    .map(([label, values]) => `\`${label}\`: ${typeof values === 'string' ? values : listed(values)}`)
+    .map(([label, values]) => `\`${label}\`: ${typeof values === 'string' ? values : formatAlternatives(values)}`)
     .join('; ');
 
 const bucketText = ({ buckets }: MetricSpec): string =>

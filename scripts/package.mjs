@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { writeRuntimePackage } from './runtimePackage.mjs';
 
 const folder = resolve(process.argv[2] ?? '.');
-const work = mkdtempSync(join(tmpdir(), 'isochron-package-'));
+const temporaryDir = mkdtempSync(join(tmpdir(), 'isochron-package-'));
 /** On Windows, `npm` is a batch file, which Node runs only through a shell. */
 const shell = process.platform === 'win32';
 const pack = (...args) => {
@@ -19,18 +19,18 @@ const pack = (...args) => {
 };
 
 try {
-  const archive = join(work, pack('--pack-destination', work));
-  execFileSync('tar', ['xzf', archive, '-C', work]);
-  const file = join(work, 'package', 'package.json');
+  const archive = join(temporaryDir, pack('--pack-destination', temporaryDir));
+  execFileSync('tar', ['xzf', archive, '-C', temporaryDir]);
+  const file = join(temporaryDir, 'package', 'package.json');
   const { scripts: _, devDependencies: __, allowScripts: ___, ...published } = JSON.parse(readFileSync(file, 'utf8'));
   writeFileSync(file, `${JSON.stringify(published, null, 2)}\n`);
-  process.stdout.write(`${join(folder, pack(join(work, 'package'), '--pack-destination', folder))}\n`);
-  const runtime = join(work, 'runtime');
+  process.stdout.write(`${join(folder, pack(join(temporaryDir, 'package'), '--pack-destination', folder))}\n`);
+  const runtime = join(temporaryDir, 'runtime');
   await writeRuntimePackage(runtime);
   // A separate directory keeps this package out of the documented `isochron-*.tgz` glob.
-  const beside = join(folder, 'runtime-only');
-  mkdirSync(beside, { recursive: true });
-  process.stderr.write(`${join(beside, pack(runtime, '--pack-destination', beside))}\n`);
+  const runtimeOnlyDir = join(folder, 'runtime-only');
+  mkdirSync(runtimeOnlyDir, { recursive: true });
+  process.stderr.write(`${join(runtimeOnlyDir, pack(runtime, '--pack-destination', runtimeOnlyDir))}\n`);
 } finally {
-  rmSync(work, { recursive: true, force: true });
+  rmSync(temporaryDir, { recursive: true, force: true });
 }

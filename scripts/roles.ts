@@ -102,8 +102,10 @@ const draw = ({ name, states, arrows }: Role): readonly string[] => {
     '',
     '| State or transition | Implementation |',
     '|---|---|',
-    ...Object.entries(states).map(([state, is]) => `| ${state} | \`${is}\` |`),
-    ...Object.entries(arrows).map(([arrow, is]) => `| ${arrow} | ${is.replace(', ', ': `')}\` |`),
+    ...Object.entries(states).map(([state, implementation]) => `| ${state} | \`${implementation}\` |`),
+    ...Object.entries(arrows).map(
+      ([arrow, implementation]) => `| ${arrow} | ${implementation.replace(', ', ': `')}\` |`,
+    ),
     '',
   ];
 };

@@ -20,11 +20,11 @@ const loadedByPath = ['runtime/isolation/guestThread', 'runtime/isolation/guestP
 const optional = ['libsql', 'prom-client', '@opentelemetry/api'];
 const isPeer = (id) => ['xstate', ...optional].some((name) => id === name || id.startsWith(`${name}/`));
 /** Packages that internal declarations refer to, but that users need not install. */
-const untyped = [...optional, 'nats', '@nats-io/jetstream', '@nats-io/kv'];
+const stubbedPackages = [...optional, 'nats', '@nats-io/jetstream', '@nats-io/kv'];
 
 /** Writes the files of the package into `folder`. */
 export const writeRuntimePackage = async (folder) => {
-  const output = await bundled();
+  const output = await bundleRuntime();
   for (const file of output) write(folder, file.fileName, file.type === 'chunk' ? file.code : file.source);
   write(folder, 'LICENSE', readFileSync(join(root, 'LICENSE')));
   const licences = [readFileSync(join(dist, 'LICENSES.txt'), 'utf8'), licencesOf(root, output)];
@@ -36,7 +36,7 @@ export const writeRuntimePackage = async (folder) => {
 };
 
 /** Bundles `dist/` again with its dependencies. The source maps still lead to the TypeScript sources. */
-const bundled = async () => {
+const bundleRuntime = async () => {
   const entries = [...Object.values(exported), ...loadedByPath];
   const build = await rolldown({
     input: Object.fromEntries(entries.map((name) => [name, join(dist, `${name}.js`)])),
@@ -101,42 +101,43 @@ const write = (folder, path, text) => {
  * Collects the given declaration files and their imports, including those of zod. Types from other packages are
  * stubbed, because those packages may not be installed.
  */
-const declarations = (first) => {
-  const found = new Map();
+const declarations = (entryFiles) => {
+  const files = new Map();
   const zod = join(root, 'node_modules', 'zod');
-  for (const queue = first.map((path) => [path, join(dist, path)]); queue.length > 0; ) {
+  for (const queue = entryFiles.map((path) => [path, join(dist, path)]); queue.length > 0; ) {
     const [path, source] = queue.pop();
-    if (found.has(path)) continue;
-    const imported = /(?<=(?:from|import\()\s*)(["'])([^"'\n]+)\1/g;
+    if (files.has(path)) continue;
+    const importPattern = /(?<=(?:from|import\()\s*)(["'])([^"'\n]+)\1/g;
     // zod's translated error messages are not needed.
-    const whole = readFileSync(source, 'utf8').replace(/^export \* as locales .*$/m, '');
-    const text = whole.replace(imported, (given, _, target) => {
+    const sourceText = readFileSync(source, 'utf8').replace(/^export \* as locales .*$/m, '');
+    const text = sourceText.replace(importPattern, (specifier, _, target) => {
       if (target.startsWith('.')) {
         const file = target.replace(/\.(ts|js)$/, '.d.ts');
         const next = [posix.join(posix.dirname(path), file), join(dirname(source), file)];
         if (existsSync(next[1])) queue.push(next);
-        return given;
+        return specifier;
       }
       if (target === 'zod') queue.push(['peers/zod/index.d.ts', join(zod, 'index.d.ts')]);
-      const name = target === 'zod' ? 'zod/index' : untyped.includes(target) ? target.replace('/', '-') : undefined;
+      const stubName = stubbedPackages.includes(target) ? target.replace('/', '-') : undefined;
+      const name = target === 'zod' ? 'zod/index' : stubName;
       const peers = posix.relative(posix.dirname(path), 'peers').replace(/^(?!\.)/, './');
-      return name === undefined ? given : `'${peers}/${name}.js'`;
+      return name === undefined ? specifier : `'${peers}/${name}.js'`;
     });
-    found.set(path, text);
+    files.set(path, text);
   }
-  for (const [name, types] of unknownTypes(found.values())) found.set(`peers/${name}.d.ts`, types);
-  return found;
+  for (const [name, types] of unknownTypes(files.values())) files.set(`peers/${name}.d.ts`, types);
+  return files;
 };
 
 /** Returns a stub declaration file for each such package, with the names imported from it. */
 const unknownTypes = (texts) => {
   const all = [...texts].join('\n');
-  return untyped.map((target) => {
+  return stubbedPackages.map((target) => {
     const name = target.replace('/', '-');
     const lists = [...all.matchAll(new RegExp(`import (?:type )?{([^}]*)} from '[^']*peers/${name}\\.js'`, 'g'))];
     const names = new Set(
-      lists.flatMap(([, list]) => list.split(',').map((one) => one.replace(/^\s*(?:type )?/, '').trim())),
+      lists.flatMap(([, list]) => list.split(',').map((typeName) => typeName.replace(/^\s*(?:type )?/, '').trim())),
     );
-    return [name, `${[...names].map((one) => `export type ${one} = any;`).join('\n')}\nexport {};\n`];
+    return [name, `${[...names].map((typeName) => `export type ${typeName} = any;`).join('\n')}\nexport {};\n`];
   });
 };

@@ -12,12 +12,12 @@ const manifests = ['package.json', 'package-lock.json'];
 export const installValidators = () => {
   const folder = join(import.meta.dirname, '../../node_modules/.cache/validators');
   const stamp = join(folder, '.installed');
-  const wanted = manifests.map((name) => readFileSync(join(import.meta.dirname, name), 'utf8')).join('');
-  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === wanted) return folder;
+  const expectedStamp = manifests.map((name) => readFileSync(join(import.meta.dirname, name), 'utf8')).join('');
+  if (existsSync(stamp) && readFileSync(stamp, 'utf8') === expectedStamp) return folder;
   rmSync(stamp, { force: true });
   mkdirSync(folder, { recursive: true });
   for (const name of manifests) copyFileSync(join(import.meta.dirname, name), join(folder, name));
   execSync('npm ci --prefix . --include=dev --ignore-scripts --no-audit --no-fund', { cwd: folder, stdio: 'inherit' });
-  writeFileSync(stamp, wanted);
+  writeFileSync(stamp, expectedStamp);
   return folder;
 };

@@ -35,7 +35,7 @@ export const availableTransitions = (chart: Statechart, value: unknown): readonl
     states.some(
       (inner) =>
         tree.isInside(inner.path, path) &&
-        inner.transitions.some((one) => one.guard === undefined && matchesEvent(one.event, event)),
+        inner.transitions.some((transition) => transition.guard === undefined && matchesEvent(transition.event, event)),
     );
   return states.flatMap(({ path, transitions }) => transitions.filter(({ event }) => !isShadowed(path, event)));
 };
@@ -60,4 +60,4 @@ export const findTransition = (chart: Statechart, taken: ReportedTransition): Tr
 
 /** Whether an edge represents one of the transitions taken. */
 export const isTaken = ({ from, to }: Pick<ChartLink, 'from' | 'to'>, taken: readonly ReportedTransition[]): boolean =>
-  taken.some((one) => one.from === from && one.to.includes(to));
+  taken.some((transition) => transition.from === from && transition.to.includes(to));

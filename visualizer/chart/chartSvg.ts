@@ -108,7 +108,8 @@ const initialMarkerSvg = ({ x, y }: Point): string =>
 const linkSvg = (link: PlacedLink): string => {
   const { from, to, route, label, isBack, transitions, depth } = link;
   const { points, label: place } = route;
-  const [last, before] = [points.at(-1), points.at(-2)];
+  const last = points.at(-1);
+  const before = points.at(-2);
   if (last === undefined || before === undefined) return '';
   const direction = { x: Math.sign(last.x - before.x), y: Math.sign(last.y - before.y) };
   const inner = [svgElement('path', { class: 'way', d: roundedPathData(points) }), arrowheadSvg(last, direction)];
@@ -128,25 +129,29 @@ const linkSvg = (link: PlacedLink): string => {
 };
 
 const arrowheadSvg = ({ x, y }: Point, { x: dx, y: dy }: Point): string => {
-  const at = (along: number, across: number): string =>
+  const coordinates = (along: number, across: number): string =>
     `${formatNumber(x + along * dx - across * dy)} ${formatNumber(y + along * dy + across * dx)}`;
-  return svgElement('path', { class: 'head', d: `M${at(0, 0)}L${at(-8, 3.4)} ${at(-6.4, 0)} ${at(-8, -3.4)}z` });
+  return svgElement('path', {
+    class: 'head',
+    d: `M${coordinates(0, 0)}L${coordinates(-8, 3.4)} ${coordinates(-6.4, 0)} ${coordinates(-8, -3.4)}z`,
+  });
 };
 
 /** Builds the SVG path of an edge, with rounded corners. */
 const roundedPathData = (points: readonly Point[]): string => {
   const radius = 8;
-  const at = ({ x, y }: Point): string => `${formatNumber(x)} ${formatNumber(y)}`;
+  const coordinates = ({ x, y }: Point): string => `${formatNumber(x)} ${formatNumber(y)}`;
   const parts = points.map((corner, i) => {
-    const [before, after] = [points[i - 1], points[i + 1]];
-    if (before === undefined) return `M${at(corner)}`;
-    if (after === undefined) return `L${at(corner)}`;
+    const before = points[i - 1];
+    const after = points[i + 1];
+    if (before === undefined) return `M${coordinates(corner)}`;
+    if (after === undefined) return `L${coordinates(corner)}`;
     const towards = (point: Point): Point => {
       const length = Math.hypot(point.x - corner.x, point.y - corner.y);
-      const part = length === 0 ? 0 : Math.min(radius, length / 2) / length;
-      return { x: corner.x + (point.x - corner.x) * part, y: corner.y + (point.y - corner.y) * part };
+      const fraction = length === 0 ? 0 : Math.min(radius, length / 2) / length;
+      return { x: corner.x + (point.x - corner.x) * fraction, y: corner.y + (point.y - corner.y) * fraction };
     };
-    return `L${at(towards(before))}Q${at(corner)} ${at(towards(after))}`;
+    return `L${coordinates(towards(before))}Q${coordinates(corner)} ${coordinates(towards(after))}`;
   });
   return parts.join('');
 };
@@ -158,7 +163,7 @@ const forbiddenCharacters = /[^\t\n\r\u{20}-\u{d7ff}\u{e000}-\u{fffd}\u{10000}-\
 const xmlEntities: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&quot;' };
 
 export const escapeXml = (text: string): string =>
-  text.replace(forbiddenCharacters, '\ufffd').replace(/[&<>"]/g, (sign) => xmlEntities[sign] ?? '');
+  text.replace(forbiddenCharacters, '\ufffd').replace(/[&<>"]/g, (character) => xmlEntities[character] ?? '');
 
 type AttributeValue = string | number | boolean | undefined;
 

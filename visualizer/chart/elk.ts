@@ -178,7 +178,8 @@ export const straightenEdges = (arrangement: Arrangement, links: readonly ChartL
   const routes = new Map(arrangement.routes);
   const lines = links.flatMap(({ id, start, end }) => {
     const route = routes.get(id);
-    const [first, last] = [route?.points[0], route?.points.at(-1)];
+    const first = route?.points[0];
+    const last = route?.points.at(-1);
     if (route === undefined || first === undefined || last === undefined) return [];
     return [{ id, route, start: { box: start, ...first }, end: { box: end, ...last } }];
   });
@@ -197,7 +198,7 @@ const removeKink = (route: Route, end: EdgeEndpoint, box: Rect | undefined, ends
   if (a === undefined || b === undefined || c === undefined || d === undefined || box === undefined) return route;
   const isKink = a.x === b.x && b.y === c.y && c.x === d.x && Math.abs(c.x - a.x) <= kinkWidthMax;
   const isOnSide = c.x >= box.x + cornerGap && c.x <= box.x + box.width - cornerGap;
-  const others = ends.filter((other) => other !== end && other.box === end.box && other.y === end.y);
+  const others = ends.filter((endpoint) => endpoint !== end && endpoint.box === end.box && endpoint.y === end.y);
   if (!isKink || !isOnSide || others.some(({ x }) => isInTheWay(x, a.x, c.x)) || hasLabelOnSegment(route, a, b))
     return route;
   end.x = c.x;

@@ -25,29 +25,29 @@ export interface Arrangement {
   readonly routes: ReadonlyMap<string, Route>;
 }
 
-export const translateArrangement = (from: Arrangement, dx: number, dy: number): Arrangement => {
+export const translateArrangement = (arrangement: Arrangement, dx: number, dy: number): Arrangement => {
   const move = <T extends Point>(point: T): T => ({ ...point, x: point.x + dx, y: point.y + dy });
-  return transformArrangement(from, move, move);
+  return transformArrangement(arrangement, move, move);
 };
 
 /** Flips an arrangement horizontally. */
-export const mirrorArrangement = (from: Arrangement): Arrangement =>
+export const mirrorArrangement = (arrangement: Arrangement): Arrangement =>
   transformArrangement(
-    from,
-    ({ x, y }) => ({ x: from.width - x, y }),
-    (rect) => ({ ...rect, x: from.width - rect.x - rect.width }),
+    arrangement,
+    ({ x, y }) => ({ x: arrangement.width - x, y }),
+    (rect) => ({ ...rect, x: arrangement.width - rect.x - rect.width }),
   );
 
 /** Applies `move` to all points and `moveRect` to all rectangles. */
 const transformArrangement = (
-  from: Arrangement,
+  arrangement: Arrangement,
   move: (point: Point) => Point,
   moveRect: (rect: Rect) => Rect,
 ): Arrangement => ({
-  ...from,
-  boxes: new Map([...from.boxes].map(([id, box]) => [id, moveRect(box)])),
+  ...arrangement,
+  boxes: new Map([...arrangement.boxes].map(([id, box]) => [id, moveRect(box)])),
   routes: new Map(
-    [...from.routes].map(([id, { points, label }]) => [
+    [...arrangement.routes].map(([id, { points, label }]) => [
       id,
       { points: points.map(move), label: label === undefined ? undefined : moveRect(label) },
     ]),
@@ -91,17 +91,17 @@ const segmentsOf = ({ points }: Route): readonly Rect[] =>
 const textGap = 8;
 
 /** Positions the text of a box. The text moves right if an edge would cross it and there is space. */
-export const textPosition = ({ children, header, width }: Box, place: Rect, routes: Arrangement['routes']): Rect => {
-  const at = (x: number): Rect => ({ x, y: place.y, width: width - 2 * boxPaddingX, height: header });
-  const first = at(place.x + boxPaddingX);
+export const textPosition = ({ children, header, width }: Box, bounds: Rect, routes: Arrangement['routes']): Rect => {
+  const textRectAt = (x: number): Rect => ({ x, y: bounds.y, width: width - 2 * boxPaddingX, height: header });
+  const first = textRectAt(bounds.x + boxPaddingX);
   if (children.length === 0) return first;
   const lines = [...routes.values()]
     .flatMap(segmentsOf)
-    .filter((part) => rectsOverlap(part, { ...place, height: header }, 2));
+    .filter((part) => rectsOverlap(part, { ...bounds, height: header }, 2));
   const isFree = ({ x, ...rest }: Rect): boolean =>
     lines.every((line) => !rectsOverlap(line, { ...rest, x: x - textGap / 2, width: rest.width + textGap }, 0));
-  const fits = (text: Rect): boolean => text.x + text.width <= place.x + place.width - textGap;
-  const shiftedPositions = lines.map(({ x }) => at(x + textGap)).sort((a, b) => a.x - b.x);
+  const fits = (text: Rect): boolean => text.x + text.width <= bounds.x + bounds.width - textGap;
+  const shiftedPositions = lines.map(({ x }) => textRectAt(x + textGap)).sort((a, b) => a.x - b.x);
   return [first, ...shiftedPositions].find((text) => isFree(text) && fits(text)) ?? first;
 };
 
@@ -153,7 +153,7 @@ interface Overlaps {
 const clearance = 2;
 
 export const countOverlaps = (root: Box, arrangement: Arrangement): Overlaps => {
-  const { labels, parts, solids } = shapesIn(root, arrangement);
+  const { labels, parts, solids } = collectShapes(root, arrangement);
   return {
     labelsOnLabels: countPairs(labels, labels, (a, b) => a.id < b.id && rectsOverlap(a.label, b.label)),
     labelsOnStates: countPairs(labels, solids, ({ label }, solid) => rectsOverlap(label, solid)),
@@ -164,14 +164,14 @@ export const countOverlaps = (root: Box, arrangement: Arrangement): Overlaps => 
 
 /** Returns the ids of the edges that cross a state, a header or another edge's label. */
 export const edgesCrossingText = (root: Box, arrangement: Arrangement): readonly string[] => {
-  const { labels, parts, solids } = shapesIn(root, arrangement);
+  const { labels, parts, solids } = collectShapes(root, arrangement);
   const isHit = ({ id, part }: (typeof parts)[number]): boolean =>
     solids.some((solid) => rectsOverlap(part, solid, clearance)) ||
     labels.some((other) => other.id !== id && rectsOverlap(part, other.label, clearance));
   return [...new Set(parts.filter(isHit).map(({ id }) => id))];
 };
 
-const shapesIn = (root: Box, arrangement: Arrangement) => {
+const collectShapes = (root: Box, arrangement: Arrangement) => {
   const routes = [...arrangement.routes];
   return {
     solids: obstaclesIn(root, arrangement),
@@ -182,8 +182,8 @@ const shapesIn = (root: Box, arrangement: Arrangement) => {
 
 /** Returns the areas that nothing may cover: atomic states and the headers of parent states. */
 const obstaclesIn = (box: Box, arrangement: Arrangement): readonly Rect[] => {
-  const place = arrangement.boxes.get(box.id);
+  const bounds = arrangement.boxes.get(box.id);
   const inner = box.children.flatMap((child) => obstaclesIn(child, arrangement));
-  if (place === undefined) return inner;
-  return [box.children.length === 0 ? place : textPosition(box, place, arrangement.routes), ...inner];
+  if (bounds === undefined) return inner;
+  return [box.children.length === 0 ? bounds : textPosition(box, bounds, arrangement.routes), ...inner];
 };

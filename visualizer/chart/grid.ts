@@ -27,7 +27,7 @@ interface Grid {
   readonly height: number;
 }
 
-/** Lays out a parallel state. `inners` holds the layouts of its regions, in the order of `box.children`. */
+/** Lays out a parallel state. `innerLayouts` holds the layouts of its regions, in the order of `box.children`. */
 export const arrangeGrid = (box: Box, innerLayouts: readonly Arrangement[]): Arrangement => {
   const regions = box.children.flatMap((child, i): readonly Region[] => {
     const inner = innerLayouts[i];
@@ -62,8 +62,8 @@ const regionsMax = 8;
 const groupings = (regions: readonly Region[]): readonly (readonly (readonly Region[])[])[] => {
   if (regions.length > regionsMax)
     return regions.map((_, i) =>
-      Array.from({ length: Math.ceil(regions.length / (i + 1)) }, (_, at) =>
-        regions.slice(at * (i + 1), (at + 1) * (i + 1)),
+      Array.from({ length: Math.ceil(regions.length / (i + 1)) }, (_, groupIndex) =>
+        regions.slice(groupIndex * (i + 1), (groupIndex + 1) * (i + 1)),
       ),
     );
   const [first, ...rest] = regions;
@@ -112,8 +112,8 @@ const cellsOf = ({ groups, isInColumns, width, height }: Grid, top: number): rea
   const thicknesses = groups.map((group) => Math.max(...group.map(thicknessOf)));
   const extraThickness = (thickness - sum(thicknesses)) / groups.length;
   let across = 0;
-  return groups.flatMap((group, at) => {
-    const size = (thicknesses[at] ?? 0) + extraThickness;
+  return groups.flatMap((group, groupIndex) => {
+    const size = (thicknesses[groupIndex] ?? 0) + extraThickness;
     const extraLength = (length - sum(group.map(lengthOf))) / group.length;
     let along = 0;
     const cells = group.map((region): Cell => {
@@ -156,10 +156,16 @@ const placeInRows = (
 ): readonly (Point & { readonly inner: Arrangement })[] => {
   const area = innerLayouts.reduce((sum, { width, height }) => sum + (width + gap) * (height + markerSpace), 0);
   const right = Math.max(box.width, Math.sqrt(area * aspectRatio));
-  let [x, y, rowHeight] = [gap, box.height + markerSpace, 0];
+  let x = gap;
+  let y = box.height + markerSpace;
+  let rowHeight = 0;
   return innerLayouts.map((inner) => {
     const { width, height } = inner;
-    if (x > gap && x + width > right) [x, y, rowHeight] = [gap, y + rowHeight + markerSpace, 0];
+    if (x > gap && x + width > right) {
+      x = gap;
+      y = y + rowHeight + markerSpace;
+      rowHeight = 0;
+    }
     const place = { inner, x, y };
     x += width + gap;
     rowHeight = Math.max(rowHeight, height);

@@ -84,8 +84,8 @@ export const layOut = async (
       return buildLayout(plan, arrangement, false);
     for (const id of overlappingEdges) textEdgeIds.add(id);
   }
-  const simple = buildChartPlan(chart, () => true);
-  return buildLayout(simple, arrangeInRows(simple.root), true);
+  const fallbackPlan = buildChartPlan(chart, () => true);
+  return buildLayout(fallbackPlan, arrangeInRows(fallbackPlan.root), true);
 };
 
 const findBestArrangement = async (
@@ -95,17 +95,18 @@ const findBestArrangement = async (
   signal: AbortSignal | undefined,
   onFirstLayout?: LayoutOptions['onFirstLayout'],
 ): Promise<Arrangement | undefined> => {
-  const parts = flattenBoxes(plan.root).length + plan.links.length;
-  const attempts = parts > elementsMax ? 0 : Math.min(seeds, Math.max(1, Math.floor(elementsTotalMax / parts)));
+  const elementCount = flattenBoxes(plan.root).length + plan.links.length;
+  const attempts =
+    elementCount > elementsMax ? 0 : Math.min(seeds, Math.max(1, Math.floor(elementsTotalMax / elementCount)));
   const arranger = new Arranger(plan, elk);
   const whenAborted = waitForAbort(signal);
   let best: ScoredArrangement | undefined;
   for (let seed = 1; seed <= attempts && !signal?.aborted; seed += 1) {
     // ELK throws for some combinations of statechart and seed, and another seed usually works.
-    const next = await Promise.race([arranger.arrange(seed).catch(() => undefined), whenAborted]);
+    const candidate = await Promise.race([arranger.arrange(seed).catch(() => undefined), whenAborted]);
     if (signal?.aborted) return undefined;
-    if (next !== undefined && best === undefined) onFirstLayout?.(buildLayout(plan, next.arrangement, false));
-    if (next !== undefined && (best === undefined || next.cost < best.cost)) best = next;
+    if (candidate !== undefined && best === undefined) onFirstLayout?.(buildLayout(plan, candidate.arrangement, false));
+    if (candidate !== undefined && (best === undefined || candidate.cost < best.cost)) best = candidate;
   }
   return best?.arrangement;
 };
@@ -151,9 +152,9 @@ class Arranger {
 
   async #arrangeRegion(region: Box, seed: number, arranged: ReadonlyMap<string, Arrangement>): Promise<Arrangement> {
     const arrangement = arranged.get(region.id) ?? (await this.#arrangeBox(region, seed, arranged));
-    const next = { arrangement, cost: layoutCost(region, arrangement) };
+    const candidate = { arrangement, cost: layoutCost(region, arrangement) };
     const before = this.#regions.get(region.id);
-    const best = before === undefined || next.cost < before.cost ? next : before;
+    const best = before === undefined || candidate.cost < before.cost ? candidate : before;
     this.#regions.set(region.id, best);
     return best.arrangement;
   }
@@ -166,17 +167,17 @@ class Arranger {
 
 /** Mirrors the layout if necessary, so that the initial state is on the left, where reading starts. */
 const withInitialStateOnLeft = (arrangement: Arrangement, { state, children }: Box): Arrangement => {
-  const first = children.find((child) => child.state?.path === state?.initial);
-  const place = first === undefined ? undefined : arrangement.boxes.get(first.id);
-  if (place === undefined || place.x + place.width / 2 <= arrangement.width / 2) return arrangement;
+  const initialBox = children.find((child) => child.state?.path === state?.initial);
+  const bounds = initialBox === undefined ? undefined : arrangement.boxes.get(initialBox.id);
+  if (bounds === undefined || bounds.x + bounds.width / 2 <= arrangement.width / 2) return arrangement;
   return mirrorArrangement(arrangement);
 };
 
 /** Inserts the layouts of nested parallel states into their boxes. */
 const withNestedLayouts = (outer: Arrangement, arranged: ReadonlyMap<string, Arrangement>): Arrangement => {
   const inner = [...arranged].flatMap(([id, arrangement]) => {
-    const place = outer.boxes.get(id);
-    return place === undefined ? [] : [translateArrangement(arrangement, place.x, place.y)];
+    const bounds = outer.boxes.get(id);
+    return bounds === undefined ? [] : [translateArrangement(arrangement, bounds.x, bounds.y)];
   });
   return mergeArrangements(outer, [outer, ...inner], []);
 };

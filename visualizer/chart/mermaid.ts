@@ -36,20 +36,20 @@ const assignIds = (root: Box): MermaidIds => {
 
 /** Escapes Mermaid's syntax characters as entity codes such as `#59;`. */
 const escapeText = (text: string): string =>
-  text.replace(/[\s\u00a0]+/g, ' ').replace(/[#;:"<>{}%`\\]/g, (sign) => `#${sign.charCodeAt(0)};`);
+  text.replace(/[\s\u00a0]+/g, ' ').replace(/[#;:"<>{}%`\\]/g, (character) => `#${character.charCodeAt(0)};`);
 
 const lineText = (line: Line): string => escapeText(line.map(({ text }) => text).join(''));
 
 const renderChildStates = (parent: Box, ids: MermaidIds, indent: string): readonly string[] => {
   const isParallel = parent.state?.type === 'parallel';
-  const first = parent.children.find(({ state }) => state !== undefined && state.path === parent.state?.initial);
+  const initialBox = parent.children.find(({ state }) => state !== undefined && state.path === parent.state?.initial);
   const id = ids.get(parent.id);
   // A history state is not a region, so it gets no separator.
   const laterRegions = isParallel ? parent.children.filter(({ state }) => !isHistory(state)).slice(1) : [];
   return [
     // A composite state cannot hold text, so its text goes into an extra state.
     ...(parent.rows.length === 0 ? [] : renderStateWithText(`${id}__text`, 'in every state', parent.rows, indent)),
-    ...(first === undefined || isParallel ? [] : [`${indent}[*] --> ${ids.get(first.id)}`]),
+    ...(initialBox === undefined || isParallel ? [] : [`${indent}[*] --> ${ids.get(initialBox.id)}`]),
     ...parent.children.flatMap((box) => [
       ...(laterRegions.includes(box) ? [`${indent}--`] : []),
       ...renderState(box, ids, indent),

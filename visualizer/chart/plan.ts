@@ -129,18 +129,25 @@ const transitionTargetsOf = (
  */
 const createJumpDetector = (tree: StateTree): ((transition: Transition) => boolean) => {
   const transitions = tree.states.flatMap((state) => state.transitions);
-  const isShared = createSharedTransitionDetector(transitions.filter((one) => isSingleTargetBackEdge(one, tree)));
-  // Other branches of the same event with the same target are treated alike.
-  const isPartOfJump = (one: Transition): boolean =>
-    one.to.length === 1 &&
-    tree
-      .at(one.from)
-      .transitions.some((other) => other.event === one.event && other.to[0] === one.to[0] && isShared(other));
-  const entered = new Set(
-    transitions.filter((one) => !isPartOfJump(one)).flatMap(({ from, to }) => to.filter((path) => path !== from)),
+  const isShared = createSharedTransitionDetector(
+    transitions.filter((transition) => isSingleTargetBackEdge(transition, tree)),
   );
-  const isOtherwiseReachable = (path: string): boolean => entered.has(path) || tree.parentOf(path)?.initial === path;
-  return (one) => one.to.every(isOtherwiseReachable) && isPartOfJump(one);
+  // Other branches of the same event with the same target are treated alike.
+  const isPartOfJump = (transition: Transition): boolean =>
+    transition.to.length === 1 &&
+    tree
+      .at(transition.from)
+      .transitions.some(
+        (sibling) => sibling.event === transition.event && sibling.to[0] === transition.to[0] && isShared(sibling),
+      );
+  const enteredPaths = new Set(
+    transitions
+      .filter((transition) => !isPartOfJump(transition))
+      .flatMap(({ from, to }) => to.filter((path) => path !== from)),
+  );
+  const isOtherwiseReachable = (path: string): boolean =>
+    enteredPaths.has(path) || tree.parentOf(path)?.initial === path;
+  return (transition) => transition.to.every(isOtherwiseReachable) && isPartOfJump(transition);
 };
 
 const isSingleTargetBackEdge = ({ from, to }: Transition, tree: StateTree): boolean =>
@@ -149,10 +156,12 @@ const isSingleTargetBackEdge = ({ from, to }: Transition, tree: StateTree): bool
 const createSharedTransitionDetector = (transitions: readonly Transition[]): ((transition: Transition) => boolean) => {
   const signatureOf = ({ kind, text, guard, to }: Transition): string => JSON.stringify([kind, text, guard, to]);
   const sources = new Map<string, Set<string>>();
-  for (const one of transitions)
-    sources.set(signatureOf(one), (sources.get(signatureOf(one)) ?? new Set()).add(one.from));
-  const shared = new Set(transitions.filter((one) => (sources.get(signatureOf(one))?.size ?? 0) >= sharingStatesMin));
-  return (one) => shared.has(one);
+  for (const transition of transitions)
+    sources.set(signatureOf(transition), (sources.get(signatureOf(transition)) ?? new Set()).add(transition.from));
+  const shared = new Set(
+    transitions.filter((transition) => (sources.get(signatureOf(transition))?.size ?? 0) >= sharingStatesMin),
+  );
+  return (transition) => shared.has(transition);
 };
 
 // ── Edges ───────────────────────────────────────────────────────────────────
@@ -179,9 +188,9 @@ const labelWidth = 190;
 /** The gap between phrases, in pixels. Without it, a guard would appear to belong to both. */
 const phraseGap = 5;
 
-const buildLabel = (transitions: readonly Transition[], all: readonly Transition[]): Label => {
+const buildLabel = (transitions: readonly Transition[], stateTransitions: readonly Transition[]): Label => {
   let y = lineHeight - 2;
-  const lines = phrasesOf(transitions, all).flatMap((phrase, i) => {
+  const lines = phrasesOf(transitions, stateTransitions).flatMap((phrase, i) => {
     if (i > 0) y += phraseGap;
     return wrapWords(phraseWords(phrase), labelWidth).map((line) => {
       const placed = { line, y };

@@ -130,13 +130,13 @@ const parseState = (config: unknown, node: StateNode, index: ParseIndex): State 
     const inner = node.children.get(key);
     return inner === undefined ? [] : [parseState(child, inner, index)];
   });
-  const first = asString(asRecord(initial).target) ?? asString(initial);
+  const initialKey = asString(asRecord(initial).target) ?? asString(initial);
   return {
     path: node.path,
     key: node.key,
     type: stateTypeOf(config, children.length > 0),
     children,
-    initial: first === undefined ? undefined : node.children.get(first)?.path,
+    initial: initialKey === undefined ? undefined : node.children.get(initialKey)?.path,
     description: asString(description),
     tags: asArray(tags).flatMap((tag) => asString(tag) ?? []),
     entry: asArray(entry).map(nameOf),
@@ -159,8 +159,8 @@ const stateTypeOf = (config: unknown, hasChildren: boolean): State['type'] => {
 };
 
 /** Returns the name of an invoked actor. */
-const invokedActorName = (invoked: unknown): string => {
-  const { src, id } = asRecord(invoked);
+const invokedActorName = (invocation: unknown): string => {
+  const { src, id } = asRecord(invocation);
   const name = nameOf(src);
   return name === 'inline' ? (asString(id) ?? name) : name;
 };
@@ -180,17 +180,17 @@ const parseTransitions = (config: unknown, node: StateNode, index: ParseIndex): 
       read(to ?? {}, { event, kind: 'event', text: event === '*' ? 'any event' : event }),
     ),
     ...read(onDone, { event: `xstate.done.state.${node.id}`, kind: 'done', text: '' }),
-    ...invokes.flatMap((invoked, i) => {
-      const fields = asRecord(invoked);
+    ...invokes.flatMap((invocation, i) => {
+      const fields = asRecord(invocation);
       const id = asString(fields.id) ?? `${i}.${node.id}`;
-      const text = invokes.length > 1 ? invokedActorName(invoked) : '';
+      const text = invokes.length > 1 ? invokedActorName(invocation) : '';
       return [
         ...read(fields.onDone, { event: `xstate.done.actor.${id}`, kind: 'done', text }),
         ...read(fields.onError, { event: `xstate.error.actor.${id}`, kind: 'error', text }),
         ...read(fields.onSnapshot, {
           event: `xstate.snapshot.${id}`,
           kind: 'event',
-          text: `${invokedActorName(invoked)} changes`,
+          text: `${invokedActorName(invocation)} changes`,
         }),
       ];
     }),
@@ -224,13 +224,15 @@ const parseBranches = (
   const list = asArray(branches);
   return list.map((branch, i) => {
     const { target, guard, actions, reenter, description } = asRecord(branch);
-    const targets = asArray(asString(branch) ?? target).map((one) => asString(one) ?? nameOf(one));
-    const found = targets.map((one) => resolveTarget(one, node, byId)?.path);
+    const targets = asArray(asString(branch) ?? target).map(
+      (targetConfig) => asString(targetConfig) ?? nameOf(targetConfig),
+    );
+    const targetPaths = targets.map((targetConfig) => resolveTarget(targetConfig, node, byId)?.path);
     return {
       ...trigger,
       from: node.path,
-      to: found.filter((path) => path !== undefined),
-      missing: targets.filter((_, at) => found[at] === undefined),
+      to: targetPaths.filter((path) => path !== undefined),
+      missing: targets.filter((_, at) => targetPaths[at] === undefined),
       guard: guard === undefined || guard === null ? undefined : guardName(guard),
       branch: i,
       isElse: !guard && list.slice(0, i).some((before) => Boolean(asRecord(before).guard)),
@@ -253,7 +255,7 @@ const resolveTarget = (
 };
 
 const descendantAt = (node: StateNode | undefined, parts: readonly string[]): StateNode | undefined =>
-  parts.reduce<StateNode | undefined>((found, part) => found?.children.get(part), node);
+  parts.reduce<StateNode | undefined>((ancestor, part) => ancestor?.children.get(part), node);
 
 /** Splits a target at dots. A backslash escapes the next character. */
 const splitTarget = (target: string): readonly string[] =>
@@ -296,7 +298,7 @@ const asArray = (value: unknown): readonly unknown[] => {
 
 /** Converts a string or a number to a string, and anything else to undefined. */
 const asString = (value: unknown): string | undefined =>
-  typeof value === 'string' ? value : typeof value === 'number' ? String(value) : undefined;
+  typeof value === 'string' || typeof value === 'number' ? String(value) : undefined;
 
 // ── The state hierarchy ─────────────────────────────────────────────────────
 
@@ -361,9 +363,12 @@ export class StateTree {
 
   /** Whether a transition leads to an earlier state. */
   isBack(from: string, to: string): boolean {
-    const [a, b] = [this.lineageOf(from), this.lineageOf(to)];
+    const a = this.lineageOf(from);
+    const b = this.lineageOf(to);
     const fork = a.findIndex((state, i) => state !== b[i]);
-    const [common, left, right] = [a[fork - 1], a[fork], b[fork]];
+    const common = a[fork - 1];
+    const left = a[fork];
+    const right = b[fork];
     if (common === undefined || left === undefined || right === undefined) return false;
     const order = childrenInOrder(common);
     return order.indexOf(left) > order.indexOf(right);

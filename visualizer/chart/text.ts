@@ -47,8 +47,8 @@ interface Phrase {
 export const phrasesOf = (transitions: readonly Transition[], all: readonly Transition[]): readonly Phrase[] => {
   const joined = groupBy(transitions, triggerKeyOf).map((branches) => {
     const [first] = branches;
-    const coversAllBranches = all.filter((one) => isSameTrigger(one, first)).length === branches.length;
-    const conditions = new Set(branches.map(conditionOf).filter((one) => one !== undefined));
+    const coversAllBranches = all.filter((transition) => isSameTrigger(transition, first)).length === branches.length;
+    const conditions = new Set(branches.map(conditionOf).filter((condition) => condition !== undefined));
     const isUnconditional = coversAllBranches && branches.some(({ guard }) => guard === undefined);
     return { first, condition: isUnconditional ? undefined : [...conditions].join(' or ') || undefined };
   });
@@ -75,13 +75,13 @@ export const groupBy = <T>(items: readonly T[], keyOf: (item: T) => string): rea
 };
 
 export const phraseWords = ({ transitions, condition }: Phrase): readonly Word[] => {
-  const triggers = transitions.map(triggerRun).filter((one) => one !== undefined);
+  const triggers = transitions.map(triggerRun).filter((trigger) => trigger !== undefined);
   if (condition !== undefined) {
     const guard = textRun(`[${condition}]`, triggers.length === 0 ? 'condition' : 'plain');
-    return [...withCommas(triggers.map((one) => [one])), [guard]];
+    return [...withCommas(triggers.map((trigger) => [trigger])), [guard]];
   }
   const isAlways = transitions.some(({ kind }) => kind === 'always');
-  return withCommas([...triggers.map((one) => [one]), ...(isAlways ? [[textRun('always')]] : [])]);
+  return withCommas([...triggers.map((trigger) => [trigger]), ...(isAlways ? [[textRun('always')]] : [])]);
 };
 
 const triggerRun = ({ kind, text }: Transition): TextRun | undefined => {
@@ -110,8 +110,8 @@ const squareGlyphWidthEm = 1.05;
 const lengthMax = 72;
 
 const parseWidthTable = (row: string): ReadonlyMap<string, number> => {
-  const known = row.split(' ').map(Number);
-  return new Map([...letters].map((letter, i) => [letter, (known[i] ?? 0) / 1_000]));
+  const measuredWidths = row.split(' ').map(Number);
+  return new Map([...letters].map((letter, i) => [letter, (measuredWidths[i] ?? 0) / 1_000]));
 };
 const widthTables = {
   400: parseWidthTable(widths[400]),
@@ -119,12 +119,12 @@ const widthTables = {
   600: parseWidthTable(widths[600]),
 };
 
-const letterWidth = (letter: string): number =>
-  /\p{Mark}|\p{Format}/u.test(letter)
-    ? 0
-    : /(?!\p{Lo})\p{L}|\p{Script=Arabic}|\p{Script=Hebrew}/u.test(letter)
-      ? letterWidthEm
-      : squareGlyphWidthEm;
+const letterWidth = (letter: string): number => {
+  const isZeroWidth = /\p{Mark}|\p{Format}/u.test(letter);
+  if (isZeroWidth) return 0;
+  const isAlphabetic = /(?!\p{Lo})\p{L}|\p{Script=Arabic}|\p{Script=Hebrew}/u.test(letter);
+  return isAlphabetic ? letterWidthEm : squareGlyphWidthEm;
+};
 
 const runWidth = ({ text, tone }: TextRun): number => {
   const [size, weight] = textStyles[tone];
@@ -133,14 +133,14 @@ const runWidth = ({ text, tone }: TextRun): number => {
 };
 
 /** Returns the rendered width of a line, in pixels. */
-export const drawnWidth = (line: Line): number => line.reduce((sum, one) => sum + runWidth(one), 0);
+export const drawnWidth = (line: Line): number => line.reduce((sum, run) => sum + runWidth(run), 0);
 
 /** Returns the width to reserve for a line, in pixels. */
 export const widthOf = (line: Line): number => drawnWidth(line) * widthSafetyFactor;
 
 /** Whether every character of the line has a measured width rather than an estimate. */
 export const isMeasured = (line: Line): boolean =>
-  line.every(({ text }) => [...text].every((one) => widthTables[400].has(one)));
+  line.every(({ text }) => [...text].every((letter) => widthTables[400].has(letter)));
 
 /** Wraps words at `max` pixels, then balances the lines by narrowing them without adding another. */
 export const wrapWords = (words: readonly Word[], max: number, indent = 0): readonly Line[] => {

@@ -79,13 +79,13 @@ $effect(() => {
 });
 $effect(() => {
   if (session.about?.hasFolders !== true || seed === undefined || role === undefined) return;
-  const opened = new Folders({ role, seed });
-  folders = opened;
-  return () => opened.close();
+  const newFolders = new Folders({ role, seed });
+  folders = newFolders;
+  return () => newFolders.close();
 });
 $effect(() => {
-  const shown = session.about?.cluster ?? folders?.all.map(({ name }) => name).join(', ');
-  document.title = [address.actor, shown, 'Isochron'].filter(Boolean).join(' · ');
+  const subject = session.about?.cluster ?? folders?.all.map(({ name }) => name).join(', ');
+  document.title = [address.actor, subject, 'Isochron'].filter(Boolean).join(' · ');
 });
 
 const theme = new ThemeChoice();
@@ -111,10 +111,10 @@ $effect(() => {
 const mailboxes = new MailboxHistory();
 const dismissed = new DismissedNotices();
 const clusterRows = $derived.by(() => {
-  const shown = session.connected?.watch.view;
-  if (shown === undefined) return [];
-  const rows = buildActorRows(shown, mailboxes.earlier);
-  mailboxes.remember(shown.atMs, rows);
+  const clusterView = session.connected?.watch.view;
+  if (clusterView === undefined) return [];
+  const rows = buildActorRows(clusterView, mailboxes.earlier);
+  mailboxes.remember(clusterView.atMs, rows);
   return dismissed.applyTo(rows);
 });
 const canSearch = $derived(clusterRows.length > 0 || !programs.isEmpty);

@@ -25,9 +25,9 @@ const keys = [
 >
   <h2 id="keys-title">Keyboard shortcuts</h2>
   <dl>
-    {#each keys as [key, does] (key)}
+    {#each keys as [key, description] (key)}
       <dt><kbd>{key}</kbd></dt>
-      <dd>{does}</dd>
+      <dd>{description}</dd>
     {/each}
   </dl>
   <form method="dialog">

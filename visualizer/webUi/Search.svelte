@@ -8,15 +8,15 @@ interface Props {
   readonly onclose: () => void;
 }
 const { rows, onselect, onclose }: Props = $props();
-const shownMax = 50;
+const matchesMax = 50;
 let text = $state('');
 let selected = $state(0);
 
-const found = $derived(
+const matches = $derived(
   rows
     .filter(({ hasChart }) => hasChart)
     .filter(createRowMatcher(text))
-    .slice(0, shownMax),
+    .slice(0, matchesMax),
 );
 
 const open = (id: string | undefined): void => {
@@ -25,13 +25,13 @@ const open = (id: string | undefined): void => {
   onclose();
 };
 const onkeydown = (event: KeyboardEvent): void => {
-  const step = event.key === 'ArrowDown' ? 1 : event.key === 'ArrowUp' ? -1 : 0;
+  const step = { ArrowDown: 1, ArrowUp: -1 }[event.key] ?? 0;
   if (step !== 0) {
     event.preventDefault();
-    selected = Math.min(Math.max(selected + step, 0), found.length - 1);
+    selected = Math.min(Math.max(selected + step, 0), matches.length - 1);
     document.getElementById(`found-${selected}`)?.scrollIntoView({ block: 'nearest' });
   }
-  if (event.key === 'Enter') open(found[selected]?.id);
+  if (event.key === 'Enter') open(matches[selected]?.id);
 };
 </script>
 
@@ -40,7 +40,7 @@ const onkeydown = (event: KeyboardEvent): void => {
     role="combobox"
     aria-expanded="true"
     aria-controls="found"
-    aria-activedescendant={found[selected] && `found-${selected}`}
+    aria-activedescendant={matches[selected] && `found-${selected}`}
     aria-label="Actor"
     placeholder="Actor, node, application or state"
     bind:value={text}
@@ -48,7 +48,7 @@ const onkeydown = (event: KeyboardEvent): void => {
     {onkeydown}
   >
   <div id="found" role="listbox" aria-label="Actors">
-    {#each found as { id, state, title }, at (id)}
+    {#each matches as { id, state, title }, at (id)}
       <div
         id="found-{at}"
         role="option"
@@ -61,7 +61,7 @@ const onkeydown = (event: KeyboardEvent): void => {
       </div>
     {/each}
   </div>
-  {#if found.length === 0}
+  {#if matches.length === 0}
     <p class="dim">No actors match your search.</p>
   {/if}
 </dialog>

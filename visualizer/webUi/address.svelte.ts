@@ -21,13 +21,13 @@ export class PageAddress {
 
   /** The credentials in the URL, if there are any. */
   get login(): PageCredentials | undefined {
-    const found = roles.find((one) => this.#params.has(one));
-    return found && { role: found, seed: this.#params.get(found) ?? '' };
+    const role = roles.find((candidate) => this.#params.has(candidate));
+    return role && { role: role, seed: this.#params.get(role) ?? '' };
   }
 
   get view(): PageView {
     const view = this.#params.get('view');
-    return views.find((one) => one === view) ?? 'cluster';
+    return views.find((candidate) => candidate === view) ?? 'cluster';
   }
 
   /** The id of the open actor, such as `validator-1/election`. */

@@ -82,18 +82,18 @@ export class ClusterSource implements ActorDataSource {
       this.#fetchHistory(id).catch(ignoreIsochronError),
       askVerb(this.#bus, node, 'actor.snapshot', { id: child, key }).catch((error: unknown) => ({ error })),
     ]);
-    const about = { id, title: id, name: id, actor, definition };
+    const identity = { id, title: id, name: id, actor, definition };
     const steps = history?.isKept ? history.steps : [];
     if ('error' in current) {
       // An actor that is down has no snapshot, but its flight recorder still has its last steps.
-      const last = key === undefined ? steps.at(-1)?.snapshot : undefined;
-      if (last === undefined) throw current.error;
-      return { ...about, operable: [], snapshot: { ...last, tags: [] }, past: stepsToEnvelopes(steps) };
+      const lastSnapshot = key === undefined ? steps.at(-1)?.snapshot : undefined;
+      if (lastSnapshot === undefined) throw current.error;
+      return { ...identity, operable: [], snapshot: { ...lastSnapshot, tags: [] }, past: stepsToEnvelopes(steps) };
     }
     const { value, tags, context, operable, pending, unreadable } = current;
     const past = key === undefined ? stepsToEnvelopes(steps) : withCurrentState(steps, value, context);
     return {
-      ...about,
+      ...identity,
       operable,
       snapshot: { value, tags, context, status: 'active' },
       past,

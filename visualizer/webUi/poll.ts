@@ -2,18 +2,22 @@
 import { errorText } from '../../protocol/errors.ts';
 
 /** Polls while the tab is visible. Returns a function that stops polling. */
-export const poll = (everyMs: number, ask: () => Promise<void>, showError: (message: string) => void): (() => void) => {
+export const poll = (
+  intervalMs: number,
+  refresh: () => Promise<void>,
+  showError: (message: string) => void,
+): (() => void) => {
   let isClosed = false;
   let timer: ReturnType<typeof setTimeout>;
-  const again = async (): Promise<void> => {
+  const tick = async (): Promise<void> => {
     if (!document.hidden)
-      await ask().then(
+      await refresh().then(
         () => showError(''),
         (error) => showError(errorText(error)),
       );
-    if (!isClosed) timer = setTimeout(again, everyMs);
+    if (!isClosed) timer = setTimeout(tick, intervalMs);
   };
-  timer = setTimeout(again);
+  timer = setTimeout(tick);
   return () => {
     isClosed = true;
     clearTimeout(timer);

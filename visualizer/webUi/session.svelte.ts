@@ -49,11 +49,11 @@ export class Session {
     const { cluster = null, server, inboxPrefix } = this.about ?? {};
     if (cluster === null && server === undefined) return;
     this.errorMessage = '';
-    const onChange = (link: ConnectionState): void => {
+    const onChange = (connectionState: ConnectionState): void => {
       if (attempt !== this.#attempt) return;
-      if (link !== 'up') this.connected?.watch.connection.markLost();
+      if (connectionState !== 'up') this.connected?.watch.connection.markLost();
       // The cluster may have been replaced by one that rejects this key.
-      if (link === 'ended') void this.logIn(login);
+      if (connectionState === 'ended') void this.logIn(login);
     };
     try {
       const connect = () => PageBus.connect(cluster ?? standaloneClusterName, login, onChange, inboxPrefix);

@@ -63,8 +63,8 @@ export const countText = (n: number, noun: string): string => `${formatNumber(n)
 
 /** Escapes control and bidirectional characters in the same way as the CLI. */
 export const escapeControlChars = (text: string, allowed = ''): string =>
-  text.replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, (one) =>
-    allowed.includes(one) ? one : `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
+  text.replace(/[\p{Cc}\p{Bidi_Control}\p{Zl}\p{Zp}]/gu, (character) =>
+    allowed.includes(character) ? character : `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
 // ── Values ───────────────────────────────────────────────────────────────────
@@ -83,7 +83,7 @@ interface TextBuffer {
 const writeValue = (value: unknown, output: TextBuffer): void => {
   if (typeof value === 'string') output.text += quoteIfAmbiguous(value.slice(0, output.lengthMax + 1));
   else if (typeof value !== 'object' || value === null) output.text += String(value);
-  else if (Array.isArray(value)) writeList('[', value, ']', output, (one) => writeValue(one, output));
+  else if (Array.isArray(value)) writeList('[', value, ']', output, (item) => writeValue(item, output));
   else {
     writeList('{', Object.keys(value), '}', output, (key) => {
       output.text += `${key}: `;
@@ -94,16 +94,16 @@ const writeValue = (value: unknown, output: TextBuffer): void => {
 
 const writeList = <T>(
   open: string,
-  all: readonly T[],
+  items: readonly T[],
   close: string,
   output: TextBuffer,
-  each: (one: T) => void,
+  writeItem: (item: T) => void,
 ): void => {
   output.text += open;
-  for (const [i, one] of all.entries()) {
+  for (const [i, item] of items.entries()) {
     if (output.text.length > output.lengthMax) return;
     if (i > 0) output.text += ', ';
-    each(one);
+    writeItem(item);
   }
   output.text += close;
 };
@@ -142,8 +142,10 @@ export const triggerText = ({ kind, text, event }: Transition): string => {
   return [text, kind === 'event' ? '' : kind].filter(Boolean).join(' ') || event;
 };
 
-export const guardText = ({ guard, isElse }: Transition): string =>
-  guard === undefined ? (isElse ? '[else]' : '') : `[${guard}]`;
+export const guardText = ({ guard, isElse }: Transition): string => {
+  if (guard !== undefined) return `[${guard}]`;
+  return isElse ? '[else]' : '';
+};
 
 /** Formats a transition in statechart notation: `event [guard] → target / action`. */
 export const transitionText = (transition: Transition): string => {

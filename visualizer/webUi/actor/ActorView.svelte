@@ -69,7 +69,7 @@ const panes: Readonly<Record<string, string>> = $derived.by(() => ({
 
 let recorder = $state.raw(new StepRecorder());
 /** The machine definition from an opened trace file. */
-let traced = $state.raw<TracedActor>();
+let tracedActor = $state.raw<TracedActor>();
 let errorMessage = $state.raw('');
 let layout = $state.raw<Layout>();
 let selection = $state.raw<Selection>();
@@ -87,18 +87,20 @@ let nowMs = $state.raw(Date.now());
 $effect(() => {
   const next = new StepRecorder();
   recorder = next;
-  traced = undefined;
+  tracedActor = undefined;
   selection = undefined;
   errorMessage = '';
   eventType = '';
   return next.follow(source, id);
 });
-const live = $derived(recorder.about);
-const hasPendingPane = $derived(live?.isStored === true && !recorder.isTrace);
+const liveActor = $derived(recorder.about);
+const hasPendingPane = $derived(liveActor?.isStored === true && !recorder.isTrace);
 const liveness = $derived.by((): ActorLiveness => {
-  const known = source.livenessOf(id);
-  const isUnread = known.kind === 'live' && live === undefined && recorder.errorMessage !== '';
-  return isUnread ? { kind: 'over', text: `cannot be inspected: ${recorder.errorMessage}`, isBad: true } : known;
+  const reportedLiveness = source.livenessOf(id);
+  const isUnread = reportedLiveness.kind === 'live' && liveActor === undefined && recorder.errorMessage !== '';
+  return isUnread
+    ? { kind: 'over', text: `cannot be inspected: ${recorder.errorMessage}`, isBad: true }
+    : reportedLiveness;
 });
 const isRunning = $derived(liveness.kind === 'live');
 $effect(() => {
@@ -107,8 +109,8 @@ $effect(() => {
 
 // ── The machine ─────────────────────────────────────────────────────────────
 
-const title = $derived(live?.title ?? rows.find((row) => row.id === id)?.title ?? id);
-const about = $derived<TracedActor | undefined>((recorder.isTrace ? traced : undefined) ?? live);
+const title = $derived(liveActor?.title ?? rows.find((row) => row.id === id)?.title ?? id);
+const about = $derived<TracedActor | undefined>((recorder.isTrace ? tracedActor : undefined) ?? liveActor);
 const chart = $derived.by((): Statechart | undefined => {
   if (about?.definition == null) return undefined;
   try {
@@ -122,9 +124,9 @@ const layoutKey = $derived(JSON.stringify([about?.actor, about?.definition]));
 // This depends on the key alone, so that reading the same definition again does not restart the layout.
 $effect(() => {
   const key = layoutKey;
-  const drawn = untrack(() => chart);
+  const currentChart = untrack(() => chart);
   layout = undefined;
-  return drawn && requestLayout(key, drawn, (next) => (layout = next));
+  return currentChart && requestLayout(key, currentChart, (next) => (layout = next));
 });
 /** A machine without states has no state changes that repeated events could hide. */
 const hasStates = $derived((chart?.root.children.length ?? 0) > 0);
@@ -136,35 +138,36 @@ const names = $derived(
     : flattenStates(chart.root).flatMap(({ path, transitions }) => [path, ...transitions.map(({ event }) => event)]),
 );
 const breakpoint = $derived(
-  parseBreakpoint(breakpointText, names, recorder.steps.at(-1)?.snapshot.context ?? live?.snapshot.context),
+  parseBreakpoint(breakpointText, names, recorder.steps.at(-1)?.snapshot.context ?? liveActor?.snapshot.context),
 );
 // Set only when the text changes: a condition that stays true must not pause again after "Go live".
 $effect(() => {
-  const [target, next] = [recorder, parseBreakpoint(breakpointText, names, undefined)];
+  const target = recorder;
+  const next = parseBreakpoint(breakpointText, names, undefined);
   untrack(() => target.setBreakpoint(next));
 });
 
 // ── The selected step ───────────────────────────────────────────────────────
 
-const snapshot = $derived(recorder.step?.snapshot ?? live?.snapshot);
+const snapshot = $derived(recorder.step?.snapshot ?? liveActor?.snapshot);
 const value = $derived(snapshot?.value);
 const active = $derived(activePaths(value));
-const arrival = $derived(lastStateChangeAt(recorder.steps, recorder.index));
-const takenAt = (index: number) =>
+const stateChangeIndex = $derived(lastStateChangeAt(recorder.steps, recorder.index));
+const transitionsAt = (index: number) =>
   chart === undefined ? [] : transitionsBetweenSteps(chart, recorder.steps[index - 1], recorder.steps[index]);
-const taken = $derived(takenAt(arrival));
+const taken = $derived(transitionsAt(stateChangeIndex));
 /** The guards that selected the last transitions, shown on their edges. */
 const guards = $derived(
-  taken.flatMap((one) => {
-    const transition = chart && findTransition(chart, one);
+  taken.flatMap((report) => {
+    const transition = chart && findTransition(chart, report);
     const text = transition === undefined ? '' : guardText(transition);
-    return text === '' ? [] : [{ ...one, text }];
+    return text === '' ? [] : [{ ...report, text }];
   }),
 );
 const flashes = $derived(
   recorder.isLive
-    ? recorder.steps.slice(recorder.firstNewIndex).flatMap((_, i) => takenAt(recorder.firstNewIndex + i))
-    : takenAt(recorder.index),
+    ? recorder.steps.slice(recorder.firstNewIndex).flatMap((_, i) => transitionsAt(recorder.firstNewIndex + i))
+    : transitionsAt(recorder.index),
 );
 const selectedStep = $derived(recorder.isLive ? undefined : recorder.step);
 const shownMs = $derived(
@@ -191,8 +194,8 @@ const selectInChart = (next: Selection | undefined): void => {
 };
 /** Selects a step. For another actor's step or a log entry, selects this actor's last step before that time. */
 const selectStep = (target: Step | { readonly atMs: number }): void => {
-  const ownerId = recorder.steps.indexOf(target as Step);
-  recorder.selectStep(ownerId >= 0 ? ownerId : recorder.steps.findLastIndex(({ atMs }) => atMs <= target.atMs));
+  const stepIndex = recorder.steps.indexOf(target as Step);
+  recorder.selectStep(stepIndex >= 0 ? stepIndex : recorder.steps.findLastIndex(({ atMs }) => atMs <= target.atMs));
 };
 /** Replays a simulated machine up to the selected step, and continues from there. */
 const continueFromStep = (): Promise<void> =>
@@ -203,9 +206,9 @@ const continueFromStep = (): Promise<void> =>
 const isStopped = $derived(!isRunning || snapshot?.status !== 'active');
 /** The events that can be sent with one click. */
 const quickEventTypes = $derived(
-  live === undefined || chart === undefined || !source.hasQuickEvents || isStopped || !recorder.isLive
+  liveActor === undefined || chart === undefined || !source.hasQuickEvents || isStopped || !recorder.isLive
     ? []
-    : eventChoicesOf(live.operable, availableTransitions(chart, value)).flatMap(({ type, isHandled }) =>
+    : eventChoicesOf(liveActor.operable, availableTransitions(chart, value)).flatMap(({ type, isHandled }) =>
         isHandled ? type : [],
       ),
 );
@@ -214,8 +217,13 @@ const prepareEvent = (type: string): void => {
   pane = 'send';
 };
 const open = (trace: ActorTrace): void => {
-  traced = trace.about;
+  tracedActor = trace.about;
   recorder.open(trace.envelopes);
+};
+
+const finishQuickEvent = (message: string): void => {
+  selection = undefined;
+  errorMessage = message;
 };
 </script>
 
@@ -258,7 +266,7 @@ const open = (trace: ActorTrace): void => {
         {active}
         steps={recorder.steps}
         onopen={open}
-        onerror={(sentence) => (errorMessage = sentence)}
+        onerror={(message) => (errorMessage = message)}
       />
     </header>
     <RunStrip
@@ -270,8 +278,8 @@ const open = (trace: ActorTrace): void => {
     />
     {#if errorMessage !== '' || (recorder.errorMessage !== '' && isRunning)}
       <p class="bad trouble" role="alert">{errorMessage || recorder.errorMessage}</p>
-    {:else if live?.unreadable !== undefined}
-      <p class="bad trouble" role="alert">This actor cannot be resumed: {live.unreadable}</p>
+    {:else if liveActor?.unreadable !== undefined}
+      <p class="bad trouble" role="alert">This actor cannot be resumed: {liveActor.unreadable}</p>
     {/if}
     {#if quickEventTypes.length > 0}
       <QuickEvents
@@ -279,13 +287,13 @@ const open = (trace: ActorTrace): void => {
         steps={recorder.steps}
         send={(event) => source.send(id, event)}
         onwrite={prepareEvent}
-        ondone={(message) => ([selection, errorMessage] = [undefined, message])}
+        ondone={finishQuickEvent}
       />
     {/if}
     <div class="main">
       {#if view === 'sequence'}
         <SequenceView
-          name={(recorder.isTrace ? traced?.actor : live?.name) ?? id}
+          name={(recorder.isTrace ? tracedActor?.actor : liveActor?.name) ?? id}
           {chart}
           steps={recorder.steps}
           selected={selectedStep}
@@ -323,7 +331,7 @@ const open = (trace: ActorTrace): void => {
         <ul class="unseen" aria-label="Statechart outline">
           <Outline state={chart.root} active={new Set(active)} selected={undefined} />
         </ul>
-      {:else if live !== undefined}
+      {:else if liveActor !== undefined}
         <p class="dim">
           {chart === undefined
             ? 'This actor has no statechart. Only its events and context are shown.'
@@ -344,7 +352,7 @@ const open = (trace: ActorTrace): void => {
       {liveness}
       {breakpoint}
       bind:breakpointText
-      oncontinue={live?.isSimulated && !recorder.isTrace ? continueFromStep : undefined}
+      oncontinue={liveActor?.isSimulated && !recorder.isTrace ? continueFromStep : undefined}
     />
     <div class="events">
       {#key recorder}
@@ -365,10 +373,10 @@ const open = (trace: ActorTrace): void => {
       <section class="pane" class:log={pane === 'log'} aria-label={panes[pane]} tabindex="0">
         {#if pane === 'send' && recorder.isTrace}
           <p class="dim">You are viewing a saved trace. Close the trace to send events.</p>
-        {:else if pane === 'send' && live !== undefined}
+        {:else if pane === 'send' && liveActor !== undefined}
           <SendForm
             {source}
-            about={live}
+            about={liveActor}
             {chart}
             {value}
             steps={recorder.steps}

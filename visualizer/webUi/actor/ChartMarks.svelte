@@ -19,8 +19,8 @@ interface Props {
 const { boxes, links, guards, active, timers, scale, isZoomedOut }: Props = $props();
 
 /** The preferred and the minimum font size on screen, in pixels. */
-const wantedSize = 12;
-const readableSize = 9;
+const preferredFontSize = 12;
+const fontSizeMin = 9;
 /** The average character width, relative to the font size. */
 const charWidth = 0.62;
 const inset = 12;
@@ -33,8 +33,8 @@ const names = $derived(
     const isParent = box.children.length > 0;
     // A parent's name must fit in its header.
     const sizeMax = isParent ? box.header * 0.8 : height * 0.8;
-    const fitting = (width - inset) / (state.key.length * charWidth);
-    const size = Math.min(wantedSize / scale, Math.max(fitting, readableSize / scale), sizeMax);
+    const fittingSize = (width - inset) / (state.key.length * charWidth);
+    const size = Math.min(preferredFontSize / scale, Math.max(fittingSize, fontSizeMin / scale), sizeMax);
     // A name that overhangs its box is more useful than a truncated one.
     const lengthMax = Math.floor((overhang * width) / (size * charWidth));
     const name = state.key.length > lengthMax ? `${state.key.slice(0, lengthMax - 1)}…` : state.key;

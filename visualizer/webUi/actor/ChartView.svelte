@@ -49,14 +49,14 @@ let focused = $state.raw('');
 
 const svg = $derived(chartSvg(layout, { theme }));
 const boxes = $derived(layout.boxes.filter(({ box }) => box.state !== undefined));
-const boxOf = $derived(new Map(boxes.map((placed) => [placed.box.state?.path ?? '', placed])));
+const boxesByPath = $derived(new Map(boxes.map((placedBox) => [placedBox.box.state?.path ?? '', placedBox])));
 const pointedAt = $derived(hovered ?? selection);
 const isZoomedOut = $derived(viewport.camera.scale < textScale);
 
-const statesIn = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('[data-state]') ?? [])];
-const linesIn = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('.edge') ?? [])];
+const stateElements = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('[data-state]') ?? [])];
+const edgeElements = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('.edge') ?? [])];
 const pathOf = ({ dataset }: SVGElement): string => dataset.state ?? '';
-const lineOf = ({ dataset: { from = '', to = '' } }: SVGElement) => ({ from, to });
+const edgeEnds = ({ dataset: { from = '', to = '' } }: SVGElement) => ({ from, to });
 
 // ── Highlighting ────────────────────────────────────────────────────────────
 
@@ -64,22 +64,22 @@ $effect(() => {
   void svg;
   // With the role `img`, screen readers would not expose the individual states.
   drawing?.querySelector('svg')?.setAttribute('role', 'group');
-  for (const element of statesIn()) {
-    const place = pathOf(element).split('.').slice(0, -1).join('.');
+  for (const element of stateElements()) {
+    const parentPath = pathOf(element).split('.').slice(0, -1).join('.');
     element.setAttribute('role', 'button');
-    if (place !== '') element.setAttribute('aria-description', `in ${place}`);
+    if (parentPath !== '') element.setAttribute('aria-description', `in ${parentPath}`);
   }
 });
 
 $effect(() => {
   void svg;
-  const lit = new Set(active);
-  for (const element of statesIn()) {
+  const activeStates = new Set(active);
+  for (const element of stateElements()) {
     const path = pathOf(element);
     const isChosen = selection?.kind === 'state' && selection.path === path;
-    element.toggleAttribute('data-active', path !== '' && lit.has(path));
+    element.toggleAttribute('data-active', path !== '' && activeStates.has(path));
     element.classList.toggle('chosen', isChosen);
-    element.classList.toggle('planned', path !== '' && !lit.has(path) && previewed.includes(path));
+    element.classList.toggle('planned', path !== '' && !activeStates.has(path) && previewed.includes(path));
     element.setAttribute('aria-pressed', String(isChosen));
     element.tabIndex = path === focused ? 0 : -1;
   }
@@ -87,34 +87,36 @@ $effect(() => {
 
 $effect(() => {
   void svg;
-  const bright = pointedAt && highlightedStates(pointedAt, [...boxOf.keys()], layout.links);
-  for (const element of statesIn()) {
+  const highlightedPaths = pointedAt && highlightedStates(pointedAt, [...boxesByPath.keys()], layout.links);
+  for (const element of stateElements()) {
     const path = pathOf(element);
-    element.classList.toggle('dim', bright?.has(path) === false && !active.includes(path));
+    element.classList.toggle('dim', highlightedPaths?.has(path) === false && !active.includes(path));
   }
-  for (const element of linesIn())
-    element.classList.toggle('dim', pointedAt !== undefined && !touchesSelection(pointedAt, lineOf(element)));
+  for (const element of edgeElements())
+    element.classList.toggle('dim', pointedAt !== undefined && !touchesSelection(pointedAt, edgeEnds(element)));
 });
 
 $effect(() => {
   void svg;
-  for (const element of linesIn()) element.classList.toggle('taken', isTaken(lineOf(element), taken));
+  for (const element of edgeElements()) element.classList.toggle('taken', isTaken(edgeEnds(element), taken));
 });
 
 $effect(() => {
-  const lines = linesIn().filter((element) => isTaken(lineOf(element), flashes));
+  const lines = edgeElements().filter((element) => isTaken(edgeEnds(element), flashes));
   // Transitions listed inside a state have no edge, so the state flashes instead.
-  const rest = flashes.filter((one) => !layout.links.some((link) => isTaken(link, [one])));
-  const states = statesIn().filter((element) => rest.some(({ from }) => from !== '' && from === pathOf(element)));
+  const textTransitions = flashes.filter((transition) => !layout.links.some((link) => isTaken(link, [transition])));
+  const states = stateElements().filter((element) =>
+    textTransitions.some(({ from }) => from !== '' && from === pathOf(element)),
+  );
   for (const element of [...lines, ...states]) flash(element);
 });
 
-const glowing = new WeakMap<Element, ReturnType<typeof setTimeout>>();
+const glowTimers = new WeakMap<Element, ReturnType<typeof setTimeout>>();
 /** A repeated flash extends the highlight, because restarting an animation would waste CPU time. */
 const flash = (element: Element): void => {
-  clearTimeout(glowing.get(element));
+  clearTimeout(glowTimers.get(element));
   element.classList.add('glow');
-  glowing.set(
+  glowTimers.set(
     element,
     setTimeout(() => element.classList.remove('glow'), glowMs),
   );
@@ -123,47 +125,47 @@ const flash = (element: Element): void => {
 // ── Viewport ────────────────────────────────────────────────────────────────
 
 /** The layout that was last fitted. A resize or a better layout is fitted again, unless the user has panned or zoomed. */
-let placed: Layout | undefined;
+let fittedLayout: Layout | undefined;
 
 $effect(() => {
-  if (viewport.window.width === 0 || (placed?.name === layout.name && viewport.isMoved)) return;
+  if (viewport.window.width === 0 || (fittedLayout?.name === layout.name && viewport.isMoved)) return;
   viewport.place(fitCamera(layout, viewport.window));
-  placed = layout;
+  fittedLayout = layout;
   viewport.isMoved = false;
 });
 
 $effect(() => {
-  const box = selection?.kind === 'state' ? boxOf.get(selection.path) : undefined;
+  const box = selection?.kind === 'state' ? boxesByPath.get(selection.path) : undefined;
   if (box !== undefined) untrack(() => viewport.show(box));
 });
 
 // ── Selection ───────────────────────────────────────────────────────────────
 
-const under = (target: EventTarget | null): Selection | undefined => {
+const selectionAt = (target: EventTarget | null): Selection | undefined => {
   const element = (target as Element | null)?.closest<SVGElement>('[data-state], .edge');
   if (!element) return undefined;
-  if (element.classList.contains('edge')) return { kind: 'line', ...lineOf(element) };
+  if (element.classList.contains('edge')) return { kind: 'line', ...edgeEnds(element) };
   return pathOf(element) === '' ? undefined : { kind: 'state', path: pathOf(element) };
 };
 
 const onclick = (event: MouseEvent): void => {
-  if (viewport.isClick) onselect(under(event.target));
+  if (viewport.isClick) onselect(selectionAt(event.target));
 };
 
 const onpointerover = (event: PointerEvent): void => {
   // Touch has no hover, and hovering over a parent would highlight half of the diagram.
-  const next = viewport.isDragging || event.pointerType === 'touch' ? undefined : under(event.target);
-  const isParent = next?.kind === 'state' && (boxOf.get(next.path)?.box.children.length ?? 0) > 0;
+  const next = viewport.isDragging || event.pointerType === 'touch' ? undefined : selectionAt(event.target);
+  const isParent = next?.kind === 'state' && (boxesByPath.get(next.path)?.box.children.length ?? 0) > 0;
   hovered = isParent ? undefined : next;
 };
 
 const focus = (path: string | undefined): void => {
-  const box = boxOf.get(path ?? '');
+  const box = boxesByPath.get(path ?? '');
   if (path === undefined || box === undefined) return;
   focused = path;
   viewport.isMoved = true;
   viewport.show(box);
-  statesIn()
+  stateElements()
     .find((element) => pathOf(element) === path)
     ?.focus({ preventScroll: true });
 };
@@ -187,18 +189,18 @@ const stateKeys: Keys = {
   ArrowLeft: towards('ArrowLeft'),
   ArrowRight: towards('ArrowRight'),
 };
-const pressed =
+const keyHandler =
   (keys: Keys) =>
   (event: KeyboardEvent): void => {
-    const act = event.ctrlKey || event.metaKey || event.altKey ? undefined : keys[event.key];
-    if (act === undefined) return;
+    const action = event.ctrlKey || event.metaKey || event.altKey ? undefined : keys[event.key];
+    if (action === undefined) return;
     event.preventDefault();
-    act();
+    action();
   };
 </script>
 
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
-<section class="frame" aria-label="Statechart" onkeydown={pressed(zoomKeys)}>
+<section class="frame" aria-label="Statechart" onkeydown={keyHandler(zoomKeys)}>
   <!-- The states in the SVG act as buttons, and their events are delegated to this element. -->
   <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
   <section
@@ -214,7 +216,7 @@ const pressed =
     onpointerleave={() => (hovered = undefined)}
     {onpointerover}
     {onclick}
-    onkeydown={pressed(stateKeys)}
+    onkeydown={keyHandler(stateKeys)}
   >
     <div
       class="sheet"

@@ -20,7 +20,7 @@ const state = $derived(selection?.kind === 'state' ? states.find(({ path }) => p
 const transitions = $derived.by((): readonly Transition[] => {
   if (selection?.kind !== 'line') return state?.transitions ?? [];
   const { from, to } = selection;
-  return states.find(({ path }) => path === from)?.transitions.filter((one) => one.to.includes(to)) ?? [];
+  return states.find(({ path }) => path === from)?.transitions.filter((transition) => transition.to.includes(to)) ?? [];
 });
 const sourceStates = $derived(
   state === undefined

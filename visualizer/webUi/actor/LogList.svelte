@@ -35,11 +35,11 @@ const selected = $derived(atMs === undefined ? undefined : lines?.findLast(({ ti
 const parseLine = ({ timeMs, text }: LogLine, number: number): Line => {
   try {
     const { time: _, level, node: _node, actor, action, ...fields } = JSON.parse(text);
-    const more = eventFieldsText(
+    const fieldsText = eventFieldsText(
       { type: '', ...(showsWholeNode && actor !== undefined && { actor }), ...fields },
       1_000,
     );
-    return { number, timeMs, level: String(level), action: String(action), fields: more };
+    return { number, timeMs, level: String(level), action: String(action), fields: fieldsText };
   } catch {
     // A crashing process writes plain text instead of JSON.
     return { number, timeMs, level: 'error', action: '', fields: text };
@@ -47,22 +47,22 @@ const parseLine = ({ timeMs, text }: LogLine, number: number): Line => {
 };
 
 $effect(() => {
-  const of = showsWholeNode ? node : id;
+  const logSourceId = showsWholeNode ? node : id;
   lines = undefined;
-  let read: readonly Line[] = [];
+  let loadedLines: readonly Line[] = [];
   let timer: ReturnType<typeof setTimeout> | undefined;
   let isClosed = false;
   const poll = async (): Promise<void> => {
     // The last millisecond is read again, because more lines may have been written in it.
-    const since = read.at(-1)?.timeMs ?? 0;
-    const found = (await source.logs?.(of, since)) ?? [];
+    const since = loadedLines.at(-1)?.timeMs ?? 0;
+    const newLines = (await source.logs?.(logSourceId, since)) ?? [];
     if (isClosed) return;
-    const old = read.filter(({ timeMs }) => timeMs < since);
-    const next = (old.at(-1)?.number ?? 0) + 1;
-    const all = [...old, ...found.map((line, at) => parseLine(line, next + at))];
+    const earlierLines = loadedLines.filter(({ timeMs }) => timeMs < since);
+    const nextNumber = (earlierLines.at(-1)?.number ?? 0) + 1;
+    const all = [...earlierLines, ...newLines.map((line, index) => parseLine(line, nextNumber + index))];
     // Old lines are not dropped while the user is scrolled up.
-    read = isScrolledUp ? all : all.slice(-linesMax);
-    lines = read;
+    loadedLines = isScrolledUp ? all : all.slice(-linesMax);
+    lines = loadedLines;
     timer = setTimeout(poll, refreshMs);
   };
   void poll();

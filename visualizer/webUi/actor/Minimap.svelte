@@ -12,28 +12,31 @@ interface Props {
 }
 const { layout, active, camera, size, onmove }: Props = $props();
 
-const widest = 150;
-const highest = 130;
-const scale = $derived(Math.min(widest / layout.width, highest / layout.height));
-const line = $derived(2 / scale);
+const widthMax = 150;
+const heightMax = 130;
+const scale = $derived(Math.min(widthMax / layout.width, heightMax / layout.height));
+const strokeWidth = $derived(2 / scale);
 /** The visible part of the diagram, clamped so that its frame stays inside the minimap. */
 const frame = $derived.by(() => {
   const { x, y, width, height } = visiblePart(camera, size);
-  const [left, top] = [Math.max(x, 0) + line / 2, Math.max(y, 0) + line / 2];
-  const [right, bottom] = [Math.min(x + width, layout.width), Math.min(y + height, layout.height)];
+  const left = Math.max(x, 0) + strokeWidth / 2;
+  const top = Math.max(y, 0) + strokeWidth / 2;
+  const right = Math.min(x + width, layout.width);
+  const bottom = Math.min(y + height, layout.height);
   return {
     x: left,
     y: top,
-    width: Math.max(line, right - left - line / 2),
-    height: Math.max(line, bottom - top - line / 2),
+    width: Math.max(strokeWidth, right - left - strokeWidth / 2),
+    height: Math.max(strokeWidth, bottom - top - strokeWidth / 2),
   };
 });
 
 /** Centres the diagram on the point under the pointer. */
-const go = (event: PointerEvent): void => {
+const centreOnPointer = (event: PointerEvent): void => {
   if (event.buttons === 0) return;
   const { left, top } = (event.currentTarget as Element).getBoundingClientRect();
-  const [x, y] = [(event.clientX - left) / scale, (event.clientY - top) / scale];
+  const x = (event.clientX - left) / scale;
+  const y = (event.clientY - top) / scale;
   onmove({ scale: camera.scale, x: size.width / 2 - x * camera.scale, y: size.height / 2 - y * camera.scale });
 };
 </script>
@@ -44,8 +47,8 @@ const go = (event: PointerEvent): void => {
   width={layout.width * scale}
   height={layout.height * scale}
   viewBox={`0 0 ${layout.width} ${layout.height}`}
-  onpointerdown={go}
-  onpointermove={go}
+  onpointerdown={centreOnPointer}
+  onpointermove={centreOnPointer}
 >
   {#each layout.boxes as { box, x, y, width, height } (box.id)}
     {#if box.state !== undefined && box.state.path !== ''}
@@ -60,7 +63,7 @@ const go = (event: PointerEvent): void => {
       />
     {/if}
   {/each}
-  <rect class="window" {...frame} stroke-width={line} />
+  <rect class="window" {...frame} stroke-width={strokeWidth} />
 </svg>
 
 <style>

@@ -18,10 +18,10 @@ let pending = $state.raw<PendingWork>();
 let errorMessage = $state('');
 
 $effect(() => {
-  const shown = id;
+  const requestedId = id;
   const refresh = async (): Promise<void> => {
-    const found = await source.pending?.(shown);
-    if (shown === id) pending = found;
+    const reply = await source.pending?.(requestedId);
+    if (requestedId === id) pending = reply;
   };
   return poll(refreshMs, refresh, (message) => (errorMessage = message));
 });

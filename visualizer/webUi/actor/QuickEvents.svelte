@@ -25,7 +25,7 @@ const click = async (type: string): Promise<void> => {
   else ondone(await send(event).then(() => '', errorText));
 };
 
-const walkSideways = ({ currentTarget, key, target }: KeyboardEvent & { currentTarget: HTMLElement }): void => {
+const moveFocus = ({ currentTarget, key, target }: KeyboardEvent & { currentTarget: HTMLElement }): void => {
   const buttons = [...currentTarget.querySelectorAll('button')];
   const step = { ArrowLeft: -1, ArrowRight: 1 }[key];
   if (step !== undefined) buttons.at((buttons.indexOf(target as HTMLButtonElement) + step) % buttons.length)?.focus();
@@ -34,7 +34,7 @@ const walkSideways = ({ currentTarget, key, target }: KeyboardEvent & { currentT
 
 <!-- The group is a single tab stop. -->
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
-<section aria-label="Available events" onkeydown={walkSideways}>
+<section aria-label="Available events" onkeydown={moveFocus}>
   {#each types as type, at (type)}
     <button tabindex={at === 0 ? 0 : -1} onclick={() => click(type)}>{eventText({ type })}</button>
   {/each}

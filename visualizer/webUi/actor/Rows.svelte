@@ -62,18 +62,20 @@ $effect(() => {
 
 /** Returns the new index of the first visible row, or of the nearest row that still exists. */
 const anchorIndexIn = (next: readonly Row[]): number => {
-  const places = new Map(next.map((one, at) => [keyOf(one), at]));
-  const isThere = (one: Row): boolean => places.has(keyOf(one));
-  const nearest = anchor.rows.slice(anchor.at).find(isThere) ?? anchor.rows.slice(0, anchor.at).findLast(isThere);
-  return nearest === undefined ? -1 : (places.get(keyOf(nearest)) ?? -1);
+  const indexByKey = new Map(next.map((item, at) => [keyOf(item), at]));
+  const stillExists = (item: Row): boolean => indexByKey.has(keyOf(item));
+  const nearest =
+    anchor.rows.slice(anchor.at).find(stillExists) ?? anchor.rows.slice(0, anchor.at).findLast(stillExists);
+  return nearest === undefined ? -1 : (indexByKey.get(keyOf(nearest)) ?? -1);
 };
 
 $effect(() => {
   if (selectedKey === undefined || list === undefined) return;
-  const from = untrack(() => rows.findIndex((one) => keyOf(one) === selectedKey)) * rowHeight;
-  if (from < 0) return;
-  if (from < list.scrollTop) list.scrollTop = from;
-  else if (from + rowHeight > list.scrollTop + list.clientHeight) list.scrollTop = from + rowHeight - list.clientHeight;
+  const rowTop = untrack(() => rows.findIndex((item) => keyOf(item) === selectedKey)) * rowHeight;
+  if (rowTop < 0) return;
+  if (rowTop < list.scrollTop) list.scrollTop = rowTop;
+  else if (rowTop + rowHeight > list.scrollTop + list.clientHeight)
+    list.scrollTop = rowTop + rowHeight - list.clientHeight;
 });
 
 const onscroll = ({ currentTarget }: { currentTarget: HTMLElement }): void => {
@@ -109,8 +111,8 @@ const onkeydown = (event: KeyboardEvent): void => {
 >
   <ol style:height={`${rowsHeight}px`}>
     <!-- The modulo key recycles the DOM elements of rows that scroll out of view. -->
-    {#each visibleRows as one, i ((first + i) % visibleRows.length)}
-      <li style:top={`${(first + i) * rowHeight}px`} style:height={`${rowHeight}px`}>{@render row(one)}</li>
+    {#each visibleRows as item, i ((first + i) % visibleRows.length)}
+      <li style:top={`${(first + i) * rowHeight}px`} style:height={`${rowHeight}px`}>{@render row(item)}</li>
     {/each}
   </ol>
 </section>

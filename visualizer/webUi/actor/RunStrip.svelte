@@ -16,10 +16,10 @@ interface Props {
 }
 const { address, name, liveness, runs, run }: Props = $props();
 
-const at = $derived(runs.findIndex(({ id }) => id === run));
-const runShown = $derived(runs[at]);
-const previous = $derived(at < 0 ? undefined : runs.slice(at + 1).find(({ actor }) => actor !== undefined));
-const next = $derived(runs.slice(0, Math.max(0, at)).findLast(({ actor }) => actor !== undefined));
+const runIndex = $derived(runs.findIndex(({ id }) => id === run));
+const runShown = $derived(runs[runIndex]);
+const previous = $derived(runIndex < 0 ? undefined : runs.slice(runIndex + 1).find(({ actor }) => actor !== undefined));
+const next = $derived(runs.slice(0, Math.max(0, runIndex)).findLast(({ actor }) => actor !== undefined));
 </script>
 
 {#if liveness.kind !== 'live' || previous !== undefined || next !== undefined}

@@ -25,7 +25,7 @@ interface Props {
   readonly active: readonly string[];
   readonly steps: readonly Step[];
   readonly onopen: (trace: ActorTrace) => void;
-  readonly onerror: (sentence: string) => void;
+  readonly onerror: (message: string) => void;
 }
 const { title, about, chart, layout, theme, active, steps, onopen, onerror }: Props = $props();
 
@@ -33,41 +33,41 @@ const items = $derived.by(() => {
   const trace = () => {
     if (about !== undefined) save(`${title}.jsonl`, serializeTrace(about, steps), 'application/jsonl');
   };
-  const last = [
+  const stepExports = [
     {
-      what: 'Steps as a test',
-      act: () => save(`${title}.test.js`, generateTest(title, about ?? { definition: undefined }, steps)),
+      label: 'Steps as a test',
+      action: () => save(`${title}.test.js`, generateTest(title, about ?? { definition: undefined }, steps)),
     },
-    { what: 'Steps as a trace', act: trace },
+    { label: 'Steps as a trace', action: trace },
   ];
-  if (layout === undefined || chart === undefined) return last;
+  if (layout === undefined || chart === undefined) return stepExports;
   const svg = (): string => chartSvg(layout, { theme, active });
-  const page = (): string => renderStandalonePage({ title, svg: svg(), chart, steps, colours: coloursNow() });
+  const page = (): string => renderStandalonePage({ title, svg: svg(), chart, steps, colours: themeColours() });
   return [
-    { what: 'Chart as SVG', act: () => save(`${title}.svg`, svg(), 'image/svg+xml') },
-    { what: 'Chart as PNG', act: async () => save(`${title}.png`, await pngOf(svg())) },
-    { what: 'Chart as Mermaid', act: () => save(`${title}.mmd`, renderMermaid(chart)) },
-    { what: 'Chart and steps as HTML', act: () => save(`${title}.html`, page(), 'text/html') },
-    ...last,
+    { label: 'Chart as SVG', action: () => save(`${title}.svg`, svg(), 'image/svg+xml') },
+    { label: 'Chart as PNG', action: async () => save(`${title}.png`, await renderPng(svg())) },
+    { label: 'Chart as Mermaid', action: () => save(`${title}.mmd`, renderMermaid(chart)) },
+    { label: 'Chart and steps as HTML', action: () => save(`${title}.html`, page(), 'text/html') },
+    ...stepExports,
   ];
 });
 
 let menu = $state.raw<HTMLDetailsElement>();
 let file = $state.raw<HTMLInputElement>();
 
-const attempt = async (act: () => void | Promise<void>): Promise<void> => {
+const attempt = async (action: () => void | Promise<void>): Promise<void> => {
   if (menu !== undefined) menu.open = false;
   try {
-    await act();
+    await action();
     onerror('');
   } catch (error) {
     onerror(errorText(error));
   }
 };
 const open = async (): Promise<void> => {
-  const chosen = file?.files?.[0];
-  if (file === undefined || chosen === undefined) return;
-  const text = await chosen.text();
+  const traceFile = file?.files?.[0];
+  if (file === undefined || traceFile === undefined) return;
+  const text = await traceFile.text();
   // Resetting the input allows the same file to be opened again.
   file.value = '';
   onopen(parseTrace(text));
@@ -82,7 +82,7 @@ const onkeydown = (event: KeyboardEvent): void => {
 };
 
 /** Returns the CSS custom properties of the current theme. */
-const coloursNow = (): string => {
+const themeColours = (): string => {
   const style = getComputedStyle(document.documentElement);
   const names = 'ground raised sunken line ink dim accent accent-ground warn bad active mono'.split(' ');
   return names.map((name) => `--${name}:${style.getPropertyValue(`--${name}`).trim()}`).join(';');
@@ -106,7 +106,7 @@ const pngScale = 2;
 const pngSideMax = 8_000;
 
 /** @throws Error if the browser cannot render the image */
-const pngOf = async (svg: string): Promise<Blob> => {
+const renderPng = async (svg: string): Promise<Blob> => {
   const image = new Image();
   image.src = `data:image/svg+xml;charset=utf-8,${encodeURIComponent(await withFont(svg))}`;
   await image.decode();
@@ -139,8 +139,8 @@ const withFont = async (svg: string): Promise<string> => {
 <details bind:this={menu} {onfocusout} {onkeydown}>
   <summary>Save</summary>
   <div class="panel">
-    {#each items as { act, what } (what)}
-      <button class="quiet" onclick={() => attempt(act)}>{what}</button>
+    {#each items as { action, label } (label)}
+      <button class="quiet" onclick={() => attempt(action)}>{label}</button>
     {/each}
     <hr>
     <button class="quiet" onclick={() => file?.click()}>Open a trace…</button>

@@ -38,7 +38,7 @@ const previewIntervalMs = 1_000;
 let fields = $state('{}');
 let preview = $state.raw<EventPreview>();
 let errorMessage = $state.raw('');
-let sent = $state.raw('');
+let confirmation = $state.raw('');
 let isSending = $state.raw(false);
 let previewedState = $state.raw<unknown>();
 
@@ -54,7 +54,7 @@ const expected = $derived(describePossibleOutcomes(type, transitions));
 
 $effect(() => {
   // If the new state ignores the event just sent, the form selects an event that it accepts.
-  const isNowIgnored = sent !== '' && !choices.some((choice) => choice.type === type && choice.isHandled);
+  const isNowIgnored = confirmation !== '' && !choices.some((choice) => choice.type === type && choice.isHandled);
   if ((type === '' || isNowIgnored) && choices[0] !== undefined) ontype(choices[0].type);
 });
 $effect(() => {
@@ -66,10 +66,10 @@ $effect(() => {
 
 let timer: ReturnType<typeof setTimeout> | undefined;
 $effect(() => {
-  const now = value;
+  const currentState = value;
   timer ??= setTimeout(() => {
     timer = undefined;
-    previewedState = now;
+    previewedState = currentState;
   }, previewIntervalMs);
 });
 $effect(() => () => clearTimeout(timer));
@@ -80,10 +80,10 @@ $effect(() => {
   if (type === '' || !('event' in draft)) return;
   const { event } = draft;
   let isClosed = false;
-  const pause = setTimeout(() => {
+  const debounceTimer = setTimeout(() => {
     source.preview(about.id, event).then(
-      (found) => {
-        if (!isClosed) show(found);
+      (result) => {
+        if (!isClosed) show(result);
       },
       (error: unknown) => {
         if (isClosed) return;
@@ -94,22 +94,23 @@ $effect(() => {
   }, debounceMs);
   return () => {
     isClosed = true;
-    clearTimeout(pause);
+    clearTimeout(debounceTimer);
   };
 });
 $effect(() => () => onpreview([]));
 
-const show = (found: EventPreview | undefined): void => {
-  preview = found;
-  onpreview(found?.changed === true ? activePaths(found.value) : []);
+const show = (result: EventPreview | undefined): void => {
+  preview = result;
+  onpreview(result?.changed === true ? activePaths(result.value) : []);
 };
 
 const send = async (event: ActorEvent): Promise<void> => {
   isSending = true;
-  [sent, errorMessage] = ['', ''];
+  confirmation = '';
+  errorMessage = '';
   try {
     await source.send(about.id, event);
-    sent = `${event.type} was sent.`;
+    confirmation = `${event.type} was sent.`;
     onsent();
   } catch (error) {
     errorMessage = errorText(error);
@@ -117,23 +118,23 @@ const send = async (event: ActorEvent): Promise<void> => {
     isSending = false;
   }
 };
-const onsubmit = (submitted: SubmitEvent): void => {
-  submitted.preventDefault();
+const onsubmit = (submitEvent: SubmitEvent): void => {
+  submitEvent.preventDefault();
   if ('event' in draft) void send(draft.event);
 };
 
 // ── Restarting a simulation ─────────────────────────────────────────────────
 
 let input = $state('{}');
-const restart = (submitted: SubmitEvent): void => {
-  submitted.preventDefault();
+const restart = (submitEvent: SubmitEvent): void => {
+  submitEvent.preventDefault();
   const inputDraft = parseEventDraft('xstate.init', `{"input": ${input}}`);
   if ('event' in inputDraft) void send(inputDraft.event);
   else errorMessage = inputDraft.errorMessage;
 };
 
 const choose = (next: string): void => {
-  sent = '';
+  confirmation = '';
   ontype(next);
 };
 const titleOf = ({ type: name, isHandled }: EventChoice): string =>
@@ -199,8 +200,8 @@ const titleOf = ({ type: name, isHandled }: EventChoice): string =>
       <button class="primary" disabled={!source.mayControl || !isOperable || !('event' in draft) || isSending}>
         Send
       </button>
-      {#if sent !== ''}
-        <span class="good" role="status">{sent}</span>
+      {#if confirmation !== ''}
+        <span class="good" role="status">{confirmation}</span>
       {/if}
     </div>
   </form>

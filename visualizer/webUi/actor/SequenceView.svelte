@@ -50,20 +50,20 @@ let width = $state.raw(0);
 // ── Other actors ────────────────────────────────────────────────────────────
 
 let isAdding = $state.raw(false);
-let others = $state.raw<readonly { readonly id: string; readonly recorder: StepRecorder; readonly end: () => void }[]>(
-  [],
-);
+let addedActors = $state.raw<
+  readonly { readonly id: string; readonly recorder: StepRecorder; readonly end: () => void }[]
+>([]);
 
 const add = (id: string): void => {
   const recorder = new StepRecorder();
-  others = [...others, { id, recorder, end: recorder.follow(source, id) }];
+  addedActors = [...addedActors, { id, recorder, end: recorder.follow(source, id) }];
 };
 const remove = (participant: string): void => {
-  for (const { end } of others.filter((one) => one.recorder.about?.name === participant)) end();
-  others = others.filter((one) => one.recorder.about?.name !== participant);
+  for (const { end } of addedActors.filter((actor) => actor.recorder.about?.name === participant)) end();
+  addedActors = addedActors.filter((actor) => actor.recorder.about?.name !== participant);
 };
 $effect(() => () => {
-  for (const { end } of others) end();
+  for (const { end } of addedActors) end();
 });
 
 const messagesOf = ({ about, steps }: StepRecorder): readonly SequenceMessage[] => {
@@ -74,39 +74,41 @@ const messagesOf = ({ about, steps }: StepRecorder): readonly SequenceMessage[] 
 
 // ── The diagram ─────────────────────────────────────────────────────────────
 
-const own = $derived(sequenceMessagesIn(name, chart, steps));
+const ownMessages = $derived(sequenceMessagesIn(name, chart, steps));
 const messages = $derived(
-  others.length === 0
-    ? own
-    : [own, ...others.map(({ recorder }) => messagesOf(recorder))].flat().sort((a, b) => a.step.atMs - b.step.atMs),
+  addedActors.length === 0
+    ? ownMessages
+    : [ownMessages, ...addedActors.map(({ recorder }) => messagesOf(recorder))]
+        .flat()
+        .sort((a, b) => a.step.atMs - b.step.atMs),
 );
 let isScrolledUp = $state(false);
 /** The messages are frozen while the user is scrolled up. */
-let shown = $state.raw<readonly SequenceMessage[]>([]);
+let visibleMessages = $state.raw<readonly SequenceMessage[]>([]);
 $effect.pre(() => {
-  if (!isScrolledUp || selected !== undefined) shown = messages;
+  if (!isScrolledUp || selected !== undefined) visibleMessages = messages;
 });
-const added = $derived(others.flatMap(({ recorder }) => recorder.about?.name ?? []));
-const all = $derived(participantsOf([name, ...added], messages));
+const addedNames = $derived(addedActors.flatMap(({ recorder }) => recorder.about?.name ?? []));
+const allParticipants = $derived(participantsOf([name, ...addedNames], messages));
 const participants = $derived(
-  all.length > participantsMax
-    ? [...all.slice(0, participantsMax - 1), `${all.length - participantsMax + 1} others`]
-    : all,
+  allParticipants.length > participantsMax
+    ? [...allParticipants.slice(0, participantsMax - 1), `${allParticipants.length - participantsMax + 1} others`]
+    : allParticipants,
 );
 const columnWidth = $derived(
   Math.max(columnWidthMin, Math.min(columnWidthMax, (width - timeWidth) / participants.length)),
 );
-const columns = $derived(new Map(all.map((one, i) => [one, Math.min(i, participantsMax - 1)])));
-const middle = (participant: string): number => timeWidth + columnWidth * ((columns.get(participant) ?? 0) + 0.5);
+const columns = $derived(new Map(allParticipants.map((actor, i) => [actor, Math.min(i, participantsMax - 1)])));
+const lifelineX = (participant: string): number => timeWidth + columnWidth * ((columns.get(participant) ?? 0) + 0.5);
 let diagram = $state.raw<HTMLElement>();
-const ownLifeline = $derived(middle(name));
+const ownLifeline = $derived(lifelineX(name));
 // On a narrow screen, the open actor's lifeline would otherwise be out of view.
 $effect(() => {
   diagram?.scrollTo({ left: ownLifeline + columnWidthMin * 0.6 - width });
 });
 const repeatKeyOf = ({ before, from, isIgnored, kind, step, text, to }: SequenceMessage): string | undefined =>
   collapsesRepeats && before === step.snapshot.value ? JSON.stringify([kind, from, to, text, isIgnored]) : undefined;
-const collapsed = $derived(collapseRepeats(shown, repeatKeyOf, ({ step }) => step === selected));
+const collapsed = $derived(collapseRepeats(visibleMessages, repeatKeyOf, ({ step }) => step === selected));
 const selectedMessage = $derived(selected && collapsed.find(({ step }) => step === selected));
 </script>
 
@@ -120,18 +122,18 @@ const selectedMessage = $derived(selected && collapsed.find(({ step }) => step =
         <div style:width={`${columnWidth}px`}>
           <span
             class="clip"
-            class:self={participant === name || added.includes(participant)}
+            class:self={participant === name || addedNames.includes(participant)}
             class:unknown={participant === unknownSender}
             title={participant}
             >{labelOf(participant)}</span
           >
-          {#if added.includes(participant)}
+          {#if addedNames.includes(participant)}
             <button class="quiet" aria-label="Remove {participant}" onclick={() => remove(participant)}>×</button>
           {/if}
         </div>
       {/each}
     </div>
-    {#each others.filter(({ recorder }) => recorder.errorMessage !== '') as { id, recorder } (id)}
+    {#each addedActors.filter(({ recorder }) => recorder.errorMessage !== '') as { id, recorder } (id)}
       <p class="bad">{recorder.errorMessage}</p>
     {/each}
     {#if messages.length === 0}
@@ -161,7 +163,8 @@ const selectedMessage = $derived(selected && collapsed.find(({ step }) => step =
           count,
         }: Counted<SequenceMessage>)}
           {@const label = count > 1 ? `${count}× ${text}` : text}
-          {@const [start, end] = [middle(from), middle(to)]}
+          {@const start = lifelineX(from)}
+          {@const end = lifelineX(to)}
           {@const state = ['start', 'stop'].includes(kind) ? '' : enteredStatesText(before, step.snapshot.value)}
           {@const fields = kind === 'event' && step.event !== undefined ? eventFieldsText(step.event, 80) : ''}
           <button
@@ -209,7 +212,7 @@ const selectedMessage = $derived(selected && collapsed.find(({ step }) => step =
 
 {#if isAdding}
   <Search
-    rows={rows.filter(({ id }) => !others.some((one) => one.id === id))}
+    rows={rows.filter(({ id }) => !addedActors.some((actor) => actor.id === id))}
     onselect={add}
     onclose={() => (isAdding = false)}
   />

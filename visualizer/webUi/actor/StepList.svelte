@@ -39,23 +39,24 @@ interface Row {
 let isStateChangesOnly = $state(false);
 let isScrolledUp = $state(false);
 /** The steps are frozen while the user is scrolled up. */
-let shown = $state.raw<readonly Step[]>([]);
+let visibleSteps = $state.raw<readonly Step[]>([]);
 $effect.pre(() => {
-  if (!isScrolledUp || selected !== undefined) shown = steps;
+  if (!isScrolledUp || selected !== undefined) visibleSteps = steps;
 });
 
 const filteredRows = $derived.by((): readonly Row[] => {
   const field = /(?:^| )\.([^ ]+)/.exec(filterText)?.[1];
   const matches = createStepFilter(filterText.replace(/(^| )\.[^ ]*/g, ' '));
-  return shown.flatMap((step, i) => {
-    const before = shown[i - 1];
+  return visibleSteps.flatMap((step, i) => {
+    const before = visibleSteps[i - 1];
     const isStateChange = before?.snapshot.value !== step.snapshot.value;
     if ((isStateChangesOnly && !isStateChange) || !matches(step)) return [];
     if (field === undefined) return [{ step, before, change: '' }];
     // Steps use structural sharing, so `===` is a deep comparison.
-    const [was, is] = [fieldAt(before?.snapshot.context, field), fieldAt(step.snapshot.context, field)];
-    const change = `${field}: ${was === undefined ? '' : `${valueText(was)} → `}${valueText(is)}`;
-    return was === is ? [] : [{ step, before, change }];
+    const oldValue = fieldAt(before?.snapshot.context, field);
+    const newValue = fieldAt(step.snapshot.context, field);
+    const change = `${field}: ${oldValue === undefined ? '' : `${valueText(oldValue)} → `}${valueText(newValue)}`;
+    return oldValue === newValue ? [] : [{ step, before, change }];
   });
 });
 $effect(() => {

@@ -41,6 +41,12 @@ const forward = (): void => {
   const later = matchingRows.find(({ step }) => step.number > (recorder.step?.number ?? 0));
   recorder.selectStep(later === undefined ? recorder.steps.length : recorder.steps.indexOf(later.step));
 };
+
+const resumeLabel = $derived(liveness.kind === 'live' ? 'Go live' : 'Go to end');
+const breakpointTone = $derived.by(() => {
+  if (breakpoint.error) return 'bad';
+  return breakpoint.warning ? 'warn' : 'dim';
+});
 </script>
 
 <section class="bar" aria-label="Timeline">
@@ -105,11 +111,11 @@ const forward = (): void => {
       </button>
     {/if}
     <button class="primary" onclick={recorder.live}>
-      {recorder.isTrace ? 'Close trace' : liveness.kind === 'live' ? 'Go live' : 'Go to end'}
+      {recorder.isTrace ? 'Close trace' : resumeLabel}
     </button>
   {/if}
   {#if canPause && breakpointStatus !== undefined}
-    <p id="breakpoint-status" class={breakpoint.error ? 'bad' : breakpoint.warning ? 'warn' : 'dim'} role="status">
+    <p id="breakpoint-status" class={breakpointTone} role="status">
       {breakpointStatus}
     </p>
   {/if}

@@ -29,7 +29,7 @@ const lengthMax = 20_000;
 const lineLength = 44;
 
 type Fields = Readonly<Record<string, unknown>>;
-const isContainer = (one: unknown): one is Fields => typeof one === 'object' && one !== null;
+const isContainer = (item: unknown): item is Fields => typeof item === 'object' && item !== null;
 
 let isOpen = $state.raw<boolean>();
 let visibleCount = $state.raw(entriesPerPage);
@@ -47,7 +47,7 @@ const removedKeys = $derived(
     : [],
 );
 
-const scalarText = (one: unknown): string => (typeof one === 'string' ? JSON.stringify(one) : String(one));
+const scalarText = (item: unknown): string => (typeof item === 'string' ? JSON.stringify(item) : String(item));
 const shownText = $derived.by(() => {
   if (isContainer(value)) return '';
   if (typeof value !== 'string') return String(value);

@@ -29,15 +29,15 @@ interface Condition {
 /** @throws ConditionError if the text has a syntax error */
 export const parseCondition = (text: string): Condition => {
   const tokens = new TokenStream(text);
-  const read = parseOr(tokens);
+  const evaluate = parseOr(tokens);
   const rest = tokens.next;
   if (rest !== undefined) throw new ConditionError(`unexpected '${rest}'`);
   return {
-    isTrue: (scope) => Boolean(read(scope)),
+    isTrue: (scope) => Boolean(evaluate(scope)),
     usesEvent: tokens.names.includes('event'),
     missingFields: (context) => {
       const missing: string[] = [];
-      read({ context, event: undefined, state: undefined, onMissing: (name) => missing.push(name) });
+      evaluate({ context, event: undefined, state: undefined, onMissing: (name) => missing.push(name) });
       return missing;
     },
   };
@@ -58,18 +58,18 @@ class TokenStream {
   readonly names: string[] = [];
 
   constructor(text: string) {
-    const all: { kind: TokenKind; text: string }[] = [];
+    const tokens: { kind: TokenKind; text: string }[] = [];
     tokenPattern.lastIndex = 0;
     for (const end = text.trimEnd().length; tokenPattern.lastIndex < end; ) {
       const from = tokenPattern.lastIndex;
       const [, number, quoted, name, operator] = tokenPattern.exec(text) ?? [];
-      if (number !== undefined) all.push({ kind: 'number', text: number });
-      else if (quoted !== undefined) all.push({ kind: 'text', text: quoted });
-      else if (name !== undefined) all.push({ kind: 'name', text: name });
-      else if (operator !== undefined) all.push({ kind: 'sign', text: operator });
+      if (number !== undefined) tokens.push({ kind: 'number', text: number });
+      else if (quoted !== undefined) tokens.push({ kind: 'text', text: quoted });
+      else if (name !== undefined) tokens.push({ kind: 'name', text: name });
+      else if (operator !== undefined) tokens.push({ kind: 'sign', text: operator });
       else throw new ConditionError(`unexpected '${text.slice(from).trim()[0]}'`);
     }
-    this.#tokens = all;
+    this.#tokens = tokens;
   }
 
   get next(): string | undefined {
@@ -85,10 +85,10 @@ class TokenStream {
   }
 
   of(kind: TokenKind): string | undefined {
-    const found = this.#tokens[this.#index];
-    if (found?.kind !== kind) return undefined;
+    const token = this.#tokens[this.#index];
+    if (token?.kind !== kind) return undefined;
     this.#index += 1;
-    return found.text;
+    return token.text;
   }
 
   /** @throws ConditionError if the next token is anything else */
@@ -114,42 +114,41 @@ const binaryPrecedenceLevel =
   (tokens) => {
     let left = parseOperand(tokens);
     for (;;) {
-      const join = operators[tokens.operator(...Object.keys(operators)) ?? ''];
-      if (join === undefined) return left;
-      left = join(left, parseOperand(tokens));
+      const combine = operators[tokens.operator(...Object.keys(operators)) ?? ''];
+      if (combine === undefined) return left;
+      left = combine(left, parseOperand(tokens));
     }
   };
 
 const binaryOperator =
-  (join: (one: unknown, other: unknown) => unknown): BinaryOperator =>
+  (combine: (leftValue: unknown, rightValue: unknown) => unknown): BinaryOperator =>
   (left, right) =>
   (scope) =>
-    join(left(scope), right(scope));
+    combine(left(scope), right(scope));
 
 /** Compares only numbers with numbers and strings with strings, because `null < 3` is true in JavaScript. */
-const comparisonOperator = (isTrue: (one: number, other: number) => boolean): BinaryOperator =>
-  binaryOperator((one, other) => {
-    const [left, right] = [coerceForComparison(one, other), coerceForComparison(other, one)];
+const comparisonOperator = (isTrue: (leftValue: number, rightValue: number) => boolean): BinaryOperator =>
+  binaryOperator((leftValue, rightValue) => {
+    const left = coerceForComparison(leftValue, rightValue);
+    const right = coerceForComparison(rightValue, leftValue);
     return typeof left === typeof right && /number|string/.test(typeof left) && isTrue(left as number, right as number);
   });
 
 /** Bigints arrive as strings, so a string is converted when it is compared with a number. */
-const coerceForComparison = (value: unknown, other: unknown): unknown =>
-  typeof value === 'string' && typeof other === 'number' && value.trim() !== '' ? Number(value) : value;
+const coerceForComparison = (value: unknown, counterpart: unknown): unknown =>
+  typeof value === 'string' && typeof counterpart === 'number' && value.trim() !== '' ? Number(value) : value;
 
-const arithmeticOperator = (result: (one: number, other: number) => number): BinaryOperator =>
-  binaryOperator((one, other) =>
-    typeof one === 'number' && typeof other === 'number' ? result(one, other) : undefined,
-  );
+const arithmeticOperator = (result: (a: number, b: number) => number): BinaryOperator =>
+  binaryOperator((a, b) => (typeof a === 'number' && typeof b === 'number' ? result(a, b) : undefined));
 
 /** Compares loosely, so that `5` equals `'5'`. A missing value equals only `null` and `undefined`. */
-const looselyEquals = (one: unknown, other: unknown): boolean =>
-  (one ?? null) === (other ?? null) || (one != null && other != null && String(one) === String(other));
+const looselyEquals = (a: unknown, b: unknown): boolean =>
+  (a ?? null) === (b ?? null) || (a != null && b != null && String(a) === String(b));
 
 /** In `who == me`, the name `me` is treated as a string unless the context has such a field. */
 const equalsOperator: BinaryOperator = (left, right) => (scope) => {
-  const found = right.word === undefined ? right(scope) : fieldOf(scope.context, right.word);
-  return looselyEquals(left(scope), found === undefined ? right.word : found);
+  const rightValue = right.word === undefined ? right(scope) : fieldOf(scope.context, right.word);
+  return looselyEquals(left(scope), rightValue === undefined ? right.word : rightValue);
 };
 const notEqualsOperator: BinaryOperator = (left, right) => {
   const isEqual = equalsOperator(left, right);
@@ -222,19 +221,19 @@ const parseUnary: Parser = (tokens) => {
   return operator === '!' ? (scope) => !inner(scope) : (scope) => -Number(inner(scope));
 };
 const parseProduct = binaryPrecedenceLevel(parseUnary, {
-  '*': arithmeticOperator((one, other) => one * other),
-  '/': arithmeticOperator((one, other) => one / other),
-  '%': arithmeticOperator((one, other) => one % other),
+  '*': arithmeticOperator((a, b) => a * b),
+  '/': arithmeticOperator((a, b) => a / b),
+  '%': arithmeticOperator((a, b) => a % b),
 });
 const parseSum = binaryPrecedenceLevel(parseProduct, {
-  '+': arithmeticOperator((one, other) => one + other),
-  '-': arithmeticOperator((one, other) => one - other),
+  '+': arithmeticOperator((a, b) => a + b),
+  '-': arithmeticOperator((a, b) => a - b),
 });
 const parseComparison = binaryPrecedenceLevel(parseSum, {
-  '<': comparisonOperator((one, other) => one < other),
-  '<=': comparisonOperator((one, other) => one <= other),
-  '>': comparisonOperator((one, other) => one > other),
-  '>=': comparisonOperator((one, other) => one >= other),
+  '<': comparisonOperator((a, b) => a < b),
+  '<=': comparisonOperator((a, b) => a <= b),
+  '>': comparisonOperator((a, b) => a > b),
+  '>=': comparisonOperator((a, b) => a >= b),
 });
 const parseEquality = binaryPrecedenceLevel(parseComparison, {
   '=': equalsOperator,
@@ -244,5 +243,5 @@ const parseEquality = binaryPrecedenceLevel(parseComparison, {
   '!==': notEqualsOperator,
 });
 // Both sides are always evaluated, so that a missing field on the right is noticed too.
-const parseAnd = binaryPrecedenceLevel(parseEquality, { '&&': binaryOperator((one, other) => one && other) });
-const parseOr: Parser = binaryPrecedenceLevel(parseAnd, { '||': binaryOperator((one, other) => one || other) });
+const parseAnd = binaryPrecedenceLevel(parseEquality, { '&&': binaryOperator((a, b) => a && b) });
+const parseOr: Parser = binaryPrecedenceLevel(parseAnd, { '||': binaryOperator((a, b) => a || b) });

@@ -66,14 +66,14 @@ export const eventChoicesOf = (
   const types = [...new Set([...operable, ...definedEvents])].filter((type) => !type.includes('*'));
   const choices = types.map((type) => ({ type, isOperable: operable.includes(type), isHandled: handled.has(type) }));
   const rank = ({ isOperable, isHandled }: EventChoice): number => (isOperable ? 0 : 2) + (isHandled ? 0 : 1);
-  return choices.toSorted((one, other) => rank(one) - rank(other));
+  return choices.toSorted((a, b) => rank(a) - rank(b));
 };
 
 /** Describes the possible outcomes according to the statechart, without evaluating guards. */
 export const describePossibleOutcomes = (type: string, transitions: readonly Transition[]): readonly string[] =>
   transitions
     .filter(({ event }) => event === type)
-    .map((one) => {
-      const outcome = one.to.length === 0 ? 'does not change the state' : `leads to ${one.to.join(', ')}`;
-      return `${outcome} ${guardText(one)}`.trim();
+    .map((transition) => {
+      const outcome = transition.to.length === 0 ? 'does not change the state' : `leads to ${transition.to.join(', ')}`;
+      return `${outcome} ${guardText(transition)}`.trim();
     });

@@ -133,7 +133,7 @@ type Fields = Readonly<Record<string, unknown>>;
 
 const shareUnchangedItems = (before: unknown, after: readonly unknown[]): SharedValue => {
   const old: readonly unknown[] = Array.isArray(before) ? before : [];
-  const parts = after.map((one, i) => shareUnchanged(old[i], one));
+  const parts = after.map((item, i) => shareUnchanged(old[i], item));
   const isSame =
     before === old && old.length === after.length && parts.every(({ value }, i) => Object.is(value, old[i]));
   return isSame ? { value: before, bytes: 0 } : { value: parts.map(({ value }) => value), bytes: sizeOf(parts) };

@@ -50,9 +50,9 @@ export const requestLayout = (key: string, chart: Statechart, show: (layout: Lay
     for (const oldest of layoutCache.keys()) if (layoutCache.size > layoutsMax) layoutCache.delete(oldest);
     show(layout);
   };
-  const known = layoutCache.get(key) ?? findSavedLayout(chart);
-  if (known === undefined) void computeLayout(chart, request.signal, show).then(finish);
-  else finish(known);
+  const cachedLayout = layoutCache.get(key) ?? findSavedLayout(chart);
+  if (cachedLayout === undefined) void computeLayout(chart, request.signal, show).then(finish);
+  else finish(cachedLayout);
   return () => request.abort();
 };
 

@@ -19,14 +19,15 @@ export const transitionsBetweenSteps = (
   if (step?.taken !== undefined) return step.taken;
   if (before === undefined || step?.event === undefined || step.snapshot.status === 'error') return [];
   const { type } = step.event;
-  const [from, to] = [before.snapshot, step.snapshot];
+  const from = before.snapshot;
+  const to = step.snapshot;
   // Guards cannot be evaluated here. If nothing changed, there was probably no transition.
   if (from.value === to.value && from.context === to.context) return [];
   const active = new Set(activePaths(to.value));
   const candidates = availableTransitions(chart, from.value).filter(
-    (one) => matchesEvent(one.event, type) && one.to.every((path) => active.has(path)),
+    (transition) => matchesEvent(transition.event, type) && transition.to.every((path) => active.has(path)),
   );
-  const best = candidates.find((one) => one.to.length > 0 === (from.value !== to.value)) ?? candidates[0];
+  const best = candidates.find((transition) => transition.to.length > 0 === (from.value !== to.value)) ?? candidates[0];
   return best === undefined ? [] : [{ from: best.from, to: best.to, event: best.event }];
 };
 
@@ -43,22 +44,22 @@ export const stepOutcomeOf = (chart: Statechart | undefined, before: Step | unde
     return { kind: 'failed', text: errorSummary(snapshot.error) };
   if (refusal !== undefined) return { kind: 'refused', text: `would crash: ${refusal}` };
   if (chart === undefined || event === undefined || taken === undefined) return { kind: 'handled', text: '' };
-  if (taken.length > 0) return { kind: 'handled', text: guardsIn(chart, taken).join(' ') };
+  if (taken.length > 0) return { kind: 'handled', text: guardLabels(chart, taken).join(' ') };
   // XState sends its own events whether or not the machine handles them.
   if (event.type.startsWith('xstate.')) return { kind: 'handled', text: '' };
   if (before !== undefined && before.snapshot.status !== 'active')
     return { kind: 'ignored', text: 'not handled: the actor had already exited' };
   const guards = availableTransitions(chart, before?.snapshot.value)
-    .filter((one) => matchesEvent(one.event, event.type))
+    .filter((transition) => matchesEvent(transition.event, event.type))
     .flatMap(({ guard }) => guard ?? []);
   const reason = guards.length === 0 ? '' : `: ${guards.length === 1 ? 'guard' : 'guards'} ${guards.join(', ')} failed`;
   return { kind: 'ignored', text: `not handled${reason}` };
 };
 
 /** Returns the guards of the branches taken, such as `[isLong]` or `[else]`. */
-const guardsIn = (chart: Statechart, taken: readonly ReportedTransition[]): readonly string[] =>
-  taken.flatMap((one) => {
-    const transition = findTransition(chart, one);
+const guardLabels = (chart: Statechart, taken: readonly ReportedTransition[]): readonly string[] =>
+  taken.flatMap((report) => {
+    const transition = findTransition(chart, report);
     return transition === undefined ? [] : guardText(transition) || [];
   });
 
@@ -87,9 +88,11 @@ export const lastStateChangeAt = (steps: readonly Step[], index: number): number
 /** Lists the innermost states entered between two state values. The result is empty if nothing changed. */
 export const enteredStatesText = (before: unknown, after: unknown): string => {
   if (before === after || after == null) return '';
-  const old = activePaths(before);
-  const entered = before === undefined ? [] : activePaths(after).filter((path) => !old.includes(path));
-  const inner = entered.filter((path) => !entered.some((other) => other !== path && isInside(other, path)));
+  const previousPaths = activePaths(before);
+  const entered = before === undefined ? [] : activePaths(after).filter((path) => !previousPaths.includes(path));
+  const inner = entered.filter(
+    (path) => !entered.some((descendant) => descendant !== path && isInside(descendant, path)),
+  );
   // When a parallel state is entered, show its own name instead of the leaf state of each region.
   const common = entered.findLast((path) => inner.every((leaf) => isInside(leaf, path)));
   return (common ?? inner.join(', ')) || stateText(after);
@@ -183,11 +186,13 @@ const lastDurationOf = (
   path: string,
   event: string,
 ): number | undefined => {
-  const end = steps.findLastIndex((step, i) => i <= until && i > 0 && step.event?.type === event);
+  const expiryIndex = steps.findLastIndex((step, i) => i <= until && i > 0 && step.event?.type === event);
   // The flight recorder omits self-transitions, which restart a delay.
-  if (end < 1 || steps[end]?.isRecorded) return undefined;
-  const entry = lastEntryIndex(chart, steps, end - 1, path);
-  return entersState(chart, steps, entry, path) ? (steps[end]?.atMs ?? 0) - (steps[entry]?.atMs ?? 0) : undefined;
+  if (expiryIndex < 1 || steps[expiryIndex]?.isRecorded) return undefined;
+  const entry = lastEntryIndex(chart, steps, expiryIndex - 1, path);
+  return entersState(chart, steps, entry, path)
+    ? (steps[expiryIndex]?.atMs ?? 0) - (steps[entry]?.atMs ?? 0)
+    : undefined;
 };
 
 /** Returns the index of the step that last entered a state, or 0 if that was before the history began. */
@@ -198,7 +203,8 @@ const lastEntryIndex = (chart: Statechart, steps: readonly Step[], index: number
 };
 
 const entersState = (chart: Statechart, steps: readonly Step[], index: number, path: string): boolean => {
-  const [before, step] = [steps[index - 1], steps[index]];
+  const before = steps[index - 1];
+  const step = steps[index];
   if (before === undefined || step === undefined) return false;
   if (step.taken?.some((taken) => reenters(chart, taken, path)) === true) return true;
   return before.snapshot.value !== step.snapshot.value && !activePaths(before.snapshot.value).includes(path);
@@ -210,8 +216,11 @@ export const reenters = (chart: Statechart, taken: ReportedTransition, path: str
   if (to.length === 0 || path === '') return false;
   const source = flattenStates(chart.root).find((state) => state.path === from);
   const isExternal = source?.transitions.some(
-    (one) =>
-      one.reenter && one.event === event && one.to.length === to.length && one.to.every((path) => to.includes(path)),
+    (transition) =>
+      transition.reenter &&
+      transition.event === event &&
+      transition.to.length === to.length &&
+      transition.to.every((path) => to.includes(path)),
   );
   const staysInside = isExternal !== true && to.every((target) => isInside(target, from));
   const domain = staysInside ? from : commonAncestor([from, ...to]);
@@ -234,9 +243,9 @@ export const fieldAt = (value: unknown, path: string): unknown =>
   path
     .split('.')
     .reduce<unknown>(
-      (found, name) =>
-        typeof found === 'object' && found !== null && Object.hasOwn(found, name)
-          ? Reflect.get(found, name)
+      (parent, name) =>
+        typeof parent === 'object' && parent !== null && Object.hasOwn(parent, name)
+          ? Reflect.get(parent, name)
           : undefined,
       value,
     );
@@ -271,11 +280,11 @@ export const sequenceMessagesIn = (
 ): readonly SequenceMessage[] => {
   const invocations = invocationsIn(chart);
   return steps.flatMap((step, i) => {
-    const known =
+    const messages =
       messageCache.get(step) ??
-      messagesAt(self, invocations, steps, i).map((one) => markIfIgnored(one, chart, steps[i - 1]));
-    messageCache.set(step, known);
-    return known;
+      messagesAt(self, invocations, steps, i).map((message) => markIfIgnored(message, chart, steps[i - 1]));
+    messageCache.set(step, messages);
+    return messages;
   });
 };
 
@@ -299,7 +308,8 @@ const messagesAt = (
   const value = steps[i - 1]?.snapshot.value;
   const received = { ...toSequenceMessage(self, invocations, step), before: value };
   if (i === 0 || value === step.snapshot.value || invocations.length === 0) return [received];
-  const [before, after] = [activePaths(value), activePaths(step.snapshot.value)];
+  const before = activePaths(value);
+  const after = activePaths(step.snapshot.value);
   const lifecycle = invocations
     .filter(({ path }) => before.includes(path) !== after.includes(path))
     .map(({ path, name }): SequenceMessage => {
@@ -347,9 +357,9 @@ const toSequenceMessage = (self: string, invocations: readonly Invocation[], ste
   const commonFields = { key: `${self} ${step.number}`, step, to: self };
   const { type } = step.event ?? {};
   if (type === undefined) return { ...commonFields, from: self, text: '', kind: 'begin' };
-  const end = invocationResultPattern.exec(type);
-  if (end !== null) {
-    const [, kind, id = ''] = end;
+  const resultMatch = invocationResultPattern.exec(type);
+  if (resultMatch !== null) {
+    const [, kind, id = ''] = resultMatch;
     const from = invocations.find((invocation) => invocation.id === id)?.name ?? id;
     return {
       ...commonFields,

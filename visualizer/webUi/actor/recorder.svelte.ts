@@ -50,10 +50,11 @@ export class StepRecorder {
     let isClosed = false;
     const read = async (): Promise<void> => {
       try {
-        const found = await source.about(id);
+        const actorInfo = await source.about(id);
         if (isClosed) return;
-        this.#loadHistory(found);
-        [this.about, this.errorMessage] = [found, ''];
+        this.#loadHistory(actorInfo);
+        this.about = actorInfo;
+        this.errorMessage = '';
       } catch (error) {
         if (isClosed) return;
         this.errorMessage = errorText(error);
@@ -147,10 +148,10 @@ export class StepRecorder {
     this.steps = steps.slice();
     const firstNewIndex = steps.findIndex(({ number }) => number > lastShownNumber);
     this.firstNewIndex = firstNewIndex < 0 ? steps.length : firstNewIndex;
-    const found = this.steps.findIndex(
+    const breakpointIndex = this.steps.findIndex(
       (step, i) =>
         i >= Math.max(1, this.firstNewIndex) && !step.isRecorded && this.#isBreakpointHit(step, this.steps[i - 1]),
     );
-    if (found >= 0) this.selectStep(found);
+    if (breakpointIndex >= 0) this.selectStep(breakpointIndex);
   };
 }

@@ -77,7 +77,7 @@ const isEnvelope = (value: unknown): value is InspectionEnvelope =>
 
 // ── Tests and HTML pages ────────────────────────────────────────────────────
 
-/** The placeholder that `plainWithin` leaves for truncated values. */
+/** The placeholder that `toBoundedPlainData` leaves for truncated values. */
 const truncationMark = '…';
 
 /**
@@ -119,11 +119,11 @@ ${lines.map((line) => `  ${line}`).join('\n')}
 const testLinesOf = ({ event, refusal, snapshot }: Step, before: Step | undefined): readonly string[] => {
   if (refusal !== undefined) return [`// Skipped because the machine would throw: ${eventText(event)}`];
   const isInternal = event?.type.startsWith('xstate.') === true;
-  const sent =
+  const sendLines =
     event === undefined ? [] : [`actor.send(${JSON.stringify(event)});${isInternal ? ` // ${eventText(event)}` : ''}`];
-  if (snapshot.status === 'error') return [...sent, '// The actor crashed here.'];
-  if (before?.snapshot.value === snapshot.value) return sent;
-  return [...sent, `expect(actor.getSnapshot().value).toEqual(${JSON.stringify(snapshot.value)});`];
+  if (snapshot.status === 'error') return [...sendLines, '// The actor crashed here.'];
+  if (before?.snapshot.value === snapshot.value) return sendLines;
+  return [...sendLines, `expect(actor.getSnapshot().value).toEqual(${JSON.stringify(snapshot.value)});`];
 };
 
 /** Whether the first step matches a new actor that was created without input. */
@@ -139,9 +139,9 @@ const withoutTruncatedValues = (value: unknown): unknown => {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(withoutTruncatedValues);
   const completeEntries = Object.entries(value).filter(
-    ([key, one]) => key !== truncationMark && !String(one).endsWith(truncationMark),
+    ([key, field]) => key !== truncationMark && !String(field).endsWith(truncationMark),
   );
-  return Object.fromEntries(completeEntries.map(([key, one]) => [key, withoutTruncatedValues(one)]));
+  return Object.fromEntries(completeEntries.map(([key, field]) => [key, withoutTruncatedValues(field)]));
 };
 
 const pageStyles = `*{box-sizing:border-box}body{display:grid;grid-template:auto minmax(0,1fr) minmax(0,1fr)/minmax(0,1fr) 440px;

@@ -12,7 +12,7 @@ const wheelLinePx = 16;
 /** The maximum wheel delta. Deltas are clamped because their size varies widely between devices. */
 const wheelPxMax = 200;
 
-const distance = (one: Point, other: Point): number => Math.hypot(one.x - other.x, one.y - other.y);
+const distance = (a: Point, b: Point): number => Math.hypot(a.x - b.x, a.y - b.y);
 
 export class Viewport {
   readonly #chartSize: () => Size;
@@ -69,14 +69,16 @@ export class Viewport {
   readonly onpointermove = (event: PointerEvent): void => {
     const before = this.#pointers.get(event.pointerId);
     if (before === undefined) return;
-    const now = pointerPosition(event);
-    this.#pointers.set(event.pointerId, now);
-    this.#draggedPx += distance(before, now);
+    const position = pointerPosition(event);
+    this.#pointers.set(event.pointerId, position);
+    this.#draggedPx += distance(before, position);
     if (this.isClick) return;
     (event.currentTarget as Element).setPointerCapture(event.pointerId);
-    const other = [...this.#pointers].find(([id]) => id !== event.pointerId)?.[1];
-    if (other !== undefined) this.#zoom(distance(now, other) / Math.max(1, distance(before, other)), other);
-    else this.move({ ...this.camera, x: this.camera.x + now.x - before.x, y: this.camera.y + now.y - before.y });
+    const secondPointer = [...this.#pointers].find(([id]) => id !== event.pointerId)?.[1];
+    if (secondPointer !== undefined)
+      this.#zoom(distance(position, secondPointer) / Math.max(1, distance(before, secondPointer)), secondPointer);
+    else
+      this.move({ ...this.camera, x: this.camera.x + position.x - before.x, y: this.camera.y + position.y - before.y });
   };
 
   readonly onpointerup = (event: PointerEvent): void => {
@@ -132,7 +134,8 @@ const zoomCamera = ({ x, y, scale }: Camera, factor: number, at: { x: number; y:
 const panToShow = (camera: Camera, rect: Rect, window: Size): Camera => {
   const { scale } = camera;
   const panAxis = (offset: number, start: number, length: number, available: number): number => {
-    const [from, to] = [start * scale + offset, (start + length) * scale + offset];
+    const from = start * scale + offset;
+    const to = (start + length) * scale + offset;
     if (from >= margin && to <= available - margin) return offset;
     return from < margin || to - from > available - 2 * margin
       ? margin - start * scale
@@ -148,8 +151,8 @@ const panToShow = (camera: Camera, rect: Rect, window: Size): Camera => {
 /** Clamps the camera, so that part of the diagram always stays visible. */
 const clampCamera = (camera: Camera, chart: Size, window: Size): Camera => {
   const clampAxis = (offset: number, length: number, available: number): number => {
-    const rest = Math.min(80, length * camera.scale);
-    return Math.min(available - rest, Math.max(rest - length * camera.scale, offset));
+    const visiblePxMin = Math.min(80, length * camera.scale);
+    return Math.min(available - visiblePxMin, Math.max(visiblePxMin - length * camera.scale, offset));
   };
   return {
     scale: camera.scale,
@@ -195,7 +198,7 @@ export const highlightedStates = (
   const ends = lines.filter((line) => touchesSelection(selection, line)).flatMap(({ from, to }) => [from, to]);
   const selectedStates = selection.kind === 'state' ? states.filter((path) => isInside(path, selection.path)) : [];
   const highlighted = [...ends, ...selectedStates, ...(selection.kind === 'state' ? [selection.path] : [])];
-  return new Set(states.filter((path) => highlighted.some((one) => isInside(one, path))));
+  return new Set(states.filter((path) => highlighted.some((descendant) => isInside(descendant, path))));
 };
 
 export type Direction = 'ArrowUp' | 'ArrowDown' | 'ArrowLeft' | 'ArrowRight';
@@ -206,14 +209,16 @@ const centre = ({ x, y, width, height }: PlacedBox) => ({ x: x + width / 2, y: y
 export const findNeighbour = (boxes: readonly PlacedBox[], path: string, direction: Direction): string | undefined => {
   const from = boxes.find(({ box }) => box.state?.path === path);
   if (from === undefined) return undefined;
-  const [at, sign] = [centre(from), direction === 'ArrowDown' || direction === 'ArrowRight' ? 1 : -1];
+  const at = centre(from);
+  const sign = direction === 'ArrowDown' || direction === 'ArrowRight' ? 1 : -1;
   const isVertical = direction === 'ArrowUp' || direction === 'ArrowDown';
-  const costs = boxes.flatMap((one) => {
-    const state = one.box.state?.path;
+  const costs = boxes.flatMap((candidate) => {
+    const state = candidate.box.state?.path;
     if (state === undefined || state === path) return [];
-    const [dx, dy] = [centre(one).x - at.x, centre(one).y - at.y];
+    const dx = centre(candidate).x - at.x;
+    const dy = centre(candidate).y - at.y;
     const [along, across] = isVertical ? [dy * sign, Math.abs(dx)] : [dx * sign, Math.abs(dy)];
     return along > 1 ? [{ state, cost: along + 2 * across }] : [];
   });
-  return costs.toSorted((one, other) => one.cost - other.cost)[0]?.state;
+  return costs.toSorted((a, b) => a.cost - b.cost)[0]?.state;
 };

@@ -14,23 +14,23 @@ interface Props {
 const { conflict, folder, canEdit, onresolved }: Props = $props();
 const git = $derived(conflict.git);
 const subject = $derived(git?.branch ?? conflict.reftable?.directory ?? '');
-const whatHappened = $derived.by(() => {
-  const first = conflict.versions[0]?.region ?? '';
+const explanation = $derived.by(() => {
+  const winner = conflict.versions[0]?.region ?? '';
   const losers = conflict.versions
     .slice(1)
     .map(({ region }) => region)
     .join(' and ');
   if (git === undefined)
-    return `${first} and ${losers} changed this repository concurrently. Git shows the branches from ${first}. The branches from ${losers} were set aside, because this repository stores all branches together (reftable).`;
+    return `${winner} and ${losers} changed this repository concurrently. Git shows the branches from ${winner}. The branches from ${losers} were set aside, because this repository stores all branches together (reftable).`;
   const others = git.others.map(
     ({ name, region }) => `the commit from ${region} is on the branch ${escapeControlChars(name)}`,
   );
-  const names = [first, ...git.others.map(({ region }) => region)].join(' and ');
-  return `${names} committed to ${escapeControlChars(git.branch)} concurrently. Nothing was lost: the branch has the commit from ${first}, and ${others.join(', ')}.`;
+  const names = [winner, ...git.others.map(({ region }) => region)].join(' and ');
+  return `${names} committed to ${escapeControlChars(git.branch)} concurrently. Nothing was lost: the branch has the commit from ${winner}, and ${others.join(', ')}.`;
 });
 let errorMessage = $state('');
 
-const keep = async (): Promise<void> => {
+const dismiss = async (): Promise<void> => {
   try {
     await folder.ask({ ask: 'resolve', path: conflict.path });
     onresolved(`Left ${escapeControlChars(subject)} unchanged`);
@@ -40,13 +40,13 @@ const keep = async (): Promise<void> => {
 };
 </script>
 
-<p>{whatHappened}</p>
+<p>{explanation}</p>
 {#if conflict.command !== undefined}
   <p>To {git === undefined ? 'add those branches' : 'merge the commits'}, run this command on one of the computers:</p>
   <CopyText text={conflict.command} />
 {/if}
 {#if canEdit}
-  <button onclick={keep}>Dismiss</button>
+  <button onclick={dismiss}>Dismiss</button>
 {/if}
 {#if errorMessage !== ''}
   <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>

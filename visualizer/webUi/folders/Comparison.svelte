@@ -12,9 +12,9 @@ const { left, right }: Props = $props();
 /** The time limit for the diff, which blocks the UI. After it, both texts are shown in full. */
 const diffMsMax = 500;
 /** The number of context lines around each change. */
-const around = 3;
+const contextLines = 3;
 /** Hunks with more characters than this get no word-level diff. */
-const wordsMax = 5_000;
+const wordDiffLengthMax = 5_000;
 
 interface Row {
   readonly left: string;
@@ -23,37 +23,40 @@ interface Row {
 }
 
 const rows = $derived.by<readonly Row[]>(() => {
-  const found: Row[] = [];
+  const diffRows: Row[] = [];
   const options = { timeout: diffMsMax, stripTrailingCr: true };
   for (const { added, removed, value } of diffLines(left, right, options) ?? [
     { added: false, removed: true, value: left },
     { added: true, removed: false, value: right },
   ]) {
-    const last = found.at(-1);
+    const last = diffRows.at(-1);
     if (added && last !== undefined && !last.isEqual && last.right === '')
-      found[found.length - 1] = { ...last, right: value };
-    else if (added) found.push({ left: '', right: value, isEqual: false });
-    else found.push({ left: value, right: removed ? '' : value, isEqual: !removed });
+      diffRows[diffRows.length - 1] = { ...last, right: value };
+    else if (added) diffRows.push({ left: '', right: value, isEqual: false });
+    else diffRows.push({ left: value, right: removed ? '' : value, isEqual: !removed });
   }
-  return found;
+  return diffRows;
 });
 
-let opened = $state.raw<ReadonlySet<Row>>(new Set());
+let expandedRows = $state.raw<ReadonlySet<Row>>(new Set());
 
 const visibleText = (text: string): string => escapeControlChars(text, '\n\t');
 
 /** Splits an unchanged block into leading lines, the number of hidden lines, and trailing lines. */
-const cut = (row: Row, at: number): readonly [start: readonly string[], hidden: number, end: readonly string[]] => {
+const collapseBlock = (
+  row: Row,
+  at: number,
+): readonly [start: readonly string[], hidden: number, end: readonly string[]] => {
   const lines = row.left.replace(/\n$/, '').split('\n');
-  const start = at === 0 ? 0 : around;
-  const end = at === rows.length - 1 ? 0 : around;
+  const start = at === 0 ? 0 : contextLines;
+  const end = at === rows.length - 1 ? 0 : contextLines;
   const hidden = lines.length - start - end;
-  if (hidden <= 1 || opened.has(row)) return [lines, 0, []];
+  if (hidden <= 1 || expandedRows.has(row)) return [lines, 0, []];
   return [lines.slice(0, start), hidden, lines.slice(lines.length - end)];
 };
 
-const words = (row: Row): ReturnType<typeof diffWordsWithSpace> | undefined =>
-  row.left === '' || row.right === '' || row.left.length + row.right.length > wordsMax
+const wordDiff = (row: Row): ReturnType<typeof diffWordsWithSpace> | undefined =>
+  row.left === '' || row.right === '' || row.left.length + row.right.length > wordDiffLengthMax
     ? undefined
     : diffWordsWithSpace(row.left, row.right);
 </script>
@@ -63,7 +66,7 @@ const words = (row: Row): ReturnType<typeof diffWordsWithSpace> | undefined =>
   text: string,
   isLeft: boolean,
 )}
-  {@const parts = words(row)}
+  {@const parts = wordDiff(row)}
   <pre
     class={isLeft ? 'left' : 'right'}
     class:none={text === ''}
@@ -76,10 +79,10 @@ const words = (row: Row): ReturnType<typeof diffWordsWithSpace> | undefined =>
   <div class="rows">
     {#each rows as row, at (at)}
       {#if row.isEqual}
-        {@const [start, hidden, end] = cut(row, at)}
+        {@const [start, hidden, end] = collapseBlock(row, at)}
         {#each [start, end] as lines, part (part)}
           {#if part === 1 && hidden > 0}
-            <button class="quiet gap" onclick={() => (opened = new Set([...opened, row]))}>
+            <button class="quiet gap" onclick={() => (expandedRows = new Set([...expandedRows, row]))}>
               {countText(hidden, 'unchanged line')}
             </button>
           {/if}

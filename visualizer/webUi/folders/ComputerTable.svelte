@@ -17,15 +17,15 @@ const sharing = $derived(new FolderMembers(folder));
 const isRunning = $derived(status.isRunning);
 $effect(() => (isRunning ? sharing.follow() : undefined));
 
-type Other = RegionStatus['others'][number];
-const filesOf = ({ due, ignored = 0 }: Other): string => {
+type Peer = RegionStatus['others'][number];
+const syncSummary = ({ due, ignored = 0 }: Peer): string => {
   const missing = [due > 0 ? countText(due, 'change') : '', ignored > 0 ? `${formatNumber(ignored)} ignored` : ''];
   return due + ignored === 0 ? 'All synced' : `All except ${missing.filter(Boolean).join(' and ')}`;
 };
-const silence = ({ atMs }: Other): string => durationSummary(Math.max(0, Date.now() - atMs));
+const offlineDuration = ({ atMs }: Peer): string => durationSummary(Math.max(0, Date.now() - atMs));
 
 /** The state of the invite and remove dialogs. */
-let removing = $state<string>();
+let replicaToRemove = $state<string>();
 let notes = $state.raw<readonly string[]>();
 let isInviting = $state(false);
 let name = $state('');
@@ -34,16 +34,14 @@ let invitation = $state.raw<RegionAnswers['invite']>();
 let isBusy = $state(false);
 let errorMessage = $state('');
 
-const end = (): void => {
-  [removing, notes, isInviting, invitation, errorMessage, name, mayOnlyRead] = [
-    undefined,
-    undefined,
-    false,
-    undefined,
-    '',
-    '',
-    false,
-  ];
+const closeDialog = (): void => {
+  replicaToRemove = undefined;
+  notes = undefined;
+  isInviting = false;
+  invitation = undefined;
+  errorMessage = '';
+  name = '';
+  mayOnlyRead = false;
 };
 const attempt = async (work: () => Promise<void>): Promise<void> => {
   isBusy = true;
@@ -87,26 +85,26 @@ const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
       <tr>
         <th scope="row">{status.region}</th>
         <td>this computer</td>
-        <td>{filesOf(status)}</td>
+        <td>{syncSummary(status)}</td>
         {#if mayInvite}
           <td></td>
         {/if}
       </tr>
-      {#each status.others as other (other.region)}
-        <tr data-region={other.region}>
+      {#each status.others as peer (peer.region)}
+        <tr data-region={peer.region}>
           <th scope="row">
-            {other.region}
-            {#if sharing.mayOf(other.region) === 'read'}
+            {peer.region}
+            {#if sharing.accessLevel(peer.region) === 'read'}
               <span class="tag">read-only</span>
             {/if}
           </th>
-          <td class={other.isRunning ? 'good' : 'dim'}>
-            {other.isRunning ? 'connected' : `${other.isStopped ? 'stopped' : 'offline'} for ${silence(other)}`}
+          <td class={peer.isRunning ? 'good' : 'dim'}>
+            {peer.isRunning ? 'connected' : `${peer.isStopped ? 'stopped' : 'offline'} for ${offlineDuration(peer)}`}
           </td>
-          <td>{other.isRunning ? filesOf(other) : `As of ${silence(other)} ago`}</td>
+          <td>{peer.isRunning ? syncSummary(peer) : `As of ${offlineDuration(peer)} ago`}</td>
           {#if mayInvite}
             <td class="number">
-              <button class="quiet" aria-label="Remove {other.region}" onclick={() => (removing = other.region)}>
+              <button class="quiet" aria-label="Remove {peer.region}" onclick={() => (replicaToRemove = peer.region)}>
                 Remove…
               </button>
             </td>
@@ -124,20 +122,20 @@ const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
     <button onclick={() => (isInviting = true)}>Invite someone…</button>
   {:else if status.others.length === 0 && status.isRunning}
     <p class="dim">
-      To create an invitation, run <code>isochron replicate invite {escapeControlChars(folder.word)}</code>.
+      To create an invitation, run <code>isochron replicate invite {escapeControlChars(folder.quotedPath)}</code>.
     </p>
   {/if}
 </section>
 
-{#if removing !== undefined || isInviting}
+{#if replicaToRemove !== undefined || isInviting}
   <dialog
     class="panel"
     aria-labelledby="people-title"
     {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={end}
+    onclose={closeDialog}
   >
-    {#if removing !== undefined}
-      {@const region = removing}
+    {#if replicaToRemove !== undefined}
+      {@const region = replicaToRemove}
       <h2 id="people-title">{notes === undefined ? `Remove ${region} from this folder?` : `${region} was removed`}</h2>
       {#if notes === undefined}
         <p>{region} will stop receiving changes. Files already on that computer will stay there.</p>
@@ -150,7 +148,7 @@ const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
         {#if notes === undefined}
           <button class="bad" disabled={isBusy} onclick={() => remove(region)}>Remove {region}</button>
         {/if}
-        <button onclick={end}>{notes === undefined ? 'Cancel' : 'Close'}</button>
+        <button onclick={closeDialog}>{notes === undefined ? 'Cancel' : 'Close'}</button>
       </div>
     {:else if invitation === undefined}
       <form onsubmit={invite}>
@@ -168,7 +166,7 @@ const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
         {/if}
         <div class="end">
           <button class="primary" disabled={isBusy}>Create invitation</button>
-          <button type="button" onclick={end}>Cancel</button>
+          <button type="button" onclick={closeDialog}>Cancel</button>
         </div>
       </form>
     {:else}
@@ -181,7 +179,7 @@ const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
       </p>
       <CopyText text={invitation.command} />
       <div class="end">
-        <button onclick={end}>Close</button>
+        <button onclick={closeDialog}>Close</button>
       </div>
     {/if}
     {#if errorMessage !== ''}

@@ -18,34 +18,37 @@ const winner = $derived(conflict.versions[0]);
 const losers = $derived(conflict.versions.slice(1));
 const files = $derived(conflict.versions.filter(({ kind }) => kind !== 'deleted'));
 /** The conflict including its file contents, or undefined until they have loaded. */
-let read = $state.raw<ConflictWithCommand>();
+let loadedConflict = $state.raw<ConflictWithCommand>();
 let isResolving = $state(false);
 let errorMessage = $state('');
 
 const ids = $derived(conflict.versions.map(({ id }) => id).join());
 $effect(() => {
   if (ids === '') return;
-  read = undefined;
+  loadedConflict = undefined;
   folder.ask({ ask: 'conflict', path: conflict.path }).then(
-    (found) => {
-      read = found;
+    (reply) => {
+      loadedConflict = reply;
     },
     ({ message }: Error) => {
       errorMessage = message;
     },
   );
 });
-const versionText = ({ id }: ConflictVersion): string | undefined => read?.versions.find((one) => one.id === id)?.text;
+const versionText = ({ id }: ConflictVersion): string | undefined =>
+  loadedConflict?.versions.find((fileVersion) => fileVersion.id === id)?.text;
 
-const takeText = ({ isWinner, kind }: ConflictVersion): string => {
+const buttonLabel = ({ isWinner, kind }: ConflictVersion): string => {
   if (kind === 'deleted') return 'Delete the file';
   return isWinner ? 'Keep this version' : 'Use this version';
 };
-const resolve = async (take: ConflictVersion): Promise<void> => {
+const resolve = async (chosenVersion: ConflictVersion): Promise<void> => {
   isResolving = true;
   try {
-    await folder.ask({ ask: 'resolve', path: conflict.path, take: take.id });
-    onresolved(`Resolved ${escapeControlChars(conflict.path)} on all computers with the version from ${take.region}`);
+    await folder.ask({ ask: 'resolve', path: conflict.path, take: chosenVersion.id });
+    onresolved(
+      `Resolved ${escapeControlChars(conflict.path)} on all computers with the version from ${chosenVersion.region}`,
+    );
   } catch (error) {
     errorMessage = (error as Error).message;
     isResolving = false;
@@ -54,21 +57,21 @@ const resolve = async (take: ConflictVersion): Promise<void> => {
 </script>
 
 {#snippet version(
-  one: ConflictVersion,
+  fileVersion: ConflictVersion,
   side: 'left' | 'right',
 )}
   <div class="version">
     <p>
-      <strong class={side}>{one.region}</strong>
+      <strong class={side}>{fileVersion.region}</strong>
       <span class="dim">
-        {one.isWinner ? 'current version, ' : ''}{one.kind === 'deleted'
+        {fileVersion.isWinner ? 'current version, ' : ''}{fileVersion.kind === 'deleted'
           ? 'deleted'
-          : `${dateTimeText(one.atMs)} · ${fileSizeText(one.size)}`}
+          : `${dateTimeText(fileVersion.atMs)} · ${fileSizeText(fileVersion.size)}`}
       </span>
     </p>
     {#if canEdit}
-      <button class="primary" disabled={isResolving} onclick={() => resolve(one)}>
-        {takeText(one)}<span class="unseen">: the version from {one.region}</span>
+      <button class="primary" disabled={isResolving} onclick={() => resolve(fileVersion)}>
+        {buttonLabel(fileVersion)}<span class="unseen">: the version from {fileVersion.region}</span>
       </button>
     {/if}
   </div>
@@ -76,7 +79,8 @@ const resolve = async (take: ConflictVersion): Promise<void> => {
 
 {#if winner !== undefined}
   {#each losers as loser (loser.id)}
-    {@const [left, right] = [versionText(winner), versionText(loser)]}
+    {@const left = versionText(winner)}
+    {@const right = versionText(loser)}
     <div class="pair">
       {@render version(winner, 'left')}
       {@render version(loser, 'right')}
@@ -85,7 +89,7 @@ const resolve = async (take: ConflictVersion): Promise<void> => {
       <Comparison {left} {right} />
     {:else if winner.kind !== 'deleted' && loser.kind !== 'deleted'}
       <p class="dim note">
-        {read === undefined && errorMessage === ''
+        {loadedConflict === undefined && errorMessage === ''
           ? 'Loading…'
           : 'These files cannot be compared as text. Both are in the folder, so you can open them there.'}
       </p>

@@ -20,54 +20,54 @@ const refreshMs = 10_000;
 const filterThreshold = 10;
 let conflicts = $state.raw<readonly ConflictWithCommand[]>();
 let filter = $state('');
-let opened = $state<string>();
-let done = $state('');
+let expandedPath = $state<string>();
+let confirmation = $state('');
 let errorMessage = $state('');
 let list = $state<HTMLElement>();
 
-const known = $derived(folder.status?.conflicts);
+const conflictCount = $derived(folder.status?.conflicts);
 const visibleConflicts = $derived.by(() => {
   const words = filter.toLowerCase().split(/\s+/).filter(Boolean);
   return (conflicts ?? []).filter(({ path }) => words.every((word) => path.toLowerCase().includes(word)));
 });
 
-const read = async (): Promise<void> => {
+const refresh = async (): Promise<void> => {
   try {
-    const found = await folder.ask({ ask: 'conflicts' });
-    if (conflicts === undefined) opened = found[0]?.path;
-    conflicts = found as readonly ConflictWithCommand[];
+    const reply = await folder.ask({ ask: 'conflicts' });
+    if (conflicts === undefined) expandedPath = reply[0]?.path;
+    conflicts = reply as readonly ConflictWithCommand[];
     errorMessage = '';
   } catch (error) {
     errorMessage = (error as Error).message;
   }
 };
 $effect(() => {
-  if (known === undefined) return;
-  void read();
-  const timer = setInterval(() => void read(), refreshMs);
+  if (conflictCount === undefined) return;
+  void refresh();
+  const timer = setInterval(() => void refresh(), refreshMs);
   return () => clearInterval(timer);
 });
 
-const isOfGit = ({ git, reftable }: ConflictWithCommand): boolean => git !== undefined || reftable !== undefined;
+const isGitConflict = ({ git, reftable }: ConflictWithCommand): boolean => git !== undefined || reftable !== undefined;
 
 const titleOf = ({
   git,
   path,
   reftable,
 }: ConflictWithCommand): readonly [place: string, name: string, more: string] => {
-  const whole = escapeControlChars(git?.repository ?? reftable?.directory.replace(/(?:^|\/)\.git$/, '') ?? path);
-  const position = whole.lastIndexOf('/') + 1;
+  const fullPath = escapeControlChars(git?.repository ?? reftable?.directory.replace(/(?:^|\/)\.git$/, '') ?? path);
+  const position = fullPath.lastIndexOf('/') + 1;
   const more = git === undefined ? reftable && ' git, all branches' : ` git, branch ${escapeControlChars(git.branch)}`;
-  return [whole.slice(0, position), whole.slice(position) || 'This folder', more ?? ''];
+  return [fullPath.slice(0, position), fullPath.slice(position) || 'This folder', more ?? ''];
 };
 
 /** Removes a resolved conflict from the list, then opens and focuses the next one. */
 const handleResolved = async ({ path }: ConflictWithCommand, text: string): Promise<void> => {
-  const position = visibleConflicts.findIndex((one) => one.path === path);
+  const position = visibleConflicts.findIndex((conflict) => conflict.path === path);
   const next = visibleConflicts[position + 1] ?? visibleConflicts[position - 1];
-  conflicts = (conflicts ?? []).filter((one) => one.path !== path);
-  opened = next?.path;
-  done = text;
+  conflicts = (conflicts ?? []).filter((conflict) => conflict.path !== path);
+  expandedPath = next?.path;
+  confirmation = text;
   await tick();
   list?.querySelector<HTMLElement>('[aria-expanded="true"]')?.focus();
   await folder.refresh();
@@ -86,7 +86,7 @@ let position = $state<number>();
 let bulkError = $state('');
 
 /** Diverged Git branches must be merged with a command, so they are excluded. */
-const files = $derived(visibleConflicts.filter((one) => !isOfGit(one)));
+const files = $derived(visibleConflicts.filter((conflict) => !isGitConflict(conflict)));
 const regions = $derived([...new Set(files.flatMap(({ versions }) => versions.map(({ region }) => region)))].sort());
 /** A replica may have a version of only some of the files. */
 const affected = $derived(
@@ -95,28 +95,35 @@ const affected = $derived(
 
 const resolveAll = async (event: SubmitEvent): Promise<void> => {
   event.preventDefault();
-  const all = affected;
-  const how = take === keepCurrent ? {} : { take };
-  const failed: string[] = [];
-  for (position = 0; position < all.length && isResolvingAll; position = Math.min(all.length, position + concurrency)) {
-    const some = all.slice(position, position + concurrency);
-    const asked = some.map(({ path }) => folder.ask({ ask: 'resolve', path, ...how }));
+  const targets = affected;
+  const resolution = take === keepCurrent ? {} : { take };
+  const failures: string[] = [];
+  for (
+    position = 0;
+    position < targets.length && isResolvingAll;
+    position = Math.min(targets.length, position + concurrency)
+  ) {
+    const batch = targets.slice(position, position + concurrency);
+    const requests = batch.map(({ path }) => folder.ask({ ask: 'resolve', path, ...resolution }));
     // One failure, such as a conflict already resolved elsewhere, does not stop the rest.
-    for (const one of await Promise.allSettled(asked))
-      if (one.status === 'rejected') failed.push((one.reason as Error).message);
+    for (const result of await Promise.allSettled(requests))
+      if (result.status === 'rejected') failures.push((result.reason as Error).message);
   }
-  if (failed.length === 0) return end();
-  bulkError = `${countText(failed.length, 'conflict')} could not be resolved: ${failed[0]}`;
+  if (failures.length === 0) return closeBulkDialog();
+  bulkError = `${countText(failures.length, 'conflict')} could not be resolved: ${failures[0]}`;
   position = undefined;
 };
-const end = async (): Promise<void> => {
+const closeBulkDialog = async (): Promise<void> => {
   if (!isResolvingAll) return;
   const resolvedCount = position;
-  [isResolvingAll, take, position, bulkError] = [false, keepCurrent, undefined, ''];
+  isResolvingAll = false;
+  take = keepCurrent;
+  position = undefined;
+  bulkError = '';
   if (resolvedCount === undefined) return;
-  done = `${countText(resolvedCount, 'conflict')} resolved`;
+  confirmation = `${countText(resolvedCount, 'conflict')} resolved`;
   await folder.refresh();
-  await read();
+  await refresh();
 };
 </script>
 
@@ -133,7 +140,7 @@ const end = async (): Promise<void> => {
           : `${visibleConflicts.length} of ${conflicts.length}`}</span
       >
     {/if}
-    <span class="good space" role="status">{done}</span>
+    <span class="good space" role="status">{confirmation}</span>
     {#if canEdit && files.length > 1}
       <button onclick={() => (isResolvingAll = true)}>Resolve all {files.length}…</button>
     {/if}
@@ -152,11 +159,15 @@ const end = async (): Promise<void> => {
   {:else if conflicts !== undefined}
     <section class="panel list" aria-label="Conflicts" bind:this={list}>
       {#each visibleConflicts as conflict (conflict.path)}
-        {@const isOpen = opened === conflict.path}
+        {@const isOpen = expandedPath === conflict.path}
         {@const [place, title, more] = titleOf(conflict)}
         <article>
           <h2>
-            <button class="quiet" aria-expanded={isOpen} onclick={() => (opened = isOpen ? undefined : conflict.path)}>
+            <button
+              class="quiet"
+              aria-expanded={isOpen}
+              onclick={() => (expandedPath = isOpen ? undefined : conflict.path)}
+            >
               <span class="arrow" aria-hidden="true">▸</span>
               <span class="name"><span class="dim">{place}</span>{title}<span class="dim">{more}</span></span>
               <span class="dim regions">{conflict.versions.map(({ region }) => region).join(' · ')}</span>
@@ -164,7 +175,7 @@ const end = async (): Promise<void> => {
           </h2>
           {#if isOpen}
             <div class="card">
-              {#if !isOfGit(conflict)}
+              {#if !isGitConflict(conflict)}
                 <ConflictCard {folder} {conflict} {canEdit} onresolved={(text) => handleResolved(conflict, text)} />
               {:else}
                 <BranchCard {folder} {conflict} {canEdit} onresolved={(text) => handleResolved(conflict, text)} />
@@ -182,7 +193,7 @@ const end = async (): Promise<void> => {
     class="panel"
     aria-labelledby="all-title"
     {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={end}
+    onclose={closeBulkDialog}
   >
     <form onsubmit={resolveAll}>
       <h2 id="all-title">Resolve {countText(files.length, 'conflict')}</h2>
@@ -200,7 +211,7 @@ const end = async (): Promise<void> => {
       {/if}
       <div class="end">
         <button class="primary" disabled={position !== undefined}>Resolve {affected.length}</button>
-        <button type="button" onclick={end}>{position === undefined ? 'Cancel' : 'Stop'}</button>
+        <button type="button" onclick={closeBulkDialog}>{position === undefined ? 'Cancel' : 'Stop'}</button>
       </div>
     </form>
   </dialog>

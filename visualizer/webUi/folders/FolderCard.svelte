@@ -25,8 +25,8 @@ const limitText = $derived(
 
 const unstoredNames = $derived.by(() => {
   const names = (status?.unstoredFiles ?? []).map(({ path }) => escapeControlChars(path));
-  const more = (status?.unstored ?? 0) - names.length;
-  return names.join(', ') + (more > 0 ? ` and ${numberText(more)} more` : '');
+  const omittedCount = (status?.unstored ?? 0) - names.length;
+  return names.join(', ') + (omittedCount > 0 ? ` and ${numberText(omittedCount)} more` : '');
 });
 
 /** A sync lag shorter than this is normal, and is not shown. */
@@ -52,7 +52,7 @@ const sentence = (text: string): string => `${escapeControlChars(text.slice(0, 1
 const allowDeletionsCommand = 'isochron replicate allow-deletions';
 const needsConfirmation = (failure: string): boolean => failure.includes(allowDeletionsCommand);
 
-const allow = async (): Promise<void> => {
+const allowDeletions = async (): Promise<void> => {
   isDeleting = false;
   try {
     await folder.ask({ ask: 'allowDeletions' });
@@ -91,7 +91,7 @@ const allow = async (): Promise<void> => {
         {#if !status.isRunning}
           <li>
             This folder is not syncing. To start it, run
-            <code>isochron replicate {escapeControlChars(folder.word)}</code>
+            <code>isochron replicate {escapeControlChars(folder.quotedPath)}</code>
           </li>
         {/if}
         {#each status.failures as failure (failure)}
@@ -139,10 +139,12 @@ const allow = async (): Promise<void> => {
           <section aria-labelledby="troubles-{number}">
             <h3 id="troubles-{number}">Sync errors</h3>
             <ul class="troubles">
-              {#each status.troubles as one (`${one.path} ${one.code}`)}
+              {#each status.troubles as syncError (`${syncError.path} ${syncError.code}`)}
                 <li>
-                  <strong>{escapeControlChars(one.path)}</strong>
-                  <span class="warn">{sentence(one.text)}{one.remedy ? ` To fix this, ${one.remedy}.` : ''}</span>
+                  <strong>{escapeControlChars(syncError.path)}</strong>
+                  <span class="warn"
+                    >{sentence(syncError.text)}{syncError.remedy ? ` To fix this, ${syncError.remedy}.` : ''}</span
+                  >
                 </li>
               {/each}
             </ul>
@@ -183,7 +185,7 @@ const allow = async (): Promise<void> => {
       time.
     </p>
     <div class="end">
-      <button class="bad" onclick={allow}>
+      <button class="bad" onclick={allowDeletions}>
         Delete {status.doubted > 0 ? countText(status.doubted, 'file') : 'the files'}
       </button>
       <button onclick={() => (isDeleting = false)}>Cancel</button>

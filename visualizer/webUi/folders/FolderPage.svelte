@@ -33,7 +33,7 @@ const folder = $derived(folders.all[address.folder] ?? folders.all[0]);
   {#if !folders.canEdit && folder !== undefined}
     <p class="dim">
       This view is read-only. To resolve conflicts and restore files, run
-      <code>isochron viz --operator {escapeControlChars(folder.word)}</code>.
+      <code>isochron viz --operator {escapeControlChars(folder.quotedPath)}</code>.
     </p>
   {/if}
 {/snippet}

@@ -9,13 +9,15 @@ interface Props {
 const { open }: Props = $props();
 
 /** Formats a time as `10:15`, adding the date unless it is today. */
-const minute = (atMs: number): string => dateTimeText(atMs).slice(0, -3);
+const timeText = (atMs: number): string => dateTimeText(atMs).slice(0, -3);
 
 const openText = ({ by, region, sinceMs, state }: Props['open'][number]): string => {
-  const who = by === '' || by === region ? region : `${by}, on ${region}`;
+  const editor = by === '' || by === region ? region : `${by}, on ${region}`;
   if (state === 'left')
-    return `No longer open: the application used by ${who} crashed. You can ignore any warning that the document is locked.`;
-  return state === 'open' ? `${who}, since ${minute(sinceMs)}` : `${who}, as of that computer's last connection`;
+    return `No longer open: the application used by ${editor} crashed. You can ignore any warning that the document is locked.`;
+  return state === 'open'
+    ? `${editor}, since ${timeText(sinceMs)}`
+    : `${editor}, as of that computer's last connection`;
 };
 </script>
 
@@ -23,10 +25,10 @@ const openText = ({ by, region, sinceMs, state }: Props['open'][number]): string
   <section aria-label="Open documents">
     <h3>Open documents</h3>
     <ul>
-      {#each open as one (`${one.region} ${one.path}`)}
+      {#each open as openDocument (`${openDocument.region} ${openDocument.path}`)}
         <li>
-          <strong>{escapeControlChars(one.path)}</strong>
-          <span class="dim">{escapeControlChars(openText(one))}</span>
+          <strong>{escapeControlChars(openDocument.path)}</strong>
+          <span class="dim">{escapeControlChars(openText(openDocument))}</span>
         </li>
       {/each}
     </ul>

@@ -13,17 +13,17 @@ const { folder, status }: Props = $props();
 const refreshMs = 10_000;
 const shownMax = 6;
 const namesMax = 3;
-let news = $state.raw<readonly FolderActivity[]>();
+let activities = $state.raw<readonly FolderActivity[]>();
 let showsAll = $state(false);
 
 /** The list is reloaded whenever one of these counts changes. */
-const marks = $derived(`${status.files} ${status.versions.count} ${status.queued}`);
+const reloadKey = $derived(`${status.files} ${status.versions.count} ${status.queued}`);
 $effect(() => {
-  if (marks === '') return;
+  if (reloadKey === '') return;
   const read = (): void => {
     folder.ask({ ask: 'news' }).then(
-      (found) => {
-        news = found;
+      (reply) => {
+        activities = reply;
       },
       // The folder card already shows the error.
       () => undefined,
@@ -37,43 +37,47 @@ $effect(() => {
 /** Returns the deepest folder that contains all paths, or an empty string for the root. */
 const commonFolder = (paths: readonly string[]): string => {
   const [first = '', ...others] = paths.map((path) => path.split('/').slice(0, -1));
-  const names = [...first].filter((name, at) => others.every((other) => other[at] === name));
+  const names = [...first].filter((name, at) => others.every((segments) => segments[at] === name));
   return names.join('/');
 };
-const whatOf = ({ count: all, paths, what }: FolderActivity): string => {
+const activityText = ({ count: fileCount, paths, what }: FolderActivity): string => {
   const [first = ''] = paths;
   if (what === 'committed') return `committed to ${first === '' ? 'the repository' : first}`;
-  if (all === 1) return `${what} ${first}`;
-  const place = commonFolder(paths);
-  return `${what} ${countText(all, 'file')}${place === '' ? '' : ` in ${place}`}`;
+  if (fileCount === 1) return `${what} ${first}`;
+  const parentFolder = commonFolder(paths);
+  return `${what} ${countText(fileCount, 'file')}${parentFolder === '' ? '' : ` in ${parentFolder}`}`;
 };
 /** Lists the first few file names of a change that affects several files. */
-const namesOf = ({ count: all, paths, what }: FolderActivity): string => {
-  if (all === 1 || what === 'committed') return '';
+const namesOf = ({ count: fileCount, paths, what }: FolderActivity): string => {
+  if (fileCount === 1 || what === 'committed') return '';
   const names = paths.slice(0, namesMax).map((path) => path.slice(path.lastIndexOf('/') + 1));
-  return [...names, ...(all > namesMax ? ['…'] : [])].join(', ');
+  return [...names, ...(fileCount > namesMax ? ['…'] : [])].join(', ');
 };
 </script>
 
-{#if news !== undefined && news.length > 0}
+{#if activities !== undefined && activities.length > 0}
   <section aria-label="Recent changes">
     <h3>Recent changes</h3>
     <ul>
-      {#each showsAll ? news : news.slice(0, shownMax) as one (`${one.atMs} ${one.region} ${one.what}`)}
-        {@const names = namesOf(one)}
+      {#each showsAll
+        ? activities
+        : activities.slice(0, shownMax) as activity (`${activity.atMs} ${activity.region} ${activity.what}`)}
+        {@const names = namesOf(activity)}
         <li>
           <span class="what">
-            <strong>{one.region}</strong>
-            {escapeControlChars(whatOf(one))}
+            <strong>{activity.region}</strong>
+            {escapeControlChars(activityText(activity))}
             {#if names !== ''}
               <small class="dim">{escapeControlChars(names)}</small>
             {/if}
           </span>
-          <time class="dim" datetime={new Date(one.atMs).toISOString()}>{dateTimeText(one.atMs).slice(0, -3)}</time>
+          <time class="dim" datetime={new Date(activity.atMs).toISOString()}
+            >{dateTimeText(activity.atMs).slice(0, -3)}</time
+          >
         </li>
       {/each}
     </ul>
-    {#if news.length > shownMax}
+    {#if activities.length > shownMax}
       <button class="quiet" aria-expanded={showsAll} onclick={() => (showsAll = !showsAll)}>
         {showsAll ? 'Show less' : 'Show more'}
       </button>

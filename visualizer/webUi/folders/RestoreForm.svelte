@@ -26,9 +26,9 @@ const namesMax = 200;
 const fieldTime = (ms: number): string =>
   new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 
-let chosen = $state<string>();
+let chosenTime = $state<string>();
 /** The default is just before the latest change. */
-const at = $derived(chosen ?? (changedMs === undefined ? '' : fieldTime(changedMs)));
+const restoreTime = $derived(chosenTime ?? (changedMs === undefined ? '' : fieldTime(changedMs)));
 let preview = $state.raw<RestorePreview & { readonly path: string; readonly atMs: number }>();
 let removeLater = $state(false);
 let errorMessage = $state('');
@@ -37,9 +37,9 @@ const title = $derived(path === '' ? folder.name : path);
 const dayText = (ms: number): string =>
   `${new Date(ms).toLocaleDateString('en', { weekday: 'long' })}, ${dateTimeText(ms).slice(0, -3)}`;
 
-const show = async (event: SubmitEvent): Promise<void> => {
+const loadPreview = async (event: SubmitEvent): Promise<void> => {
   event.preventDefault();
-  const atMs = new Date(at).getTime();
+  const atMs = new Date(restoreTime).getTime();
   errorMessage = '';
   preview = undefined;
   try {
@@ -64,8 +64,8 @@ const restore = (): void => {
     <details>
       <summary>{text}</summary>
       <ul>
-        {#each paths.slice(0, namesMax) as one (one)}
-          <li>{escapeControlChars(one)}</li>
+        {#each paths.slice(0, namesMax) as filePath (filePath)}
+          <li>{escapeControlChars(filePath)}</li>
         {/each}
         {#if paths.length > namesMax}
           <li class="dim">and {paths.length - namesMax} more</li>
@@ -76,7 +76,7 @@ const restore = (): void => {
 {/snippet}
 
 <section class="panel" aria-label="Restore a whole folder">
-  <form class="tools" onsubmit={show}>
+  <form class="tools" onsubmit={loadPreview}>
     <label for="whole">Restore all of <strong>{escapeControlChars(title)}</strong> to</label>
     <input
       id="whole"
@@ -84,9 +84,9 @@ const restore = (): void => {
       step="1"
       required
       max={fieldTime(Date.now())}
-      bind:value={() => at, (value) => (chosen = value)}
+      bind:value={() => restoreTime, (value) => (chosenTime = value)}
     >
-    <button disabled={isBusy || at === ''}>Preview changes</button>
+    <button disabled={isBusy || restoreTime === ''}>Preview changes</button>
   </form>
   {#if errorMessage !== ''}
     <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>
@@ -107,9 +107,9 @@ const restore = (): void => {
       {#if later.length > 0 && canEdit}
         <label><input type="checkbox" bind:checked={removeLater}> Delete files created later</label>
       {/if}
-      {#each repositories as one (one)}
+      {#each repositories as repository (repository)}
         <p class="dim">
-          {escapeControlChars(one.replace(/\/?\.git$/, '') || title)}
+          {escapeControlChars(repository.replace(/\/?\.git$/, '') || title)}
           is a git repository and keeps its commits.
         </p>
       {/each}

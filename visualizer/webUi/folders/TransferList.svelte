@@ -11,49 +11,49 @@ interface Props {
 const { folder, status }: Props = $props();
 
 /** Smaller batches finish too quickly to need a progress bar. */
-const barFrom = 20;
+const batchSizeMin = 20;
 
 /** The batches of changes that are in progress. */
-const waiting = $derived(
+const batches = $derived(
   [
-    { what: 'Sending', left: status.queued, peakQueues: folder.peakQueues.queued },
-    { what: 'Receiving', left: status.due, peakQueues: folder.peakQueues.due },
-  ].filter(({ left, peakQueues }) => status.isRunning && left > 0 && peakQueues >= barFrom),
+    { label: 'Sending', left: status.queued, batchSize: folder.peakQueues.queued },
+    { label: 'Receiving', left: status.due, batchSize: folder.peakQueues.due },
+  ].filter(({ left, batchSize }) => status.isRunning && left > 0 && batchSize >= batchSizeMin),
 );
 </script>
 
-{#snippet moving(
-  what: string,
-  part: number,
-  whole: number,
+{#snippet progressRow(
+  label: string,
+  completed: number,
+  total: number,
   text: string,
 )}
   <li>
-    <span class="what clip">{what}</span>
+    <span class="what clip">{label}</span>
     <span class="dim">{text}</span>
-    <progress value={part} max={Math.max(1, whole)} aria-label={what}></progress>
+    <progress value={completed} max={Math.max(1, total)} aria-label={label}></progress>
   </li>
 {/snippet}
 
-{#if status.moving.length + waiting.length > 0}
+{#if status.moving.length + batches.length > 0}
   <section aria-label="Transfers">
     <h3>Transfers</h3>
     <ul>
-      {#each waiting as { left, peakQueues, what } (what)}
-        {@render moving(
-          `${what} ${countText(peakQueues, 'change')}`,
-          peakQueues - left,
-          peakQueues,
+      {#each batches as { left, batchSize, label } (label)}
+        {@render progressRow(
+          `${label} ${countText(batchSize, 'change')}`,
+          batchSize - left,
+          batchSize,
           `${formatNumber(left)} left`,
         )}
       {/each}
-      {#each status.moving as one (`${one.doing} ${one.path}`)}
-        {@const leftMs = folder.leftMs(one)}
-        {@render moving(
-          `${one.doing === 'sending' ? 'Sending' : 'Receiving'} ${escapeControlChars(one.path)}`,
-          one.bytes,
-          one.of,
-          `${fileSizeText(one.bytes)} of ${fileSizeText(one.of)}${leftMs === undefined ? '' : `, ${durationSummary(leftMs)} left`}`,
+      {#each status.moving as transfer (`${transfer.doing} ${transfer.path}`)}
+        {@const leftMs = folder.leftMs(transfer)}
+        {@render progressRow(
+          `${transfer.doing === 'sending' ? 'Sending' : 'Receiving'} ${escapeControlChars(transfer.path)}`,
+          transfer.bytes,
+          transfer.of,
+          `${fileSizeText(transfer.bytes)} of ${fileSizeText(transfer.of)}${leftMs === undefined ? '' : `, ${durationSummary(leftMs)} left`}`,
         )}
       {/each}
     </ul>

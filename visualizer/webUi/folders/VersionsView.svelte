@@ -32,10 +32,10 @@ const groupSizeMin = 10;
 let name = $state('');
 let versions = $state.raw<readonly VersionView[]>();
 let errorMessage = $state('');
-let done = $state('');
+let progressText = $state('');
 let isBusy = $state(false);
 /** The expanded groups, and the version being viewed. */
-let opened = $state.raw<ReadonlySet<string>>(new Set());
+let expandedGroups = $state.raw<ReadonlySet<string>>(new Set());
 let viewed = $state.raw<{
   readonly key: string;
   readonly before: string | undefined;
@@ -50,38 +50,40 @@ interface Group {
   readonly versions: readonly VersionView[];
 }
 const groups = $derived.by<readonly Group[]>(() => {
-  const found: VersionView[][] = [];
-  for (const one of versions ?? []) {
-    const group = found.at(-1);
+  const batches: VersionView[][] = [];
+  for (const version of versions ?? []) {
+    const group = batches.at(-1);
     const last = group?.at(-1);
     const isSameGroup =
       last !== undefined &&
-      last.region === one.region &&
-      last.type === one.type &&
-      last.untilMs - one.untilMs < groupWindowMs &&
-      !group?.some(({ path }) => path === one.path);
-    if (isSameGroup) group?.push(one);
-    else found.push([one]);
+      last.region === version.region &&
+      last.type === version.type &&
+      last.untilMs - version.untilMs < groupWindowMs &&
+      !group?.some(({ path }) => path === version.path);
+    if (isSameGroup) group?.push(version);
+    else batches.push([version]);
   }
-  return found
-    .flatMap((all) => (all.length < groupSizeMin || name.trim() !== '' ? all.map((one) => [one]) : [all]))
-    .map((all) => ({ key: all.map(versionKey)[0] ?? '', versions: all }));
+  return batches
+    .flatMap((batch) =>
+      batch.length < groupSizeMin || name.trim() !== '' ? batch.map((version) => [version]) : [batch],
+    )
+    .map((batch) => ({ key: batch.map(versionKey)[0] ?? '', versions: batch }));
 });
 
 const read = async (): Promise<void> => {
-  const asked = { path: address.path, name };
+  const query = { path: address.path, name };
   try {
-    const found = await folder.ask({ ask: 'versions', ...asked });
-    if (asked.path !== address.path || asked.name !== name) return;
-    versions = found;
+    const reply = await folder.ask({ ask: 'versions', ...query });
+    if (query.path !== address.path || query.name !== name) return;
+    versions = reply;
     errorMessage = '';
   } catch (error) {
     errorMessage = (error as Error).message;
   }
 };
-const wanted = $derived(`${address.path}\0${name}\0${folder.status?.versions.count}`);
+const reloadKey = $derived(`${address.path}\0${name}\0${folder.status?.versions.count}`);
 $effect(() => {
-  if (wanted === '') return;
+  if (reloadKey === '') return;
   const timer = setTimeout(() => void read(), typingMs);
   return () => clearTimeout(timer);
 });
@@ -89,7 +91,7 @@ $effect(() => {
 const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>, 'ask'>): Promise<void> => {
   isBusy = true;
   errorMessage = '';
-  done = 'Restoring…';
+  progressText = 'Restoring…';
   try {
     const { coming, failed, newer, removed, restored, same } = await folder.ask({ ask: 'restore', ...request });
     const parts = [
@@ -99,13 +101,13 @@ const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>
       [same, 'unchanged'],
       [newer.length, 'created later and kept'],
     ] as const;
-    done = parts
+    progressText = parts
       .filter(([files]) => files > 0)
-      .map(([files, what]) => `${countText(files, 'file')} ${what}`)
+      .map(([files, outcome]) => `${countText(files, 'file')} ${outcome}`)
       .join(', ');
     errorMessage = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${reason}`).join('\n');
   } catch (error) {
-    done = '';
+    progressText = '';
     errorMessage = (error as Error).message;
   }
   isBusy = false;
@@ -113,23 +115,23 @@ const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>
   await read();
 };
 /** Restores a group of files that changed together. */
-const restoreGroup = (all: readonly VersionView[]): Promise<void> =>
+const restoreGroup = (batch: readonly VersionView[]): Promise<void> =>
   restore({
-    path: folderOf(all).replace(/\/$/, ''),
-    atMs: Math.min(...all.map(({ untilMs }) => untilMs)),
-    only: all.map(({ path }) => path),
+    path: commonFolder(batch).replace(/\/$/, ''),
+    atMs: Math.min(...batch.map(({ untilMs }) => untilMs)),
+    only: batch.map(({ path }) => path),
   });
 
-const toggleDiff = async (one: VersionView): Promise<void> => {
-  const key = versionKey(one);
+const toggleDiff = async (version: VersionView): Promise<void> => {
+  const key = versionKey(version);
   if (viewed?.key === key) {
     viewed = undefined;
     return;
   }
   try {
     const [before, present] = await Promise.all([
-      folder.ask({ ask: 'text', path: one.path, hash: one.hash }),
-      folder.ask({ ask: 'text', path: one.path }),
+      folder.ask({ ask: 'text', path: version.path, hash: version.hash }),
+      folder.ask({ ask: 'text', path: version.path }),
     ]);
     viewed = { key, before: before.text, present: present.text };
   } catch (error) {
@@ -138,13 +140,15 @@ const toggleDiff = async (one: VersionView): Promise<void> => {
 };
 
 const toggle = (key: string): void => {
-  opened = new Set(opened.has(key) ? [...opened].filter((one) => one !== key) : [...opened, key]);
+  expandedGroups = new Set(
+    expandedGroups.has(key) ? [...expandedGroups].filter((groupKey) => groupKey !== key) : [...expandedGroups, key],
+  );
 };
 const changeText = ({ region, type }: VersionView): string =>
   region === '' ? 'replaced' : `${type === 'DELETE' ? 'deleted' : 'changed'} by ${region}`;
 /** Returns the common parent folder with a trailing slash, or an empty string for the root. */
-const folderOf = (all: readonly VersionView[]): string =>
-  all.reduce<string | undefined>((common, { path }) => {
+const commonFolder = (batch: readonly VersionView[]): string =>
+  batch.reduce<string | undefined>((common, { path }) => {
     let folderPath = common ?? path.slice(0, path.lastIndexOf('/') + 1);
     while (!path.startsWith(folderPath))
       folderPath = folderPath.slice(0, folderPath.lastIndexOf('/', folderPath.length - 2) + 1);
@@ -153,12 +157,12 @@ const folderOf = (all: readonly VersionView[]): string =>
 </script>
 
 {#snippet row(
-  one: VersionView,
+  version: VersionView,
 )}
-  {@const key = versionKey(one)}
-  {@const at = one.path.lastIndexOf('/') + 1}
+  {@const key = versionKey(version)}
+  {@const at = version.path.lastIndexOf('/') + 1}
   {@const isViewed = viewed?.key === key}
-  <li data-path={one.path}>
+  <li data-path={version.path}>
     <div class="row">
       <div class="what">
         <p class="name parts">
@@ -166,30 +170,31 @@ const folderOf = (all: readonly VersionView[]): string =>
             <a
               class="dim"
               title="Show only this folder"
-              href={address.toFolder('versions', number, one.path.slice(0, at - 1))}
-              >{escapeControlChars(one.path.slice(0, at))}</a
+              href={address.toFolder('versions', number, version.path.slice(0, at - 1))}
+              >{escapeControlChars(version.path.slice(0, at))}</a
             >
           {/if}
-          <span>{escapeControlChars(one.path.slice(at))}</span>
+          <span>{escapeControlChars(version.path.slice(at))}</span>
         </p>
         <p class="dim">
-          {changeText(one)} <time datetime={new Date(one.untilMs).toISOString()}>{dateTimeText(one.untilMs)}</time> ·
-          {fileSizeText(one.size)}{one.isHere ? '' : ' · on other computers'}
+          {changeText(version)}
+          <time datetime={new Date(version.untilMs).toISOString()}>{dateTimeText(version.untilMs)}</time> ·
+          {fileSizeText(version.size)}{version.isHere ? '' : ' · on other computers'}
         </p>
       </div>
       <button
         class="quiet"
         aria-expanded={isViewed}
-        aria-label="View {escapeControlChars(one.path)}"
-        onclick={() => toggleDiff(one)}
+        aria-label="View {escapeControlChars(version.path)}"
+        onclick={() => toggleDiff(version)}
       >
         View
       </button>
       {#if canEdit}
         <button
           disabled={isBusy}
-          aria-label="Restore {escapeControlChars(one.path)}"
-          onclick={() => restore({ path: one.path, atMs: one.untilMs })}
+          aria-label="Restore {escapeControlChars(version.path)}"
+          onclick={() => restore({ path: version.path, atMs: version.untilMs })}
         >
           Restore
         </button>
@@ -233,7 +238,7 @@ const folderOf = (all: readonly VersionView[]): string =>
         <a href={address.toFolder('versions', number)}>all folders</a>
       </span>
     {/if}
-    <span class="good space" role="status">{done}</span>
+    <span class="good space" role="status">{progressText}</span>
   </div>
   {#if errorMessage !== '' || folder.errorMessage !== ''}
     <p class="bad reasons" role="alert">{escapeControlChars(errorMessage || folder.errorMessage, '\n')}</p>
@@ -258,13 +263,13 @@ const folderOf = (all: readonly VersionView[]): string =>
           {#if first !== undefined && group.versions.length === 1}
             {@render row(first)}
           {:else if first !== undefined}
-            {@const isOpen = opened.has(group.key)}
+            {@const isOpen = expandedGroups.has(group.key)}
             <li>
               <div class="row">
                 <div class="what">
                   <p class="name">
                     {countText(group.versions.length, 'file')}
-                    in {escapeControlChars(folderOf(group.versions)) || 'this folder'}
+                    in {escapeControlChars(commonFolder(group.versions)) || 'this folder'}
                   </p>
                   <p class="dim">
                     {changeText(first)}
@@ -287,8 +292,8 @@ const folderOf = (all: readonly VersionView[]): string =>
               </div>
             </li>
             {#if isOpen}
-              {#each group.versions as one (versionKey(one))}
-                {@render row(one)}
+              {#each group.versions as version (versionKey(version))}
+                {@render row(version)}
               {/each}
             {/if}
           {/if}

@@ -25,15 +25,15 @@ const post = async ({ seed }: PageCredentials, body?: object): Promise<unknown> 
   const response = await fetch('folders', { headers, ...request }).catch(() => {
     throw new Error('The web UI server is not responding. Is isochron viz still running?');
   });
-  const answer: unknown = await response.json();
-  if (response.ok) return answer;
-  throw new Error((answer as { readonly error: { readonly message: string } }).error.message);
+  const reply: unknown = await response.json();
+  if (response.ok) return reply;
+  throw new Error((reply as { readonly error: { readonly message: string } }).error.message);
 };
 
 export class Folder {
   readonly name: string;
   readonly path: string;
-  readonly word: string;
+  readonly quotedPath: string;
   status = $state.raw<RegionStatus>();
   /** The error from the last status request. */
   errorMessage = $state('');
@@ -48,7 +48,7 @@ export class Folder {
   constructor(login: PageCredentials, { name, path, word }: FolderInfo, number: number) {
     this.name = name;
     this.path = path;
-    this.word = word;
+    this.quotedPath = word;
     this.#credentials = login;
     this.#index = number;
   }
@@ -113,7 +113,7 @@ export class Folders {
     try {
       const { as, folders } = (await post(login)) as { readonly as: string; readonly folders: readonly FolderInfo[] };
       this.canEdit = as === 'operator';
-      this.all = folders.map((about, number) => new Folder(login, about, number));
+      this.all = folders.map((info, number) => new Folder(login, info, number));
       for (const folder of this.all) void folder.refresh();
     } catch (error) {
       this.errorMessage = (error as Error).message;

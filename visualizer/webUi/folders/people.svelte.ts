@@ -12,8 +12,8 @@ export class FolderMembers {
     this.#folder = folder;
   }
 
-  mayOf(region: string): 'write' | 'read' {
-    return this.people?.people.find((one) => one.region === region)?.may ?? 'write';
+  accessLevel(region: string): 'write' | 'read' {
+    return this.people?.people.find((person) => person.region === region)?.may ?? 'write';
   }
 
   async refresh(): Promise<void> {

@@ -27,7 +27,7 @@ let status = $state<KeysQuery['status']>();
 let order = $state<KeysQuery['order']>();
 /** The pagination cursors: the last key of each previous page. */
 let cursors = $state.raw<readonly string[]>([]);
-let found = $state.raw<KeysReply>();
+let page = $state.raw<KeysReply>();
 let errorMessage = $state('');
 
 // ── States ──────────────────────────────────────────────────────────────────
@@ -43,14 +43,14 @@ $effect(() => {
 /** The number of actors in each state, in statechart order. */
 const counts = $derived.by((): readonly (readonly [path: string, count: number])[] => {
   const order = new Map(states.map(({ path }, at) => [path, at]));
-  return Object.entries(found?.states ?? {}).sort(([a], [b]) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
+  return Object.entries(page?.states ?? {}).sort(([a], [b]) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
 });
 
 // ── Actors ──────────────────────────────────────────────────────────────────
 
 /** Search text that names a state filters by that state instead of by key. */
 const searchedState = $derived(states.find(({ path, key }) => path !== '' && [path, key].includes(text.trim())));
-const wanted = $derived<KeysQuery>({
+const query = $derived<KeysQuery>({
   state: selectedState ?? searchedState?.path,
   search: searchedState === undefined && text.trim() !== '' ? text.trim() : undefined,
   status,
@@ -59,19 +59,20 @@ const wanted = $derived<KeysQuery>({
   limit: rowsMax,
 });
 $effect(() => {
-  const [asked, next] = [source, wanted];
+  const client = source;
+  const next = query;
   const refresh = async (): Promise<void> => {
-    const answer = await asked.find(next);
-    if (next === wanted) found = answer;
+    const reply = await client.find(next);
+    if (next === query) page = reply;
   };
   return poll(refreshMs, refresh, (message) => (errorMessage = message));
 });
 
 const rows = $derived.by((): readonly ListedKey[] => {
-  if (found === undefined) return [];
-  const { keys, actors = keys.map((key) => ({ key, value: undefined, fields: {}, atMs: undefined })) } = found;
+  if (page === undefined) return [];
+  const { keys, actors = keys.map((key) => ({ key, value: undefined, fields: {}, atMs: undefined })) } = page;
   // Older versions ignore the search and return all keys.
-  const isFiltered = found.actors !== undefined || wanted.search === undefined;
+  const isFiltered = page.actors !== undefined || query.search === undefined;
   return isFiltered ? actors : actors.filter(({ key }) => key.toLowerCase().includes(text.trim().toLowerCase()));
 });
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
@@ -82,10 +83,18 @@ const invokedIn = (value: unknown): string => {
 };
 
 const selectState = (path: string | undefined): void => {
-  [selectedState, cursors] = [path, []];
+  selectedState = path;
+  cursors = [];
 };
+const sortModes = {
+  key: { next: 'oldest', ariaSort: 'none', arrow: '' },
+  oldest: { next: 'newest', ariaSort: 'ascending', arrow: '↑' },
+  newest: { next: undefined, ariaSort: 'descending', arrow: '↓' },
+} as const;
+const sortMode = $derived(sortModes[order ?? 'key']);
 const sort = (): void => {
-  [order, cursors] = [order === undefined ? 'oldest' : order === 'oldest' ? 'newest' : undefined, []];
+  order = sortMode.next;
+  cursors = [];
 };
 const onkeydown = ({ key }: KeyboardEvent): void => {
   if (key === 'Enter' && text !== '' && searchedState === undefined) address.open('actors', `${id}/${text}`);
@@ -100,10 +109,10 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
         <button class="quiet" aria-pressed={selectedState === undefined} onclick={() => selectState(undefined)}>
           All
         </button>
-        {#each counts as [path, sum] (path)}
+        {#each counts as [path, actorCount] (path)}
           <button class="quiet" aria-pressed={selectedState === path} onclick={() => selectState(path)}>
             {path}
-            <span class="number">{formatNumber(sum)}</span>
+            <span class="number">{formatNumber(actorCount)}</span>
           </button>
         {/each}
       </nav>
@@ -119,29 +128,29 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       oninput={() => (cursors = [])}
       {onkeydown}
     >
-    {#if found?.statuses !== undefined}
+    {#if page?.statuses !== undefined}
       <select aria-label="Status" bind:value={status} onchange={() => (cursors = [])}>
         <option value={undefined}>Any status</option>
-        {#each Object.entries(found.statuses) as [name, sum] (name)}
-          <option value={name}>{name} ({formatNumber(sum)})</option>
+        {#each Object.entries(page.statuses) as [name, actorCount] (name)}
+          <option value={name}>{name} ({formatNumber(actorCount)})</option>
         {/each}
       </select>
     {/if}
-    {#if found !== undefined}
-      <span class="dim" role="status">{countText(found.total, 'actor')}</span>
+    {#if page !== undefined}
+      <span class="dim" role="status">{countText(page.total, 'actor')}</span>
     {/if}
-    {#if found?.statuses?.unreadable}
-      <span class="bad">{formatNumber(found.statuses.unreadable)} unreadable</span>
+    {#if page?.statuses?.unreadable}
+      <span class="bad">{formatNumber(page.statuses.unreadable)} unreadable</span>
     {/if}
     <span class="space"></span>
-    {#if found !== undefined && (cursors.length > 0 || found.total > rows.length)}
+    {#if page !== undefined && (cursors.length > 0 || page.total > rows.length)}
       <span class="dim">
         {formatNumber(cursors.length * rowsMax + 1)}–{formatNumber(cursors.length * rowsMax + rows.length)}
       </span>
       <button disabled={cursors.length === 0} onclick={() => (cursors = cursors.slice(0, -1))}>Previous</button>
       <button
-        disabled={cursors.length * rowsMax + rows.length >= found.total}
-        onclick={() => (cursors = [...cursors, found?.keys.at(-1) ?? ''])}
+        disabled={cursors.length * rowsMax + rows.length >= page.total}
+        onclick={() => (cursors = [...cursors, page?.keys.at(-1) ?? ''])}
       >
         Next
       </button>
@@ -151,47 +160,43 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     <p class="bad" role="alert">{errorMessage}</p>
   {/if}
   <div class="lists">
-    {#if found?.total === 0 && (wanted.state ?? wanted.search ?? status) === undefined}
+    {#if page?.total === 0 && (query.state ?? query.search ?? status) === undefined}
       <section class="panel empty">
         <h2>No actors yet</h2>
         <p>A keyed actor is created by the first event sent to its key:</p>
         <pre>system.actor({id.slice(id.lastIndexOf('/') + 1)}, 'a-key').send({'{'} type: '…' {'}'});</pre>
       </section>
-    {:else if found !== undefined}
+    {:else if page !== undefined}
       <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
       <section class="panel sideways" tabindex="0" aria-label="Keys">
         <table>
           <thead>
             <tr>
               <th scope="col">Key</th>
-              {#if found.actors !== undefined}
+              {#if page.actors !== undefined}
                 <th scope="col">State</th>
                 {#each fields as field (field)}
                   <th scope="col">{field}</th>
                 {/each}
-                <th
-                  scope="col"
-                  class="number"
-                  aria-sort={order === 'oldest' ? 'ascending' : order === 'newest' ? 'descending' : 'none'}
-                >
+                <th scope="col" class="number" aria-sort={sortMode.ariaSort}>
                   <button class="quiet" title="Sort by oldest first, newest first, or key" onclick={sort}>
-                    Last event {order === 'oldest' ? '↑' : order === 'newest' ? '↓' : ''}
+                    Last event {sortMode.arrow}
                   </button>
                 </th>
               {/if}
               <td class="rest dim">
-                {#if found.actors !== undefined && rows.length > 0 && fields.length === 0}
+                {#if page.actors !== undefined && rows.length > 0 && fields.length === 0}
                   List context fields in <code>durable.index</code> to show them here.
                 {/if}
               </td>
             </tr>
           </thead>
           <tbody>
-            {#each rows as { key, value, fields: own, atMs, status: ownStatus } (key)}
+            {#each rows as { key, value, fields: fieldValues, atMs, status: ownStatus } (key)}
               {@const work = invokedIn(value)}
               <tr>
                 <th scope="row"><a href={address.to('actors', `${id}/${key}`)}>{key}</a></th>
-                {#if found.actors !== undefined}
+                {#if page.actors !== undefined}
                   <td>
                     {value == null ? 'unreadable' : stateText(value)}
                     {#if ownStatus === 'unreadable' && value != null}
@@ -201,7 +206,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                     {/if}
                   </td>
                   {#each fields as field (field)}
-                    <td>{valueText(own[field])}</td>
+                    <td>{valueText(fieldValues[field])}</td>
                   {/each}
                   <td class="number" title={atMs === undefined ? undefined : dateTimeText(atMs)}>
                     {atMs === undefined ? '–' : `${durationSummary(Date.now() - atMs)} ago`}

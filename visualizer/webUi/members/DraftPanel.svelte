@@ -36,7 +36,7 @@ interface Props {
 }
 const { bus, membership, edits, administrator, expected, onedits, onpublished }: Props = $props();
 
-let line = $state('');
+let joinRequest = $state('');
 let errorMessage = $state('');
 let isSending = $state(false);
 let published = $state.raw<{
@@ -57,11 +57,11 @@ const add = (event: SubmitEvent): void => {
   event.preventDefault();
   errorMessage = '';
   try {
-    const edit = addEdit(line, expected);
+    const edit = addEdit(joinRequest, expected);
     if (applyEdits(membership.snapshot, edits).members.some(({ name }) => name === edit.name))
       throw new Error(`${edit.name} is already a member.`);
     onedits([...edits, edit]);
-    line = '';
+    joinRequest = '';
   } catch (error) {
     errorMessage = errorText(error);
   }
@@ -106,8 +106,8 @@ const publish = async (): Promise<void> => {
   <form onsubmit={add}>
     <label for="join-line">Add a node: paste the join request printed by <code>isochron join</code></label>
     <div class="end">
-      <input id="join-line" spellcheck="false" placeholder="isochron-join://…" bind:value={line}>
-      <button disabled={line.trim() === ''}>Add</button>
+      <input id="join-line" spellcheck="false" placeholder="isochron-join://…" bind:value={joinRequest}>
+      <button disabled={joinRequest.trim() === ''}>Add</button>
     </div>
   </form>
   {#if typeof difference === 'string'}

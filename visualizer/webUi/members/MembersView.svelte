@@ -54,7 +54,7 @@ const leftMs = $derived(untilMs === undefined ? undefined : untilMs - Date.now()
 const edit = (next: Edit): void => {
   edits = [...edits.filter(({ name }) => name !== next.name), next];
 };
-const day = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
+const dateText = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 const tones: Readonly<Record<string, string>> = { healthy: 'good', degraded: 'warn', unconfigured: 'bad' };
 const editLabels = {
   add: 'will be added',
@@ -73,8 +73,12 @@ let addresses = $state('');
 let errorMessage = $state('');
 
 const open = (next: 'bundle' | Member): void => {
-  [form, bundle, errorMessage] = [next, '', ''];
-  if (next !== 'bundle') [mac, addresses] = [macWithColons(toHex(next.mac)), next.addresses.join('\n')];
+  form = next;
+  bundle = '';
+  errorMessage = '';
+  if (next === 'bundle') return;
+  mac = macWithColons(toHex(next.mac));
+  addresses = next.addresses.join('\n');
 };
 const change = (member: Member): void => {
   const digits = readMac(mac.trim());
@@ -110,7 +114,7 @@ const onsubmit = (event: SubmitEvent): void => {
           <dt>Membership version</dt>
           <dd>
             {membership.snapshot.seq}
-            <small>Signed on {day(Number(membership.snapshot.issuedAtNs / 1_000_000n))}</small>
+            <small>Signed on {dateText(Number(membership.snapshot.issuedAtNs / 1_000_000n))}</small>
           </dd>
         </div>
         <div>
@@ -120,7 +124,7 @@ const onsubmit = (event: SubmitEvent): void => {
         {#if untilMs !== undefined}
           <div>
             <dt>Admin access expires</dt>
-            <dd>{day(untilMs)}</dd>
+            <dd>{dateText(untilMs)}</dd>
           </div>
         {/if}
       </dl>
@@ -178,13 +182,13 @@ const onsubmit = (event: SubmitEvent): void => {
         </thead>
         <tbody>
           {#each membership.snapshot.members as member (member.name)}
-            {@const who = member.name}
-            {@const status = members?.statuses?.get(who)}
-            {@const planned = edits.find((one) => one.name === who)}
-            <tr data-member={who}>
+            {@const memberName = member.name}
+            {@const status = members?.statuses?.get(memberName)}
+            {@const planned = edits.find((pendingEdit) => pendingEdit.name === memberName)}
+            <tr data-member={memberName}>
               <th scope="row">
                 <span class="dot {tones[status?.state ?? ''] ?? 'dim'}" aria-hidden="true"></span>
-                {who}
+                {memberName}
                 {#if planned !== undefined}
                   <span class="warn">{editLabels[planned.kind]}</span>
                 {/if}
@@ -202,28 +206,28 @@ const onsubmit = (event: SubmitEvent): void => {
               {:else}
                 <td class="number">
                   {#if planned === undefined}
-                    <button class="quiet" aria-label="Edit {who}" onclick={() => open(member)}>Edit</button>
+                    <button class="quiet" aria-label="Edit {memberName}" onclick={() => open(member)}>Edit</button>
                     <button
                       class="quiet"
-                      aria-label="Remove {who}"
+                      aria-label="Remove {memberName}"
                       title="The member can be added again with the same keys"
-                      onclick={() => edit(removeEdit(who))}
+                      onclick={() => edit(removeEdit(memberName))}
                     >
                       Remove
                     </button>
                     <button
                       class="quiet bad"
-                      aria-label="Revoke {who}"
+                      aria-label="Revoke {memberName}"
                       title="The member's keys will never be accepted again"
-                      onclick={() => edit(revokeEdit(who))}
+                      onclick={() => edit(revokeEdit(memberName))}
                     >
                       Revoke
                     </button>
                   {:else}
                     <button
                       class="quiet"
-                      aria-label="Undo {who}"
-                      onclick={() => (edits = edits.filter((one) => one !== planned))}
+                      aria-label="Undo {memberName}"
+                      onclick={() => (edits = edits.filter((pendingEdit) => pendingEdit !== planned))}
                     >
                       Undo
                     </button>

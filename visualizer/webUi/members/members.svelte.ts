@@ -57,8 +57,8 @@ export class MembershipWatcher {
   /** @throws IsochronError if no node has a valid membership */
   async read(): Promise<VerifiedMembership> {
     const { cluster: clusterId, systemKey } = this.#expectedIdentity;
-    const known = this.membership ?? (await fetchMembership(this.#bus, 'any', { clusterId, systemKey }));
-    const newest = await fetchNewestMembership(this.#bus, known, { clusterId, systemKey });
+    const current = this.membership ?? (await fetchMembership(this.#bus, 'any', { clusterId, systemKey }));
+    const newest = await fetchNewestMembership(this.#bus, current, { clusterId, systemKey });
     if (newest !== this.membership) this.membership = newest;
     return newest;
   }
@@ -131,16 +131,22 @@ export interface Edit {
   readonly apply: (fields: SnapshotFields) => Partial<SnapshotFields>;
 }
 
-export const removeEdit = (name: string): Edit => ({ name, kind: 'remove', apply: (to) => withoutMember(to, name) });
+export const removeEdit = (name: string): Edit => ({
+  name,
+  kind: 'remove',
+  apply: (fields) => withoutMember(fields, name),
+});
 export const revokeEdit = (name: string): Edit => ({
   name,
   kind: 'revoke',
-  apply: (to) => withRevokedMember(to, name),
+  apply: (fields) => withRevokedMember(fields, name),
 });
 export const changeEdit = (name: string, fields: Pick<Member, 'addresses' | 'mac'>): Edit => ({
   name,
   kind: 'change',
-  apply: ({ members }) => ({ members: members.map((one) => (one.name === name ? { ...one, ...fields } : one)) }),
+  apply: ({ members }) => ({
+    members: members.map((member) => (member.name === name ? { ...member, ...fields } : member)),
+  }),
 });
 
 /** Builds the edit for a join request printed by `isochron join`. @throws JoinRequestError, Error */
@@ -153,7 +159,7 @@ export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): 
     throw new Error(
       'Validators cannot be added here, because they need a share of the token key. Use isochron membership add.',
     );
-  return { name: member.name, kind: 'add', apply: (to) => withMember(to, member) };
+  return { name: member.name, kind: 'add', apply: (fields) => withMember(fields, member) };
 };
 
 /** @throws MembershipError if an edited member no longer exists */
@@ -165,7 +171,7 @@ export const applyEdits = (fields: SnapshotFields, edits: readonly Edit[]): Snap
 
 /** Returns the validators that these edits remove. They retain their token key shares, so the key must be replaced. */
 export const removedValidators = ({ members }: SnapshotFields, next: SnapshotFields): readonly Member[] =>
-  members.filter(({ name, role }) => role === 'validator' && next.members.every((one) => one.name !== name));
+  members.filter(({ name, role }) => role === 'validator' && next.members.every((member) => member.name !== name));
 
 /** The inputs to the next membership version, apart from the edits. */
 interface SigningOptions {

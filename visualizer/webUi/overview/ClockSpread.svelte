@@ -20,13 +20,15 @@ const labelWidth = 50;
 const rangeMinMs = 2;
 
 const visibleSpreads = $derived(spreads.filter(({ atMs }) => atMs >= axis.startMs));
-const rangeMs = $derived(niceAbove(Math.max(rangeMinMs, ...visibleSpreads.map(({ from, to }) => Math.max(-from, to)))));
+const rangeMs = $derived(
+  roundUpToNiceNumber(Math.max(rangeMinMs, ...visibleSpreads.map(({ from, to }) => Math.max(-from, to)))),
+);
 const x = $derived(
   (atMs: number) => left + ((atMs - axis.startMs) / (axis.endMs - axis.startMs)) * Math.max(1, width - left),
 );
 const y = $derived((ms: number) => ((rangeMs - ms) / (2 * rangeMs)) * (height - bottom - 8) + 4);
-const points = (edge: (one: ClockOffsetRange) => number, all: readonly ClockOffsetRange[]): string =>
-  all.map((one) => `${x(one.atMs).toFixed(1)} ${y(edge(one)).toFixed(1)}`).join('L');
+const points = (edge: (spread: ClockOffsetRange) => number, samples: readonly ClockOffsetRange[]): string =>
+  samples.map((spread) => `${x(spread.atMs).toFixed(1)} ${y(edge(spread)).toFixed(1)}`).join('L');
 const area = $derived(
   visibleSpreads.length < 2
     ? ''
@@ -36,9 +38,9 @@ const area = $derived(
 
 <script lang="ts" module>
 /** Rounds up to 1, 2 or 5 times a power of ten. */
-const niceAbove = (value: number): number => {
+const roundUpToNiceNumber = (value: number): number => {
   const power = 10 ** Math.floor(Math.log10(value));
-  return ([1, 2, 5].find((one) => one * power >= value) ?? 10) * power;
+  return ([1, 2, 5].find((factor) => factor * power >= value) ?? 10) * power;
 };
 </script>
 

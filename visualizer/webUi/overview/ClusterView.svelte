@@ -24,12 +24,16 @@ interface Props {
 const { address, bus, watch, rows, ondismiss }: Props = $props();
 
 const view = $derived(watch.view);
-const head = $derived(view && leaderOf(view));
+const leadership = $derived(view && leaderOf(view));
 const report = $derived(view && healthReportOf(view, false));
 const health = $derived(report?.health);
-const leadsMs = $derived(view && leaderTenureMs(view));
+const healthTone = $derived.by(() => {
+  if (health === 'healthy') return 'good';
+  return health === 'degraded' ? 'warn' : 'bad';
+});
+const tenureMs = $derived(view && leaderTenureMs(view));
 const reference = $derived(
-  view?.nodes.find(({ name }) => name === head?.head)?.epoch ?? view?.nodes.find(({ epoch }) => epoch)?.epoch,
+  view?.nodes.find(({ name }) => name === leadership?.head)?.epoch ?? view?.nodes.find(({ epoch }) => epoch)?.epoch,
 );
 const warnings = $derived(view && report ? clusterWarnings(view, report, rows) : []);
 const statusText = $derived.by(() => {
@@ -41,8 +45,8 @@ const changes = $derived(watch.revision > 0 ? watch.timeline.changes : []);
 const spreads = $derived(watch.revision > 0 ? watch.timeline.spreads : []);
 
 const nodesText = $derived.by(() => {
-  const of = (role: string): number => view?.nodes.filter((node) => node.role === role).length ?? 0;
-  return `${countText(of('validator'), 'validator')}, ${countText(of('device'), 'device')}`;
+  const countWithRole = (role: string): number => view?.nodes.filter((node) => node.role === role).length ?? 0;
+  return `${countText(countWithRole('validator'), 'validator')}, ${countText(countWithRole('device'), 'device')}`;
 });
 const spreadMs = $derived.by(() => {
   const skews = view?.nodes.flatMap((node) => skewOf(view, node) ?? []) ?? [];
@@ -73,9 +77,9 @@ const windows = [2, 10, 60];
 const shortestMs = 10_000;
 let minutes = $state(2);
 const axis = $derived.by(() => {
-  const all = watch.revision > 0 ? [...watch.timeline.nodes.values()] : [];
-  const endMs = Math.max(0, ...all.map((spans) => spans.at(-1)?.toMs ?? 0));
-  const openedMs = Math.min(endMs, ...all.map((spans) => spans[0]?.fromMs ?? endMs));
+  const timelines = watch.revision > 0 ? [...watch.timeline.nodes.values()] : [];
+  const endMs = Math.max(0, ...timelines.map((spans) => spans.at(-1)?.toMs ?? 0));
+  const openedMs = Math.min(endMs, ...timelines.map((spans) => spans[0]?.fromMs ?? endMs));
   // The axis never starts before the first known sample.
   return { endMs, startMs: endMs - Math.min(minutes * minuteMs, Math.max(shortestMs, endMs - openedMs)) };
 });
@@ -84,12 +88,12 @@ const axis = $derived.by(() => {
 {#snippet statistic(
   name: string,
   value: string,
-  more: string,
+  detail: string,
   tone = '',
 )}
   <div>
     <dt>{name}</dt>
-    <dd class={tone}>{value} <small>{more}</small></dd>
+    <dd class={tone}>{value} <small>{detail}</small></dd>
   </div>
 {/snippet}
 
@@ -120,16 +124,11 @@ const axis = $derived.by(() => {
         </svg>
       </figure>
       <dl class="facts">
-        {@render statistic(
-          'Status',
-          health ?? '',
-          statusText,
-          health === 'healthy' ? 'good' : health === 'degraded' ? 'warn' : 'bad',
-        )}
+        {@render statistic('Status', health ?? '', statusText, healthTone)}
         {@render statistic(
           'Leader',
-          head?.head ?? 'none',
-          `Term ${head?.term ?? '–'}${leadsMs == null ? '' : `, for ${durationSummary(leadsMs)}`}`,
+          leadership?.head ?? 'none',
+          `Term ${leadership?.term ?? '–'}${tenureMs == null ? '' : `, for ${durationSummary(tenureMs)}`}`,
         )}
         {@render statistic(
           'Nodes online',
@@ -155,8 +154,8 @@ const axis = $derived.by(() => {
           <label>
             <span class="unseen">Time range</span>
             <select bind:value={minutes}>
-              {#each windows as one (one)}
-                <option value={one}>Last {one} min</option>
+              {#each windows as windowMinutes (windowMinutes)}
+                <option value={windowMinutes}>Last {windowMinutes} min</option>
               {/each}
             </select>
           </label>

@@ -25,7 +25,7 @@ interface Props {
   readonly reference: TimedEpoch | undefined;
 }
 const { address, view, spans, axis, reference }: Props = $props();
-const head = $derived(leaderOf(view).head);
+const leader = $derived(leaderOf(view).head);
 
 const roleLabels: Readonly<Record<NodeActivity, string>> = {
   leads: 'Leader',
@@ -45,8 +45,8 @@ const visibleSpansOf = (name: string): readonly Span[] =>
 const epochOf = (ms: number): string => {
   if (reference === undefined) return '';
   const { epoch, epochStartMs, epochDurationMs, offsetMs } = reference;
-  const then = epoch + Math.floor((ms + offsetMs - epochStartMs) / epochDurationMs);
-  return then < 0 ? '' : `epoch ${then}`;
+  const pastEpoch = epoch + Math.floor((ms + offsetMs - epochStartMs) / epochDurationMs);
+  return pastEpoch < 0 ? '' : `epoch ${pastEpoch}`;
 };
 
 // ── Current status ──────────────────────────────────────────────────────────
@@ -85,7 +85,7 @@ const tone = (node: NodeView): string => {
         <th scope="row">
           <span class="dot {tone(node)}" aria-hidden="true"></span>
           <a href={address.to('actors', mainActorIdOf(node))}>{node.name}</a>
-          {#if node.name === head}
+          {#if node.name === leader}
             <span class="mark">leader</span>
           {/if}
         </th>

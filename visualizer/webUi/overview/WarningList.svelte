@@ -18,6 +18,11 @@ let showsAll = $state(false);
 const visibleWarnings = $derived(showsAll ? warnings : warnings.slice(0, shownMax));
 const noticeKeys = $derived(warnings.flatMap(({ noticeKey }) => noticeKey ?? []));
 const title = $derived(noticeKeys.length === warnings.length ? 'Recent restarts' : 'Warnings');
+
+const dotTone = (isBad: boolean, noticeKey: string | undefined): string => {
+  if (isBad) return 'bad';
+  return noticeKey === undefined ? 'warn' : 'dim';
+};
 </script>
 
 {#if warnings.length > 0}
@@ -31,7 +36,7 @@ const title = $derived(noticeKeys.length === warnings.length ? 'Recent restarts'
     <ul>
       {#each visibleWarnings as { id, name, text, fix, sinceMs, isBad, noticeKey }, at (at)}
         <li>
-          <span class="dot {isBad ? 'bad' : noticeKey === undefined ? 'warn' : 'dim'}" aria-hidden="true"></span>
+          <span class="dot {dotTone(isBad, noticeKey)}" aria-hidden="true"></span>
           <span class="what">
             {#if name !== ''}
               <strong>{name}</strong>

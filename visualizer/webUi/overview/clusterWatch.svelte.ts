@@ -76,15 +76,15 @@ export class ClusterWatch {
     this.#timer = undefined;
     // If the poll fails, the last view stays on screen and is marked as stale.
     const suspension = new SuspendDetector();
-    const found = await this.#gatherer.gather({ trees: true, elections: true }).catch(() => undefined);
-    const failures = [found?.hostTrouble, ...(found?.nodes ?? []).map(({ trouble: failure }) => failure)];
+    const latestView = await this.#gatherer.gather({ trees: true, elections: true }).catch(() => undefined);
+    const failures = [latestView?.hostTrouble, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];
     const hasTimeout = failures.some((failure) => failure?.code === 'ASK_TIMEOUT');
     // Timeouts that occurred while the tab was suspended do not mean that nodes are down.
     const isReliable =
-      found !== undefined &&
+      latestView !== undefined &&
       !(suspension.end() && hasTimeout) &&
       (!hasTimeout || (await this.#bus.isServerReachable()));
-    const view = isReliable ? found : undefined;
+    const view = isReliable ? latestView : undefined;
     if (this.#closed) return;
     if (isReliable) this.connection.markAlive();
     if (view !== undefined) {
@@ -98,8 +98,8 @@ export class ClusterWatch {
 
 const findTreeNode = (trees: readonly (TreeNode | undefined)[], id: string): TreeNode | undefined => {
   for (const tree of trees) {
-    const found = tree?.id === id ? tree : tree && findTreeNode(tree.children, id);
-    if (found !== undefined) return found;
+    const match = tree?.id === id ? tree : tree && findTreeNode(tree.children, id);
+    if (match !== undefined) return match;
   }
   return undefined;
 };

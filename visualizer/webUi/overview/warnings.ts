@@ -21,9 +21,9 @@ export interface Warning {
 /** Returns warnings for actors that have failed, are blocked, have a backlog or were restarted. */
 export const actorWarnings = (rows: readonly ActorRow[]): readonly Warning[] => {
   // A program's exit warning already covers the actor that caused it.
-  const isCovered = new Set(rows.map(({ lastActor }) => lastActor));
+  const coveredIds = new Set(rows.map(({ lastActor }) => lastActor));
   return rows
-    .filter((row) => severityOf(row) > 0 && !isCovered.has(row.id))
+    .filter((row) => severityOf(row) > 0 && !coveredIds.has(row.id))
     .sort((a, b) => severityOf(b) - severityOf(a))
     .map((row) => ({
       id: row.hasChart ? row.id : row.lastActor,
@@ -41,8 +41,8 @@ export const clusterWarnings = (
   { components }: HealthReport,
   rows: readonly ActorRow[],
 ): readonly Warning[] => {
-  const all = components.flatMap(({ findings }) => findings);
-  const clusterWide = all.map(({ cause: text, fix, status }): Warning => {
+  const allFindings = components.flatMap(({ findings }) => findings);
+  const clusterWide = allFindings.map(({ cause: text, fix, status }): Warning => {
     const words = text.split(/[\s:,;]+/);
     const node = view.nodes.find(({ name }) => words.includes(name));
     const name = node !== undefined && words[0] === node.name && text[node.name.length] !== ',' ? node.name : '';

@@ -12,7 +12,7 @@ interface Props {
   readonly programs: Programs;
 }
 const { address, programs }: Props = $props();
-const isStandard = location.port === '4290';
+const isDefaultPort = location.port === '4290';
 </script>
 
 <div class="view">
@@ -28,7 +28,7 @@ const isStandard = location.port === '4290';
       <pre>import {'{'} inspect {'}'} from 'isochron/inspect';
 
 createActor(machine, {'{'} inspect {'}'}).start();</pre>
-      {#if !isStandard}
+      {#if !isDefaultPort}
         <p>
           The web UI is not on its default port. Start the application with <code>ISOCHRON_VIZ={location.origin}</code>.
         </p>

@@ -32,9 +32,9 @@ let pairs = $state.raw<readonly AlignedPair<LabelledStep>[]>([]);
 let errorMessage = $state('');
 let isDifferencesOnly = $state(true);
 
-const labelSteps = (all: readonly Step[]): readonly LabelledStep[] =>
-  all.map((step, i) => {
-    const state = enteredStatesText(all[i - 1]?.snapshot.value, step.snapshot.value);
+const labelSteps = (runSteps: readonly Step[]): readonly LabelledStep[] =>
+  runSteps.map((step, i) => {
+    const state = enteredStatesText(runSteps[i - 1]?.snapshot.value, step.snapshot.value);
     const status = step.snapshot.status === 'active' ? '' : ` (${step.snapshot.status})`;
     return { step, text: `${eventText(step.event)}${state === '' ? '' : ` → ${state}`}${status}` };
   });
@@ -45,7 +45,8 @@ const compare = async (other: ProgramRun): Promise<void> => {
     const history = new StepHistory();
     for (const envelope of past) history.add(envelope);
     pairs = alignSteps(labelSteps(steps), labelSteps(history.steps), ({ text }) => text);
-    [compared, errorMessage] = [other, ''];
+    compared = other;
+    errorMessage = '';
   } catch (error) {
     errorMessage = errorText(error);
   }

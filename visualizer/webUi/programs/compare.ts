@@ -15,7 +15,8 @@ export const alignSteps = <Step>(
   other: readonly Step[],
   keyOf: (step: Step) => string,
 ): readonly AlignedPair<Step>[] => {
-  const [left, right] = [own.map(keyOf), other.map(keyOf)];
+  const left = own.map(keyOf);
+  const right = other.map(keyOf);
   const width = right.length + 1;
   /** The length of the longest common subsequence for each pair of suffixes. */
   const common = new Uint16Array((left.length + 1) * width);

@@ -48,7 +48,7 @@ export class Programs implements ActorDataSource {
     const latest = selectLatestRuns([...this.#runs.values()]);
     return [...this.#runs.values()]
       .filter((run) => !latest.includes(run))
-      .sort((one, other) => other.startedAtMs - one.startedAtMs)
+      .sort((a, b) => b.startedAtMs - a.startedAtMs)
       .map((run) => this.#summaryOf(run, undefined));
   });
   readonly connection = new ConnectionMonitor(silenceMsMax);
@@ -169,9 +169,9 @@ export class Programs implements ActorDataSource {
     if (run === undefined) return [];
     const actorPath = { name: this.#actors.get(id)?.name, text: this.#pathOf(id) };
     return [...this.#runs.values()]
-      .filter((one) => isSameProgram(one, run))
-      .sort((one, other) => other.startedAtMs - one.startedAtMs)
-      .map((one) => this.#summaryOf(one, actorPath));
+      .filter((candidate) => isSameProgram(candidate, run))
+      .sort((a, b) => b.startedAtMs - a.startedAtMs)
+      .map((candidate) => this.#summaryOf(candidate, actorPath));
   }
 
   /** @param actorPath the actor to find in the run; if undefined, the actor that best explains how the run ended */
@@ -202,9 +202,11 @@ export class Programs implements ActorDataSource {
     const endMessageNumber = this.#endedAt.get(programOf(id)) ?? 0;
     const isLater = (run: ProgramView): boolean =>
       run.isConnected && (this.#startedAt.get(run.id) ?? 0) > endMessageNumber;
-    const later = new Set([...this.#runs.values()].filter(isLater).map((run) => run.id));
+    const laterRunIds = new Set([...this.#runs.values()].filter(isLater).map((run) => run.id));
     const actorPath = this.#openedActorPaths.get(id);
-    return [...this.#actors.keys()].find((one) => later.has(programOf(one)) && this.#pathOf(one) === actorPath);
+    return [...this.#actors.keys()].find(
+      (actorId) => laterRunIds.has(programOf(actorId)) && this.#pathOf(actorId) === actorPath,
+    );
   }
 
   /** Returns the program name followed by the actor's path within the program. */
@@ -278,9 +280,9 @@ export class Programs implements ActorDataSource {
 const request = async (path: string, body?: object): Promise<unknown> => {
   const headers = { 'Content-Type': 'application/json' };
   const response = await fetch(path, body && { method: 'POST', headers, body: JSON.stringify(body) });
-  const answer: unknown = await response.json();
-  if (response.ok) return answer;
-  throw new Error((answer as { readonly error: { readonly message: string } }).error.message);
+  const reply: unknown = await response.json();
+  if (response.ok) return reply;
+  throw new Error((reply as { readonly error: { readonly message: string } }).error.message);
 };
 
 /** Lists the events that the user can send to a machine. An actor without a statechart has none. */

@@ -22,8 +22,7 @@ export const endedAbnormally = ({ end, isCutOff, tellsEnd }: ProgramView): boole
 
 // ── Selecting runs ──────────────────────────────────────────────────────────
 
-export const isSameProgram = (one: ProgramView, other: ProgramView): boolean =>
-  one.name === other.name && one.runtime === other.runtime;
+export const isSameProgram = (a: ProgramView, b: ProgramView): boolean => a.name === b.name && a.runtime === b.runtime;
 
 /** Selects all active runs, plus the latest run of each stopped program unless it was restored from disk. */
 export const selectLatestRuns = (runs: readonly ProgramView[]): readonly ProgramView[] =>
@@ -32,10 +31,10 @@ export const selectLatestRuns = (runs: readonly ProgramView[]): readonly Program
       run.isConnected ||
       (run.isRestored !== true &&
         !runs.some(
-          (other) =>
-            other !== run &&
-            isSameProgram(other, run) &&
-            (other.isConnected || (other.isRestored !== true && other.startedAtMs > run.startedAtMs)),
+          (otherRun) =>
+            otherRun !== run &&
+            isSameProgram(otherRun, run) &&
+            (otherRun.isConnected || (otherRun.isRestored !== true && otherRun.startedAtMs > run.startedAtMs)),
         )),
   );
 
@@ -44,9 +43,9 @@ export const lastStateOf = (
   actors: readonly ProgramEnvelope[],
 ): { readonly actor: string | undefined; readonly text: string } => {
   const machines = actors.filter(({ definition }) => definition !== undefined);
-  const shown = machines.find(({ snapshot }) => snapshot?.status === 'error') ?? machines[0] ?? actors[0];
-  const { value } = shown?.snapshot ?? {};
-  return { actor: shown?.actor, text: value == null ? '' : stateText(value) };
+  const mainActor = machines.find(({ snapshot }) => snapshot?.status === 'error') ?? machines[0] ?? actors[0];
+  const { value } = mainActor?.snapshot ?? {};
+  return { actor: mainActor?.actor, text: value == null ? '' : stateText(value) };
 };
 
 // ── Rows ────────────────────────────────────────────────────────────────────
@@ -54,30 +53,34 @@ export const lastStateOf = (
 /** Builds the table rows, with running programs first and then the most recently started. */
 export const buildRows = (runs: readonly ProgramView[], actors: readonly ProgramEnvelope[]): readonly ActorRow[] => {
   const children = new Map<string, ProgramEnvelope[]>();
-  for (const one of actors) {
-    const parent = one.parent ?? one.actor.slice(0, one.actor.indexOf('/'));
-    const known = children.get(parent);
-    if (known === undefined) children.set(parent, [one]);
-    else known.push(one);
+  for (const envelope of actors) {
+    const parent = envelope.parent ?? envelope.actor.slice(0, envelope.actor.indexOf('/'));
+    const siblings = children.get(parent);
+    if (siblings === undefined) children.set(parent, [envelope]);
+    else siblings.push(envelope);
   }
   // Actors are numbered in the order in which they started.
   const numberOf = ({ actor }: ProgramEnvelope): number => Number(actor.slice(actor.indexOf('/') + 1));
   return runs
     .toSorted((a, b) => Number(b.isConnected) - Number(a.isConnected) || b.startedAtMs - a.startedAtMs)
     .flatMap((run) => {
-      const descendantRows = (of: string, depth: number, fold: string | undefined): readonly ActorRow[] => {
-        const all = (children.get(of) ?? []).toSorted((one, other) => numberOf(one) - numberOf(other));
-        const rowsFor = (envelopes: typeof all, rowDepth: number, groupId: string | undefined): readonly ActorRow[] =>
-          envelopes.flatMap((one) => [
-            actorRow(one, run, rowDepth, groupId),
-            ...descendantRows(one.actor, rowDepth + 1, groupId),
+      const descendantRows = (parentId: string, depth: number, fold: string | undefined): readonly ActorRow[] => {
+        const childActors = (children.get(parentId) ?? []).toSorted((a, b) => numberOf(a) - numberOf(b));
+        const rowsFor = (
+          envelopes: typeof childActors,
+          rowDepth: number,
+          groupId: string | undefined,
+        ): readonly ActorRow[] =>
+          envelopes.flatMap((envelope) => [
+            actorRow(envelope, run, rowDepth, groupId),
+            ...descendantRows(envelope.actor, rowDepth + 1, groupId),
           ]);
-        const ended = all.filter(({ snapshot }) => snapshot?.status !== 'active');
-        if (ended.length < 2 || !run.isConnected) return rowsFor(all, depth, fold);
-        const id = `${of} ended`;
+        const ended = childActors.filter(({ snapshot }) => snapshot?.status !== 'active');
+        if (ended.length < 2 || !run.isConnected) return rowsFor(childActors, depth, fold);
+        const id = `${parentId} ended`;
         return [
           ...rowsFor(
-            all.filter((one) => !ended.includes(one)),
+            childActors.filter((envelope) => !ended.includes(envelope)),
             depth,
             fold,
           ),
@@ -105,11 +108,11 @@ const programRow = (run: ProgramView, actors: readonly ProgramEnvelope[]): Actor
 /** Rows are cached, because Svelte redraws a row whenever its object identity changes. */
 const rowCache = new WeakMap<ProgramEnvelope, { readonly run: ProgramView; readonly row: ActorRow }>();
 
-const actorRow = (one: ProgramEnvelope, run: ProgramView, depth: number, fold: string | undefined): ActorRow => {
-  const cached = rowCache.get(one);
+const actorRow = (envelope: ProgramEnvelope, run: ProgramView, depth: number, fold: string | undefined): ActorRow => {
+  const cached = rowCache.get(envelope);
   if (cached?.run === run && cached.row.depth === depth && cached.row.fold === fold) return cached.row;
-  const row = newRow(one, run, depth, fold);
-  rowCache.set(one, { run, row });
+  const row = newRow(envelope, run, depth, fold);
+  rowCache.set(envelope, { run, row });
   return row;
 };
 
@@ -125,8 +128,10 @@ const newRow = (
   fold: string | undefined,
 ): ActorRow => {
   const { value, status = 'active', output, error } = snapshot;
-  const state = value == null ? (output === undefined ? '' : valueText(output)) : stateText(value);
-  const isRunning = status === 'active' && run.isConnected;
+  const outputText = output === undefined ? '' : valueText(output);
+  const state = value == null ? outputText : stateText(value);
+  // An actor that was still active when its process exited never reported its end.
+  const activeStatus = run.isConnected ? 'running' : 'ended';
   return {
     ...emptyRow,
     id: actor,
@@ -136,7 +141,7 @@ const newRow = (
     state,
     messages,
     fold,
-    status: isRunning ? 'running' : status === 'active' ? 'ended' : status,
+    status: status === 'active' ? activeStatus : status,
     problem: status === 'error' ? { rank: 4, text: `failed with ${errorSummary(error)}` } : undefined,
     hasChart: true,
   };

@@ -16,7 +16,7 @@ interface Props {
   /** If this is omitted, the control buttons are hidden. */
   readonly oncontrol?: ((row: ActorRow) => void) | undefined;
 }
-const { address, view, rows: all, oncontrol }: Props = $props();
+const { address, view, rows: allRows, oncontrol }: Props = $props();
 
 /** On a phone, the state gets its own line below the name. */
 const isPhone = new MediaQuery('max-width: 500px');
@@ -29,31 +29,34 @@ const visibleRowsMin = 4;
 const rateIntervalMs = 2_000;
 let filter = $state('');
 let order = $state.raw<(row: ActorRow) => number>();
-let scrolled = $state(0);
+let scrollTop = $state(0);
 let height = $state(600);
 let opened = $state.raw<ReadonlySet<string>>(new Set());
 
-const actors = $derived(all.filter(({ isFold }) => isFold !== true));
+const actors = $derived(allRows.filter(({ isFold }) => isFold !== true));
 const warnings = $derived(actors.filter((row) => severityOf(row) > 1).length);
 const restarted = $derived(actors.filter((row) => severityOf(row) === 1).length);
-/** The label of each rank of `ActorTrouble`, for screens too narrow for its text. */
+/** The label of each rank of `ActorProblem`, for screens too narrow for its text. */
 const problemLabels = { 1: 'restarted', 2: 'backlog', 3: 'blocked', 4: 'down' };
-const rows = $derived(visibleRowsOf(all, { text: filter, opened, order }));
-const first = $derived(Math.max(0, Math.floor(scrolled / rowHeight) - overscanRows));
-const renderedRows = $derived(rows.slice(first, Math.ceil((scrolled + height) / rowHeight) + overscanRows));
-const after = $derived(rows.length - first - renderedRows.length);
+const problemTones = { 1: 'dim', 2: 'warn', 3: 'bad', 4: 'bad' };
+const rows = $derived(visibleRowsOf(allRows, { text: filter, opened, order }));
+const first = $derived(Math.max(0, Math.floor(scrollTop / rowHeight) - overscanRows));
+const renderedRows = $derived(rows.slice(first, Math.ceil((scrollTop + height) / rowHeight) + overscanRows));
+const rowsBelow = $derived(rows.length - first - renderedRows.length);
 
 /** The recent number of messages per second, by actor id. */
 let rates = $state.raw<ReadonlyMap<string, number>>(new Map());
 $effect(() => {
   let before = new Map<string, number>();
-  const count = (): void => {
-    const now = new Map(actors.map(({ id, messages }) => [id, messages]));
-    rates = new Map([...now].map(([id, sum]) => [id, ((sum - (before.get(id) ?? sum)) * 1_000) / rateIntervalMs]));
-    before = now;
+  const sampleRates = (): void => {
+    const messageCounts = new Map(actors.map(({ id, messages }) => [id, messages]));
+    rates = new Map(
+      [...messageCounts].map(([id, sum]) => [id, ((sum - (before.get(id) ?? sum)) * 1_000) / rateIntervalMs]),
+    );
+    before = messageCounts;
   };
-  untrack(count);
-  const timer = setInterval(count, rateIntervalMs);
+  untrack(sampleRates);
+  const timer = setInterval(sampleRates, rateIntervalMs);
   return () => clearInterval(timer);
 });
 const rateOf = ({ id }: ActorRow): number => rates.get(id) ?? 0;
@@ -87,8 +90,10 @@ const programColumns: readonly Column[] = [
 ];
 const columns = $derived(view === 'programs' ? programColumns : clusterColumns);
 const toggle = (id: string): void => {
-  opened = new Set(opened.has(id) ? [...opened].filter((one) => one !== id) : [...opened, id]);
+  opened = new Set(opened.has(id) ? [...opened].filter((groupId) => groupId !== id) : [...opened, id]);
 };
+
+const cellText = (amount: number, format: Column['text']): string => (amount === 0 ? '–' : format(amount));
 </script>
 
 <div class="tools">
@@ -111,7 +116,7 @@ const toggle = (id: string): void => {
   aria-label="Actors"
   style:min-height="{Math.min(visibleRowsMin, rows.length + (isPhone.current ? 0 : 1)) * rowHeight}px"
   bind:clientHeight={height}
-  onscroll={(event) => (scrolled = event.currentTarget.scrollTop)}
+  onscroll={(event) => (scrollTop = event.currentTarget.scrollTop)}
 >
   <table class:flat={order !== undefined} aria-rowcount={rows.length + 1}>
     <thead>
@@ -158,7 +163,7 @@ const toggle = (id: string): void => {
           </th>
           {#each columns as { title, value, text } (title)}
             <td class="number {title.toLowerCase()}" class:none={value(row) === 0}>
-              {row.isFold ? '' : value(row) === 0 ? '–' : text(value(row))}
+              {row.isFold ? '' : cellText(value(row), text)}
             </td>
           {/each}
           <td class="state" title={row.lastExit && `Last exit: ${row.lastExit}`}>
@@ -172,10 +177,7 @@ const toggle = (id: string): void => {
               </span>
               {#if row.problem !== undefined}
                 {@const { rank, text } = row.problem}
-                <span
-                  class="clip trouble {rank > 2 ? 'bad' : rank > 1 ? 'warn' : 'dim'}"
-                  class:labelled={row.status === 'running'}
-                  title={text}
+                <span class="clip trouble {problemTones[rank]}" class:labelled={row.status === 'running'} title={text}
                   >{text}</span
                 >
               {/if}
@@ -190,8 +192,8 @@ const toggle = (id: string): void => {
           {/if}
         </tr>
       {/each}
-      {#if after > 0}
-        <tr style:height="{after * rowHeight}px"></tr>
+      {#if rowsBelow > 0}
+        <tr style:height="{rowsBelow * rowHeight}px"></tr>
       {/if}
     </tbody>
   </table>

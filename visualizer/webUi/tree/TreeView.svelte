@@ -28,17 +28,17 @@ const { address, bus, watch, rows, isCluster, ondismiss }: Props = $props();
 // ── Dead letters of keyed actors ────────────────────────────────────────────
 
 const deadLetterCountMs = 10_000;
-let failed = $state.raw<readonly Warning[]>([]);
+let deadLetterWarnings = $state.raw<readonly Warning[]>([]);
 /** With a cluster, these warnings appear in the Cluster view instead. */
-const warnings = $derived(isCluster ? [] : [...failed, ...actorWarnings(rows)]);
-const keyed = $derived(rows.flatMap(({ id, hasKeys }) => (hasKeys ? [id] : [])).join('\n'));
+const warnings = $derived(isCluster ? [] : [...deadLetterWarnings, ...actorWarnings(rows)]);
+const keyedActorIds = $derived(rows.flatMap(({ id, hasKeys }) => (hasKeys ? [id] : [])).join('\n'));
 $effect(() => {
-  const ids = keyed.split('\n').filter(Boolean);
+  const ids = keyedActorIds.split('\n').filter(Boolean);
   const refresh = async (): Promise<void> => {
     const totals = await Promise.all(
       ids.map((id) => new KeyedActorClient(bus, id).letters(1).catch(() => ({ total: 0 }))),
     );
-    failed = ids.flatMap((id, at) => {
+    deadLetterWarnings = ids.flatMap((id, at) => {
       const total = totals[at]?.total ?? 0;
       return total === 0 ? [] : [{ id, name: id, text: `has ${countText(total, 'dead letter')}`, isBad: true }];
     });
@@ -56,7 +56,9 @@ let errorMessage = $state('');
 const isDown = $derived(controlled?.status === 'stopped' || controlled?.status === 'failed');
 
 const control = (row: ActorRow): void => {
-  [controlled, consequences, errorMessage] = [row, '', ''];
+  controlled = row;
+  consequences = '';
+  errorMessage = '';
   askVerb(bus, row.controller ?? '', 'supervisor.explain', { id: row.id }).then(
     ({ text }) => (consequences = text),
     (error: unknown) => (errorMessage = errorText(error)),
@@ -82,13 +84,13 @@ let total = $state(0);
 
 const read = async (): Promise<void> => {
   const nodes = watch.view?.nodes.filter(isResponding) ?? [];
-  const asked = nodes.map(({ name }) =>
+  const requests = nodes.map(({ name }) =>
     askVerb(bus, name, 'supervisor.deadLetters', { limit: 50 }).catch(() => undefined),
   );
-  const answers = (await Promise.all(asked)).filter((answer) => answer !== undefined);
-  total = answers.reduce((sum, answer) => sum + answer.total, 0);
-  letters = answers
-    .flatMap((answer) => answer.letters)
+  const replies = (await Promise.all(requests)).filter((reply) => reply !== undefined);
+  total = replies.reduce((sum, reply) => sum + reply.total, 0);
+  letters = replies
+    .flatMap((reply) => reply.letters)
     .sort((a, b) => b.atMs - a.atMs)
     .slice(0, deadLettersMax);
 };

@@ -47,17 +47,17 @@ export const buildActorRows = (view: ClusterView, earlier: MailboxSizes = new Ma
   const servers = (view.host?.children ?? []).filter(({ id }) => !view.nodes.some(({ name }) => name === id));
   const subtreeRows = (child: TreeNode, depth: number, node: NodeView): readonly ActorRow[] => [
     rowOf(child, depth, node.name, earlier, node.tree?.pid ?? node.process?.pid),
-    ...child.children.flatMap((one) => subtreeRows(one, depth + 1, node)),
+    ...child.children.flatMap((grandchild) => subtreeRows(grandchild, depth + 1, node)),
   ];
   return [
     ...servers.map((server) => rowOf(server, 0, 'host', earlier)),
     ...view.nodes.flatMap((node) => {
       const { name, process, tree } = node;
-      const known = process ?? tree;
+      const rootNode = process ?? tree;
       const controller = process === undefined ? undefined : 'host';
-      if (known === undefined) return [{ ...emptyRow, id: name, name, title: name, status: nodeStatusOf(node) }];
+      if (rootNode === undefined) return [{ ...emptyRow, id: name, name, title: name, status: nodeStatusOf(node) }];
       const nodeRow = {
-        ...rowOf(known, 0, controller, earlier),
+        ...rowOf(rootNode, 0, controller, earlier),
         state: nodeStateOf(node),
         status: nodeStatusOf(node),
         restarts: totalRestartsOf(node),
@@ -149,8 +149,8 @@ export const severityOf = (row: ActorRow): number => row.problem?.rank ?? (hasPr
 export const createRowMatcher = (text: string): ((row: ActorRow) => boolean) => {
   const words = text.toLowerCase().split(/\s+/).filter(Boolean);
   return ({ title, state, status, problem }) => {
-    const all = `${title} ${state} ${status} ${problem?.text ?? ''}`.toLowerCase();
-    return words.every((word) => all.includes(word));
+    const searchText = `${title} ${state} ${status} ${problem?.text ?? ''}`.toLowerCase();
+    return words.every((word) => searchText.includes(word));
   };
 };
 
@@ -166,6 +166,6 @@ export interface RowFilter {
 export const visibleRowsOf = (rows: readonly ActorRow[], { text, opened, order }: RowFilter): readonly ActorRow[] => {
   if (order === undefined && text.trim() === '')
     return rows.filter(({ fold }) => fold === undefined || opened.has(fold));
-  const found = rows.filter(({ isFold }) => isFold !== true).filter(createRowMatcher(text));
-  return order === undefined ? found : found.filter((row) => order(row) > 0).sort((a, b) => order(b) - order(a));
+  const matches = rows.filter(({ isFold }) => isFold !== true).filter(createRowMatcher(text));
+  return order === undefined ? matches : matches.filter((row) => order(row) > 0).sort((a, b) => order(b) - order(a));
 };
