@@ -39,8 +39,8 @@ type Declaration =
 
 const sources = new Map<string, ts.SourceFile>();
 const sourceOf = (file: string): ts.SourceFile => {
-  const cached = sources.get(file);
-  if (cached !== undefined) return cached;
+  const known = sources.get(file);
+  if (known !== undefined) return known;
   const source = ts.createSourceFile(file, readFileSync(join(root, file), 'utf8'), ts.ScriptTarget.Latest, true);
   sources.set(file, source);
   return source;
@@ -175,16 +175,16 @@ const memberTable = (members: readonly (ts.ClassElement | ts.TypeElement)[]): re
 /** Returns the examples of an entry point by function name. Each example starts with a `// ── name, name` line. */
 export const examplesOf = (entryPoint: EntryPoint): ReadonlyMap<string, string> => {
   const file = join(root, 'examples/api', `${entryPoint.replace('isochron/', '')}.mjs`);
-  const examples = new Map<string, string>();
-  if (!existsSync(file)) return examples;
+  const found = new Map<string, string>();
+  if (!existsSync(file)) return found;
   for (const part of readFileSync(file, 'utf8')
     .split(/^\/\/ ── /m)
     .slice(1)) {
     const end = part.indexOf('\n');
     const text = part.slice(end).trim();
-    for (const name of part.slice(0, end).split(', ')) examples.set(name.trim(), text);
+    for (const name of part.slice(0, end).split(', ')) found.set(name.trim(), text);
   }
-  return examples;
+  return found;
 };
 
 const functionOf = (declaration: Declaration): ts.SignatureDeclaration | undefined => {

@@ -45,7 +45,7 @@ export interface ReportedTransition {
   readonly from: string;
   readonly to: readonly string[];
   readonly event?: string;
-  /** The index among the state's transitions for this event. Older nodes omit it. */
+  /** The index among the state's transitions for this event. Nodes before 0.4 omit it. */
   readonly branch?: number | undefined;
 }
 

@@ -152,7 +152,7 @@ export class ClusterSource implements ActorDataSource {
     try {
       return (await this.#bus.ask(node, 'actor.preview', { id: child, event })) as EventPreview;
     } catch (error) {
-      // Older nodes do not support previews.
+      // Nodes before 0.2 do not support previews.
       if (error instanceof IsochronError && error.code === 'UNKNOWN_VERB') return undefined;
       throw error;
     }

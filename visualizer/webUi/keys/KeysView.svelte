@@ -71,7 +71,7 @@ $effect(() => {
 const rows = $derived.by((): readonly ListedKey[] => {
   if (page === undefined) return [];
   const { keys, actors = keys.map((key) => ({ key, value: undefined, fields: {}, atMs: undefined })) } = page;
-  // Older versions ignore the search and return all keys.
+  // Version 0.3 ignores the search and returns all keys.
   const isFiltered = page.actors !== undefined || query.search === undefined;
   return isFiltered ? actors : actors.filter(({ key }) => key.toLowerCase().includes(text.trim().toLowerCase()));
 });

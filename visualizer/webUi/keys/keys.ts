@@ -6,7 +6,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import type { PageBus } from '../bus.ts';
 
-/** Older versions omit `actors`, and return all keys without filtering. */
+/** Version 0.3 omits `actors`, and returns all keys without filtering. */
 export type KeysReply = VerbReply<'actor.keys'>;
 export type ListedKey = NonNullable<KeysReply['actors']>[number];
 export type KeysQuery = Omit<VerbRequest<'actor.keys'>, 'id' | 'details'>;
@@ -34,7 +34,7 @@ export class KeyedActorClient {
     return askVerb(this.#bus, this.#node, 'actor.definition', { id: this.id });
   }
 
-  /** Returns an empty list for older versions, which do not store dead letters. */
+  /** Returns an empty list for versions before 0.4, which do not store dead letters. */
   async letters(limit?: number): Promise<VerbReply<'actor.letters'>> {
     try {
       return await askVerb(this.#bus, this.#node, 'actor.letters', { id: this.id, limit });
