@@ -3,6 +3,7 @@
  * different nodes. Without tracing, the decorator is not installed and costs nothing.
  */
 import type { Bus, MessageHandler } from './bus.ts';
+import { decorateBus } from './decorate.ts';
 
 /** Describes a message for its span. */
 export interface TracedMessage {
@@ -27,15 +28,14 @@ export interface BusTracing {
 /** Returns `bus` with tracing, or unchanged if `tracing` is undefined. */
 export const tracedBus = (bus: Bus, tracing: BusTracing | undefined): Bus => {
   if (tracing === undefined) return bus;
-  const handled =
+  const withSpan =
     (kind: 'hear' | 'receive', handler: MessageHandler): MessageHandler =>
     (message) => {
       const { from, topic, traceparent } = message;
       tracing.message({ kind, name: topic, peer: from, traceparent }, () => handler(message));
     };
-  return {
-    node: bus.node,
-    cluster: bus.cluster,
+  // Inspection messages get no spans, so that inspecting does not show up in the traces.
+  return decorateBus(bus, {
     say: (topic, payload, options) =>
       tracing.message({ kind: 'say', name: topic, traceparent: options?.traceparent }, (traceparent) =>
         bus.say(topic, payload, { ...options, traceparent }),
@@ -48,23 +48,14 @@ export const tracedBus = (bus: Bus, tracing: BusTracing | undefined): Bus => {
       tracing.message({ kind: 'ask', name: verb, peer: to, traceparent: options?.traceparent }, (traceparent) =>
         bus.ask(to, verb, request, { ...options, traceparent }),
       ),
-    hear: (topic, handler, own) => bus.hear(topic, handled('hear', handler), own),
-    receive: (topic, handler) => bus.receive(topic, handled('receive', handler)),
-    answer: (verb, handler, own) => {
+    hear: (topic, handler, customSubject) => bus.hear(topic, withSpan('hear', handler), customSubject),
+    receive: (topic, handler) => bus.receive(topic, withSpan('receive', handler)),
+    answer: (verb, handler, customSubject) => {
       const answer: typeof handler = (request) => {
         const { from, traceparent } = request;
         return tracing.message({ kind: 'answer', name: verb, peer: from, traceparent }, () => handler(request));
       };
-      return bus.answer(verb, answer, own);
+      return bus.answer(verb, answer, customSubject);
     },
-    status: () => bus.status(),
-    onStatus: (listener) => bus.onStatus(listener),
-    setReady: (ready) => bus.setReady(ready),
-    answerOnly: (verbs) => bus.answerOnly(verbs),
-    // Inspection messages get no spans, so that inspecting does not show up in the traces.
-    live: (actor, envelope) => bus.live(actor, envelope),
-    watch: (node, actor, handler) => bus.watch(node, actor, handler),
-    flush: () => bus.flush(),
-    drain: () => bus.drain(),
-  };
+  });
 };

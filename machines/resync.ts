@@ -7,19 +7,21 @@
  */
 import { assign, setup } from 'xstate';
 import { action } from '../runtime/core/placeholder.ts';
+import { backoffMs } from '../timing/backoff.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type ResyncInput = {
   readonly maxLocalEpochs: number;
   /** Delay between the first two time requests. It doubles after each further request. */
-  readonly backoffMs: number;
+  readonly backoffMinMs: number;
   readonly backoffMaxMs: number;
 };
 export type ResyncContext = ResyncInput & {
   /** Number of time requests since this node stopped trusting its own clock. */
-  readonly questions: number;
+  readonly timeRequests: number;
 };
 export type ResyncEvent =
+  /** The cluster clock is synchronised with a leader. */
   | { readonly type: 'time.known' }
   /** Beacons have stopped, and `epochs` epochs have begun since then. */
   | { readonly type: 'time.lost'; readonly epochs: number };
@@ -36,29 +38,31 @@ const resync = setup({
     reportHoldover: action<HoldoverParams>(),
     reportResync: action<HoldoverParams>(),
     reportRecovery: action(),
-    countRequest: assign(({ context }) => ({ questions: context.questions + 1 })),
-    resetRequests: assign({ questions: 0 }),
+    countRequest: assign(({ context }) => ({ timeRequests: context.timeRequests + 1 })),
+    resetRequests: assign({ timeRequests: 0 }),
   },
   guards: {
     isHoldoverExpired: ({ context, event }) => narrowEvent(event, 'time.lost').epochs > context.maxLocalEpochs,
   },
   delays: {
-    backoff: ({ context: { backoffMs, backoffMaxMs, questions } }) =>
-      Math.min(backoffMaxMs, backoffMs * 2 ** (questions - 1)),
+    backoff: ({ context: { backoffMinMs, backoffMaxMs, timeRequests } }) =>
+      backoffMs(timeRequests - 1, { minMs: backoffMinMs, maxMs: backoffMaxMs }),
   },
 });
 
-const holdoverParamsOf = ({ event }: { event: HoldoverParams }): HoldoverParams => ({ epochs: event.epochs });
+const holdoverParams = ({ event }: { event: HoldoverParams }): HoldoverParams => ({ epochs: event.epochs });
 const forceResync = {
   guard: 'isHoldoverExpired',
   target: 'resyncing',
-  actions: { type: 'reportResync', params: holdoverParamsOf },
+  actions: { type: 'reportResync', params: holdoverParams },
 } as const;
-const reportHoldover = { type: 'reportHoldover', params: holdoverParamsOf } as const;
+const reportHoldover = { type: 'reportHoldover', params: holdoverParams } as const;
 
 export const resyncMachine = resync.createMachine({
   id: 'resync',
-  context: ({ input }) => ({ ...input, questions: 0 }),
+  description:
+    'Limits holdover, the time for which a node works without beacons. After maxLocalEpochs epochs, the node discards its keys and requests the time with exponential backoff.',
+  context: ({ input }) => ({ ...input, timeRequests: 0 }),
   initial: 'listening',
   states: {
     listening: {

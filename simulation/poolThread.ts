@@ -1,5 +1,5 @@
 /** Entry point of a pool worker thread. It runs tasks one at a time and reports its progress. */
-import { parentPort } from 'node:worker_threads';
+import { parentPort, workerData } from 'node:worker_threads';
 import { errorText } from '../protocol/errors.ts';
 import { shrink } from './fuzz.ts';
 import type { News, Order, Outcome, ThreadMessage } from './pool.ts';
@@ -21,6 +21,7 @@ const run = async (scenario: Scenario, onEntry: (entry: TraceEntry) => void): Pr
   let atMs = 0;
   try {
     return await runScenario(scenario, {
+      actors: workerData.actorsUrl && (await import(workerData.actorsUrl)).children,
       onEntry: (entry) => {
         entries += 1;
         atMs = entry.atMs;
@@ -28,13 +29,13 @@ const run = async (scenario: Scenario, onEntry: (entry: TraceEntry) => void): Pr
       },
     });
   } catch (error) {
-    const what = errorText(error);
-    const violations = [{ promise: noErrorsInvariant, what, node: '*', atMs }];
+    const message = errorText(error);
+    const violations = [{ promise: noErrorsInvariant, what: message, node: '*', atMs }];
     return { scenario, violations, traceHash: '', entries, elections: 0, epoch: 0, virtualMs: atMs };
   }
 };
 
-const reportProgress = (news: News): void => send({ type: 'news', ...news });
+const reportProgress = (progress: News): void => send({ type: 'news', ...progress });
 
 const createProgressReporter = (): ((entry: TraceEntry) => void) => {
   let reportedMs = 0;
@@ -47,12 +48,12 @@ const createProgressReporter = (): ((entry: TraceEntry) => void) => {
 
 const runAndShrink = async (scenario: Scenario, mayShrink: boolean): Promise<Outcome> => {
   const result = await run(scenario, createProgressReporter());
-  const promise = result.violations[0]?.promise;
-  if (promise === undefined || !mayShrink) return { result };
+  const invariant = result.violations[0]?.promise;
+  if (invariant === undefined || !mayShrink) return { result };
   const { virtualMs } = result;
   reportProgress({ virtualMs, failed: { result } });
   const failsTheSameWay = async (candidate: Scenario): Promise<boolean> =>
-    (await run(candidate, () => {})).violations.some((one) => one.promise === promise);
+    (await run(candidate, () => {})).violations.some((violation) => violation.promise === invariant);
   const shortest = await shrink(scenario, failsTheSameWay, (smaller) => {
     reportProgress({ virtualMs, failed: { result, shortest: smaller } });
   });
@@ -76,9 +77,9 @@ const runWithTrace = async ({
   return { result };
 };
 
-const execute = async (order: Order): Promise<void> => {
+const execute = async (task: Order): Promise<void> => {
   try {
-    const outcome = order.type === 'run' ? await runAndShrink(order.scenario, order.shrink) : await runWithTrace(order);
+    const outcome = task.type === 'run' ? await runAndShrink(task.scenario, task.shrink) : await runWithTrace(task);
     send({ type: 'done', outcome });
   } catch (error) {
     const code = error instanceof Error && 'code' in error ? String(error.code) : undefined;
@@ -86,4 +87,4 @@ const execute = async (order: Order): Promise<void> => {
   }
 };
 
-parentPort?.on('message', (order: Order) => void execute(order));
+parentPort?.on('message', (task: Order) => void execute(task));

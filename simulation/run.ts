@@ -2,6 +2,7 @@
 import { SimulatedCluster, type SimulationOptions } from './cluster.ts';
 import { Interrupt } from './interrupt.ts';
 import { invariants, livenessInvariants } from './invariants/all.ts';
+import { noApplicationCrash } from './invariants/application.ts';
 import type { Lift } from './network.ts';
 import { endOf, type Fault, parseScenario, type Scenario } from './scenario.ts';
 import { settleMs, type Violation, Watch, type WatchOptions } from './watch.ts';
@@ -18,7 +19,7 @@ export interface RunResult {
   readonly virtualMs: number;
 }
 
-export interface RunOptions extends WatchOptions, Pick<SimulationOptions, 'replace' | 'log'> {}
+export interface RunOptions extends WatchOptions, Pick<SimulationOptions, 'actors' | 'replace' | 'log'> {}
 
 /**
  * Runs a scenario for its duration, or longer if the cluster needs more time to recover from the last fault.
@@ -32,12 +33,16 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
     clockSkewMs: scenario.clocks.skewMs,
     driftPpm: scenario.clocks.driftPpm,
     threshold: scenario.threshold ?? 1,
+    actors: options.actors,
     ledger: scenario.liveness === true,
     ...(options.replace === undefined ? {} : { replace: options.replace }),
     ...(options.log === undefined ? {} : { log: options.log }),
   });
   const { watched = scenario.liveness ? [...invariants, ...livenessInvariants] : invariants } = options;
-  const watch = new Watch(cluster, { ...options, watched });
+  const watch = new Watch(cluster, {
+    ...options,
+    watched: options.actors ? [...watched, noApplicationCrash] : watched,
+  });
   watch.startAll();
   const lastEndMs = scenario.faults.reduce((last, fault) => Math.max(last, endOf(fault)), 0);
   const faults = new Faults(cluster, watch, scenario);
@@ -56,14 +61,14 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
 };
 
 const buildRunResult = (cluster: SimulatedCluster, watch: Watch, scenario: Scenario, virtualMs: number): RunResult => {
-  const running = cluster.nodes.filter((node) => cluster.isRunning(node));
+  const runningNodes = cluster.nodes.filter((node) => cluster.isRunning(node));
   return {
     scenario,
     violations: watch.violations,
     traceHash: watch.trace.hash(),
     entries: watch.trace.length,
     elections: watch.terms.size,
-    epoch: Math.max(0, ...running.map((node) => cluster.epochNow(node))),
+    epoch: Math.max(0, ...runningNodes.map((node) => cluster.epochNow(node))),
     virtualMs,
   };
 };
@@ -90,7 +95,7 @@ export class Faults {
     this.#cluster = cluster;
     this.#watch = watch;
     this.#steps = faults
-      .flatMap((fault, i) => this.#stepsOf(fault, i * 2))
+      .flatMap((fault, i) => this.#startAndEndSteps(fault, i * 2))
       .sort((a, b) => a.atMs - b.atMs || a.order - b.order);
   }
 
@@ -106,7 +111,7 @@ export class Faults {
     await clock.advance(Math.max(0, startMs + untilMs - clock.elapsed()));
   }
 
-  #stepsOf(fault: Fault, order: number): readonly FaultStep[] {
+  #startAndEndSteps(fault: Fault, order: number): readonly FaultStep[] {
     let end = noop;
     const begin = (): void => {
       end = this.#start(fault);
@@ -119,14 +124,14 @@ export class Faults {
   #start(fault: Fault): Lift {
     const { trace } = this.#watch;
     trace.fault(fault, 'begins');
-    const lift = this.#begin(fault);
+    const endFault = this.#inject(fault);
     return () => {
       trace.fault(fault, 'ends');
-      lift();
+      endFault();
     };
   }
 
-  #begin(fault: Fault): Lift {
+  #inject(fault: Fault): Lift {
     const { network } = this.#cluster;
     switch (fault.type) {
       case 'partition':
@@ -145,11 +150,11 @@ export class Faults {
         return new Interrupt(fault, this.#cluster, this.#watch.trace, (injectedFault) => this.#start(injectedFault))
           .end;
       default:
-        return this.#beginOnNode(fault);
+        return this.#injectOnNode(fault);
     }
   }
 
-  #beginOnNode(fault: Extract<Fault, { readonly node: string }>): Lift {
+  #injectOnNode(fault: Extract<Fault, { readonly node: string }>): Lift {
     const cluster = this.#cluster;
     const { node } = fault;
     switch (fault.type) {

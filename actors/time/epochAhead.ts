@@ -10,8 +10,8 @@
  * and to half of the remaining lifetime of the membership and of its administrator's authorisation. Trade-off: a
  * validator that is further ahead stays without keys.
  */
-import { epochAt, epochStart } from '../../machines/epoch.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
+import { epochAt, epochStart } from '../../protocol/time/epochs.ts';
 import { clockFact, clusterNow, epochAnchorOf } from '../facts.ts';
 import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -43,9 +43,9 @@ export interface EpochsAhead {
 export const measureEpochsAhead = (world: NodeActorWorld, term: number): EpochsAhead | undefined => {
   const clock = world.facts.get(clockFact);
   if (clock?.synchronized !== true || clock.term !== term) return undefined;
-  const anchor = epochAnchorOf(world);
+  const schedule = epochAnchorOf(world);
   const nowMs = clusterNow(world);
-  const epochs = clock.epoch - epochAt(nowMs, anchor);
+  const epochs = clock.epoch - epochAt(nowMs, schedule);
   if (epochs <= keyRetentionEpochs(world.config.parameters)) return undefined;
-  return { epochs, mayStep: epochStart(clock.epoch, anchor) - nowMs <= stepLimitMs(world, nowMs) };
+  return { epochs, mayStep: epochStart(clock.epoch, schedule) - nowMs <= stepLimitMs(world, nowMs) };
 };

@@ -2,6 +2,7 @@
  * Durable jobs. Each is a keyed actor whose key is the job's id, so it is stored, can be found from any process, and
  * resumes in another process if its own dies.
  */
+
 import { isDeepStrictEqual } from 'node:util';
 import { randomId } from '../../protocol/bytes.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -79,6 +80,11 @@ const idleMs = 1_000;
 const progressBytesMax = 50_000;
 const valueBytesMax = recordBytesMax - 2 * progressBytesMax;
 
+interface JobStorageOptions {
+  readonly keepMs: number;
+  readonly shards: number | undefined;
+}
+
 interface OwningPool {
   /** Runs a job in one of this process's workers. */
   readonly run: (input: unknown, options: TaskOptions) => Promise<unknown>;
@@ -88,7 +94,11 @@ interface OwningPool {
 }
 
 /** Returns the supervised child that runs the actors of a pool's durable jobs. */
-export const defineDurableJobs = (name: string, keepMs: number, { run, ...pool }: OwningPool): ChildDefinition =>
+export const defineDurableJobs = (
+  name: string,
+  { keepMs, shards }: JobStorageOptions,
+  { run, ...pool }: OwningPool,
+): ChildDefinition =>
   keyed(
     anyDefinition(
       defineActor({
@@ -111,10 +121,10 @@ export const defineDurableJobs = (name: string, keepMs: number, { run, ...pool }
             await pool.actors()?.letters.add(tokenOf(name, key), key, [letter]);
           };
           const work = async (input: unknown, signal: AbortSignal): Promise<unknown> => {
-            let nextMs = 0;
+            let nextProgressMs = 0;
             const onProgress = (progress: unknown): void => {
-              if (clock.elapsed() < nextMs) return;
-              nextMs = clock.elapsed() + progressIntervalMs;
+              if (clock.elapsed() < nextProgressMs) return;
+              nextProgressMs = clock.elapsed() + progressIntervalMs;
               encodeWithin(progress, 'progress', progressBytesMax);
               void self.send({ type: 'progress', progress });
             };
@@ -132,10 +142,10 @@ export const defineDurableJobs = (name: string, keepMs: number, { run, ...pool }
       }),
     ),
     // A job resumes elsewhere, and may only be waiting in the queue, so a handover does not wait for it.
-    { idleMs, keepMs, shutdown: 'kill' },
+    { idleMs, keepMs, shutdown: 'kill', ...(shards !== undefined && { shards }) },
   );
 
-/** This stands for no timeout. */
+/** Timers need a finite delay, so about 30 years stand for no timeout. */
 const noTimeoutMs = 1e12;
 
 /** The codes of errors that a retry cannot fix. */
@@ -158,19 +168,19 @@ export const runDurable = async (job: DurableJob, input: unknown, options: RunOp
   const { ref, clock } = job;
   const { signal, withinMs, onProgress } = options;
   encodeWithin(input, 'input', valueBytesMax);
-  let last: unknown;
+  let lastProgress: unknown;
   const unsubscribe =
     onProgress &&
     ref.subscribe(({ context: { progress } }) => {
-      if (!isDeepStrictEqual(progress, last)) onProgress(progress);
-      last = progress;
+      if (!isDeepStrictEqual(progress, lastProgress)) onProgress(progress);
+      lastProgress = progress;
     });
   // The result must not overtake the last progress report, so both have to arrive through the storage.
-  const waited = onProgress === undefined ? job : { ...job, localEnd: () => undefined };
+  const awaitedJob = onProgress === undefined ? job : { ...job, localEnd: () => undefined };
   try {
     if (signal === undefined && withinMs === undefined)
-      return unwrapJobResult(await submitUntilFinished(waited, input, undefined));
-    const wait = (ended: AbortSignal) => submitUntilFinished(waited, input, ended);
+      return unwrapJobResult(await submitUntilFinished(awaitedJob, input, undefined));
+    const wait = (deadlineSignal: AbortSignal) => submitUntilFinished(awaitedJob, input, deadlineSignal);
     return unwrapJobResult(
       await deadline(clock, withinMs ?? noTimeoutMs, wait, { what: `'${ref.id}'`, ...(signal && { signal }) }),
     );

@@ -100,7 +100,9 @@ const showProcesses = async (
   const programs = connection.nodes.map(({ name }) => name);
   const [view, storage] = await Promise.all([
     gatherer.gather({ trees: true }),
-    inspectServerStorage(resolveServerLogin(context, connection.login.server), args.monitor, context.clock),
+    connection.login.server === ''
+      ? undefined
+      : inspectServerStorage(resolveServerLogin(context, connection.login.server), args.monitor, context.clock),
   ]);
   const unreadableProblems = allRows(view).flatMap(({ id, state }) =>
     unreadableStatusPattern.test(state) ? `${id}: ${state}` : [],
@@ -110,7 +112,7 @@ const showProcesses = async (
     view.nodes.flatMap(({ tree }) => tree ?? []),
   );
   unreadableProblems.push(...actors.flatMap(unreadableText));
-  const problems = [...unreadableProblems, ...confirmedStorageProblems(storage)];
+  const problems = [...unreadableProblems, ...(storage ? confirmedStorageProblems(storage) : [])];
   context.output.result({ programs, problems, actors, storage }, (paint) => {
     const summary = `no cluster, but these processes are running actors: ${programs.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
     const lines = unreadableProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));

@@ -3,19 +3,22 @@
  * newest history steps are committed in one write, which is what makes event handling exactly-once.
  */
 import type { AnyEventObject } from 'xstate';
-import type { Ownership } from '../../../storage/actorStorage.ts';
-import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
+import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
+import { decodeEntry, encodeValidEntry } from '../../../storage/entries.ts';
+import { shortLived } from '../../../storage/slabs.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
-import type { HandledBatch, KeyedRecord } from '../record.ts';
+import type { HandledBatch, KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
 import { DeduplicationTable } from './deduplication.ts';
 import { EmittedLog, emittedSuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
-import { decodeOutcomes, expiredReply, isRequest, RequestTable } from './outcomes.ts';
+import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
 import { CrashMarks, marksSuffix } from './quarantine.ts';
+import { RequestTable } from './requests/requestTable.ts';
+import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 
 export interface RecordOptions {
   /** `<process>/<name>`, followed by `/<token>` for a keyed actor. */
@@ -24,25 +27,26 @@ export interface RecordOptions {
   readonly ownership: Ownership;
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange'>;
+  /** It is undefined for a singleton, whose requests are only its resent dead letters. */
+  readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
-  /** How many outbox senders are still remembered after they have settled. */
+  /** How many outbox senders stay in the deduplication table after they have confirmed that they will not retry. */
   readonly settledOriginsMax?: number | undefined;
-  /** Whether the record is stored even if no event has been handled, and advances with every batch. */
+  /** Whether the record is stored even if no event has been handled, and is committed after every batch. */
   readonly isPermanent?: boolean;
   /** It is undefined if no history is kept. */
   readonly openHistory?: ((stored: StoreValue | undefined) => ActorHistory) | undefined;
 }
 
 /** A record to commit, or undefined to delete it. `erases` asks for older versions to be erased from disk. */
-export interface PendingRecord {
-  readonly record: KeyedRecord | undefined;
+export interface PendingRecord<Form = KeyedRecord> {
+  readonly record: Form | undefined;
   readonly erases: boolean;
+  readonly pages?: PageChanges | undefined;
 }
 
 export const outboxSuffix = '.outbox';
 export const originsSuffix = '.heard';
-const requestsSuffix = '.answers';
-const repliesSuffix = '.replies';
 /** A request without an id needs its stored reply only if it is retried across a failover, so few bytes are spent on it. */
 const batchRepliesBytesMax = 4_000;
 
@@ -55,9 +59,10 @@ export class ActorRecord {
   readonly store: ActorStore;
   readonly marks: CrashMarks;
   readonly outbox: Outbox;
+  readonly requests: StoredRequests;
   readonly history: ActorHistory | undefined;
   /** The last batch of each sender, with the most recent sender last. */
-  readonly senders: Map<string, HandledBatch>;
+  senders: Map<string, HandledBatch>;
   /** Whether the actor exists. Merely reading an actor leaves no record behind. */
   exists: boolean;
   /** Why this process cannot use the stored state. Such a record is never written. */
@@ -70,7 +75,6 @@ export class ActorRecord {
   #emitted: EmittedLog | undefined;
   #finalState: KeyedRecord['done'];
   #deduplicationTable: DeduplicationTable | undefined;
-  #requests: RequestTable | undefined;
   #isChanged = false;
   #isStored: boolean;
   #erasesOldVersions = false;
@@ -86,23 +90,22 @@ export class ActorRecord {
     this.senders = predecessor?.senders ?? new Map(Object.entries(stored?.senders ?? {}));
     if (predecessor !== undefined) this.#results = predecessor.#results;
     const entries = new Map(Object.entries(stored?.entries ?? {}));
-    const take = (suffix: string): StoreValue | undefined => {
+    const takeEntry = (suffix: string): StoreValue | undefined => {
       if (entries.size === 0) return undefined;
       const key = recordKeyOf(id) + suffix;
       const entry = entries.get(key);
       entries.delete(key);
       return entry && decodeEntry(key, entry, () => {});
     };
-    this.outbox = predecessor?.outbox ?? new Outbox({ onChange, ...options.outbox }, take(outboxSuffix));
-    const [origins, requests, replies, emitted] = [originsSuffix, requestsSuffix, repliesSuffix, emittedSuffix].map(
-      take,
-    );
+    this.outbox = predecessor?.outbox ?? new Outbox({ onChange, ...options.outbox }, takeEntry(outboxSuffix));
+    const origins = takeEntry(originsSuffix);
+    const emitted = takeEntry(emittedSuffix);
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
     else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
-    if (requests !== undefined) this.#requests = new RequestTable(requests, replies);
+    this.requests = predecessor?.requests ?? new StoredRequests(options.pages, takeEntry);
     if (predecessor !== undefined) this.#emitted = predecessor.#emitted;
     else if (emitted !== undefined) this.#emitted = new EmittedLog(options.ownership.clock, emitted);
-    this.history = options.openHistory?.(take(historySuffix));
+    this.history = options.openHistory?.(takeEntry(historySuffix));
     this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax);
     this.marks = new CrashMarks(this.store, this.stateKey, options.ownership);
     this.exists =
@@ -138,24 +141,24 @@ export class ActorRecord {
 
   /** Returns the outcomes of a batch that has already been handled. */
   outcomesOf(sender: string, number: number): readonly EventOutcome[] | undefined {
-    const last = this.senders.get(sender);
-    if (last !== undefined && last.number >= number) return decodeOutcomes(last);
-    const outcome = isRequest(sender) ? this.#requests?.outcomeOf(sender) : undefined;
+    const lastBatch = this.senders.get(sender);
+    if (lastBatch !== undefined && lastBatch.number >= number) return decodeOutcomes(lastBatch);
+    const outcome = isRequest(sender) ? this.requests.table?.outcomeOf(sender) : undefined;
     return outcome === undefined ? undefined : [outcome];
   }
 
   /** Returns the results of the last batch of a sender, as far as they are still known. */
   resultsOf(sender: string): readonly EventResult[] {
-    const last = this.senders.get(sender);
-    const known = this.#results?.get(sender);
-    if (known !== undefined) return known;
-    if (isRequest(sender)) return [{ reply: this.#requests?.detailsOf(sender).reply }];
-    return last?.answer.map((_, index) => ({ reply: last.replies?.[index] })) ?? [];
+    const lastBatch = this.senders.get(sender);
+    const cachedResults = this.#results?.get(sender);
+    if (cachedResults !== undefined) return cachedResults;
+    if (isRequest(sender)) return [{ reply: this.requests.table?.detailsOf(sender).reply }];
+    return lastBatch?.answer.map((_, index) => ({ reply: lastBatch.replies?.[index] })) ?? [];
   }
 
   /** Whether a request with this id was made for another event. */
   isReused(sender: string, fingerprint: number): boolean {
-    return (this.#requests?.detailsOf(sender).fingerprint ?? fingerprint) !== fingerprint;
+    return (this.requests.table?.detailsOf(sender).fingerprint ?? fingerprint) !== fingerprint;
   }
 
   /** @throws if the event cannot be stored */
@@ -165,106 +168,128 @@ export class ActorRecord {
   }
 
   /** Accepts what a successful dispatch has sent and emitted. */
-  dispatched(): void {
-    this.outbox.handled();
-    if (this.#emitted?.handled() === true) this.#markChanged();
+  acceptDispatch(): void {
+    this.outbox.acceptDispatch();
+    if (this.#emitted?.acceptDispatch() === true) this.#markChanged();
   }
 
   /** Discards what a failed dispatch has sent and emitted. */
-  discarded(): void {
-    this.outbox.failed();
-    this.#emitted?.failed();
+  discardDispatch(): void {
+    this.outbox.discardDispatch();
+    this.#emitted?.discardDispatch();
   }
 
-  noteBatch(sender: string, handled: HandledBatch, own?: readonly EventResult[], fingerprint?: number): void {
-    const batch = own === undefined || isRequest(sender) ? handled : withReplies(handled, own);
+  recordBatch(
+    sender: string,
+    handledBatch: HandledBatch,
+    results?: readonly EventResult[],
+    fingerprint?: number,
+  ): void {
+    const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
+    if (isRequest(sender)) this.#forgetLastRequest();
     // Deleting moves the sender to the end. Most actors have only one, and deleting that would reallocate the map.
     if (this.senders.size > 1) this.senders.delete(sender);
-    if (own === undefined) this.#results?.delete(sender);
+    if (results === undefined) this.#results?.delete(sender);
     else {
       this.#results ??= new Map();
-      this.#results.set(sender, own);
+      this.#results.set(sender, results);
     }
     this.senders.set(sender, batch);
     if (this.#options.isPermanent || batch.answer.includes(true)) this.#isChanged = this.exists = true;
     if (!isRequest(sender)) return;
-    this.#requests ??= new RequestTable();
-    this.#requests.note(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: own?.[0]?.reply });
-    // The table deduplicates requests. Only the newest stays among the senders, for its time and its results.
-    for (const old of this.senders.keys()) if (old !== sender && isRequest(old)) this.#forgetSender(old);
+    this.requests.table ??= new RequestTable();
+    this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
     // A retry gets the same outcome, even if that was a refusal.
     if (this.exists) this.#isChanged = true;
   }
 
   /** Returns the record of a new actor with the same key. Events that the deleted one has sent are still delivered. */
-  deleted(erases: boolean): ActorRecord {
+  createSuccessor(erases: boolean): ActorRecord {
     this.history?.forget();
-    const next = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
+    this.requests.clear();
+    const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
     // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
-    next.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
-    next.#isChanged = true;
-    next.#erasesOldVersions = (erases && (this.#isStored || !this.outbox.isEmpty)) || this.#erasesOldVersions;
-    return next;
+    successor.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
+    successor.#isChanged = true;
+    successor.#erasesOldVersions = (erases && (this.#isStored || !this.outbox.isEmpty)) || this.#erasesOldVersions;
+    return successor;
   }
 
   /**
    * Begins a commit: later changes belong to the next one. It returns undefined if there is nothing to write.
    * @param hasDueTime whether the machine has a timer or a task that must outlive this activation
    */
-  beginCommit(hasDueTime: boolean): PendingRecord | undefined {
+  beginCommit(hasDueTime: boolean): PendingRecord<RecordSnapshot> | undefined {
     const { outbox, history, senders } = this;
     this.#isChanged = false;
     outbox.beginCommit();
     if (history !== undefined) history.isChanged = false;
     // A machine that has sent something would send it again if it started from scratch.
     this.exists ||= this.#finalState !== undefined || hasDueTime || (!outbox.isEmpty && this.store.has(this.stateKey));
-    const [wasStored, erases] = [this.#isStored, this.#erasesOldVersions];
+    const wasStored = this.#isStored;
+    const erases = this.#erasesOldVersions;
     this.#isStored = this.exists || !outbox.isEmpty;
     // The outbox of a deleted actor has to be erased too, once it has drained.
     this.#erasesOldVersions &&= this.#isStored && !this.exists;
+    if (this.exists) this.requests.repage();
+    const pages = this.requests.takePageChanges();
     // A poison message may be an actor's first event, and its crashes must still add up.
     if (!this.#isStored && this.marks.hasSuspects)
-      return { record: this.withMarks({ key: this.key, entries: {}, senders: {} }), erases };
-    if (!this.#isStored) return wasStored ? { record: undefined, erases } : undefined;
-    const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
-    for (const [sender, { atMs }] of senders)
-      if (senders.size > sendersMin && atMs < oldestMs) this.#forgetSender(sender);
-    return { record: this.snapshot(), erases };
+      return { record: this.withMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
+    if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
+    if (senders.size > sendersMin) this.#forgetOldSenders();
+    return { record: this.snapshot(), erases, pages };
   }
 
   /** Completes a commit, and releases the outbox events that it made durable. */
   committed(): void {
-    this.outbox.committed();
-    void this.history?.stored();
+    this.outbox.onCommitted();
+    void this.history?.onCommitted();
   }
 
-  snapshot(): KeyedRecord {
+  /** The result shares `senders` with this record, so it must be encoded or copied before the next batch. */
+  snapshot(): RecordSnapshot {
     const { id } = this.#options;
-    const entries = this.store.image();
-    const add = (suffix: string, value: StoreValue | undefined): void => {
+    const entries = this.store.encodeEntries();
+    const addEntry = (suffix: string, value: StoreValue | undefined): void => {
       if (value === undefined) return;
       const key = recordKeyOf(id) + suffix;
       // The size limit applies to the whole record, and is checked when that is written.
-      entries[key] = encodeEntry(id, key, value, Number.POSITIVE_INFINITY);
+      entries.set(key, encodeValidEntry(id, key, value, Number.POSITIVE_INFINITY, shortLived));
     };
-    add(outboxSuffix, this.outbox.image());
-    add(originsSuffix, this.#deduplicationTable?.image());
-    add(historySuffix, this.history?.image());
-    add(requestsSuffix, this.#requests?.image());
-    add(repliesSuffix, this.#requests?.detailsImage());
-    add(emittedSuffix, this.#emitted?.image());
-    const { key, version } = this;
-    // Without a prototype, V8 uses a hash table instead of creating a hidden class for every request.
-    const senders: Record<string, HandledBatch> = Object.create(null);
-    for (const [sender, batch] of this.senders) senders[sender] = batch;
+    addEntry(outboxSuffix, this.outbox.serialize());
+    addEntry(originsSuffix, this.#deduplicationTable?.serialize());
+    addEntry(historySuffix, this.history?.serialize());
+    this.requests.serialize(addEntry);
+    addEntry(emittedSuffix, this.#emitted?.serialize());
+    const { key, senders, version } = this;
     return { key, entries, senders, done: this.#finalState, version };
   }
 
   /** Returns an earlier snapshot with the current marks, to be committed in the middle of a batch. */
-  withMarks(snapshot: KeyedRecord): KeyedRecord {
+  withMarks(snapshot: RecordSnapshot): RecordSnapshot {
     this.#isStored = true;
-    const marks = Object.entries(this.store.image()).filter(([key]) => key.endsWith(marksSuffix));
-    return { ...snapshot, entries: { ...snapshot.entries, ...Object.fromEntries(marks) } };
+    const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(marksSuffix));
+    return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
+  }
+
+  /** The table deduplicates requests. Only the newest stays among the senders, for its time and its results. */
+  #forgetLastRequest(): void {
+    for (const sender of this.senders.keys()) {
+      if (!isRequest(sender)) continue;
+      if (this.senders.size > 1) this.#forgetSender(sender);
+      else {
+        // Deleting from a long-lived map reallocates it in V8's old generation, which costs more than a new map.
+        this.senders = new Map();
+        this.#results = undefined;
+      }
+    }
+  }
+
+  #forgetOldSenders(): void {
+    const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
+    for (const [sender, { atMs }] of this.senders)
+      if (this.senders.size > sendersMin && atMs < oldestMs) this.#forgetSender(sender);
   }
 
   #forgetSender(sender: string): void {
@@ -277,10 +302,10 @@ export class ActorRecord {
   }
 }
 
-const withReplies = (batch: HandledBatch, own: readonly EventResult[]): HandledBatch => {
+const withReplies = (batch: HandledBatch, results: readonly EventResult[]): HandledBatch => {
   const replies: Record<string, Uint8Array> = {};
   let bytes = 0;
-  for (const [index, { reply }] of own.entries()) {
+  for (const [index, { reply }] of results.entries()) {
     if (reply === undefined) continue;
     bytes += reply.length;
     replies[index] = bytes > batchRepliesBytesMax ? expiredReply : reply;

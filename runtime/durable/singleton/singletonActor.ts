@@ -9,6 +9,7 @@ import type { Ownership } from '../../../storage/actorStorage.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import type { Store } from '../../../storage/store.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
@@ -20,8 +21,8 @@ import { type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import type { ProgramContext, Unit, UnitHooks } from '../../supervisor/tree.ts';
 import type { DeadReason } from '../../system/deadLetters.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
-import { Activation, type ActivationOptions, type DispatchResult, type Runner } from '../activation/activation.ts';
-import { ActorRecord, type RecordOptions } from '../activation/actorRecord.ts';
+import { Activation, type DispatchResult, type Runner } from '../activation/activation.ts';
+import { ActorRecord, type PendingRecord, type RecordOptions } from '../activation/actorRecord.ts';
 import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
@@ -30,7 +31,7 @@ import { probationOf } from '../activation/quarantine.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
-import { type KeyedRecord, RecordTooLargeError } from '../record.ts';
+import { type KeyedRecord, RecordTooLargeError, toKeyedRecord } from '../record.ts';
 
 export interface SingletonSettings {
   readonly definition: AnyDefinition;
@@ -49,7 +50,7 @@ export interface SingletonActorOptions
   readonly ownership: Ownership;
   readonly deadLetters: DeadLetterStore;
   readonly stored: KeyedRecord;
-  readonly write: ActivationOptions<Runner>['write'];
+  readonly write: (pending: PendingRecord) => Awaitable<void>;
   /** Returns the parts of the World that differ for the machine, given the store of its record. */
   readonly worldFor: (store: Store) => Partial<RuntimeWorld>;
   /** It watches the dispatches of an inline machine. */
@@ -124,7 +125,7 @@ export class SingletonActor implements Runner, UnitHooks {
       id,
       token,
       ownership,
-      write,
+      write: ({ record, erases }) => write({ record: record && toKeyedRecord(record), erases }),
       onFailure,
       load: () => this,
     });
@@ -140,8 +141,9 @@ export class SingletonActor implements Runner, UnitHooks {
   start(): void {
     const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
     const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
-    const { holders: inner } = site.world;
-    const holders = hangWatch?.around(inner, singletonNameOf(site.id), () => this.#currentDispatch) ?? inner;
+    const { holders: outerHooks } = site.world;
+    const holders =
+      hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
     const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
     const reach = this.record.outbox.reach(() => this.#runningEffect);
     const create = (): void => {
@@ -205,10 +207,11 @@ export class SingletonActor implements Runner, UnitHooks {
     const { clock, log } = site.world;
     this.#tasksFinished ??= deferred();
     const { promise, resolve } = this.#tasksFinished;
-    const timer = Number.isFinite(tasksMs) ? clock.after(tasksMs, resolve) : undefined;
+    const timeout = new Timeout(clock);
+    if (Number.isFinite(tasksMs)) timeout.start(tasksMs, resolve);
     const stopWatching = whenStalled(clock, stalledStopMs, resolve);
     await Promise.race([promise, this.ended]);
-    if (timer !== undefined) clock.cancel(timer);
+    timeout.cancel();
     stopWatching();
     if (this.#isRunningTask) log.warn('task_interrupted', { unit: site.id, reason: interruptedReason });
     if (this.#exitReason === undefined) this.unit?.stop();
@@ -232,25 +235,25 @@ export class SingletonActor implements Runner, UnitHooks {
       throw this.#eventNotStartedError;
     const current: CurrentDispatch = { id, event };
     this.#currentDispatch = current;
-    const outcomeOf = (isTaken: boolean): DispatchResult => {
+    const finishDispatch = (isAccepted: boolean): DispatchResult => {
       const exit = this.#exitReason;
       this.#currentDispatch = undefined;
       if (current.isReturned) throw this.#eventNotStartedError;
       const hasCrashed = exit !== undefined && isAbnormal(exit) && !current.isApplied;
-      this.lastOutcome = hasCrashed ? 'crashed' : (current.refusal ?? isTaken);
+      this.lastOutcome = hasCrashed ? 'crashed' : (current.refusal ?? isAccepted);
       return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
     };
     try {
-      const isTaken = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
-      if (unit.inFlight === undefined || current.refusal !== undefined) return outcomeOf(isTaken);
+      const isAccepted = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
+      if (unit.inFlight === undefined || current.refusal !== undefined) return finishDispatch(isAccepted);
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
       current.refusal = 'unsendable';
-      return outcomeOf(false);
+      return finishDispatch(false);
     }
     return new Promise<void>((resolve) => {
       current.finish = resolve;
-    }).then(() => outcomeOf(current.isUnhandled !== true));
+    }).then(() => finishDispatch(current.isUnhandled !== true));
   }
 
   get #eventNotStartedError(): Error {
@@ -289,13 +292,13 @@ export class SingletonActor implements Runner, UnitHooks {
   }
 
   dispatched(): void {
-    this.record.dispatched();
+    this.record.acceptDispatch();
     this.#activation.flush();
     if (this.#tasksFinished !== undefined && !this.#isRunningTask) this.#tasksFinished.resolve();
   }
 
   applied(): void {
-    this.record.dispatched();
+    this.record.acceptDispatch();
     if (this.#currentDispatch !== undefined) this.#currentDispatch.isApplied = true;
   }
 
@@ -304,11 +307,11 @@ export class SingletonActor implements Runner, UnitHooks {
   }
 
   discarded(): void {
-    this.record.discarded();
+    this.record.discardDispatch();
   }
 
   handled(): void {
-    this.record.dispatched();
+    this.record.acceptDispatch();
     this.#currentDispatch?.finish?.();
   }
 
@@ -316,7 +319,7 @@ export class SingletonActor implements Runner, UnitHooks {
   storeEmitted(event: AnyEventObject): void {
     this.#activation.emit(this.record, event);
     // Another thread or process reports the end of a dispatch only for events from outside.
-    if (this.unit?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.dispatched();
+    if (this.unit?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
   }
 
   ending(): void {
@@ -344,8 +347,8 @@ export class SingletonActor implements Runner, UnitHooks {
   exited(reason: ExitReason): void {
     if (this.#exitReason !== undefined) return;
     this.#exitReason = reason;
-    if (isAbnormal(reason)) this.record.discarded();
-    else this.record.dispatched();
+    if (isAbnormal(reason)) this.record.discardDispatch();
+    else this.record.acceptDispatch();
     this.ending();
     this.#starting?.resolve();
     this.#currentDispatch?.finish?.();

@@ -4,7 +4,7 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { decodeEntry } from '../../../storage/commitLog/logEntry.ts';
 import { tailLimits } from '../../../storage/commitLog/logWriter.ts';
 import { shardNames } from '../../../storage/commitLog/names.ts';
-import { shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
+import { hashSlotCount, shardConfig, shardOf } from '../../../storage/distributed/layout.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { noFaults } from '../../support/broker/brokerServer.ts';
@@ -20,6 +20,7 @@ const checkpointMs = 6_000;
 const it = (title: string, body: (network: ReturnType<typeof memoryNetwork>) => Promise<void>): void =>
   test(title, { tags: 'slow' }, () => {
     const network = memoryNetwork();
+    network.server.shardCount = hashSlotCount;
     return network.settled(body(network), 600_000);
   });
 
@@ -83,7 +84,7 @@ it('commits wait while checkpoints fail, so the log stays bounded', async (netwo
   server.leaderless.add(names.records.name);
   const results = await Promise.allSettled(neighbours.slice(0, 100).map((token) => commit(token, text)));
   expect(results.at(-1)?.status).toBe('rejected');
-  expect(logBytes()).toBeLessThan(1.3 * tailLimits.bytes);
+  expect(logBytes()).toBeLessThan(1.3 * tailLimits.bytesPerSlot);
   server.leaderless.clear();
   await delay(clock, checkpointMs);
   await Promise.all(neighbours.slice(0, 100).map((token) => commit(token, text)));
@@ -149,7 +150,7 @@ it("a former owner's late checkpoint neither replaces nor revives a record", asy
   await delay(clock, checkpointMs);
   for (const deliver of held) deliver();
   expect(await Promise.all(tokens.map(next.read))).toEqual(['current', undefined, 'current', undefined]);
-  const stored = server.log(names.records.name).replicated(0, 1, `${names.recordPrefix}>`);
+  const stored = server.log(names.records.name).replicated(0, 1, names.recordFilters[0]);
   expect(stored.filter(({ data }) => data.length > 0)).toHaveLength(2);
 });
 
@@ -221,6 +222,7 @@ it("history segments expire after their own definition's retention", async (netw
   expect([(await short.read('a')).map(textOf), (await long.read('a')).length]).toEqual([['3'], 3]);
 });
 
+const hasTimer = (text: string | undefined): boolean => text?.length === 10;
 const seeds = Array.from({ length: Number(process.env.COMMIT_LOG_SEEDS ?? 4) }, (_, index) => index + 1);
 
 test.each(seeds)('all readers see every acknowledged change, despite faults and takeovers (seed %i)', (seed) => {
@@ -238,8 +240,9 @@ test.each(seeds)('all readers see every acknowledged change, despite faults and 
       const change = async (token: string, step: number): Promise<void> => {
         const text = random.fraction() < 0.3 ? undefined : `${round}.${step}`.padEnd(pick([10, 4_000]));
         const data = text === undefined ? undefined : utf8(text);
+        const dueMs = hasTimer(text) ? 9_000_000 : undefined;
         possible.get(token)?.push(text);
-        const [outcome] = await Promise.allSettled(partition.commit([{ token, data, dueMs: undefined }]));
+        const [outcome] = await Promise.allSettled(partition.commit([{ token, data, dueMs }]));
         if (outcome?.status === 'fulfilled') possible.set(token, [text]);
       };
       const rate = pick([0, 0.01, 0.05]);
@@ -258,6 +261,8 @@ test.each(seeds)('all readers see every acknowledged change, despite faults and 
         possible.set(token, [text]);
       }
       const expected = Object.fromEntries([...possible].flatMap(([token, [text]]) => (text ? [[token, text]] : [])));
+      const dueTimes = await (await owner.partitionOf('a')).dueTimes();
+      expect(tokens.filter((key) => hasTimer(expected[key]) && !dueTimes.has(key))).toEqual([]);
       const token = pick(tokens);
       expect(textOf(await reader.placement.records.get(token))).toBe(expected[token]);
       if (random.fraction() < 0.3) continue;
