@@ -63,9 +63,9 @@ export const median = (samples: readonly number[]): number => {
 };
 
 /** Returns a quantile by the nearest-rank method. For example, the 0.99 quantile of 200 samples is the 198th. */
-export const quantile = (samples: readonly number[], share: number): number => {
+export const quantile = (samples: readonly number[], fraction: number): number => {
   const sorted = [...samples].sort((a, b) => a - b);
-  return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)] ?? Number.NaN;
+  return sorted[Math.max(0, Math.ceil(fraction * sorted.length) - 1)] ?? Number.NaN;
 };
 
 export const figure = (unit: string, samples: readonly number[]): Figure => ({
@@ -88,13 +88,13 @@ export const bar = (name: string, value: number, unit: string, op: Bar['op'], li
   ok: op === '>=' ? value >= limit : value <= limit,
 });
 
-export const machine = (more: Readonly<Record<string, string>> = {}): BenchReport['machine'] => ({
+export const machine = (details: Readonly<Record<string, string>> = {}): BenchReport['machine'] => ({
   cpu: cpus()[0]?.model.trim() ?? 'unknown',
   cores: cpus().length,
   memoryGiB: Math.round(totalmem() / 2 ** 30),
   os: `${process.platform} ${release()} ${process.arch}`,
   node: process.version,
-  ...more,
+  ...details,
 });
 
 const rounded = (value: number): string =>
@@ -111,28 +111,28 @@ const table = (rows: readonly (readonly string[])[]): string => {
   return rows.map((cells) => row(cells, widths)).join('\n');
 };
 
-const limitCells = (one: Bar | undefined): readonly string[] =>
-  one === undefined ? ['', ''] : [`${one.op} ${one.limit.toLocaleString('en-US')}`, one.ok ? 'ok' : 'MISSED'];
+const limitCells = (check: Bar | undefined): readonly string[] =>
+  check === undefined ? ['', ''] : [`${check.op} ${check.limit.toLocaleString('en-US')}`, check.ok ? 'ok' : 'MISSED'];
 
 /** Renders a report as a table. A bar shares the row of the figure with the same name, or else gets its own row. */
-export const renderReport = ({ name, machine: where, figures, bars, notMeasured = {} }: BenchReport): string => {
+export const renderReport = ({ name, machine: machineInfo, figures, bars, notMeasured = {} }: BenchReport): string => {
   const measured = Object.entries(figures).map(([key, { min, median: middle, max, unit }]) => [
     key,
     rounded(min),
     rounded(middle),
     rounded(max),
     unit,
-    ...limitCells(bars.find((one) => one.name === key)),
+    ...limitCells(bars.find((check) => check.name === key)),
   ]);
   const derived = bars
-    .filter((one) => !Object.hasOwn(figures, one.name))
-    .map((one) => [one.name, '', rounded(one.value), '', one.unit, ...limitCells(one)]);
-  const about = Object.entries(where).map(([key, value]) => `${key} ${value}`);
+    .filter((check) => !Object.hasOwn(figures, check.name))
+    .map((check) => [check.name, '', rounded(check.value), '', check.unit, ...limitCells(check)]);
+  const machineDetails = Object.entries(machineInfo).map(([key, value]) => `${key} ${value}`);
   return [
-    `${name} on ${about.join(', ')}`,
+    `${name} on ${machineDetails.join(', ')}`,
     '',
     table([['', 'min', 'median', 'max', '', 'limit', ''], ...measured, ...derived]),
-    ...Object.entries(notMeasured).map(([what, why]) => `NOT MEASURED: ${what}: ${why}`),
+    ...Object.entries(notMeasured).map(([subject, reason]) => `NOT MEASURED: ${subject}: ${reason}`),
     '',
   ].join('\n');
 };
@@ -142,11 +142,11 @@ export const renderReport = ({ name, machine: where, figures, bars, notMeasured 
  * @throws BenchError if it is invalid
  */
 export const countOf = (args: readonly string[], option: string, otherwise: number): number => {
-  const at = args.indexOf(option);
-  if (at < 0 && args.length > 0) throw new BenchError(`expected ${option} <count>, found ${args.join(' ')}`);
-  const given = at < 0 ? otherwise : Number(args[at + 1]);
-  if (!Number.isInteger(given) || given < 1) throw new BenchError(`${option}: expected a whole number of at least 1`);
-  return given;
+  const index = args.indexOf(option);
+  if (index < 0 && args.length > 0) throw new BenchError(`expected ${option} <count>, found ${args.join(' ')}`);
+  const count = index < 0 ? otherwise : Number(args[index + 1]);
+  if (!Number.isInteger(count) || count < 1) throw new BenchError(`${option}: expected a whole number of at least 1`);
+  return count;
 };
 
 /**
@@ -154,9 +154,9 @@ export const countOf = (args: readonly string[], option: string, otherwise: numb
  * @throws BenchError if the name is unknown
  */
 export const chosenParts = <T>(parts: Readonly<Record<string, T>>, args: readonly string[]): readonly T[] => {
-  const at = args.indexOf('--part');
-  if (at < 0) return Object.values(parts);
-  const name = args[at + 1] ?? '';
+  const index = args.indexOf('--part');
+  if (index < 0) return Object.values(parts);
+  const name = args[index + 1] ?? '';
   const part = Object.hasOwn(parts, name) ? parts[name] : undefined;
   if (part === undefined) throw new BenchError(`--part: expected one of ${Object.keys(parts).join(', ')}`);
   return [part];
@@ -192,7 +192,7 @@ export const findPeers = (): string => {
   const candidates = ['./package.json', '../../bench/package.json'].map((path) =>
     fileURLToPath(new URL(path, import.meta.url)),
   );
-  const found = candidates.find((path) => existsSync(join(path, '..', 'node_modules')));
-  if (found === undefined) throw new BenchError('the peers are not installed: run `npm ci --prefix bench` first');
-  return found;
+  const manifest = candidates.find((path) => existsSync(join(path, '..', 'node_modules')));
+  if (manifest === undefined) throw new BenchError('the peers are not installed: run `npm ci --prefix bench` first');
+  return manifest;
 };

@@ -11,32 +11,32 @@ import { counter } from './counter.ts';
 import { count, crash, first } from './counterMachine.ts';
 
 /** There is no backoff and the restart budget never runs out, so only the restart itself is measured. */
-const eager = { intensity: 1_000, periodMs: 1 } as const;
+const unlimitedRestarts = { intensity: 1_000, periodMs: 1 } as const;
 const backoff = { minMs: 0, maxMs: 0, jitter: 0, resetAfterMs: 0 };
 
-const pool = defineSupervisor({ name: 'pool', strategy: 'dynamic', template: actor(counter), ...eager });
+const pool = defineSupervisor({ name: 'pool', strategy: 'dynamic', template: actor(counter), ...unlimitedRestarts });
 const tree = defineSupervisor({
   name: 'app',
   strategy: 'one_for_one',
-  ...eager,
+  ...unlimitedRestarts,
   children: [actor(counter, { backoff }), actor(counter, { name: 'crashing', backoff }), supervisor(pool)],
 });
 
-/** `measured` enables metrics and the attribution of uncaught errors, which are both on by default. */
-export const openWith = async (measured: boolean): Promise<Contestant> => {
-  const options = { tree, metered: measured, attributeErrors: measured };
+/** `isMetered` enables metrics and the attribution of uncaught errors, which are both on by default. */
+export const openWith = async (isMetered: boolean): Promise<Contestant> => {
+  const options = { tree, metered: isMetered, attributeErrors: isMetered };
   const system = await createSystem(options);
-  const one = system.actor(counter);
+  const counterRef = system.actor(counter);
   // This system uses a silent log, because its actor crashes deliberately. It is separate because a custom log costs
   // two clock reads per message.
   const crashing = (await createSystem({ ...options, log })).actor(counter, 'crashing');
   return {
     send: (messages) => {
-      for (let i = 0; i < messages; i++) void one.send(count);
+      for (let i = 0; i < messages; i++) void counterRef.send(count);
     },
     spawn: async (actors): Promise<Stop> => {
-      const all = await Promise.all(Array.from({ length: actors }, () => system.startChild(pool)));
-      return async () => void (await Promise.all(all.map(({ id }) => system.terminateChild(id))));
+      const children = await Promise.all(Array.from({ length: actors }, () => system.startChild(pool)));
+      return async () => void (await Promise.all(children.map(({ id }) => system.terminateChild(id))));
     },
     restart: () =>
       timed((handled) => {
@@ -55,27 +55,32 @@ export const openUnwatchable: Open = () => {
 
 /** Runs on a real bus with a fixed message rate, to measure the overhead of a viewer. */
 export const openWatched: Open = async ({ nats }) => {
-  const alone = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [actor(counter)] });
-  const system = await createSystem({ tree: alone, log, name: 'server', ...(nats === undefined ? {} : { nats }) });
-  const one = system.actor(counter);
+  const singleActorTree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [actor(counter)] });
+  const system = await createSystem({
+    tree: singleActorTree,
+    log,
+    name: 'server',
+    ...(nats === undefined ? {} : { nats }),
+  });
+  const counterRef = system.actor(counter);
   return {
     send: (messages) => {
-      for (let i = 0; i < messages; i++) void one.send(count);
+      for (let i = 0; i < messages; i++) void counterRef.send(count);
     },
-    pace: paced(() => void one.send(count)),
+    pace: paced(() => void counterRef.send(count)),
   };
 };
 
 /** Runs an actor in its own thread or process. A subscription reports when it has handled a message. */
 export const openIsolated = async (isolation: 'thread' | 'process'): Promise<Contestant> => {
-  const isolated = { name: 'app', strategy: 'one_for_one', ...eager } as const;
+  const isolated = { name: 'app', strategy: 'one_for_one', ...unlimitedRestarts } as const;
   const children = [actor(counter, { isolation, backoff })];
   const system = await createSystem({ tree: defineSupervisor({ ...isolated, children }), log });
-  const one: ActorRef<typeof counter.machine> = system.actor(counter);
+  const counterRef: ActorRef<typeof counter.machine> = system.actor(counter);
   const incarnation = () => system.whichChildren()[0]?.incarnation;
   const status = () => system.whichChildren()[0]?.status;
   let handled = (): void => {};
-  one.subscribe(({ context }) => {
+  counterRef.subscribe(({ context }) => {
     if (context.count === 1) handled();
   });
   return {
@@ -84,13 +89,13 @@ export const openIsolated = async (isolation: 'thread' | 'process'): Promise<Con
       timed((done) => {
         handled = done;
         const before = incarnation();
-        void one.send(crash);
+        void counterRef.send(crash);
         // Wait for the crash, because a message sent earlier would be lost with the old incarnation.
-        const ask = (): void => {
-          if (status() === 'running' && incarnation() === before) setTimeout(ask, 1);
-          else void one.send(count);
+        const sendAfterCrash = (): void => {
+          if (status() === 'running' && incarnation() === before) setTimeout(sendAfterCrash, 1);
+          else void counterRef.send(count);
         };
-        ask();
+        sendAfterCrash();
       }),
   };
 };

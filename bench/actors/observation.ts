@@ -23,14 +23,14 @@ interface Sample {
 }
 
 /** Measures CPU usage without a viewer and with one, as fractions of a core. */
-const sampleOf = async (guest: Guest, viewer: Bus): Promise<Sample> => {
+const measureSample = async (guest: Guest, viewer: Bus): Promise<Sample> => {
   const without = await guest.ask('pace', paceMs);
-  let seen = 0;
-  const unwatch = viewer.watch('server', 'counter', () => seen++);
+  let eventCount = 0;
+  const unwatch = viewer.watch('server', 'counter', () => eventCount++);
   await viewer.ask('server', 'live.watch', { actor: 'counter', ttlMs: leaseMs });
   const watched = await guest.ask('pace', paceMs);
   unwatch();
-  if (seen === 0) throw new BenchError('the viewer received no events');
+  if (eventCount === 0) throw new BenchError('the viewer received no events');
   // The lease must end before the next measurement without a viewer.
   await new Promise((resolve) => setTimeout(resolve, leaseMs - paceMs));
   return { without, watched };
@@ -38,14 +38,20 @@ const sampleOf = async (guest: Guest, viewer: Bus): Promise<Sample> => {
 
 const measure = ({ peers, generations, rounds, say }: Scale): Promise<readonly Sample[]> =>
   withServer({ cluster, verbs, logins: { server: 'validator', viewer: 'viewer' } }, async (servers, seeds) => {
-    const about = { cluster, node: 'viewer', role: 'viewer', clock: createClock(), random: createRandom() } as const;
-    const viewer = await connectNats({ ...about, servers, seed: seeds.viewer ?? '' });
+    const busOptions = {
+      cluster,
+      node: 'viewer',
+      role: 'viewer',
+      clock: createClock(),
+      random: createRandom(),
+    } as const;
+    const viewer = await connectNats({ ...busOptions, servers, seed: seeds.viewer ?? '' });
     const guest = await Guest.open('watched', { peers, nats: { servers, seed: seeds.server ?? '' } });
     const samples: Sample[] = [];
     try {
       await guest.ask('send', warmUpMs);
       for (let round = 1; round <= generations * rounds; round++) {
-        samples.push(await sampleOf(guest, viewer));
+        samples.push(await measureSample(guest, viewer));
         if (round % rounds === 0) say(`observation: ${round / rounds}/${generations}`);
       }
     } finally {
@@ -57,14 +63,14 @@ const measure = ({ peers, generations, rounds, say }: Scale): Promise<readonly S
 
 export const observation = async (scale: Scale): Promise<Part> => {
   const samples = await measure(scale);
-  const added = samples.map(({ without, watched }) => percent * (watched - without));
-  const share = (which: keyof Sample) => samples.map((sample) => percent * sample[which]);
+  const addedPercent = samples.map(({ without, watched }) => percent * (watched - without));
+  const cpuPercent = (field: keyof Sample) => samples.map((sample) => percent * sample[field]);
   return {
     figures: {
-      'processor at 500 transitions/s, no viewer': figure('% of a core', share('without')),
-      'processor at 500 transitions/s, one viewer': figure('% of a core', share('watched')),
-      'processor for one viewer': figure('% of a core', added),
+      'processor at 500 transitions/s, no viewer': figure('% of a core', cpuPercent('without')),
+      'processor at 500 transitions/s, one viewer': figure('% of a core', cpuPercent('watched')),
+      'processor for one viewer': figure('% of a core', addedPercent),
     },
-    bars: [bar('observation, one viewer at 500 transitions/s', median(added), '% of a core', '<=', 10)],
+    bars: [bar('observation, one viewer at 500 transitions/s', median(addedPercent), '% of a core', '<=', 10)],
   };
 };

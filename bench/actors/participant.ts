@@ -61,18 +61,18 @@ type Measures = {
 };
 
 /** Number of messages between clock reads. It is also the maximum mailbox depth. */
-const batch = 1_000;
+const batchSize = 1_000;
 const microsPerMs = 1_000;
 
 let contestant: Contestant | undefined;
 
-const opened = (): Contestant => {
+const requireContestant = (): Contestant => {
   if (contestant === undefined) throw new Error('no contestant is open');
   return contestant;
 };
 
 /** `gc` exists only with `--expose-gc`. */
-const collect = (): void => globalThis.gc?.();
+const collectGarbage = (): void => globalThis.gc?.();
 
 const measures: Measures = {
   open: async (kind, options) => {
@@ -82,47 +82,47 @@ const measures: Measures = {
   },
 
   send: async (ms) => {
-    const one = opened();
+    const implementation = requireContestant();
     const startMs = performance.now();
     let messages = 0;
     let nowMs = startMs;
     for (; nowMs - startMs < ms; nowMs = performance.now()) {
-      const handled = one.send(batch);
+      const handled = implementation.send(batchSize);
       if (handled !== undefined) await handled;
-      messages += batch;
+      messages += batchSize;
     }
     return (messages * 1_000) / (nowMs - startMs);
   },
 
   spawn: async (actors, times) => {
-    const { spawn } = opened();
+    const { spawn } = requireContestant();
     if (spawn === undefined) throw new Error('this contestant does not measure spawn');
-    collect();
+    collectGarbage();
     const heapBefore = process.memoryUsage().heapUsed;
     const cost = { spawnMs: 0, stopMs: 0, cpuMicros: 0 };
     let bytes = 0;
     for (let i = 0; i < times; i++) {
-      const started = await costOf(() => spawn(actors));
+      const started = await measureCost(() => spawn(actors));
       if (i === times - 1) {
-        collect();
+        collectGarbage();
         bytes = process.memoryUsage().heapUsed - heapBefore;
       }
-      const stopped = await costOf(started.result);
+      const stopped = await measureCost(started.result);
       cost.spawnMs += started.ms;
       cost.stopMs += stopped.ms;
       cost.cpuMicros += started.cpuMicros + stopped.cpuMicros;
     }
-    const all = actors * times;
+    const totalActors = actors * times;
     return {
-      spawnMicros: (cost.spawnMs * microsPerMs) / all,
-      stopMicros: (cost.stopMs * microsPerMs) / all,
-      cpuMicros: cost.cpuMicros / all,
+      spawnMicros: (cost.spawnMs * microsPerMs) / totalActors,
+      stopMicros: (cost.stopMs * microsPerMs) / totalActors,
+      cpuMicros: cost.cpuMicros / totalActors,
       bytes: bytes / actors,
     };
   },
 
   restart: async (times) => {
-    const { restart } = opened();
+    const { restart } = requireContestant();
     if (restart === undefined) throw new Error('this contestant does not measure restart');
     const samples: number[] = [];
     for (let i = 0; i < times; i++) samples.push(await restart());
@@ -130,13 +130,13 @@ const measures: Measures = {
   },
 
   pace: (ms) => {
-    const { pace } = opened();
+    const { pace } = requireContestant();
     if (pace === undefined) throw new Error('this contestant does not measure pace');
     return pace(ms);
   },
 };
 
-const costOf = async <T>(
+const measureCost = async <T>(
   run: () => T | Promise<T>,
 ): Promise<{ readonly result: T; readonly ms: number; readonly cpuMicros: number }> => {
   const before = process.cpuUsage();
@@ -147,13 +147,13 @@ const costOf = async <T>(
   return { result, ms, cpuMicros: user + system };
 };
 
-const say = (word: ParticipantReply): void => void process.send?.(word);
+const sendReply = (reply: ParticipantReply): void => void process.send?.(reply);
 
 process.on('message', ({ task, args }: ParticipantRequest) => {
   const measure = measures[task] as (...args: readonly unknown[]) => Promise<unknown>;
   measure(...args).then(
-    (result) => say({ result }),
-    (error: unknown) => say({ error: error instanceof Error ? (error.stack ?? error.message) : String(error) }),
+    (result) => sendReply({ result }),
+    (error: unknown) => sendReply({ error: error instanceof Error ? (error.stack ?? error.message) : String(error) }),
   );
 });
 process.on('disconnect', () => process.exit());

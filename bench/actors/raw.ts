@@ -21,41 +21,41 @@ export const openPlain: Open = (): Contestant => {
 /** Uses `createActor` and `actor.send` directly. A subscriber replaces the actor after an error. */
 export const openXState: Open = (): Contestant => {
   const start = (): AnyActor => createActor(counterMachine).start();
-  const one = start();
+  const counter = start();
   return {
     send: (messages) => {
-      for (let i = 0; i < messages; i++) one.send(count);
+      for (let i = 0; i < messages; i++) counter.send(count);
     },
     spawn: (actors) => {
-      const all = Array.from({ length: actors }, start);
+      const counters = Array.from({ length: actors }, start);
       return () => {
-        for (const actor of all) actor.stop();
+        for (const actor of counters) actor.stop();
       };
     },
     restart: createRestart(),
-    pace: paced(() => one.send(count)),
+    pace: paced(() => counter.send(count)),
   };
 };
 
 const createRestart = (): (() => Promise<number>) => {
   let actor: AnyActor | undefined;
-  supervised((next) => {
+  supervise((next) => {
     actor = next;
   });
   return () =>
     timed((handled) => {
       first.handled = handled;
-      const dying = actor;
-      dying?.send(crash);
-      const ask = () => (actor === dying ? setImmediate(ask) : actor?.send(count));
-      ask();
+      const crashedActor = actor;
+      crashedActor?.send(crash);
+      const sendAfterRestart = () => (actor === crashedActor ? setImmediate(sendAfterRestart) : actor?.send(count));
+      sendAfterRestart();
     });
 };
 
 /** A minimal supervisor, which replaces the actor when it reports an error. */
-const supervised = (use: (actor: AnyActor) => void): void => {
+const supervise = (use: (actor: AnyActor) => void): void => {
   const actor = createActor(counterMachine);
-  actor.subscribe({ error: () => supervised(use) });
+  actor.subscribe({ error: () => supervise(use) });
   use(actor.start());
 };
 

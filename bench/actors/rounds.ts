@@ -42,14 +42,15 @@ export const alternate = async <K extends Kind, S>(
 };
 
 /** Rotates the order of the items, so that each implementation gets a turn in every position. */
-export const rotated = <T>(items: readonly T[], by: number): readonly T[] =>
-  items.map((_, i) => items[(i + by) % items.length] as T);
+export const rotated = <T>(items: readonly T[], offset: number): readonly T[] =>
+  items.map((_, i) => items[(i + offset) % items.length] as T);
 
 /** Returns the ratio within each round. On a busy machine, values from different rounds are not comparable. */
-export const ratios = (own: readonly number[], other: readonly number[]): readonly number[] =>
-  own.map((value, round) => value / (other[round] ?? Number.NaN));
+export const ratios = (samples: readonly number[], baseline: readonly number[]): readonly number[] =>
+  samples.map((value, round) => value / (baseline[round] ?? Number.NaN));
 
-export const pairedRatio = (own: readonly number[], other: readonly number[]): number => median(ratios(own, other));
+export const pairedRatio = (samples: readonly number[], baseline: readonly number[]): number =>
+  median(ratios(samples, baseline));
 
 const script = fileURLToPath(new URL(`./participant${import.meta.url.slice(-3)}`, import.meta.url));
 
@@ -84,16 +85,16 @@ export class Guest {
    * @throws BenchError if the task fails or the process exits
    */
   ask<T extends Task>(task: T, ...args: Parameters<Tasks[T]>): Promise<ReturnType<Tasks[T]>> {
-    const order: ParticipantRequest = { task, args };
+    const request: ParticipantRequest = { task, args };
     return new Promise((resolve, reject) => {
-      const ended = (code: number | null): void => reject(new BenchError(`${this.kind} exited with code ${code}`));
-      this.#process.once('exit', ended);
-      this.#process.once('message', (word: ParticipantReply) => {
-        this.#process.off('exit', ended);
-        if ('error' in word) reject(new BenchError(`${this.kind}: ${word.error}`));
-        else resolve(word.result as ReturnType<Tasks[T]>);
+      const onExit = (code: number | null): void => reject(new BenchError(`${this.kind} exited with code ${code}`));
+      this.#process.once('exit', onExit);
+      this.#process.once('message', (reply: ParticipantReply) => {
+        this.#process.off('exit', onExit);
+        if ('error' in reply) reject(new BenchError(`${this.kind}: ${reply.error}`));
+        else resolve(reply.result as ReturnType<Tasks[T]>);
       });
-      this.#process.send(order);
+      this.#process.send(request);
     });
   }
 

@@ -93,29 +93,30 @@ export const population = async ({ say, ...scale }: Scale): Promise<Part> => {
   );
   const figures: Record<string, Figure> = {};
   for (const kind of kinds) {
-    const [name, own] = [populationKinds[kind], samples[kind]];
-    figures[`start + stop of one of ${few}, ${name}`] = figureOf('µs', own, (one) => micros(one.few));
-    figures[`start + stop of one of ${many}, ${name}`] = figureOf('µs', own, (one) => micros(one.many));
-    figures[`heap of one of ${many}, ${name}`] = figureOf('B', own, (one) => one.many.bytes);
+    const name = populationKinds[kind];
+    const kindSamples = samples[kind];
+    figures[`start + stop of one of ${few}, ${name}`] = figureOf('µs', kindSamples, (sample) => micros(sample.few));
+    figures[`start + stop of one of ${many}, ${name}`] = figureOf('µs', kindSamples, (sample) => micros(sample.many));
+    figures[`heap of one of ${many}, ${name}`] = figureOf('B', kindSamples, (sample) => sample.many.bytes);
   }
-  const own = samples.isochron.map((one) => one.many);
-  figures[`start of one of ${many}, Isochron`] = figureOf('µs', own, (one) => one.spawnMicros);
-  figures[`stop of one of ${many}, Isochron`] = figureOf('µs', own, (one) => one.stopMicros);
-  figures[`processors for one of ${many}, Isochron`] = figureOf('µs', own, (one) => one.cpuMicros);
+  const largeSamples = samples.isochron.map((sample) => sample.many);
+  figures[`start of one of ${many}, Isochron`] = figureOf('µs', largeSamples, (sample) => sample.spawnMicros);
+  figures[`stop of one of ${many}, Isochron`] = figureOf('µs', largeSamples, (sample) => sample.stopMicros);
+  figures[`processors for one of ${many}, Isochron`] = figureOf('µs', largeSamples, (sample) => sample.cpuMicros);
   const ratioToFew = pairedRatio(
-    own.map(micros),
-    samples.isochron.map((one) => micros(one.few)),
+    largeSamples.map(micros),
+    samples.isochron.map((sample) => micros(sample.few)),
   );
   const ratioToRaw = pairedRatio(
-    own.map(micros),
-    samples.xstate.map((one) => micros(one.many)),
+    largeSamples.map(micros),
+    samples.xstate.map((sample) => micros(sample.many)),
   );
   return {
     figures,
     bars: [
       bar(`start + stop, one of ${many} / one of ${few}`, ratioToFew, '×', '<=', 1.5),
       bar(`start + stop of one of ${many} / raw XState`, ratioToRaw, '×', '<=', 3),
-      bar(`heap of one of ${many}`, median(own.map((one) => one.bytes)), 'B', '<=', 8_000),
+      bar(`heap of one of ${many}`, median(largeSamples.map((sample) => sample.bytes)), 'B', '<=', 8_000),
     ],
   };
 };
@@ -141,9 +142,9 @@ const restartCases: readonly RestartCase[] = [
   { name: 'process', kinds: ['isochronProcess', 'rawProcess'], times: 5, warmUp: 3, ratio: 1.5, p99: 400 },
 ];
 
-const nameOf = (kind: Kind): string => (kind.startsWith('isochron') ? 'Isochron' : 'raw');
+const implementationName = (kind: Kind): string => (kind.startsWith('isochron') ? 'Isochron' : 'raw');
 
-const restartOf = async (
+const measureRestarts = async (
   { name, kinds, times, warmUp, ratio, p99 }: RestartCase,
   { say, ...scale }: Scale,
 ): Promise<Part> => {
@@ -158,23 +159,40 @@ const restartOf = async (
   );
   const figures: Record<string, Figure> = {};
   for (const kind of kinds)
-    for (const part of [0.5, 0.99]) {
-      const ofRounds = samples[kind].map((round) => quantile(round, part));
-      figures[`restart ${name}, p${part * 100} of a round, ${nameOf(kind)}`] = figure('ms', ofRounds);
+    for (const fraction of [0.5, 0.99]) {
+      const roundQuantiles = samples[kind].map((round) => quantile(round, fraction));
+      figures[`restart ${name}, p${fraction * 100} of a round, ${implementationName(kind)}`] = figure(
+        'ms',
+        roundQuantiles,
+      );
     }
-  const [own, raw] = kinds;
-  const share = (kind: Kind, part: number): number => quantile(samples[kind].flat(), part);
+  const [isochronKind, baselineKind] = kinds;
+  const overallQuantile = (kind: Kind, fraction: number): number => quantile(samples[kind].flat(), fraction);
   const bars = [
-    bar(`restart ${name}, p99 (raw ${share(raw, 0.99).toPrecision(3)})`, share(own, 0.99), 'ms', '<=', p99),
+    bar(
+      `restart ${name}, p99 (raw ${overallQuantile(baselineKind, 0.99).toPrecision(3)})`,
+      overallQuantile(isochronKind, 0.99),
+      'ms',
+      '<=',
+      p99,
+    ),
   ];
   if (ratio !== undefined)
-    bars.unshift(bar(`restart ${name}, p50 / raw`, share(own, 0.5) / share(raw, 0.5), '×', '<=', ratio));
+    bars.unshift(
+      bar(
+        `restart ${name}, p50 / raw`,
+        overallQuantile(isochronKind, 0.5) / overallQuantile(baselineKind, 0.5),
+        '×',
+        '<=',
+        ratio,
+      ),
+    );
   return { figures, bars };
 };
 
 export const restart = async (scale: Scale): Promise<Part> => {
   const parts: Part[] = [];
-  for (const restartCase of restartCases) parts.push(await restartOf(restartCase, scale));
+  for (const restartCase of restartCases) parts.push(await measureRestarts(restartCase, scale));
   return {
     figures: Object.assign({}, ...parts.map(({ figures }) => figures)),
     bars: parts.flatMap(({ bars }) => bars),

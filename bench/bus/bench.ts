@@ -32,13 +32,13 @@ type Samples = Readonly<Record<Kind, readonly Sample[]>>;
 const user = 'peer';
 const password = 'peer';
 
-const once = <T extends ParticipantMessage['type']>(
+const nextMessage = <T extends ParticipantMessage['type']>(
   child: ChildProcess,
   type: T,
 ): Promise<Extract<ParticipantMessage, { type: T }>> =>
   new Promise((resolve, reject) => {
-    child.on('message', (word: ParticipantMessage) => {
-      if (word.type === type) resolve(word as Extract<ParticipantMessage, { type: T }>);
+    child.on('message', (message: ParticipantMessage) => {
+      if (message.type === type) resolve(message as Extract<ParticipantMessage, { type: T }>);
     });
     ended(child).catch(reject);
   });
@@ -52,22 +52,23 @@ const measure = async (kind: Kind, options: DriverOptions): Promise<Sample> => {
   const participant = fileURLToPath(
     new URL(import.meta.url.endsWith('.ts') ? './participant.ts' : './participant.js', import.meta.url),
   );
-  const [server, client] = [fork(participant), fork(participant)];
+  const server = fork(participant);
+  const client = fork(participant);
   // Sending fails if the participant has already exited, which `ended` reports.
   const tell = (child: ChildProcess, message: ParentMessage): void => void child.send(message, () => undefined);
   try {
-    const ready = once(server, 'ready');
+    const ready = nextMessage(server, 'ready');
     tell(server, { type: 'start', kind, role: 'serve', options });
     await ready;
-    const asked = once(client, 'asked');
-    const told = Promise.race([once(server, 'told'), ended(client)]);
-    told.catch(() => undefined);
-    server.on('message', (word: ParticipantMessage) => {
-      if (word.type === 'received') tell(client, word);
+    const askResult = nextMessage(client, 'asked');
+    const tellResult = Promise.race([nextMessage(server, 'told'), ended(client)]);
+    tellResult.catch(() => undefined);
+    server.on('message', (message: ParticipantMessage) => {
+      if (message.type === 'received') tell(client, message);
     });
     tell(client, { type: 'start', kind, role: 'drive', options });
-    const { perSecond, serialMicros } = await asked;
-    return { askPerSecond: perSecond, serialMicros, tellPerSecond: (await told).perSecond };
+    const { perSecond, serialMicros } = await askResult;
+    return { askPerSecond: perSecond, serialMicros, tellPerSecond: (await tellResult).perSecond };
   } finally {
     for (const child of [server, client]) {
       child.removeAllListeners('exit');
@@ -95,40 +96,40 @@ const measureAll = async (count: number, options: DriverOptions, say: (line: str
 const figures = (samples: Samples) =>
   Object.fromEntries(
     order.flatMap((kind) => [
-      [`ask, 64 in flight, ${names[kind]}`, figureOf('/s', samples[kind], (one) => one.askPerSecond)],
-      [`ask, serial p50, ${names[kind]}`, figureOf('µs', samples[kind], (one) => one.serialMicros)],
-      [`tell 128 B, ${names[kind]}`, figureOf('/s', samples[kind], (one) => one.tellPerSecond)],
+      [`ask, 64 in flight, ${names[kind]}`, figureOf('/s', samples[kind], (sample) => sample.askPerSecond)],
+      [`ask, serial p50, ${names[kind]}`, figureOf('µs', samples[kind], (sample) => sample.serialMicros)],
+      [`tell 128 B, ${names[kind]}`, figureOf('/s', samples[kind], (sample) => sample.tellPerSecond)],
     ]),
   );
 
 const ratio = (samples: Samples, peer: Kind, field: keyof Sample): number =>
-  median(samples.isochron.map((own, round) => own[field] / (samples[peer][round]?.[field] ?? Number.NaN)));
+  median(samples.isochron.map((sample, round) => sample[field] / (samples[peer][round]?.[field] ?? Number.NaN)));
 
 export const busBench: Bench = {
   run: async (args, say) => {
     const count = countOf(args, '--rounds', roundsDefault);
     const peers = findPeers();
-    const needs = {
+    const serverOptions = {
       cluster: benchCluster,
       verbs: benchVerbs,
       logins: { server: 'validator', client: 'validator' },
       // The comparison libraries need an unrestricted user.
       edit: (config: string) => config.replace('users: [', `users: [ { user: ${user}, password: ${password} }`),
     } as const;
-    return withServer(needs, async (server, seeds) => {
+    return withServer(serverOptions, async (server, seeds) => {
       const samples = await measureAll(count, { server, peers, seeds, user, password }, say);
-      const barOf = (name: string, peer: Kind, field: keyof Sample, op: Bar['op'], limit: number): Bar =>
+      const ratioBar = (name: string, peer: Kind, field: keyof Sample, op: Bar['op'], limit: number): Bar =>
         bar(name, ratio(samples, peer, field), '×', op, limit);
       return {
         name: 'bus',
         machine: machine(),
         figures: figures(samples),
         bars: [
-          barOf('ask, 64 in flight / Moleculer', 'moleculer', 'askPerSecond', '>=', 1),
-          barOf('ask, 64 in flight / hand-rolled', 'handRolled', 'askPerSecond', '>=', 0.8),
-          barOf('tell 128 B / Moleculer', 'moleculer', 'tellPerSecond', '>=', 3),
-          barOf('tell 128 B / hand-rolled', 'handRolled', 'tellPerSecond', '>=', 0.7),
-          barOf('ask, serial p50 / nats.js', 'natsJs', 'serialMicros', '<=', 1.3),
+          ratioBar('ask, 64 in flight / Moleculer', 'moleculer', 'askPerSecond', '>=', 1),
+          ratioBar('ask, 64 in flight / hand-rolled', 'handRolled', 'askPerSecond', '>=', 0.8),
+          ratioBar('tell 128 B / Moleculer', 'moleculer', 'tellPerSecond', '>=', 3),
+          ratioBar('tell 128 B / hand-rolled', 'handRolled', 'tellPerSecond', '>=', 0.7),
+          ratioBar('ask, serial p50 / nats.js', 'natsJs', 'serialMicros', '<=', 1.3),
         ],
       };
     });

@@ -19,7 +19,7 @@ export const benchVerbs: Verbs = {
   },
 };
 
-const options = (node: string, { server, seeds }: DriverOptions): NatsOptions => {
+const natsOptions = (node: string, { server, seeds }: DriverOptions): NatsOptions => {
   const seed = seeds[node];
   return {
     servers: server,
@@ -34,14 +34,14 @@ const options = (node: string, { server, seeds }: DriverOptions): NatsOptions =>
 };
 
 export const driver: Driver = {
-  serve: async (given, onMessage) => {
-    const bus = await connectNats(options('server', given));
+  serve: async (driverOptions, onMessage) => {
+    const bus = await connectNats(natsOptions('server', driverOptions));
     bus.answer('bench.echo', (request) => request.payload);
     bus.receive('bench.note', (message) => onMessage(message.payload));
     await bus.flush();
   },
-  drive: async (given) => {
-    const bus = await connectNats(options('client', given));
+  drive: async (driverOptions) => {
+    const bus = await connectNats(natsOptions('client', driverOptions));
     return {
       ask: () => bus.ask('server', 'bench.echo', payload),
       tell: () => bus.tell('server', 'bench.note', payload),

@@ -37,45 +37,45 @@ const windowMessages = 20_000;
 const reportEvery = 2_000;
 const batch = 200;
 
-const say = (word: ParticipantMessage): void => void process.send?.(word);
+const sendToParent = (message: ParticipantMessage): void => void process.send?.(message);
 
 /** Keeps `inFlight` requests pending for `ms`, and resolves with the requests per second. */
-const askFor = async (driving: Driving, ms: number): Promise<number> => {
+const askFor = async (client: Driving, ms: number): Promise<number> => {
   const start = performance.now();
   let done = 0;
-  const one = async (): Promise<void> => {
+  const requestLoop = async (): Promise<void> => {
     while (performance.now() - start < ms) {
-      await driving.ask();
+      await client.ask();
       done++;
     }
   };
-  await Promise.all(Array.from({ length: inFlight }, one));
+  await Promise.all(Array.from({ length: inFlight }, requestLoop));
   return (done * 1_000) / (performance.now() - start);
 };
 
-const serialMedianMicros = async (driving: Driving): Promise<number> => {
+const serialMedianMicros = async (client: Driving): Promise<number> => {
   const samples: number[] = [];
   for (let i = 0; i < serialAsks; i++) {
     const start = performance.now();
-    await driving.ask();
+    await client.ask();
     samples.push((performance.now() - start) * 1_000);
   }
   return quantile(samples, 0.5);
 };
 
 const drive = async (driver: Driver, options: DriverOptions): Promise<void> => {
-  const driving = await driver.drive(options);
+  const client = await driver.drive(options);
   let received = 0;
-  let enough = false;
-  process.on('message', (order: ParentMessage) => {
-    if (order.type === 'received') received = order.count;
-    if (order.type === 'enough') enough = true;
+  let isStopped = false;
+  process.on('message', (message: ParentMessage) => {
+    if (message.type === 'received') received = message.count;
+    if (message.type === 'enough') isStopped = true;
   });
-  await askFor(driving, warmUpMs);
-  const perSecond = await askFor(driving, measureMs);
-  say({ type: 'asked', perSecond, serialMicros: await serialMedianMicros(driving) });
-  for (let sent = 0; !enough; await turn()) {
-    for (let i = 0; i < batch && sent - received < windowMessages; i++, sent++) driving.tell();
+  await askFor(client, warmUpMs);
+  const perSecond = await askFor(client, measureMs);
+  sendToParent({ type: 'asked', perSecond, serialMicros: await serialMedianMicros(client) });
+  for (let sent = 0; !isStopped; await turn()) {
+    for (let i = 0; i < batch && sent - received < windowMessages; i++, sent++) client.tell();
   }
 };
 
@@ -83,28 +83,28 @@ const serve = async (driver: Driver, options: DriverOptions): Promise<void> => {
   let mailbox: unknown[] = [];
   let count = 0;
   let start = 0;
-  let counted = 0;
-  let told = false;
+  let warmUpCount = 0;
+  let hasReported = false;
   const onMessage = (payload: unknown): void => {
     mailbox.push(payload);
     count++;
     if (count % reportEvery !== 0) return;
     mailbox = [];
-    say({ type: 'received', count });
+    sendToParent({ type: 'received', count });
     const now = performance.now();
     if (start === 0) start = now;
-    if (now - start < warmUpMs) counted = count;
-    else if (now - start >= warmUpMs + measureMs && !told) {
-      told = true;
-      say({ type: 'told', perSecond: ((count - counted) * 1_000) / (now - start - warmUpMs) });
+    if (now - start < warmUpMs) warmUpCount = count;
+    else if (now - start >= warmUpMs + measureMs && !hasReported) {
+      hasReported = true;
+      sendToParent({ type: 'told', perSecond: ((count - warmUpCount) * 1_000) / (now - start - warmUpMs) });
     }
   };
   await driver.serve(options, onMessage);
-  say({ type: 'ready' });
+  sendToParent({ type: 'ready' });
 };
 
-process.once('message', async (order: ParentMessage) => {
-  if (order.type !== 'start') return;
-  const { driver } = await drivers[order.kind]();
-  await (order.role === 'serve' ? serve : drive)(driver, order.options);
+process.once('message', async (message: ParentMessage) => {
+  if (message.type !== 'start') return;
+  const { driver } = await drivers[message.kind]();
+  await (message.role === 'serve' ? serve : drive)(driver, message.options);
 });

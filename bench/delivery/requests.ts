@@ -21,12 +21,12 @@ import { delay } from '../../timing/waiting.ts';
 import { main, type RealCluster, startCluster } from '../cluster/realCluster.ts';
 import { bar, type Figure, figure, median, type Part, quantile, type Scale } from '../report.ts';
 
-const holders = 250;
-const holdersEach = 5;
+const holderCount = 250;
+const holdersPerBackup = 5;
 /** Number of backups per round. */
 const backups = 400;
 const inFlight = 64;
-const openMax = 512;
+const pendingMax = 512;
 const limits = { timeoutMs: 30_000 };
 const random = createRandom();
 const curve = openCurve();
@@ -37,7 +37,7 @@ interface Holder {
   readonly publicKey: Uint8Array;
 }
 
-const startServed = async (directory: string) => {
+const startDeliveryCluster = async (directory: string) => {
   // The validator splits the secrets itself here, because the holders' keys are unsigned.
   const settings = ['--validators', '1', '--devices', '0', '--set', 'onlySealedSecrets=false'];
   execFileSync(process.execPath, [main, 'init', directory, ...settings]);
@@ -54,25 +54,25 @@ const startServed = async (directory: string) => {
 };
 
 const register = async ({ bus }: RealCluster): Promise<readonly Holder[]> => {
-  const all = Array.from({ length: holders }, (_, at): Holder => {
+  const allHolders = Array.from({ length: holderCount }, (_, index): Holder => {
     const secret = random.bytes(32);
-    return { name: `client-${at}`, secret, publicKey: curve.publicKey(secret) };
+    return { name: `client-${index}`, secret, publicKey: curve.publicKey(secret) };
   });
-  for (const { name, publicKey } of all)
+  for (const { name, publicKey } of allHolders)
     await askVerb(bus, 'validator-1', 'delivery.register', { client_id: name, public_key: toBase64(publicKey) });
-  return all;
+  return allHolders;
 };
 
 /** Creates new backups and returns a request builder for each share. Requests are signed just before they are sent. */
-const prepare = async ({ bus, clock, cluster, dir }: RealCluster, all: readonly Holder[]) => {
+const prepare = async ({ bus, clock, cluster, dir }: RealCluster, allHolders: readonly Holder[]) => {
   const { kexKey } = readDeliveryServer(dir);
-  const share = async (_: unknown, at: number): Promise<(() => ShareRequest)[]> => {
-    const first = (at * holdersEach) % all.length;
-    const chosen = all.slice(first, first + holdersEach);
+  const share = async (_: unknown, index: number): Promise<(() => ShareRequest)[]> => {
+    const first = (index * holdersPerBackup) % allHolders.length;
+    const recipients = allHolders.slice(first, first + holdersPerBackup);
     const sealed = sealFor(kexKey, utf8('the secret'), { info: backupInfo }, (length) => random.bytes(length));
-    const asked = { threshold: 2, to: chosen.map(({ name }) => name), secret: toBase64(sealed) };
-    const { backup_id } = await askVerb(bus, 'validator-1', 'delivery.create', asked, limits);
-    return chosen.map(({ name, secret, publicKey }) => () => {
+    const request = { threshold: 2, to: recipients.map(({ name }) => name), secret: toBase64(sealed) };
+    const { backup_id } = await askVerb(bus, 'validator-1', 'delivery.create', request, limits);
+    return recipients.map(({ name, secret, publicKey }) => () => {
       const fields = { client_id: name, nonce: toBase64(random.bytes(16)), timestamp: Math.floor(clock.now()) };
       const signed = requestBytes(cluster, 'request', fields, [backup_id, publicKey]);
       const signature = toBase64(curve.sign(secret, signed));
@@ -83,11 +83,16 @@ const prepare = async ({ bus, clock, cluster, dir }: RealCluster, all: readonly 
 };
 
 /** Returns the requests per second under saturating load. */
-const flood = async ({ clock }: RealCluster, via: DeliveryTransport, asks: (() => ShareRequest)[]): Promise<number> => {
-  const count = asks.length;
+const flood = async (
+  { clock }: RealCluster,
+  transport: DeliveryTransport,
+  requestBuilders: (() => ShareRequest)[],
+): Promise<number> => {
+  const count = requestBuilders.length;
   const start = clock.elapsed();
   const work = async (): Promise<void> => {
-    for (let next = asks.pop(); next !== undefined; next = asks.pop()) await via.request(next(), limits);
+    for (let next = requestBuilders.pop(); next !== undefined; next = requestBuilders.pop())
+      await transport.request(next(), limits);
   };
   await Promise.all(Array.from({ length: inFlight }, work));
   return (1_000 * count) / (clock.elapsed() - start);
@@ -96,50 +101,50 @@ const flood = async ({ clock }: RealCluster, via: DeliveryTransport, asks: (() =
 /** Sends requests at a fixed rate, and returns the p99 latency in ms. */
 const pace = async (
   { clock }: RealCluster,
-  via: DeliveryTransport,
-  asks: readonly (() => ShareRequest)[],
+  transport: DeliveryTransport,
+  requestBuilders: readonly (() => ShareRequest)[],
   perSecond: number,
 ) => {
   const start = clock.elapsed();
   const times: number[] = [];
-  let open = 0;
-  const running = asks.map(async (next, at) => {
-    const due = start + (1_000 * at) / perSecond;
+  let pendingCount = 0;
+  const running = requestBuilders.map(async (next, index) => {
+    const due = start + (1_000 * index) / perSecond;
     await delay(clock, Math.max(0, due - clock.elapsed()));
-    const began = clock.elapsed();
+    const sentAtMs = clock.elapsed();
     // A validator rejects more than 1,024 concurrent requests, which can accumulate if the machine stalls for a second.
-    while (open >= openMax) await delay(clock, 1);
-    open += 1;
-    await via.request(next(), limits).finally(() => {
-      open -= 1;
+    while (pendingCount >= pendingMax) await delay(clock, 1);
+    pendingCount += 1;
+    await transport.request(next(), limits).finally(() => {
+      pendingCount -= 1;
     });
-    times.push(clock.elapsed() - began);
+    times.push(clock.elapsed() - sentAtMs);
   });
   await Promise.all(running);
   return quantile(times, 0.99);
 };
 
-const expected: Readonly<Record<string, number>> = { NATS: 2_000, REST: 2_000, gRPC: 1_000 };
+const minRates: Readonly<Record<string, number>> = { NATS: 2_000, REST: 2_000, gRPC: 1_000 };
 
 export const requests = async ({ rounds, say }: Scale): Promise<Part> => {
   const directory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
-  const { cluster, transports } = await startServed(join(directory, 'lab'));
+  const { cluster, transports } = await startDeliveryCluster(join(directory, 'lab'));
   const figures: Record<string, Figure> = {};
   const bars: Part['bars'][number][] = [];
   try {
-    const all = await register(cluster);
-    for (const [name, via] of Object.entries(transports)) {
+    const allHolders = await register(cluster);
+    for (const [name, transport] of Object.entries(transports)) {
       const rates: number[] = [];
       const p99: number[] = [];
       for (let round = 0; round < rounds; round++) {
-        const rate = await flood(cluster, via, await prepare(cluster, all));
+        const rate = await flood(cluster, transport, await prepare(cluster, allHolders));
         rates.push(rate);
-        p99.push(await pace(cluster, via, await prepare(cluster, all), rate / 2));
+        p99.push(await pace(cluster, transport, await prepare(cluster, allHolders), rate / 2));
         say(`${name}: ${Math.round(rate)} requests per second, p99 ${p99.at(-1)?.toFixed(1)} ms at half that load`);
       }
       figures[`requests over ${name}`] = figure('1/s', rates);
       figures[`p99 at half load, ${name}`] = figure('ms', p99);
-      bars.push(bar(`requests over ${name}`, median(rates), '1/s', '>=', expected[name] ?? 0));
+      bars.push(bar(`requests over ${name}`, median(rates), '1/s', '>=', minRates[name] ?? 0));
       bars.push(bar(`p99 at half load, ${name}`, median(p99), 'ms', '<=', 50));
     }
   } finally {

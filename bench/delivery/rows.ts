@@ -13,7 +13,7 @@ const insertBatchSize = 100_000;
 const queries = 5_000;
 const mb = 1e6;
 
-const fill = `
+const insertSql = `
   WITH RECURSIVE n(i) AS (SELECT ? UNION ALL SELECT i + 1 FROM n WHERE i < ?)
   INSERT INTO delivery (delivery_id, client_id, backup_id, share, status, created_at, retry_count, last_error, due_at, kept_share)
   SELECT printf('%032x', i * 2654435761 % 4294967296), 'client' || (i % 1000), printf('%032x', i / 1000), i % 200 + 1,
@@ -27,7 +27,7 @@ export const rows = async ({ rounds, say }: Scale): Promise<Part> => {
     const tables = files.open(deliveryTablesName, deliverySchema);
     say(`writing ${count} deliveries`);
     for (let from = 0; from < count; from += insertBatchSize)
-      await tables.write(() => tables.change(fill, from + 1, from + insertBatchSize));
+      await tables.write(() => tables.change(insertSql, from + 1, from + insertBatchSize));
     const records = new DeliveryRecords(tables);
     const p99: number[] = [];
     for (let round = 0; round < rounds; round++) {
@@ -36,9 +36,9 @@ export const rows = async ({ rounds, say }: Scale): Promise<Part> => {
         const number = 1 + Math.floor((i * count) / queries);
         const id = ((number * 2_654_435_761) % 2 ** 32).toString(16).padStart(32, '0');
         const start = clock.elapsed();
-        const found = records.delivery(id);
+        const delivery = records.delivery(id);
         times.push(clock.elapsed() - start);
-        if (found?.number !== number) throw new Error(`delivery ${id} was not found`);
+        if (delivery?.number !== number) throw new Error(`delivery ${id} was not found`);
       }
       p99.push(quantile(times, 0.99));
     }

@@ -23,7 +23,7 @@ const perSecond = (work: () => void): number => {
   return count / ((user + system) / 1e6);
 };
 
-const ofCurve = (curve: Curve) => {
+const createSealer = (curve: Curve) => {
   const recipient = curve.publicKey(secret);
   return () => void sealShare(curve, recipient, share, context, (length) => randomBytes(length));
 };
@@ -34,20 +34,20 @@ export const seals = async ({ rounds, say }: Scale): Promise<Part> => {
   const native = openNativeCurve();
   const { encrypt } = createRequire(findPeers())('eciesjs') as Eciesjs;
   const recipient = nodeCurve.publicKey(secret);
-  const works: Record<string, () => void> = {
-    ...(native === undefined ? {} : { native: ofCurve(native) }),
-    node: ofCurve(nodeCurve),
+  const sealers: Record<string, () => void> = {
+    ...(native === undefined ? {} : { native: createSealer(native) }),
+    node: createSealer(nodeCurve),
     eciesjs: () => void encrypt(recipient, share),
   };
   const samples: Record<string, number[]> = {};
   for (let round = 0; round < rounds; round++)
-    for (const [name, work] of Object.entries(works)) {
+    for (const [name, work] of Object.entries(sealers)) {
       const rate = perSecond(work);
       samples[name] = [...(samples[name] ?? []), rate];
       say(`${name}: ${Math.round(rate)} seals per second`);
     }
   const figures: Record<string, Figure> = {};
-  for (const [name, found] of Object.entries(samples)) figures[`seals, ${name}`] = figure('1/s', found);
+  for (const [name, rates] of Object.entries(samples)) figures[`seals, ${name}`] = figure('1/s', rates);
   const fastest = native === undefined ? 'node' : 'native';
   return { figures, bars: [bar(`seals, ${fastest}`, median(samples[fastest] ?? []), '1/s', '>=', 3_000)] };
 };

@@ -34,11 +34,11 @@ const megabyte = 1e6;
 /** Number of bytes per round, which takes half a second at the minimum speed. */
 const roundBytes = 32 * 2 ** 20;
 
-const pieceBytes = 65_536;
+const chunkBytes = 65_536;
 
-async function* piecesOf(bytes: Buffer, times: number): AsyncGenerator<Uint8Array> {
+async function* repeatChunks(bytes: Buffer, times: number): AsyncGenerator<Uint8Array> {
   for (let time = 0; time < times; time++) {
-    for (let at = 0; at < bytes.length; at += pieceBytes) yield bytes.subarray(at, at + pieceBytes);
+    for (let offset = 0; offset < bytes.length; offset += chunkBytes) yield bytes.subarray(offset, offset + chunkBytes);
   }
 }
 
@@ -61,31 +61,31 @@ const contentOf = (capture: Capture, atLeast = roundBytes): Content => {
 };
 
 /** Measures the baseline, which only sums the bytes. Returns MB/s. */
-const sumSpeedOf = async ({ bytes, times }: Content): Promise<number> => {
+const measureBaseline = async ({ bytes, times }: Content): Promise<number> => {
   const started = cpuSeconds();
   let sum = 0;
-  for await (const piece of piecesOf(bytes, times))
-    for (let at = 0; at < piece.length; at++) sum += piece[at] as number;
-  const took = cpuSeconds() - started;
+  for await (const chunk of repeatChunks(bytes, times))
+    for (let offset = 0; offset < chunk.length; offset++) sum += chunk[offset] as number;
+  const seconds = cpuSeconds() - started;
   if (sum === 0) throw new BenchError('there are no bytes');
-  return (bytes.length * times) / megabyte / took;
+  return (bytes.length * times) / megabyte / seconds;
 };
 
 /** Measures the parser of a capture format. Returns MB/s. */
-const speedOf = async (capture: Capture, content = contentOf(capture)): Promise<number> => {
+const measureParser = async (capture: Capture, content = contentOf(capture)): Promise<number> => {
   const { bytes, records, times } = content;
   const source = await openCapture(
     (async function* () {
       if (capture.head.length > 0) yield capture.head;
-      yield* piecesOf(bytes, times);
+      yield* repeatChunks(bytes, times);
     })(),
   );
   const started = cpuSeconds();
   let frames = 0;
   for await (const frame of source.frames(new AbortController().signal)) frames += frame.receivers > 0 ? 1 : 0;
-  const took = cpuSeconds() - started;
+  const seconds = cpuSeconds() - started;
   if (frames !== times * records) throw new BenchError(`${capture.name}: read ${frames} of ${times * records} frames`);
-  return (bytes.length * times) / megabyte / took;
+  return (bytes.length * times) / megabyte / seconds;
 };
 
 /** A recording of this size must be read without keeping it in memory. */
@@ -93,12 +93,12 @@ const longBytes = 2 ** 30;
 
 const memoryBar = 200;
 
-const mibibyte = 2 ** 20;
+const mebibyte = 2 ** 20;
 
 /** Reads a long recording, and returns the peak memory usage of the process in MiB. */
-const memoryOf = async (capture: Capture): Promise<number> => {
-  await speedOf(capture, contentOf(capture, longBytes));
-  return (process.resourceUsage().maxRSS * 1024) / mibibyte;
+const measurePeakMemory = async (capture: Capture): Promise<number> => {
+  await measureParser(capture, contentOf(capture, longBytes));
+  return (process.resourceUsage().maxRSS * 1024) / mebibyte;
 };
 
 /** Minimum parser speed as a fraction of the baseline. An absolute limit in MB/s would depend on the machine. */
@@ -107,21 +107,21 @@ const barRatio = 1 / 3;
 const parsersPart = async ({ rounds, say }: Scale): Promise<Part> => {
   const [nexmon] = captures;
   if (nexmon === undefined) throw new BenchError('there are no captures');
-  const memory = await memoryOf(nexmon);
+  const memory = await measurePeakMemory(nexmon);
   say(`a recording of 1 GiB: ${Math.round(memory)} MiB of memory`);
   const figures: Record<string, Part['figures'][string]> = { 'memory, 1 GiB read': figure('MiB', [memory]) };
   const bars: Part['bars'][number][] = [bar('memory, 1 GiB read', memory, 'MiB', '<=', memoryBar)];
   for (const capture of captures) {
     const content = contentOf(capture);
     // The first round is a warm-up.
-    await speedOf(capture, content);
-    await sumSpeedOf(content);
+    await measureParser(capture, content);
+    await measureBaseline(content);
     const speeds: number[] = [];
     const ratios: number[] = [];
     for (let round = 0; round < rounds; round++) {
-      const speed = await speedOf(capture, content);
+      const speed = await measureParser(capture, content);
       speeds.push(speed);
-      ratios.push(speed / (await sumSpeedOf(content)));
+      ratios.push(speed / (await measureBaseline(content)));
     }
     figures[`${capture.name} read`] = figure('MB/s', speeds);
     figures[`${capture.name} beside a sum of its bytes`] = figure('×', ratios);
@@ -140,16 +140,16 @@ const gigabyte = 1e9;
 const bytesPerSample = 4;
 
 /** A tenth of a second of signal is written repeatedly, because generating noise is slower than reading it. */
-const framesOnce = 99;
+const framesPerChunk = 99;
 
-const never = new AbortController().signal;
+const neverAborted = new AbortController().signal;
 
 const clock = createClock();
 
-const pieceOf = async (): Promise<Buffer> => {
+const generateSignal = async (): Promise<Buffer> => {
   const blocks: Float32Array[] = [];
-  const source = openSamples(`sim:?seed=1&snr=25&cfo=2e4&every=1&frames=${framesOnce}`, { clock });
-  for await (const { iq } of source.stream(never)) blocks.push(iq);
+  const source = openSamples(`sim:?seed=1&snr=25&cfo=2e4&every=1&frames=${framesPerChunk}`, { clock });
+  for await (const { iq } of source.stream(neverAborted)) blocks.push(iq);
   return Buffer.concat(
     blocks.map((iq) => {
       const numbers = Int16Array.from(iq, (value) => Math.max(-1, Math.min(value, 1)) * (2 ** 15 - 1));
@@ -160,20 +160,21 @@ const pieceOf = async (): Promise<Buffer> => {
 
 /** Writes the sample file, and returns its number of frames. */
 const write = async (path: string): Promise<number> => {
-  const piece = await pieceOf();
+  const chunk = await generateSignal();
   const file = createWriteStream(path);
-  const pieces = Math.ceil(gigabyte / piece.length);
-  for (let n = 0; n < pieces; n++) await new Promise((resolve) => file.write(piece, resolve));
+  const chunkCount = Math.ceil(gigabyte / chunk.length);
+  for (let n = 0; n < chunkCount; n++) await new Promise((resolve) => file.write(chunk, resolve));
   file.end();
   await finished(file);
-  return pieces * framesOnce;
+  return chunkCount * framesPerChunk;
 };
 
 const readSamples = async (path: string) => {
   const csi = iqCsi(openSamples(`${path}?type=ci16_le&rate=${rateHz}`, { clock }));
-  const [startMs, startCpu] = [clock.elapsed(), cpuSeconds()];
+  const startMs = clock.elapsed();
+  const startCpu = cpuSeconds();
   let rss = 0;
-  for await (const _frame of csi.frames(never)) {
+  for await (const _frame of csi.frames(neverAborted)) {
     if (csi.counts.frames % 100 === 0) rss = Math.max(rss, process.memoryUsage.rss());
   }
   await csi.close();
@@ -194,13 +195,13 @@ const iqPart = async ({ rounds, say }: Scale): Promise<Part> => {
     const expected = await write(path);
     const measured: Awaited<ReturnType<typeof readSamples>>[] = [];
     for (let round = 0; round < rounds; round++) {
-      const one = await readSamples(path);
-      if (one.frames !== expected) throw new BenchError(`found ${one.frames} of ${expected} frames`);
-      measured.push(one);
-      say(`iq: ${one.gigabytes.toFixed(2)} GB, ${one.perCore.toFixed(1)} × real time`);
+      const sample = await readSamples(path);
+      if (sample.frames !== expected) throw new BenchError(`found ${sample.frames} of ${expected} frames`);
+      measured.push(sample);
+      say(`iq: ${sample.gigabytes.toFixed(2)} GB, ${sample.perCore.toFixed(1)} × real time`);
     }
-    const perCore = measured.map((one) => one.perCore);
-    const rss = measured.map((one) => one.rss);
+    const perCore = measured.map((sample) => sample.perCore);
+    const rss = measured.map((sample) => sample.rss);
     return {
       figures: {
         'IQ at 20 Msps, by processor time': figure('× real time', perCore),

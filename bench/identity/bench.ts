@@ -65,8 +65,8 @@ const startNode = async (clock: Clock, store: Store): Promise<System> => {
   const parameters = parseParameters('lab', { epochDurationMs: epochMs });
   const genesisMs = Math.floor(clock.now());
   const bytes = (length: number) => random.bytes(length);
-  const dealt = { validators: 1, devices: 0, genesisMs, deltaTMs: epochMs, random: bytes };
-  const material = await generateClusterMaterial({ cluster: 'bench', ...dealt });
+  const plan = { validators: 1, devices: 0, genesisMs, deltaTMs: epochMs, random: bytes };
+  const material = await generateClusterMaterial({ cluster: 'bench', ...plan });
   const [node] = material.nodes;
   if (node === undefined) throw new Error('no node was dealt');
   const { name, role } = node;
@@ -113,9 +113,9 @@ const measure = async (clock: Clock, system: System, actor: string): Promise<Rou
   const lagsMs: number[] = [];
   let rss = 0;
   do {
-    const lookedMs = clock.elapsed();
+    const polledAtMs = clock.elapsed();
     await delay(clock, pollIntervalMs);
-    lagsMs.push(Math.max(0, clock.elapsed() - lookedMs - pollIntervalMs));
+    lagsMs.push(Math.max(0, clock.elapsed() - polledAtMs - pollIntervalMs));
     rss = Math.max(rss, process.memoryUsage.rss());
     if (epochNow() > before + 1) throw new BenchError(`not done within an epoch of ${epochMs / 1_000} s`);
   } while (!(await hasKeys(system, actor)));
@@ -138,14 +138,14 @@ const rotation = async ({ rounds, say }: Scale): Promise<Part> => {
       say(`rotation: ${round}/${rounds}`);
     }
     await system.stop();
-    return partOf(measured.slice(1));
+    return summarizeRotations(measured.slice(1));
   } finally {
     store.close();
     rmSync(folder, { recursive: true, force: true });
   }
 };
 
-const partOf = (rounds: readonly Round[]): Part => {
+const summarizeRotations = (rounds: readonly Round[]): Part => {
   const seconds = rounds.map((round) => round.seconds);
   const lags = rounds.map(({ lagsMs }) => quantile(lagsMs, 0.99));
   const rss = rounds.map(({ rssMb }) => rssMb);
@@ -178,10 +178,10 @@ const tokenAndView = async () => {
   const random = createRandom();
   const clock = createClock();
   const plan = { cluster, validators: 2, devices: 1, genesisMs: Math.floor(clock.now()), deltaTMs: 30_000 };
-  const dealt = await generateClusterMaterial({ ...plan, random: (length) => random.bytes(length) });
-  const snapshot = verifySnapshot(dealt.membership, { systemKey: dealt.system.publicKey });
+  const material = await generateClusterMaterial({ ...plan, random: (length) => random.bytes(length) });
+  const snapshot = verifySnapshot(material.membership, { systemKey: material.system.publicKey });
   const group = createSigner(random.bytes(32));
-  const issuer = dealt.nodes[0];
+  const issuer = material.nodes[0];
   if (issuer === undefined) throw new BenchError('no validator was dealt');
   const fields: MatFields = {
     type: 'mat',
@@ -269,7 +269,7 @@ const tokens = async ({ rounds, say }: Scale): Promise<Part> => {
   say('tokens: verified');
   const tookMs = await issuance(rounds);
   say('tokens: issued');
-  const ratios = whole.map((one, round) => one / (raw[round] ?? Number.NaN));
+  const ratios = whole.map((rate, round) => rate / (raw[round] ?? Number.NaN));
   return {
     figures: {
       'MAT verify': figure('/s', whole),

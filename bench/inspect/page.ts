@@ -38,12 +38,12 @@ const order = createMachine({
 /** Half of the events go to the actor that is on screen. */
 const startProgram = (url: string): (() => void) => {
   const inspect = createInspect({ url, name: 'orders' });
-  const all = Array.from({ length: actors }, (_, i) => createActor(order, { id: `order-${i}`, inspect }).start());
+  const orders = Array.from({ length: actors }, (_, i) => createActor(order, { id: `order-${i}`, inspect }).start());
   let sent = 0;
   const timer = setInterval(() => {
     for (let i = 0; i < eventsAtOnce; i++) {
       sent += 1;
-      (all[sent % 2 === 0 ? 0 : sent % actors] as Actor<typeof order>).send({ type: 'NEXT' });
+      (orders[sent % 2 === 0 ? 0 : sent % actors] as Actor<typeof order>).send({ type: 'NEXT' });
     }
   }, everyMs);
   return () => clearInterval(timer);
@@ -52,8 +52,8 @@ const startProgram = (url: string): (() => void) => {
 /** Returns the renderer's CPU time in ms. `Performance.getMetrics` would include time spent waiting for a core. */
 const readCpuMs = async (session: CDPSession): Promise<number> => {
   const { processInfo } = await session.send('SystemInfo.getProcessInfo');
-  const pages = processInfo.filter(({ type }) => type === 'renderer');
-  return 1_000 * pages.reduce((sum, { cpuTime }) => sum + cpuTime, 0);
+  const renderers = processInfo.filter(({ type }) => type === 'renderer');
+  return 1_000 * renderers.reduce((sum, { cpuTime }) => sum + cpuTime, 0);
 };
 
 /** Returns the size of the JavaScript heap. */
@@ -74,10 +74,10 @@ const clickAndDraw = (target: Locator): Promise<number> =>
   target.first().evaluate(
     (element: { click(): void }) =>
       new Promise<number>((resolve) => {
-        const beganMs = performance.now();
+        const startMs = performance.now();
         element.click();
         const { requestAnimationFrame } = globalThis as unknown as { requestAnimationFrame(run: () => void): void };
-        requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - beganMs)));
+        requestAnimationFrame(() => setTimeout(() => resolve(performance.now() - startMs)));
       }),
   );
 
@@ -97,13 +97,14 @@ const clickThroughViews = async (page: Page, session: CDPSession, { clickMs, sha
     button('Rate'),
     button('Show tree'),
   ];
-  const [beforeMs, beganMs] = [await readCpuMs(session), performance.now()];
+  const beforeMs = await readCpuMs(session);
+  const startMs = performance.now();
   for (const target of targets) {
     await target.first().waitFor();
     clickMs.push(await clickAndDraw(target));
     await page.waitForTimeout(settleMs);
   }
-  shares.push((percent * ((await readCpuMs(session)) - beforeMs)) / (performance.now() - beganMs));
+  shares.push((percent * ((await readCpuMs(session)) - beforeMs)) / (performance.now() - startMs));
 };
 
 const measureClicks = async ({ rounds, say }: Pick<Scale, 'rounds' | 'say'>) => {
@@ -151,7 +152,8 @@ const inspectKb = async (): Promise<number> => {
 
 export const page = async (scale: Pick<Scale, 'rounds' | 'say'>): Promise<Part> => {
   const { clickMs, heapMb, shares } = await measureClicks(scale);
-  const [all, inspect] = [pageKb(), await inspectKb()];
+  const webUiKb = pageKb();
+  const inspect = await inspectKb();
   return {
     figures: {
       'click to paint, 2,000 actors and 600 events/s': figure('ms', clickMs),
@@ -160,7 +162,7 @@ export const page = async (scale: Pick<Scale, 'rounds' | 'say'>): Promise<Part> 
     bars: [
       bar('click to paint, 95th percentile', quantile(clickMs, 0.95), 'ms', '<=', 100),
       bar('web UI heap', heapMb, 'MB', '<=', 250),
-      bar('web UI files, compressed', all, 'kB', '<=', 900),
+      bar('web UI files, compressed', webUiKb, 'kB', '<=', 900),
       bar('isochron/inspect in a web page, compressed', inspect, 'kB', '<=', 8),
     ],
   };

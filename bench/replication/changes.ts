@@ -27,12 +27,12 @@ export const foundOf = (i: number): ScannedFile => {
   return { file: { path: `documents/${i}`, ...file }, stamp: String(i) };
 };
 
-const ours = async (place: Testbed, share: string, count: number): Promise<number> => {
-  const eu = await openRegion(place, 'eu', share);
-  const us = await openRegion(place, 'us', share);
+const measureIsochron = async (testbed: Testbed, share: string, count: number): Promise<number> => {
+  const eu = await openRegion(testbed, 'eu', share);
+  const us = await openRegion(testbed, 'us', share);
   const startMs = clock.elapsed();
-  for (let at = 0; at < count; at += batchSize) {
-    await eu.site.replica.write(Array.from({ length: batchSize }, (_, i) => foundOf(at + i)));
+  for (let offset = 0; offset < count; offset += batchSize) {
+    await eu.site.replica.write(Array.from({ length: batchSize }, (_, i) => foundOf(offset + i)));
     eu.notifyQueued();
   }
   // Polling is infrequent because `counts` scans every row.
@@ -49,14 +49,14 @@ interface Pouch {
   close(): Promise<void>;
 }
 
-const pouch = async ({ root }: Testbed, share: string, count: number): Promise<number> => {
+const measurePouchDb = async ({ root }: Testbed, share: string, count: number): Promise<number> => {
   const PouchDB = createRequire(findPeers())('pouchdb') as new (path: string) => Pouch;
   const eu = new PouchDB(join(root, `${share}-eu`));
   const us = new PouchDB(join(root, `${share}-us`));
   const startMs = clock.elapsed();
-  for (let at = 0; at < count; at += batchSize)
+  for (let offset = 0; offset < count; offset += batchSize)
     await eu.bulkDocs(
-      Array.from({ length: batchSize }, (_, i) => ({ _id: `documents-${at + i}`, ...documentOf(at + i) })),
+      Array.from({ length: batchSize }, (_, i) => ({ _id: `documents-${offset + i}`, ...documentOf(offset + i) })),
     );
   const { docs_written } = await eu.replicate.to(us, { batch_size: batchSize });
   const tookMs = clock.elapsed() - startMs;
@@ -68,18 +68,18 @@ const pouch = async ({ root }: Testbed, share: string, count: number): Promise<n
 
 export const changes = async ({ rounds, say, share }: Load): Promise<Part> => {
   const count = Math.round((totalChanges * share) / batchSize) * batchSize;
-  const place = await openTestbed();
+  const testbed = await openTestbed();
   const rates: Record<'isochron' | 'PouchDB', number[]> = { isochron: [], PouchDB: [] };
   try {
     for (let round = 0; round < rounds; round++) {
-      rates.isochron.push(await ours(place, `round-${round}`, count));
-      rates.PouchDB.push(await pouch(place, `pouch-${round}`, count));
+      rates.isochron.push(await measureIsochron(testbed, `round-${round}`, count));
+      rates.PouchDB.push(await measurePouchDb(testbed, `pouch-${round}`, count));
       say(
         `isochron ${Math.round(rates.isochron.at(-1) ?? 0)}, PouchDB ${Math.round(rates.PouchDB.at(-1) ?? 0)} changes a second`,
       );
     }
   } finally {
-    place.close();
+    testbed.close();
   }
   return {
     figures: {

@@ -32,12 +32,12 @@ const mb = 1e6;
 const random = createRandom();
 
 const isochronPair = async (): Promise<Pair> => {
-  const place = await openTestbed();
-  const folders = ['eu', 'us'].map((region) => join(place.root, region)) as [string, string];
+  const testbed = await openTestbed();
+  const folders = ['eu', 'us'].map((region) => join(testbed.root, region)) as [string, string];
   const children = folders.map((folder) => {
     mkdirSync(folder);
-    const name = folder.slice(place.root.length + 1);
-    const args = [main, 'replicate', folder, '--region', name, '--nats', place.url];
+    const name = folder.slice(testbed.root.length + 1);
+    const args = [main, 'replicate', folder, '--region', name, '--nats', testbed.url];
     return spawn(process.execPath, args, { stdio: 'ignore' });
   });
   writeFileSync(join(folders[0], 'first'), '');
@@ -49,19 +49,19 @@ const isochronPair = async (): Promise<Pair> => {
       for (const folder of folders)
         await until('the upload', async () => (await callReplica(folder, { ask: 'status' }, { clock })).unstored === 0);
     },
-    bytes: place.bytes,
+    bytes: testbed.bytes,
     stop: async () => {
-      const ended = children.map((child) => new Promise((resolve) => child.once('exit', resolve)));
+      const exits = children.map((child) => new Promise((resolve) => child.once('exit', resolve)));
       for (const child of children) child.kill('SIGTERM');
-      await Promise.all(ended);
-      place.close();
+      await Promise.all(exits);
+      testbed.close();
     },
   };
 };
 
 const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false }) !== undefined;
 
-const timeOf = async (pair: Pair, write: () => void, hasArrived: () => boolean): Promise<number> => {
+const timeSync = async (pair: Pair, write: () => void, hasArrived: () => boolean): Promise<number> => {
   const startMs = clock.elapsed();
   write();
   await pair.written();
@@ -78,27 +78,27 @@ const writeSmall = (folder: string, count: number): void => {
 const writeLarge = (path: string, bytes: number): void => {
   const file = openSync(path, 'w');
   const part = random.bytes(partBytes);
-  for (let at = 0; at < bytes; at += partBytes) {
-    for (let i = 0; i < partBytes; i += 4_096) new DataView(part.buffer).setUint32(i, at + i);
+  for (let offset = 0; offset < bytes; offset += partBytes) {
+    for (let i = 0; i < partBytes; i += 4_096) new DataView(part.buffer).setUint32(i, offset + i);
     writeSync(file, part);
   }
   closeSync(file);
 };
 
-const changeAt = (path: string, at: number): void => {
+const changeAt = (path: string, offset: number): void => {
   const file = openSync(path, 'r+');
-  writeSync(file, change, at);
+  writeSync(file, change, offset);
   closeSync(file);
 };
 
-const isChanged = (path: string, at: number): boolean => {
+const isChanged = (path: string, offset: number): boolean => {
   // Syncthing removes the old file before it installs the new one.
   if (!exists(path)) return false;
   const file = openSync(path, 'r');
-  const word = Buffer.alloc(change.length);
-  readSync(file, word, 0, word.length, at);
+  const content = Buffer.alloc(change.length);
+  readSync(file, content, 0, content.length, offset);
   closeSync(file);
-  return word.toString() === change;
+  return content.toString() === change;
 };
 
 interface Times {
@@ -109,20 +109,23 @@ interface Times {
 }
 
 const measure = async (pair: Pair, share: number): Promise<Times> => {
-  const [one, other] = pair.folders;
-  const [count, bytes] = [smallFiles * share, largeBytes * share];
-  const [from, to] = [join(one, 'large'), join(other, 'large')];
-  const arrived = (): number => (exists(join(other, 'small')) ? readdirSync(join(other, 'small')).length : 0);
+  const [sourceFolder, targetFolder] = pair.folders;
+  const count = smallFiles * share;
+  const bytes = largeBytes * share;
+  const from = join(sourceFolder, 'large');
+  const to = join(targetFolder, 'large');
+  const arrived = (): number =>
+    exists(join(targetFolder, 'small')) ? readdirSync(join(targetFolder, 'small')).length : 0;
   try {
-    const small = await timeOf(
+    const small = await timeSync(
       pair,
-      () => writeSmall(join(one, 'small'), count),
+      () => writeSmall(join(sourceFolder, 'small'), count),
       () => arrived() === count,
     );
     // The file is prepared outside the folder, because on some disks writing it takes longer than sending it.
-    const draft = join(dirname(one), 'draft');
+    const draft = join(dirname(sourceFolder), 'draft');
     writeLarge(draft, bytes);
-    const large = await timeOf(
+    const large = await timeSync(
       pair,
       () => renameSync(draft, from),
       () => exists(to) && statSync(to).size === bytes,
@@ -131,7 +134,7 @@ const measure = async (pair: Pair, share: number): Promise<Times> => {
     // Wait for the status traffic that follows a transfer, so that it is not counted for the next one.
     await delay(clock, 5_000);
     const before = await pair.bytes();
-    const changed = await timeOf(
+    const changed = await timeSync(
       pair,
       () => changeAt(from, bytes / 2),
       () => isChanged(to, bytes / 2),
@@ -161,12 +164,12 @@ export const folders = async ({ say, share }: Load): Promise<Part> => {
     rmSync(root, { recursive: true, force: true });
     say(`syncthing ${JSON.stringify(syncthing[0])}`);
   } else say('syncthing is not on the PATH, so only isochron is measured; install the syncthing package to compare');
-  const of = (times: readonly Times[], key: keyof Times): readonly number[] => times.map((one) => one[key]);
-  const ratio = (key: keyof Times): number => median(of(syncthing, key)) / median(of(isochron, key));
+  const column = (times: readonly Times[], key: keyof Times): readonly number[] => times.map((sample) => sample[key]);
+  const ratio = (key: keyof Times): number => median(column(syncthing, key)) / median(column(isochron, key));
   const figuresOf = (program: string, times: readonly Times[]) =>
     Object.entries(names).map(([key, [name, unit]]) => [
       `${name}, ${program}`,
-      figure(unit, of(times, key as keyof Times)),
+      figure(unit, column(times, key as keyof Times)),
     ]);
   return {
     figures: Object.fromEntries([

@@ -22,18 +22,18 @@ export const queue = async ({ say, share }: Load): Promise<Part> => {
     const replica = openReplica('eu', tables.open, clock);
     say(`queueing ${count} changes`);
     const startMs = clock.elapsed();
-    for (let at = 0; at < count; at += batchSize) {
-      if (at > 0 && at % reportEvery === 0) say(`${at} changes queued`);
-      await replica.write(Array.from({ length: batchSize }, (_, i) => foundOf(at + i)));
+    for (let offset = 0; offset < count; offset += batchSize) {
+      if (offset > 0 && offset % reportEvery === 0) say(`${offset} changes queued`);
+      await replica.write(Array.from({ length: batchSize }, (_, i) => foundOf(offset + i)));
     }
     const perSecond = (count / (clock.elapsed() - startMs)) * 1_000;
     tables.close();
-    const againMs = clock.elapsed();
+    const reopenedAtMs = clock.elapsed();
     tables = open();
     const { records } = openReplica('eu', tables.open, clock);
-    const first = records.queue.ready(clock.now(), batchSize, false);
-    const restartMs = clock.elapsed() - againMs;
-    if (records.queue.size !== count || first.length !== batchSize) throw new Error('changes are missing');
+    const firstBatch = records.queue.ready(clock.now(), batchSize, false);
+    const restartMs = clock.elapsed() - reopenedAtMs;
+    if (records.queue.size !== count || firstBatch.length !== batchSize) throw new Error('changes are missing');
     const memory = process.memoryUsage().rss / mb;
     return {
       figures: {

@@ -39,18 +39,18 @@ export interface Testbed {
 /** Creates a temporary directory and a JetStream server. `close` removes both. */
 export const openTestbed = async (): Promise<Testbed> => {
   const root = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
-  const [port = 0, pages = 0] = await findFreePorts(random);
+  const [port = 0, monitorPort = 0] = await findFreePorts(random);
   const binary = findNatsServer();
-  const args = ['-a', '127.0.0.1', '-p', String(port), '-m', String(pages), '-js', '-sd', join(root, 'nats')];
+  const args = ['-a', '127.0.0.1', '-p', String(port), '-m', String(monitorPort), '-js', '-sd', join(root, 'nats')];
   const child: ChildProcess = spawn(binary, args, { stdio: 'ignore' });
   const close = (): void => {
     child.kill('SIGKILL');
     rmSync(root, { recursive: true, force: true, maxRetries: 5 });
   };
   const bytes = async (): Promise<number> => {
-    const reply = await fetch(`http://127.0.0.1:${pages}/varz`);
-    const about = (await reply.json()) as { readonly in_bytes: number; readonly out_bytes: number };
-    return about.in_bytes + about.out_bytes;
+    const reply = await fetch(`http://127.0.0.1:${monitorPort}/varz`);
+    const stats = (await reply.json()) as { readonly in_bytes: number; readonly out_bytes: number };
+    return stats.in_bytes + stats.out_bytes;
   };
   return { root, url: `nats://127.0.0.1:${port}`, bytes, close };
 };
@@ -73,10 +73,10 @@ const limitMs = 600_000;
  * Polls until the condition holds.
  * @throws BenchError after ten minutes
  */
-export const until = async (what: string, holds: () => boolean | Promise<boolean>): Promise<void> => {
+export const until = async (description: string, condition: () => boolean | Promise<boolean>): Promise<void> => {
   const endMs = clock.elapsed() + limitMs;
-  while (!(await holds())) {
-    if (clock.elapsed() > endMs) throw new BenchError(`timed out after ten minutes waiting for ${what}`);
+  while (!(await condition())) {
+    if (clock.elapsed() > endMs) throw new BenchError(`timed out after ten minutes waiting for ${description}`);
     await delay(clock, 50);
   }
 };

@@ -6,7 +6,7 @@ import { findFreePorts } from '../../cluster/host/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { type Pair, until } from './regions.ts';
 
-const key = 'bench';
+const apiKey = 'bench';
 
 interface Device {
   readonly home: string;
@@ -37,13 +37,13 @@ const settings = {
   reconnectionIntervalS: 1,
 };
 
-const configOf = ({ gui, port }: Device, devices: readonly Device[], folder: string): string =>
+const renderConfig = ({ gui, port }: Device, devices: readonly Device[], folder: string): string =>
   `<configuration version="36">
   <folder id="bench" path="${folder}" type="sendreceive" rescanIntervalS="3600" fsWatcherEnabled="false">
     ${devices.map(({ id }) => `<device id="${id}"/>`).join('')}
   </folder>
-  ${devices.map((one) => `<device id="${one.id}"><address>tcp://127.0.0.1:${one.port}</address></device>`).join('')}
-  <gui enabled="true" tls="false"><address>127.0.0.1:${gui}</address><apikey>${key}</apikey></gui>
+  ${devices.map((peer) => `<device id="${peer.id}"><address>tcp://127.0.0.1:${peer.port}</address></device>`).join('')}
+  <gui enabled="true" tls="false"><address>127.0.0.1:${gui}</address><apikey>${apiKey}</apikey></gui>
   <options>
     <listenAddress>tcp://127.0.0.1:${port}</listenAddress>
     ${Object.entries(settings)
@@ -52,8 +52,8 @@ const configOf = ({ gui, port }: Device, devices: readonly Device[], folder: str
   </options>
 </configuration>`;
 
-const ask = async <T>({ gui }: Device, path: string, method = 'GET'): Promise<T | undefined> => {
-  const reply = await fetch(`http://127.0.0.1:${gui}/rest/${path}`, { method, headers: { 'X-API-Key': key } });
+const callApi = async <T>({ gui }: Device, path: string, method = 'GET'): Promise<T | undefined> => {
+  const reply = await fetch(`http://127.0.0.1:${gui}/rest/${path}`, { method, headers: { 'X-API-Key': apiKey } });
   const text = await reply.text();
   if (!reply.ok) throw new Error(`syncthing: ${path}: ${text}`);
   return text === '' ? undefined : (JSON.parse(text) as T);
@@ -67,38 +67,43 @@ interface Connections {
 /** Starts two devices that keep two folders in sync. */
 export const syncthingPair = async (root: string): Promise<Pair> => {
   const ports = await findFreePorts(createRandom(), 4);
-  const devices = [0, 1].map((at): Device => {
-    const home = join(root, `home-${at}`);
+  const devices = [0, 1].map((index): Device => {
+    const home = join(root, `home-${index}`);
     run('generate', `--home=${home}`, '--no-default-folder', '--skip-port-probing');
-    return { home, id: run('--device-id', `--home=${home}`), port: ports[2 * at] ?? 0, gui: ports[2 * at + 1] ?? 0 };
+    return {
+      home,
+      id: run('--device-id', `--home=${home}`),
+      port: ports[2 * index] ?? 0,
+      gui: ports[2 * index + 1] ?? 0,
+    };
   });
   const folders = ['one', 'other'].map((name) => join(root, name)) as [string, string];
-  const children = devices.map((device, at) => {
-    const folder = folders[at] ?? '';
+  const children = devices.map((device, index) => {
+    const folder = folders[index] ?? '';
     mkdirSync(join(folder, '.stfolder'), { recursive: true });
-    writeFileSync(join(device.home, 'config.xml'), configOf(device, devices, folder));
+    writeFileSync(join(device.home, 'config.xml'), renderConfig(device, devices, folder));
     const args = [`--home=${device.home}`, '--no-browser', '--no-restart', '--no-upgrade'];
     return spawn('syncthing', args, { stdio: 'ignore', env: { ...process.env, STNOUPGRADE: '1' } });
   });
   const [first] = devices as [Device];
   const isConnected = async (): Promise<boolean> => {
-    const found = await ask<Connections>(first, 'system/connections').catch(() => undefined);
-    return Object.values(found?.connections ?? {}).some(({ connected }) => connected);
+    const status = await callApi<Connections>(first, 'system/connections').catch(() => undefined);
+    return Object.values(status?.connections ?? {}).some(({ connected }) => connected);
   };
   await until('Syncthing to connect', isConnected);
   return {
     folders,
     // Trigger a scan, because Syncthing's own file watcher waits ten seconds.
-    written: async () => void (await ask(first, 'db/scan?folder=bench', 'POST')),
+    written: async () => void (await callApi(first, 'db/scan?folder=bench', 'POST')),
     bytes: async () => {
-      const found = await ask<Connections>(first, 'system/connections');
-      return (found?.total.inBytesTotal ?? 0) + (found?.total.outBytesTotal ?? 0);
+      const status = await callApi<Connections>(first, 'system/connections');
+      return (status?.total.inBytesTotal ?? 0) + (status?.total.outBytesTotal ?? 0);
     },
     stop: async () => {
-      const ended = children.map((child) => new Promise((resolve) => child.once('exit', resolve)));
+      const exits = children.map((child) => new Promise((resolve) => child.once('exit', resolve)));
       // SIGTERM lets each Syncthing process stop its own child process.
       for (const child of children) child.kill('SIGTERM');
-      await Promise.all(ended);
+      await Promise.all(exits);
     },
   };
 };

@@ -66,26 +66,26 @@ export interface Cli {
 
 /** Creates a CLI for one test. Call it in the test or in `beforeEach`. */
 export const createCli = (): Cli => {
-  const cli = cliIn(temporaryDirectory());
+  const cli = createCliAt(temporaryDirectory());
   onTestFinished(cli.close);
   return cli;
 };
 
 /** Creates a CLI that all tests in a file share. Call it outside the tests. */
 export const lastingCli = (): Cli => {
-  const cli = cliIn(lastingDirectory());
+  const cli = createCliAt(lastingDirectory());
   afterAll(cli.close);
   return cli;
 };
 
-const cliIn = (root: string): Cli => {
+const createCliAt = (root: string): Cli => {
   mkdirSync(join(root, 'tmp'), { recursive: true });
-  return cliOf(root, { cwd: root, env: {} }, []);
+  return buildCli(root, { cwd: root, env: {} }, []);
 };
 
 type Options = { readonly cwd: string; readonly env: Readonly<Record<string, string>> };
 
-const cliOf = (root: string, options: Options, started: Running[]): Cli => {
+const buildCli = (root: string, options: Options, started: Running[]): Cli => {
   const start = (args: readonly string[], env: Readonly<Record<string, string>> = {}): Running => {
     const running = launch(args, { cwd: options.cwd, env: { ...environment(root), ...options.env, ...env } });
     started.push(running);
@@ -96,7 +96,8 @@ const cliOf = (root: string, options: Options, started: Running[]): Cli => {
     start,
     run: (...args) => start(args).ended,
     call: (...args) => call(args, { cwd: options.cwd, env: { ...environment(root), ...options.env } }),
-    with: (more) => cliOf(root, { cwd: more.cwd ?? options.cwd, env: { ...options.env, ...more.env } }, started),
+    with: (overrides) =>
+      buildCli(root, { cwd: overrides.cwd ?? options.cwd, env: { ...options.env, ...overrides.env } }, started),
     close: async () => {
       for (const { child } of started) if (child.exitCode === null) child.kill('SIGKILL');
       await Promise.all(started.map(({ ended }) => ended));
@@ -127,13 +128,14 @@ const environment = (root: string): Record<string, string> => ({
 
 const call = async (args: readonly string[], { cwd, env }: Options): Promise<Ended> => {
   const text = { stdout: '', stderr: '' };
-  const sinkOf = (name: keyof typeof text) => ({
-    write: (part: string, written?: () => void) => {
-      text[name] += part;
+  const createSink = (name: keyof typeof text) => ({
+    write: (chunk: string, written?: () => void) => {
+      text[name] += chunk;
       written?.();
     },
   });
-  const [stdout, stderr] = [sinkOf('stdout'), sinkOf('stderr')];
+  const stdout = createSink('stdout');
+  const stderr = createSink('stderr');
   const { signal } = new AbortController();
   const code = await runCommandLine(args, { cwd, env, stdin: Readable.from([]), stdout, stderr, signal });
   return { code, signal: null, ...text };
@@ -142,11 +144,11 @@ const call = async (args: readonly string[], { cwd, env }: Options): Promise<End
 const launch = (args: readonly string[], { cwd, env }: Options): Running => {
   const child = spawn(process.execPath, [mainFile, ...args], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
   const text = { stdout: '', stderr: '' };
-  child.stdout.on('data', (part: Buffer) => {
-    text.stdout += part.toString();
+  child.stdout.on('data', (chunk: Buffer) => {
+    text.stdout += chunk.toString();
   });
-  child.stderr.on('data', (part: Buffer) => {
-    text.stderr += part.toString();
+  child.stderr.on('data', (chunk: Buffer) => {
+    text.stderr += chunk.toString();
   });
   const lines: string[] = [];
   const watchers = new Set<() => void>();
@@ -165,14 +167,14 @@ const launch = (args: readonly string[], { cwd, env }: Options): Running => {
     lines: () => lines.map(parse).filter((json) => json !== undefined),
     line: (field) =>
       new Promise((resolve, reject) => {
-        const look = (): void => {
-          const found = lines.map(parse).find((json) => json !== undefined && field in json);
-          if (found === undefined) return;
-          watchers.delete(look);
-          resolve(found);
+        const checkLines = (): void => {
+          const match = lines.map(parse).find((json) => json !== undefined && field in json);
+          if (match === undefined) return;
+          watchers.delete(checkLines);
+          resolve(match);
         };
-        watchers.add(look);
-        look();
+        watchers.add(checkLines);
+        checkLines();
         void ended.then(({ code }) =>
           reject(new Error(`exited with ${code} before '${field}': ${text.stdout}${text.stderr}`)),
         );

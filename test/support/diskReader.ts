@@ -34,18 +34,25 @@ const isBytes = (cell: unknown): cell is Uint8Array => cell instanceof Uint8Arra
  * Returns the secrets that the attacker can reconstruct.
  * @param keys The keys of any validator, which provide the code that opens the tables.
  */
-export const secretsIn = async (dir: string, keys: ServerKeys, held: readonly Share[]): Promise<readonly string[]> => {
+export const secretsIn = async (
+  dir: string,
+  keys: ServerKeys,
+  holderShares: readonly Share[],
+): Promise<readonly string[]> => {
   const files = filesIn(dir);
   const secrets = files
     .filter((file) => file.endsWith('.key'))
     .flatMap((file) => attempt(() => fromHex(fromUtf8(readFileSync(file)).trim(), 32)));
   const cells: SqlValue[] = files
     .filter((file) => file.endsWith('.entry'))
-    .flatMap((file) => (decode(readFileSync(file)) as [number, [string, SqlValue[]][]])[1].flatMap(([, all]) => all));
-  const openers: ((kept: Uint8Array, place: string) => Uint8Array)[] = [];
-  for (const file of files.filter((one) => one.endsWith('.sqlite'))) {
+    .flatMap((file) =>
+      (decode(readFileSync(file)) as [number, [string, SqlValue[]][]])[1].flatMap(([, values]) => values),
+    );
+  const openers: ((ciphertext: Uint8Array, deliveryId: string) => Uint8Array)[] = [];
+  for (const file of files.filter((path) => path.endsWith('.sqlite'))) {
     const copy = join(temporaryDirectory(), 'copy.sqlite');
-    for (const end of ['', '-wal']) if (existsSync(`${file}${end}`)) copyFileSync(`${file}${end}`, `${copy}${end}`);
+    for (const suffix of ['', '-wal'])
+      if (existsSync(`${file}${suffix}`)) copyFileSync(`${file}${suffix}`, `${copy}${suffix}`);
     const tables = openTables(copy, { clock: createClock(), schema: deliverySchema });
     const names = tables
       .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
@@ -64,19 +71,19 @@ export const secretsIn = async (dir: string, keys: ServerKeys, held: readonly Sh
     .filter(isBytes)
     .flatMap((bytes) => [
       bytes,
-      ...deliveryIds.flatMap((place) => [
-        ...openers.flatMap((open) => attempt(() => open(bytes, place))),
-        ...secrets.flatMap((key) => attempt(() => openShare(curve, key, bytes, { ...context, deliveryId: place }))),
+      ...deliveryIds.flatMap((deliveryId) => [
+        ...openers.flatMap((open) => attempt(() => open(bytes, deliveryId))),
+        ...secrets.flatMap((key) => attempt(() => openShare(curve, key, bytes, { ...context, deliveryId }))),
       ]),
     ]);
-  const found = [...held, ...texts.flatMap((bytes) => attempt(() => readShare(bytes)))];
-  const byIndex = new Map(found.map((share) => [`${share.backupId} ${share.index}`, share]));
-  const backups = groupsOf(byIndex);
-  const read = await Promise.allSettled([...backups.values()].map((shares) => combineShares(shares)));
-  return read.flatMap((one) => (one.status === 'fulfilled' ? [fromUtf8(one.value)] : [])).sort();
+  const knownShares = [...holderShares, ...texts.flatMap((bytes) => attempt(() => readShare(bytes)))];
+  const byIndex = new Map(knownShares.map((share) => [`${share.backupId} ${share.index}`, share]));
+  const backups = groupByBackup(byIndex);
+  const results = await Promise.allSettled([...backups.values()].map((shares) => combineShares(shares)));
+  return results.flatMap((result) => (result.status === 'fulfilled' ? [fromUtf8(result.value)] : [])).sort();
 };
 
-const groupsOf = (shares: ReadonlyMap<string, Share>): ReadonlyMap<string, Share[]> => {
+const groupByBackup = (shares: ReadonlyMap<string, Share>): ReadonlyMap<string, Share[]> => {
   const groups = new Map<string, Share[]>();
   for (const share of shares.values()) groups.set(share.backupId, [...(groups.get(share.backupId) ?? []), share]);
   return groups;

@@ -35,19 +35,19 @@ const labelPair = /([a-zA-Z_][a-zA-Z0-9_]*)="((?:[^"\\\n]|\\["\\n])*)"(?:,|$)/y;
 export const parseExposition = (text: string): readonly ExpositionFamily[] => {
   if (!text.endsWith('\n')) throw new Error('the last line has no line feed');
   const families = new Map<string, Draft>();
-  let open: Draft | undefined;
+  let currentFamily: Draft | undefined;
   for (const line of text.split('\n')) {
     if (line === '') continue;
-    const [, word, name = '', rest = ''] = /^# (HELP|TYPE) (\S+) ?(.*)$/.exec(line) ?? [];
-    if (word === 'HELP') open = begin(families, name, rest);
-    else if (word === 'TYPE') typed(open, name, rest);
-    else take(open, line);
+    const [, keyword, name = '', rest = ''] = /^# (HELP|TYPE) (\S+) ?(.*)$/.exec(line) ?? [];
+    if (keyword === 'HELP') currentFamily = beginFamily(families, name, rest);
+    else if (keyword === 'TYPE') setType(currentFamily, name, rest);
+    else addSample(currentFamily, line);
   }
-  for (const family of families.values()) check(family);
+  for (const family of families.values()) checkFamily(family);
   return [...families.values()];
 };
 
-const begin = (families: Map<string, Draft>, name: string, help: string): Draft => {
+const beginFamily = (families: Map<string, Draft>, name: string, help: string): Draft => {
   if (!metricName.test(name)) throw new Error(`invalid metric name: ${name}`);
   if (families.has(name)) throw new Error(`${name}: HELP twice`);
   if (help.trim() === '') throw new Error(`${name}: no help`);
@@ -56,33 +56,37 @@ const begin = (families: Map<string, Draft>, name: string, help: string): Draft 
   return draft;
 };
 
-const typed = (open: Draft | undefined, name: string, type: string): void => {
-  if (open?.name !== name || open.type !== '') throw new Error(`${name}: TYPE without its HELP, or twice`);
+const setType = (currentFamily: Draft | undefined, name: string, type: string): void => {
+  if (currentFamily?.name !== name || currentFamily.type !== '')
+    throw new Error(`${name}: TYPE without its HELP, or twice`);
   if (!types.includes(type)) throw new Error(`${name}: invalid type: ${type}`);
-  open.type = type;
+  currentFamily.type = type;
 };
 
-const take = (open: Draft | undefined, line: string): void => {
+const addSample = (currentFamily: Draft | undefined, line: string): void => {
   const [, name = '', labels = '', value = ''] = sampleLine.exec(line) ?? [];
   if (name === '') throw new Error(`invalid sample: ${line}`);
-  if (open === undefined || open.type === '') throw new Error(`before its TYPE: ${line}`);
-  const suffixes = { histogram: ['_bucket', '_sum', '_count'], summary: ['', '_sum', '_count'] }[open.type] ?? [''];
-  if (!suffixes.some((suffix) => name === open.name + suffix)) throw new Error(`not of ${open.name}: ${line}`);
-  open.samples.push({ name, labels: labelsOf(labels), value: numberOf(value) });
+  if (currentFamily === undefined || currentFamily.type === '') throw new Error(`before its TYPE: ${line}`);
+  const suffixes = { histogram: ['_bucket', '_sum', '_count'], summary: ['', '_sum', '_count'] }[
+    currentFamily.type
+  ] ?? [''];
+  if (!suffixes.some((suffix) => name === currentFamily.name + suffix))
+    throw new Error(`not of ${currentFamily.name}: ${line}`);
+  currentFamily.samples.push({ name, labels: parseLabels(labels), value: parseNumber(value) });
 };
 
-const numberOf = (text: string): number => {
+const parseNumber = (text: string): number => {
   if (text === 'Nan' || text === 'NaN') return Number.NaN;
   if (/^[+-]?Inf$/.test(text)) return text.startsWith('-') ? Number.NEGATIVE_INFINITY : Number.POSITIVE_INFINITY;
   if (!/^[+-]?(\d+\.?\d*|\.\d+)([eE][+-]?\d+)?$/.test(text)) throw new Error(`invalid value: ${text}`);
   return Number(text);
 };
 
-const labelsOf = (text: string): Record<string, string> => {
+const parseLabels = (text: string): Record<string, string> => {
   const labels: Record<string, string> = {};
   labelPair.lastIndex = 0;
-  for (let at = 0; at < text.length; at = labelPair.lastIndex) {
-    labelPair.lastIndex = at;
+  for (let offset = 0; offset < text.length; offset = labelPair.lastIndex) {
+    labelPair.lastIndex = offset;
     const [, name, value] = labelPair.exec(text) ?? [];
     if (name === undefined || value === undefined) throw new Error(`invalid labels: ${text}`);
     if (name in labels) throw new Error(`label twice: ${text}`);
@@ -94,11 +98,11 @@ const labelsOf = (text: string): Record<string, string> => {
 const seriesKey = ({ name, labels }: ExpositionSample): string =>
   JSON.stringify([name, Object.entries(labels).sort(([a], [b]) => (a < b ? -1 : 1))]);
 
-const check = ({ name, type, samples }: Draft): void => {
+const checkFamily = ({ name, type, samples }: Draft): void => {
   if (type === '') throw new Error(`${name}: no TYPE`);
   const keys = samples.map(seriesKey);
-  const twice = keys.find((key, i) => keys.indexOf(key) !== i);
-  if (twice !== undefined) throw new Error(`series twice: ${twice}`);
+  const duplicate = keys.find((key, i) => keys.indexOf(key) !== i);
+  if (duplicate !== undefined) throw new Error(`series twice: ${duplicate}`);
   if (type === 'counter' && samples.some(({ value }) => !(value >= 0))) throw new Error(`${name}: a counter below 0`);
   if (type !== 'histogram' && samples.some(({ labels }) => 'le' in labels)) throw new Error(`${name}: le`);
   if (type !== 'summary' && samples.some(({ labels }) => 'quantile' in labels)) throw new Error(`${name}: quantile`);
@@ -113,13 +117,14 @@ const checkHistogram = (name: string, samples: readonly ExpositionSample[]): voi
     groups.set(key, [...(groups.get(key) ?? []), sample]);
   }
   for (const [key, group] of groups) {
-    const counts = group.filter((one) => one.name === `${name}_bucket`).map(({ value }) => value);
-    const bounds = group.flatMap(({ labels: { le } }) => (le === undefined ? [] : [numberOf(le)]));
+    const counts = group.filter((sample) => sample.name === `${name}_bucket`).map(({ value }) => value);
+    const bounds = group.flatMap(({ labels: { le } }) => (le === undefined ? [] : [parseNumber(le)]));
     const rises = (values: readonly number[], strictly: boolean) =>
       values.every((value, i) => i === 0 || (strictly ? value > (values[i - 1] ?? 0) : value >= (values[i - 1] ?? 0)));
     if (!rises(bounds, true) || bounds.at(-1) !== Number.POSITIVE_INFINITY) throw new Error(`${key}: bounds ${bounds}`);
     if (!rises(counts, false)) throw new Error(`${key}: counts fall: ${counts}`);
-    if (group.find((one) => one.name === `${name}_count`)?.value !== counts.at(-1)) throw new Error(`${key}: count`);
-    if (!group.some((one) => one.name === `${name}_sum`)) throw new Error(`${key}: no sum`);
+    if (group.find((sample) => sample.name === `${name}_count`)?.value !== counts.at(-1))
+      throw new Error(`${key}: count`);
+    if (!group.some((sample) => sample.name === `${name}_sum`)) throw new Error(`${key}: no sum`);
   }
 };

@@ -4,7 +4,7 @@
 export const unpainted = (_colour: string, text: string): string => text;
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape character starts every command
-const command = /^\u001b\[(\?)?(\d*)([A-Za-z])/;
+const escapeSequence = /^\u001b\[(\?)?(\d*)([A-Za-z])/;
 
 export class TestTerminal {
   columns: number;
@@ -34,10 +34,10 @@ export class TestTerminal {
   write(text: string): void {
     this.frames.push(text);
     for (let rest = text; rest !== ''; ) {
-      const [whole, isPrivate, number, letter] = command.exec(rest) ?? [];
-      if (whole !== undefined) this.#execute(`${isPrivate ?? ''}${letter}`, number ?? '');
+      const [sequence, isPrivate, number, letter] = escapeSequence.exec(rest) ?? [];
+      if (sequence !== undefined) this.#execute(`${isPrivate ?? ''}${letter}`, number ?? '');
       else this.#put(rest[0] ?? '');
-      rest = rest.slice(whole?.length ?? 1);
+      rest = rest.slice(sequence?.length ?? 1);
     }
   }
 
@@ -71,10 +71,10 @@ export class TestTerminal {
     if (number === '25') this.isCursorShown = on;
     if (number !== '1049') return;
     this.isAlternate = on;
-    const back = this.#main ?? { lines: [''], row: 0 };
+    const mainScreen = this.#main ?? { lines: [''], row: 0 };
     this.#main = on ? { lines: this.#lines, row: this.#row } : undefined;
-    this.#lines = on ? [''] : back.lines;
-    this.#row = on ? 0 : back.row;
+    this.#lines = on ? [''] : mainScreen.lines;
+    this.#row = on ? 0 : mainScreen.row;
     this.#column = 0;
   }
 

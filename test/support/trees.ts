@@ -5,17 +5,17 @@ import { join } from 'node:path';
 
 /** Maps each path to its type, executable bit and content. `.isochron` is excluded. */
 export const treeOf = (root: string, folder = ''): Readonly<Record<string, string>> => {
-  const found: Record<string, string> = {};
+  const entries: Record<string, string> = {};
   for (const name of readdirSync(join(root, folder)).sort()) {
     if (folder === '' && name === '.isochron') continue;
     const path = folder === '' ? name : `${folder}/${name}`;
-    const at = join(root, path);
-    const stat = lstatSync(at);
-    if (stat.isDirectory()) Object.assign(found, { [path]: 'folder' }, treeOf(root, path));
-    else if (stat.isSymbolicLink()) found[path] = `-> ${readlinkSync(at)}`;
-    else found[path] = `${(stat.mode & 0o100) === 0 ? '' : 'x '}${contentText(readFileSync(at))}`;
+    const absolutePath = join(root, path);
+    const stat = lstatSync(absolutePath);
+    if (stat.isDirectory()) Object.assign(entries, { [path]: 'folder' }, treeOf(root, path));
+    else if (stat.isSymbolicLink()) entries[path] = `-> ${readlinkSync(absolutePath)}`;
+    else entries[path] = `${(stat.mode & 0o100) === 0 ? '' : 'x '}${contentText(readFileSync(absolutePath))}`;
   }
-  return found;
+  return entries;
 };
 
 /** Returns short content unchanged, and longer content as its length and digest. */

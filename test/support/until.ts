@@ -10,20 +10,23 @@ const pollMsMax = 50;
 const timeoutMs = 120_000;
 
 /**
- * Polls `look` until it returns a value other than undefined. Errors are retried, and the last one is reported on
+ * Polls `probe` until it returns a value other than undefined. Errors are retried, and the last one is reported on
  * timeout.
  */
-export const until = async <T>(what: string, look: () => Promise<T | undefined> | T | undefined): Promise<T> => {
+export const until = async <T>(
+  description: string,
+  probe: () => Promise<T | undefined> | T | undefined,
+): Promise<T> => {
   const endMs = clock.elapsed() + timeoutMs;
-  let last: unknown;
+  let lastError: unknown;
   for (let pollMs = firstPollMs; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
     try {
-      const found = await look();
-      if (found !== undefined) return found;
+      const result = await probe();
+      if (result !== undefined) return result;
     } catch (error) {
-      last = error;
+      lastError = error;
     }
-    if (clock.elapsed() > endMs) throw new Error(`timed out waiting for ${what}`, { cause: last });
+    if (clock.elapsed() > endMs) throw new Error(`timed out waiting for ${description}`, { cause: lastError });
     await delay(clock, pollMs);
   }
 };

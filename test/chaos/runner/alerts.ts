@@ -14,8 +14,10 @@ const { groups } = parse(readFileSync(join(checkoutDir, 'deploy', 'alerts.yaml')
 const comparisonPattern = /^(\w+)(?:\{(\w+)="([^"]*)"\})? (==|>|<) ([\d.]+)$/;
 const aggregationPattern = /^(count|sum) by \(cluster\) \((.+)\) (==|>|<) ([\d.]+)$/;
 
-const evaluateComparison = (value: number, operator: string, limit: string): boolean =>
-  operator === '==' ? value === Number(limit) : operator === '>' ? value > Number(limit) : value < Number(limit);
+const evaluateComparison = (value: number, operator: string, limit: string): boolean => {
+  if (operator === '==') return value === Number(limit);
+  return operator === '>' ? value > Number(limit) : value < Number(limit);
+};
 
 /**
  * Returns the firing alerts without the `Isochron` prefix, such as `NodeDown validator-1`. `for` clauses are ignored.
@@ -24,9 +26,11 @@ export const firingAlerts = async (site: Site): Promise<readonly string[]> => {
   const scraped = await Promise.all(nodeNames.map((name) => scrapeSamples(site, name)));
   const samples = scraped.flat();
   const select = (expression: string): readonly ExpositionSample[] => {
-    const [, metric, label = '', wanted, operator, limit = ''] = comparisonPattern.exec(expression) ?? [];
-    const found = samples.filter(({ name, labels }) => name === (metric ?? expression) && labels[label] === wanted);
-    return operator === undefined ? found : found.filter(({ value }) => evaluateComparison(value, operator, limit));
+    const [, metric, label = '', labelValue, operator, limit = ''] = comparisonPattern.exec(expression) ?? [];
+    const matches = samples.filter(
+      ({ name, labels }) => name === (metric ?? expression) && labels[label] === labelValue,
+    );
+    return operator === undefined ? matches : matches.filter(({ value }) => evaluateComparison(value, operator, limit));
   };
   return groups
     .flatMap(({ rules }) => rules)
@@ -35,9 +39,9 @@ export const firingAlerts = async (site: Site): Promise<readonly string[]> => {
       const [, aggregation, inner = '', operator = '', limit = ''] = aggregationPattern.exec(expr) ?? [];
       if (aggregation === undefined)
         return comparisonPattern.test(expr) ? select(expr).map(({ labels }) => `${name} ${labels.instance}`) : [];
-      const found = select(inner);
-      const value = aggregation === 'count' ? found.length : found.reduce((sum, sample) => sum + sample.value, 0);
-      return found.length > 0 && evaluateComparison(value, operator, limit) ? [`${name} site`] : [];
+      const matches = select(inner);
+      const value = aggregation === 'count' ? matches.length : matches.reduce((sum, sample) => sum + sample.value, 0);
+      return matches.length > 0 && evaluateComparison(value, operator, limit) ? [`${name} site`] : [];
     });
 };
 
@@ -46,7 +50,7 @@ const scrapeSamples = async (
   instance: (typeof nodeNames)[number],
 ): Promise<readonly ExpositionSample[]> => {
   const text = await site.fetch('metrics', instance);
-  const own = text === '' ? [] : parseExposition(text).flatMap(({ samples }) => samples);
+  const nodeSamples = text === '' ? [] : parseExposition(text).flatMap(({ samples }) => samples);
   const up = { name: 'up', labels: { job: 'isochron' }, value: text === '' ? 0 : 1 };
-  return [up, ...own].map((sample) => ({ ...sample, labels: { ...sample.labels, instance } }));
+  return [up, ...nodeSamples].map((sample) => ({ ...sample, labels: { ...sample.labels, instance } }));
 };

@@ -59,11 +59,11 @@ export const startChaosCluster = async (
   plan: ChaosPlan,
   clock: Clock,
   onEnd: (cleanup: () => Promise<void> | void) => void,
-  isKept: () => boolean,
+  shouldKeepFiles: () => boolean,
 ): Promise<ChaosCluster> => {
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'isochron-chaos-')));
   onEnd(() => {
-    if (!isKept()) rmSync(root, { recursive: true, force: true, maxRetries: 5 });
+    if (!shouldKeepFiles()) rmSync(root, { recursive: true, force: true, maxRetries: 5 });
   });
   const dir = join(root, 'chaos');
   const env = { ...process.env, XDG_STATE_HOME: join(root, 'state') };
@@ -108,8 +108,8 @@ const initCluster = (
       stdio: ['ignore', 'ignore', 'pipe'],
     });
     let errorText = '';
-    child.stderr.on('data', (part: Buffer) => {
-      errorText += part.toString();
+    child.stderr.on('data', (chunk: Buffer) => {
+      errorText += chunk.toString();
     });
     child.once('close', (code) =>
       code === 0 ? resolve() : reject(new ChaosError(errorText.trim() || `init exited with code ${code}`)),
@@ -204,10 +204,10 @@ export const findServerProcess = (dir: string): Process | undefined =>
   listClusterProcesses(dir).find(({ args }) => args[1] === '-c' && args[2] === clusterPaths(dir).natsConf);
 
 const listProcesses = (): readonly Process[] => {
-  const found = existsSync('/proc/self/stat')
+  const processes = existsSync('/proc/self/stat')
     ? readdirSync('/proc').map((name) => (/^\d+$/.test(name) ? readProcEntry(name) : undefined))
     : spawnSync('ps', ['-Ao', 'pid=,state=,args='], { encoding: 'utf8' }).stdout.split('\n').map(parsePsLine);
-  return found.filter((one) => one !== undefined);
+  return processes.filter((entry) => entry !== undefined);
 };
 
 /** Reads a process from `/proc`. Returns undefined if it has exited or is a zombie. */

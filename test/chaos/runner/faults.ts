@@ -111,9 +111,9 @@ const withoutNote =
 
 const noProcess: ActiveFault = { note: 'no such process' };
 
-const kill = (found: Process | undefined): ActiveFault => {
-  if (found === undefined || !sendSignal(found.pid, 'SIGKILL')) return noProcess;
-  return { note: `pid ${found.pid}` };
+const kill = (target: Process | undefined): ActiveFault => {
+  if (target === undefined || !sendSignal(target.pid, 'SIGKILL')) return noProcess;
+  return { note: `pid ${target.pid}` };
 };
 
 const freezeProcess = (find: () => Process | undefined): ActiveFault => {

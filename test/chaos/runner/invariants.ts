@@ -36,7 +36,7 @@ export interface ChaosWatcher extends Watcher {
 
 export interface ChaosInvariant {
   readonly promise: string;
-  readonly watch: (run: ChaosView, reportViolation: (what: string, node?: string) => void) => ChaosWatcher;
+  readonly watch: (run: ChaosView, reportViolation: (detail: string, node?: string) => void) => ChaosWatcher;
 }
 
 type LeaderMessage = Beacon | CoordinatorMessage | Heartbeat;
@@ -73,15 +73,15 @@ const broadcastsAreSignedAndNewer: ChaosInvariant = {
     const last = new Map<string, { readonly term: number; readonly seq: number }>();
     return {
       broadcast: (message) => {
-        const opened = verifyBroadcast(message, snapshot.clusterId, members);
-        if (typeof opened === 'string') return reportViolation(`a ${message.topic} ${opened}`, message.from);
-        if (opened.type === 'coordinator') return;
-        const { term } = opened;
-        const seq = opened.type === 'beacon' ? opened.beaconSeq : opened.seq;
-        const key = `${message.from} ${opened.type}`;
+        const verified = verifyBroadcast(message, snapshot.clusterId, members);
+        if (typeof verified === 'string') return reportViolation(`a ${message.topic} ${verified}`, message.from);
+        if (verified.type === 'coordinator') return;
+        const { term } = verified;
+        const seq = verified.type === 'beacon' ? verified.beaconSeq : verified.seq;
+        const key = `${message.from} ${verified.type}`;
         const before = last.get(key) ?? { term: 0, seq: 0 };
         if (term < before.term || (term === before.term && seq <= before.seq))
-          reportViolation(`${opened.type} ${term}/${seq} came after ${before.term}/${before.seq}`, message.from);
+          reportViolation(`${verified.type} ${term}/${seq} came after ${before.term}/${before.seq}`, message.from);
         last.set(key, { term, seq });
       },
     };
@@ -92,14 +92,14 @@ const broadcastsAreSignedAndNewer: ChaosInvariant = {
 const leaderTermsIncrease: ChaosInvariant = {
   promise: 'a validator never leads in an earlier term than one that it has already led',
   watch: (_run, reportViolation) => {
-    const led = new Map<string, number>();
+    const lastTermByLeader = new Map<string, number>();
     return {
       entry: (entry) => {
         if (entry.type !== 'head' || entry.value?.self !== true) return;
-        const before = led.get(entry.node) ?? 0;
+        const before = lastTermByLeader.get(entry.node) ?? 0;
         const { term } = entry.value;
         if (term < before) reportViolation(`leads in term ${term}, after ${before}`, entry.node);
-        led.set(entry.node, Math.max(before, term));
+        lastTermByLeader.set(entry.node, Math.max(before, term));
       },
     };
   },
@@ -130,29 +130,29 @@ const restartsWithinBudget: ChaosInvariant = {
     const count = (node: string, tree: TreeNode, { lastMs, counts }: ProcessRun): void => {
       if (tree.children.length === 0) return;
       const { intensity, periodMs } = tree.id === 'host' ? hostRestartBudget : defaultRestartBudget;
-      const sum = tree.children.reduce((all, { restarts }) => all + restarts, 0);
+      const sum = tree.children.reduce((total, { restarts }) => total + restarts, 0);
       const key = `${tree.id}#${tree.incarnation}`;
       const before = counts.get(key) ?? { sum, restarts: [] };
       const now = { sinceMs: lastMs, count: Math.max(0, sum - before.sum) };
       const restarts = [...before.restarts, now].filter(({ sinceMs }) => nowMs() - sinceMs <= periodMs);
-      const recent = restarts.reduce((all, one) => all + one.count, 0);
+      const recent = restarts.reduce((total, interval) => total + interval.count, 0);
       if (recent > intensity) reportViolation(`${tree.id} restarted ${recent} times in ${periodMs} ms`, node);
       counts.set(key, { sum, restarts });
       for (const child of tree.children) count(node, child, { tree: child, lastMs, counts });
     };
-    const look = (node: string, tree: TreeNode | undefined): void => {
-      const known = runs.get(node);
-      if (tree === undefined || tree === known?.tree) return;
+    const checkTree = (node: string, tree: TreeNode | undefined): void => {
+      const previousRun = runs.get(node);
+      if (tree === undefined || tree === previousRun?.tree) return;
       // A lower uptime means that the process has been replaced.
-      const isSame = known !== undefined && known.tree.uptimeMs <= tree.uptimeMs;
-      const run = isSame ? known : { tree, lastMs: nowMs(), counts: new Map<string, RestartCount>() };
+      const isSame = previousRun !== undefined && previousRun.tree.uptimeMs <= tree.uptimeMs;
+      const run = isSame ? previousRun : { tree, lastMs: nowMs(), counts: new Map<string, RestartCount>() };
       count(node, tree, run);
       runs.set(node, { ...run, tree, lastMs: nowMs() });
     };
     return {
       look: () => {
-        look('host', host());
-        for (const node of cluster.nodes) look(node, cluster.tree(node));
+        checkTree('host', host());
+        for (const node of cluster.nodes) checkTree(node, cluster.tree(node));
       },
     };
   },
@@ -166,7 +166,7 @@ const processesEndOnlyByFaults: ChaosInvariant = {
   promise: 'no process exits by itself, and only frozen processes are reported as hung',
   watch: ({ host, hungAfterMs }, reportViolation) => {
     const frozen = new Set<string>();
-    const seen = new Map<string, number>();
+    const checkedIncarnations = new Map<string, number>();
     return {
       fault: ({ fault, phase }) => {
         if (phase !== 'begins' || !('forMs' in fault) || fault.forMs < hungAfterMs - hungMarginMs) return;
@@ -175,8 +175,8 @@ const processesEndOnlyByFaults: ChaosInvariant = {
       },
       look: () => {
         for (const { id, incarnation, lastExit } of host()?.children ?? []) {
-          if (seen.get(id) === incarnation || lastExit === undefined) continue;
-          seen.set(id, incarnation);
+          if (checkedIncarnations.get(id) === incarnation || lastExit === undefined) continue;
+          checkedIncarnations.set(id, incarnation);
           if (lastExit.type === 'hung' && frozen.has(id)) continue;
           if (lastExit.type !== 'killed') reportViolation(`${id} exited: ${JSON.stringify(lastExit)}`, id);
         }

@@ -93,8 +93,8 @@ const runChaosCommand = async (argv: readonly string[]): Promise<ExitCode> => {
   installCrashHandlers((error) => stop.abort(error));
   try {
     if (values.hosts) {
-      const { runOutages: runBadDays } = await import('./outages.ts');
-      return (await runBadDays(output, createClock(), stop.signal)) === 0 ? exitCodes.ok : exitCodes.failure;
+      const { runOutages } = await import('./outages.ts');
+      return (await runOutages(output, createClock(), stop.signal)) === 0 ? exitCodes.ok : exitCodes.failure;
     }
     const plan = generatePlan(planOptionsOf(values));
     showPlan(output, plan, hashOf(plan));
@@ -116,9 +116,11 @@ const main = async (argv: readonly string[]): Promise<ExitCode> => {
   } catch (error) {
     const isUsage = error instanceof UsageError;
     const isKnown = isUsage || error instanceof ChaosError;
-    const text = error instanceof Error ? (isKnown ? error.message : error.stack) : String(error);
+    const stack = error instanceof Error ? error.stack : String(error);
+    const text = isKnown ? error.message : stack;
     process.stderr.write(`chaos: ${text}\n${isUsage ? `${usage}\n` : ''}`);
-    return isUsage ? exitCodes.usage : isKnown ? exitCodes.unavailable : exitCodes.failure;
+    if (isUsage) return exitCodes.usage;
+    return isKnown ? exitCodes.unavailable : exitCodes.failure;
   }
 };
 
@@ -150,15 +152,15 @@ type EventOf<T extends ChaosEvent['type']> = Extract<ChaosEvent, { readonly type
 
 const showFault = (output: Output, { atMs, event }: EventOf<'fault'>): void => {
   const { fault, phase, note } = event;
-  const words = phase === 'begins' ? describeFault(fault) : `ended: ${describeFault(fault)}`;
-  const line = `${timeText(atMs)}  ${words}${note === '' ? '' : ` (${note})`}`;
+  const description = phase === 'begins' ? describeFault(fault) : `ended: ${describeFault(fault)}`;
+  const line = `${timeText(atMs)}  ${description}${note === '' ? '' : ` (${note})`}`;
   output.result({ type: 'fault', atMs, phase, note, fault }, (paint) => paint(phase === 'ends' ? 'dim' : 'cyan', line));
 };
 
 const showProgress = (output: Output, event: EventOf<'progress'>, { durationMs, faults }: ChaosPlan): void => {
   const { atMs, begun, violations } = event;
-  const part = Math.min(1, atMs / durationMs);
-  const bar = `${progressBar(part, barWidth)} ${Math.floor(part * percent)} %`;
+  const fraction = Math.min(1, atMs / durationMs);
+  const bar = `${progressBar(fraction, barWidth)} ${Math.floor(fraction * percent)} %`;
   const line = `${timeText(atMs)}  ${bar}, ${begun} of ${faults.length} faults, ${violations} violations`;
   output.result(event, (paint) => paint('dim', line));
 };
@@ -188,7 +190,7 @@ const violationCounts = ({ violations }: ChaosResult): readonly (readonly [strin
 };
 
 const countColumns = (name: string, count: string): readonly TableColumn<readonly [string, number]>[] => [
-  { title: name, text: ([one]) => one },
+  { title: name, text: ([label]) => label },
   { title: count, text: ([, times]) => String(times), align: 'right' },
 ];
 

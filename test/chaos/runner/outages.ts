@@ -20,7 +20,7 @@ import { type NodeName, Site, serverOf } from './site.ts';
 interface Outage {
   readonly what: string;
   /** Causes the outage. Returns a function that ends it, or nothing if it cannot be undone. */
-  readonly begin: (site: Site, head: NodeName) => Promise<Lift | undefined> | Lift | undefined;
+  readonly begin: (site: Site, leader: NodeName) => Promise<Lift | undefined> | Lift | undefined;
   /** Patterns that the indicators must match. `{head}` is replaced with the leader at the start of the outage. */
   readonly expected: Readonly<Partial<Record<Indicator, string>>>;
   /** A false diagnosis that no output may contain. */
@@ -30,9 +30,12 @@ interface Outage {
 /** An indicator that an operator reads. `readyz <node>` is a probe on the host of that node. */
 type Indicator = 'status' | 'doctor' | 'alerts' | `readyz ${NodeName}`;
 
-const [noProblems, partitioned] = ['^(ready)?$', /partition/];
+const noProblems = '^(ready)?$';
+const partitioned = /partition/;
 const dayMs = 86_400_000;
-const [first, second, third] = ['validator-1', 'validator-2', 'validator-3'] as const;
+const first = 'validator-1';
+const second = 'validator-2';
+const third = 'validator-3';
 const outages: readonly Outage[] = [
   {
     what: 'no fault',
@@ -41,7 +44,7 @@ const outages: readonly Outage[] = [
   },
   {
     what: 'the leader has lost power',
-    begin: (site, head) => site.cutPower(head),
+    begin: (site, leader) => site.cutPower(leader),
     expected: { status: '{head} (is not connected|is not responding)', doctor: '{head}', alerts: 'NodeDown {head}' },
     never: partitioned,
   },
@@ -133,18 +136,19 @@ interface StatusJson {
 const fetchStatus = async (site: Site): Promise<StatusJson> =>
   JSON.parse(await site.isochron(`status --json --dir ${site.dir}`));
 
-const readIndicator = async (site: Site, light: Indicator): Promise<string> => {
-  if (light === 'status') return (await fetchStatus(site)).problems.join('; ');
+const readIndicator = async (site: Site, indicator: Indicator): Promise<string> => {
+  if (indicator === 'status') return (await fetchStatus(site)).problems.join('; ');
   // Event loop lag alerts are ignored, because all hosts share one machine whose load triggers them.
-  if (light === 'alerts') return (await firingAlerts(site)).filter((one) => !one.startsWith('LoopLate')).join('; ');
-  if (light === 'doctor') {
+  if (indicator === 'alerts')
+    return (await firingAlerts(site)).filter((alert) => !alert.startsWith('LoopLate')).join('; ');
+  if (indicator === 'doctor') {
     const { checks } = JSON.parse(await site.isochron(`doctor --json --dir ${site.dir}`));
     const wrong = (checks as { name: string; status: string; detail: string }[]).filter(
       ({ status }) => status !== 'ok',
     );
     return wrong.map(({ name, detail }) => `${name}: ${detail}`).join('; ');
   }
-  const text = await site.fetch('readyz', light.slice('readyz '.length) as NodeName);
+  const text = await site.fetch('readyz', indicator.slice('readyz '.length) as NodeName);
   if (text === '') return 'no answer';
   const { checks } = JSON.parse(text) as { checks: { ready: boolean; reason?: string }[] };
   return checks.flatMap(({ ready, reason }) => (ready ? [] : [reason])).join('; ') || 'ready';
@@ -166,17 +170,20 @@ interface IndicatorResult {
 const checkIndicator = async (
   site: Site,
   clock: Clock,
-  day: Outage,
-  head: NodeName,
-  light: Indicator,
+  outage: Outage,
+  leader: NodeName,
+  indicator: Indicator,
 ): Promise<IndicatorResult> => {
   const startMs = clock.elapsed();
-  const wanted = new RegExp((day.expected[light] ?? '').replaceAll('{head}', head));
+  const pattern = new RegExp((outage.expected[indicator] ?? '').replaceAll('{head}', leader));
   for (;;) {
-    const said = await readIndicator(site, light).catch((error: unknown) => `the query failed: ${errorText(error)}`);
+    const reading = await readIndicator(site, indicator).catch(
+      (error: unknown) => `the query failed: ${errorText(error)}`,
+    );
     const afterMs = clock.elapsed() - startMs;
-    const right = wanted.test(said) && day.never?.test(said) !== true;
-    if (right || afterMs > detectionTimeoutMs) return { day: day.what, light, right, said, afterMs };
+    const isCorrect = pattern.test(reading) && outage.never?.test(reading) !== true;
+    if (isCorrect || afterMs > detectionTimeoutMs)
+      return { day: outage.what, light: indicator, right: isCorrect, said: reading, afterMs };
     await delay(clock, pollIntervalMs);
   }
 };
@@ -187,18 +194,18 @@ const checkIndicator = async (
  */
 const waitUntilHealthy = async (site: Site, clock: Clock): Promise<NodeName> => {
   const endMs = clock.elapsed() + 2 * detectionTimeoutMs;
-  let last = '';
+  let lastProblem = '';
   while (clock.elapsed() < endMs) {
     try {
-      const { head, problems } = await fetchStatus(site);
-      if (head !== null && problems.length === 0) return head;
-      last = problems.join('; ');
+      const { head: leader, problems } = await fetchStatus(site);
+      if (leader !== null && problems.length === 0) return leader;
+      lastProblem = problems.join('; ');
     } catch (error) {
-      last = errorText(error);
+      lastProblem = errorText(error);
     }
     await delay(clock, pollIntervalMs);
   }
-  throw new ChaosError(`the site did not become healthy again: ${last}`);
+  throw new ChaosError(`the site did not become healthy again: ${lastProblem}`);
 };
 
 // ── The run ─────────────────────────────────────────────────────────────────
@@ -213,13 +220,13 @@ export const runOutages = async (output: Output, clock: Clock, signal: AbortSign
   let wrong = 0;
   try {
     await site.open();
-    for (const day of outages) {
-      const head = await waitUntilHealthy(site, clock);
+    for (const outage of outages) {
+      const leader = await waitUntilHealthy(site, clock);
       signal.throwIfAborted();
-      const end = await day.begin(site, head);
-      output.message(`\n${day.what}${day.what.includes('leader') ? ` (${head})` : ''}`);
-      for (const light of Object.keys(day.expected) as Indicator[]) {
-        const result = await checkIndicator(site, clock, day, head, light);
+      const end = await outage.begin(site, leader);
+      output.message(`\n${outage.what}${outage.what.includes('leader') ? ` (${leader})` : ''}`);
+      for (const indicator of Object.keys(outage.expected) as Indicator[]) {
+        const result = await checkIndicator(site, clock, outage, leader, indicator);
         signal.throwIfAborted();
         if (!result.right) wrong++;
         output.result(result, (paint) => formatIndicatorResult(result, paint));
@@ -235,7 +242,10 @@ export const runOutages = async (output: Output, clock: Clock, signal: AbortSign
 
 const indicatorWidth = 20;
 
-const formatIndicatorResult = ({ light, right, said, afterMs }: IndicatorResult, paint: Output['paint']): string => {
-  const mark = right ? paint('green', 'ok   ') : paint('red', 'WRONG');
-  return `  ${mark}  ${light.padEnd(indicatorWidth)}  ${said || 'nothing'}  ${paint('dim', `(${Math.round(afterMs / 1_000)} s)`)}`;
+const formatIndicatorResult = (
+  { light: indicator, right: isCorrect, said: reading, afterMs }: IndicatorResult,
+  paint: Output['paint'],
+): string => {
+  const mark = isCorrect ? paint('green', 'ok   ') : paint('red', 'WRONG');
+  return `  ${mark}  ${indicator.padEnd(indicatorWidth)}  ${reading || 'nothing'}  ${paint('dim', `(${Math.round(afterMs / 1_000)} s)`)}`;
 };

@@ -118,10 +118,10 @@ class Planner {
   draw(): readonly ChaosFault[] {
     const { durationMs } = this.#options;
     const kinds = this.#isShort ? shortKinds : allKinds;
-    const drawn = shuffledRounds(this.#random, kinds);
+    const kindSequence = shuffledRounds(this.#random, kinds);
     const faults: ChaosFault[] = [];
     for (let atMs = this.#nextGapMs(kinds.length); atMs < durationMs; atMs += this.#nextGapMs(kinds.length)) {
-      const fault = this.#createFault(drawn.next().value, atMs);
+      const fault = this.#createFault(kindSequence.next().value, atMs);
       if (fault !== undefined && endOf(fault) <= durationMs) faults.push(fault);
     }
     return faults;
@@ -129,9 +129,9 @@ class Planner {
 
   /** Returns the time until the next fault. In a short run, it is chosen so that each kind occurs about once. */
   #nextGapMs(kinds: number): number {
-    const even = this.#options.durationMs / (kinds + 1);
+    const evenGapMs = this.#options.durationMs / (kinds + 1);
     return this.#isShort
-      ? this.#randomInRange([0.7 * even, even])
+      ? this.#randomInRange([0.7 * evenGapMs, evenGapMs])
       : this.#randomInRange(scaled(gapRangeMs, this.#scale));
   }
 
@@ -188,9 +188,9 @@ class Planner {
   #networkFault(
     atMs: number,
     forMs: number,
-    what: { readonly type: 'cut' | 'blackhole' } | { readonly type: 'slow'; readonly delayMs: number },
+    fields: { readonly type: 'cut' | 'blackhole' } | { readonly type: 'slow'; readonly delayMs: number },
   ): ChaosFault | undefined {
-    return this.#faultOnRandomNode('network', atMs, forMs, (node) => ({ ...what, atMs, node, forMs }));
+    return this.#faultOnRandomNode('network', atMs, forMs, (node) => ({ ...fields, atMs, node, forMs }));
   }
 
   /**
@@ -203,8 +203,8 @@ class Planner {
     busyMs: number,
     make: (node: string) => ChaosFault,
   ): ChaosFault | undefined {
-    const free = this.#nodes.filter((node) => (this.#recoveredAtMs.get(`${part} of ${node}`) ?? 0) <= atMs);
-    const node = free[integerBelow(this.#random, Math.max(1, free.length))];
+    const recoveredNodes = this.#nodes.filter((node) => (this.#recoveredAtMs.get(`${part} of ${node}`) ?? 0) <= atMs);
+    const node = recoveredNodes[integerBelow(this.#random, Math.max(1, recoveredNodes.length))];
     return node === undefined ? undefined : this.#reserve(`${part} of ${node}`, atMs, busyMs, () => make(node));
   }
 

@@ -60,17 +60,17 @@ const progressEveryMs = 10_000;
 /** @throws ChaosError when the cluster cannot be started, and the signal's reason when it aborts */
 export const runChaos = async (plan: ChaosPlan, options: ChaosOptions): Promise<ChaosResult> => {
   const cleanups: (() => Promise<void> | void)[] = [];
-  const watches: ChaosMonitor[] = [];
-  const isKept = () => options.keep || watches.some(({ violations }) => violations.length > 0);
+  const monitors: ChaosMonitor[] = [];
+  const isKept = () => options.keep || monitors.some(({ violations }) => violations.length > 0);
   try {
     const cluster = await startChaosCluster(plan, options.clock, (cleanup) => cleanups.push(cleanup), isKept);
     options.signal.throwIfAborted();
     options.onEvent({ type: 'started', dir: cluster.dir });
-    const watch = new ChaosMonitor(cluster, options.clock, (violation) =>
+    const monitor = new ChaosMonitor(cluster, options.clock, (violation) =>
       options.onEvent({ type: 'violation', violation }),
     );
-    watches.push(watch);
-    return await new ChaosRun(plan, options, cluster, watch).play();
+    monitors.push(monitor);
+    return await new ChaosRun(plan, options, cluster, monitor).play();
   } finally {
     for (const cleanup of cleanups.toReversed()) await cleanup();
   }
@@ -83,11 +83,11 @@ class ChaosRun {
   readonly #monitor: ChaosMonitor;
   #faultsStarted = 0;
 
-  constructor(plan: ChaosPlan, options: ChaosOptions, cluster: ChaosCluster, watch: ChaosMonitor) {
+  constructor(plan: ChaosPlan, options: ChaosOptions, cluster: ChaosCluster, monitor: ChaosMonitor) {
     this.#plan = plan;
     this.#options = options;
     this.#cluster = cluster;
-    this.#monitor = watch;
+    this.#monitor = monitor;
   }
 
   async play(): Promise<ChaosResult> {
@@ -96,7 +96,7 @@ class ChaosRun {
     const stop = (): void => finished.abort(signal.reason);
     signal.addEventListener('abort', stop, { once: true });
     const watching = this.#monitor.run(finished.signal);
-    let backAfterMs: number | null = null;
+    let recoveredAfterMs: number | null = null;
     const ended = this.#cluster.ended.then((code) => {
       if (finished.signal.aborted) return;
       this.#monitor.report('up keeps running whatever happens to its processes', `it exited with code ${code}`);
@@ -105,7 +105,7 @@ class ChaosRun {
     try {
       this.#reportProgress(finished.signal);
       await new ChaosFaults(this.#cluster, clock, (event) => this.#onFault(event)).play(this.#plan, finished.signal);
-      backAfterMs = await this.#waitForRecovery(finished.signal);
+      recoveredAfterMs = await this.#waitForRecovery(finished.signal);
     } catch (error) {
       // If the cluster exited, there is still a result to report. After an interruption there is none.
       if (signal.aborted || !finished.signal.aborted) throw error;
@@ -117,7 +117,7 @@ class ChaosRun {
     const leftovers = await this.#cluster.stop();
     if (leftovers.length > 0) this.#monitor.report('up leaves nothing running', leftovers.join('; '));
     await ended;
-    return this.#result(backAfterMs);
+    return this.#result(recoveredAfterMs);
   }
 
   #onFault(event: FaultEvent): void {
@@ -154,14 +154,14 @@ class ChaosRun {
     }
   }
 
-  #result(backAfterMs: number | null): ChaosResult {
+  #result(recoveredAfterMs: number | null): ChaosResult {
     const { violations, seen } = this.#monitor;
     return {
       plan: this.#plan,
       planHash: hashOf(this.#plan),
       violations,
       dir: this.#cluster.dir,
-      backAfterMs,
+      backAfterMs: recoveredAfterMs,
       begun: this.#faultsStarted,
       answers: seen.answers,
       messages: seen.messages,
@@ -239,7 +239,7 @@ class ChaosMonitor {
       host: () => this.#host,
     };
     this.#watchers = chaosInvariants.map(({ promise, watch }) =>
-      watch(view, (what, node) => this.report(promise, what, node)),
+      watch(view, (detail, node) => this.report(promise, detail, node)),
     );
   }
 
@@ -249,11 +249,11 @@ class ChaosMonitor {
   }
 
   /** Reports a violation, at most once per invariant and node. */
-  report(promise: string, what: string, node = '*'): void {
+  report(promise: string, detail: string, node = '*'): void {
     const key = `${promise}\0${node}`;
     if (this.#reported.has(key)) return;
     this.#reported.add(key);
-    const violation = { promise, what, node, atMs: this.nowMs() };
+    const violation = { promise, what: detail, node, atMs: this.nowMs() };
     this.violations.push(violation);
     this.#onViolation(violation);
   }
@@ -271,9 +271,9 @@ class ChaosMonitor {
   async run(signal: AbortSignal): Promise<void> {
     const { bus } = this.#cluster;
     const subscriptions = watchedTopics.map((topic) => bus.hear(topic, (message) => this.#onBroadcast(message)));
-    const repeatedly = async (everyMs: number, look: () => Promise<void>): Promise<void> => {
+    const repeatedly = async (everyMs: number, poll: () => Promise<void>): Promise<void> => {
       while (!signal.aborted) {
-        await look();
+        await poll();
         await delay(this.#clock, everyMs, signal).catch(() => undefined);
       }
     };
@@ -347,9 +347,9 @@ class ChaosMonitor {
   #onBroadcast(message: BusMessage): void {
     this.seen.messages++;
     for (const watcher of this.#watchers) watcher.broadcast?.(message);
-    const opened = verifyBroadcast(message, this.#cluster.snapshot.clusterId, this.#members);
-    if (typeof opened === 'string') return;
-    const value = { name: message.from, term: opened.term, self: true };
+    const verified = verifyBroadcast(message, this.#cluster.snapshot.clusterId, this.#members);
+    if (typeof verified === 'string') return;
+    const value = { name: message.from, term: verified.term, self: true };
     this.#record({ atMs: this.nowMs(), node: message.from, type: 'head', value });
   }
 

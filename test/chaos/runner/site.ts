@@ -154,12 +154,12 @@ export class Site {
   }
 
   #run(from: HostName, program: string, args: readonly string[]): Promise<{ text: string; errors: string }> {
-    const inside = ['--target', String(this.host(from).pid), '--net', program, ...args];
+    const nsenterArgs = ['--target', String(this.host(from).pid), '--net', program, ...args];
     const env = { ...process.env, XDG_STATE_HOME: join(this.root, 'state') };
-    const child = spawn('nsenter', inside, { env, stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn('nsenter', nsenterArgs, { env, stdio: ['ignore', 'pipe', 'pipe'] });
     const output = { text: '', errors: '' };
-    child.stdout.on('data', (part) => (output.text += part));
-    child.stderr.on('data', (part) => (output.errors += part));
+    child.stdout.on('data', (chunk) => (output.text += chunk));
+    child.stderr.on('data', (chunk) => (output.errors += chunk));
     return new Promise((resolve) => child.once('close', () => resolve(output)));
   }
 
@@ -173,17 +173,17 @@ export class Site {
 
 /** Returns all processes in a host's network namespace, except the one that keeps the namespace alive. */
 const pidsOn = (host: Host): readonly number[] => {
-  const netOf = (pid: string | number): string => {
+  const readNamespace = (pid: string | number): string => {
     try {
       return readlinkSync(`/proc/${pid}/ns/net`);
     } catch {
       return '';
     }
   };
-  const own = netOf(host.pid);
-  if (own === '' || own === netOf('self')) return [];
+  const hostNamespace = readNamespace(host.pid);
+  if (hostNamespace === '' || hostNamespace === readNamespace('self')) return [];
   return readdirSync('/proc')
-    .filter((name) => /^\d+$/.test(name) && netOf(name) === own)
+    .filter((name) => /^\d+$/.test(name) && readNamespace(name) === hostNamespace)
     .map(Number)
     .filter((pid) => pid !== host.pid);
 };

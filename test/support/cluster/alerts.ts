@@ -14,7 +14,7 @@ export const firingAlerts = (scrapes: Readonly<Record<string, readonly Expositio
   const series = Object.entries(scrapes).flatMap(([instance, samples]) =>
     samples.map(({ name, labels, value }) => {
       const pairs = Object.entries({ ...labels, job: 'isochron', cluster: 'site', instance });
-      const text = pairs.map(([label, one]) => `${label}=${JSON.stringify(one)}`).join(',');
+      const text = pairs.map(([label, labelValue]) => `${label}=${JSON.stringify(labelValue)}`).join(',');
       return { series: `${name}{${text}}`, values: `${value}+0x7` };
     }),
   );

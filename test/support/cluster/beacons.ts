@@ -8,7 +8,7 @@ import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 
 /** Signs an arbitrary message with a node's key. */
 export const signedBy = (cluster: SimulatedCluster, name: string, message: UnsignedMessage, id = 'sim'): Uint8Array => {
-  const node = cluster.material.nodes.find((one) => one.name === name);
+  const node = cluster.material.nodes.find((member) => member.name === name);
   if (node === undefined) throw new Error(`no node '${name}'`);
   return signMessage(message, id, createSigner(decodeNkeySeed(node.member.seed)).sign);
 };

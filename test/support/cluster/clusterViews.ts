@@ -6,7 +6,7 @@ import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 export const nowMs = Date.UTC(2026, 0, 1);
 export const epochDurationMs = 5_000;
 
-export const childOf = (id: string, more: Partial<TreeNode> = {}): TreeNode => ({
+export const childOf = (id: string, overrides: Partial<TreeNode> = {}): TreeNode => ({
   id,
   actor: id.slice(id.indexOf('/') + 1),
   state: 'running',
@@ -18,10 +18,10 @@ export const childOf = (id: string, more: Partial<TreeNode> = {}): TreeNode => (
   isolation: id.includes('/') ? 'inline' : 'process',
   pid: id.includes('/') ? null : 4_711,
   children: [],
-  ...more,
+  ...overrides,
 });
 
-export const epochOf = (more: Partial<TimedEpoch> = {}): TimedEpoch => ({
+export const epochOf = (overrides: Partial<TimedEpoch> = {}): TimedEpoch => ({
   epoch: 7,
   epochStartMs: nowMs - epochDurationMs / 2,
   epochDurationMs,
@@ -32,7 +32,7 @@ export const epochOf = (more: Partial<TimedEpoch> = {}): TimedEpoch => ({
   configVersion: 1,
   offsetMs: 0,
   atMs: nowMs,
-  ...more,
+  ...overrides,
 });
 
 export const treeOf = (name: string, election = 'following'): TreeNode =>
@@ -47,7 +47,7 @@ export const treeOf = (name: string, election = 'following'): TreeNode =>
     ],
   });
 
-export const nodeOf = (name: string, more: Partial<NodeView> = {}): NodeView => ({
+export const nodeOf = (name: string, overrides: Partial<NodeView> = {}): NodeView => ({
   name,
   role: name.startsWith('validator') ? 'validator' : 'device',
   process: childOf(name),
@@ -55,7 +55,7 @@ export const nodeOf = (name: string, more: Partial<NodeView> = {}): NodeView => 
   epoch: epochOf(),
   election: undefined,
   trouble: undefined,
-  ...more,
+  ...overrides,
 });
 
 /** Builds a node that `host` runs but that does not respond. */
@@ -68,7 +68,10 @@ export const healthyNodes = (): NodeView[] => [
   nodeOf('device-1', { epoch: epochOf({ offsetMs: -1.2 }) }),
 ];
 
-export const viewOf = (nodes: readonly NodeView[] = healthyNodes(), more: Partial<ClusterView> = {}): ClusterView => ({
+export const viewOf = (
+  nodes: readonly NodeView[] = healthyNodes(),
+  overrides: Partial<ClusterView> = {},
+): ClusterView => ({
   cluster: 'lab',
   atMs: nowMs,
   host: childOf('host', {
@@ -76,5 +79,5 @@ export const viewOf = (nodes: readonly NodeView[] = healthyNodes(), more: Partia
   }),
   hostTrouble: undefined,
   nodes,
-  ...more,
+  ...overrides,
 });

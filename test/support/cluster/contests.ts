@@ -41,8 +41,8 @@ export const openArena = async (): Promise<Arena> => {
   return {
     servers,
     connect: async (first) => {
-      const own = [...urls.slice(first), ...urls.slice(0, first)];
-      const connection = await connectJetStream({ servers: own, node: `n${first}` });
+      const rotatedUrls = [...urls.slice(first), ...urls.slice(0, first)];
+      const connection = await connectJetStream({ servers: rotatedUrls, node: `n${first}` });
       connections.push(connection);
       return connection;
     },
@@ -55,29 +55,30 @@ export const openArena = async (): Promise<Arena> => {
 
 /** Returns a function that repeatedly races two compare-and-set writes to a stream and reports each outcome. */
 export const writersOf = async ({ connect }: Arena) => {
-  const writers: readonly JetStreamClient[] = (await Promise.all([connect(0), connect(1)])).map((one) =>
-    jetstream(one),
+  const writers: readonly JetStreamClient[] = (await Promise.all([connect(0), connect(1)])).map((connection) =>
+    jetstream(connection),
   );
   const manager = await until('JetStream', () => writers[0]?.jetstreamManager());
   await until('a stream', () => manager.streams.add({ name: 'log', subjects: ['log'], num_replicas: replicas }));
-  const lastOf = async () => (await until('the last entry', () => manager.streams.info('log'))).state.last_seq;
+  const readLastSequence = async () =>
+    (await until('the last entry', () => manager.streams.info('log'))).state.last_seq;
   const write = (js: JetStreamClient, after: number) => js.publish('log', 'entry', { expect: { lastSequence: after } });
   // The second server may learn about the stream slightly later.
-  for (const js of writers) await until('a writer', async () => write(js, await lastOf()));
-  let last = await lastOf();
-  const pair = async (): Promise<string> => {
-    const both = await Promise.allSettled(writers.map((js) => write(js, last)));
-    last = await lastOf();
-    const ends = both.map((one) => {
-      if (one.status === 'fulfilled') return 'stored';
-      return isWriteConflict(one.reason) ? 'overtaken' : 'failed';
+  for (const js of writers) await until('a writer', async () => write(js, await readLastSequence()));
+  let last = await readLastSequence();
+  const racePair = async (): Promise<string> => {
+    const results = await Promise.allSettled(writers.map((js) => write(js, last)));
+    last = await readLastSequence();
+    const outcomes = results.map((result) => {
+      if (result.status === 'fulfilled') return 'stored';
+      return isWriteConflict(result.reason) ? 'overtaken' : 'failed';
     });
-    return ends.sort().join(' and ');
+    return outcomes.sort().join(' and ');
   };
   return async (pairs: number): Promise<readonly string[]> => {
-    const ends: string[] = [];
-    while (ends.length < pairs) ends.push(await pair());
-    return ends;
+    const outcomes: string[] = [];
+    while (outcomes.length < pairs) outcomes.push(await racePair());
+    return outcomes;
   };
 };
 
@@ -89,15 +90,15 @@ export const leasesOf = (arena: Arena, bucket: string, count: number) => {
   const join = async (name: string, first: number) => {
     const connection = await arena.connect(first);
     const broker = new JetStreamBroker(connection, { replicas }, createClock());
-    const leases = holders.map((held, i) => {
+    const leases = holders.map((leaseHolders, i) => {
       const onHeld = (fence: number): void => {
-        if (held.size > 0) faults.push(`${name} and ${[...held]} hold ${i}`);
+        if (leaseHolders.size > 0) faults.push(`${name} and ${[...leaseHolders]} hold ${i}`);
         if (fence <= (fences[i] ?? 0)) faults.push(`${name} holds ${i} with ${fence} after ${fences[i]}`);
-        held.add(name);
+        leaseHolders.add(name);
         fences[i] = fence;
       };
       const options = { broker, bucket, clock: tickingClock(), random: createRandom() };
-      return new Lease({ ...options, key: `k${i}`, holder: name, onHeld, onLost: () => held.delete(name) });
+      return new Lease({ ...options, key: `k${i}`, holder: name, onHeld, onLost: () => leaseHolders.delete(name) });
     });
     return {
       connection,

@@ -24,7 +24,7 @@ export interface Holder {
 /** @param store the store from before a restart */
 export const holder = (membership: unknown = envelopeOf(), store = createMemoryStore()): Holder => {
   const { world } = createVirtualWorld({ startMs: nowMs });
-  const held = {
+  const nodeWorld = {
     ...world,
     store,
     identity: { ...world.identity, cluster: 'lab' },
@@ -32,11 +32,11 @@ export const holder = (membership: unknown = envelopeOf(), store = createMemoryS
     facts: new FactBoard(),
     memory: new MemoStore(),
   };
-  loadSnapshot(held);
+  loadSnapshot(nodeWorld);
   return {
     store,
-    present: () => loadSnapshot(held).snapshot,
-    take: (envelope, from = 'member') => adoptSnapshot(held, envelope, from)?.snapshot,
+    present: () => loadSnapshot(nodeWorld).snapshot,
+    take: (envelope, from = 'member') => adoptSnapshot(nodeWorld, envelope, from)?.snapshot,
   };
 };
 

@@ -12,22 +12,23 @@ import type { Question } from '../../../protocol/ledger/verbs.ts';
 import { TestChain } from '../../../simulation/ledger/testChain.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 
-const length = 12_000;
+const chainLength = 12_000;
 /** The process is killed within this time after its first request. */
 const killWithinMs = 600;
 const filler = new Uint8Array(300);
 
 /** @throws Error for a gap, a block from another chain, or a state that does not match the last block */
-const inspect = (file: string, chain: TestChain): number => {
+const verifyStore = (file: string, chain: TestChain): number => {
   const store = openStore(file);
   try {
     const blocks = new BlockStore(store, originOf(chain.chain));
     for (let next = 1; next <= blocks.height; ) {
-      const row = new HeaderBatch(blocks.headers(next, blocks.height, 500));
-      const same = Buffer.compare(row.bytes, chain.blocks.headers(next, blocks.height, 500)) === 0;
-      const payloads = blocks.payloads(next, next + row.count - 1, 1e9);
-      if (!same || findPayloadFault(row, payloads) !== undefined) throw new Error(`a wrong block from ${next} on`);
-      next += row.count;
+      const headers = new HeaderBatch(blocks.headers(next, blocks.height, 500));
+      const isSame = Buffer.compare(headers.bytes, chain.blocks.headers(next, blocks.height, 500)) === 0;
+      const payloads = blocks.payloads(next, next + headers.count - 1, 1e9);
+      if (!isSame || findPayloadFault(headers, payloads) !== undefined)
+        throw new Error(`a wrong block from ${next} on`);
+      next += headers.count;
     }
     const { root } = new KeyValueMachine(store);
     const { last } = blocks;
@@ -46,18 +47,20 @@ export interface Killed {
 
 /** Resumes from disk after each kill, and starts from scratch once the whole chain has been synced. */
 export const killOften = async (directory: string, kills: number, random: () => number): Promise<Killed> => {
-  const chain = new TestChain().extend(length, (height) =>
+  const chain = new TestChain().extend(chainLength, (height) =>
     encodeDelta(new Map([[`key-${height % 40}`, Uint8Array.of(...filler, height >> 8, height & 0xff)]])),
   );
   const file = join(directory, 'blocks');
-  let [killed, finished, before] = [0, 0, 0];
-  while (killed < kills || before > 0 || finished === 0) {
+  let killed = 0;
+  let finished = 0;
+  let previousHeight = 0;
+  while (killed < kills || previousHeight > 0 || finished === 0) {
     const child = fork('test/support/cluster/ledgerSyncer.mjs', [file, chain.chain], { serialization: 'advanced' });
     const ended = once(child, 'exit');
-    let reached = 0;
+    let reportedHeight = 0;
     child.on('message', (message: { id: number; peer: string; question: Question } | { height: number }) => {
       if ('height' in message) {
-        reached = message.height;
+        reportedHeight = message.height;
         child.kill('SIGKILL');
       } else if (child.connected) {
         child.send({ id: message.id, reply: chain.supplier.answer(message.peer, message.question) }, () => {});
@@ -71,13 +74,14 @@ export const killOften = async (directory: string, kills: number, random: () => 
       killed++;
     }
     await ended;
-    const height = inspect(file, chain);
-    if (height < before || height < reached) throw new Error(`${Math.max(before, reached)} blocks became ${height}`);
-    before = height;
-    if (height < length) continue;
+    const height = verifyStore(file, chain);
+    if (height < previousHeight || height < reportedHeight)
+      throw new Error(`${Math.max(previousHeight, reportedHeight)} blocks became ${height}`);
+    previousHeight = height;
+    if (height < chainLength) continue;
     finished++;
-    before = 0;
-    for (const end of ['', '-wal', '-bulk']) rmSync(`${file}${end}`, { force: true });
+    previousHeight = 0;
+    for (const suffix of ['', '-wal', '-bulk']) rmSync(`${file}${suffix}`, { force: true });
   }
   return { kills: killed, finished };
 };

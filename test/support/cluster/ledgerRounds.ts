@@ -45,7 +45,7 @@ class Referee {
    * Validators that voted twice in one phase of one view. They are recorded because throwing would look like a lost
    * message.
    */
-  readonly doubles: string[] = [];
+  readonly doubleVoters: string[] = [];
 
   /** @throws Error for two different blocks at the same height */
   applied(height: number, hash: string): void {
@@ -59,7 +59,7 @@ class Referee {
     const ballot = signed.subarray(-ballotBytes);
     const slot = `${name} ${toHex(ballot.subarray(0, 13))}`;
     const block = toHex(ballot.subarray(21));
-    if ((this.#votes.get(slot) ?? block) !== block) this.doubles.push(name);
+    if ((this.#votes.get(slot) ?? block) !== block) this.doubleVoters.push(name);
     this.#votes.set(slot, block);
   }
 }
@@ -86,10 +86,10 @@ class Validator {
   }
 
   /** Restarts from what is on disk. */
-  start(forgets = false): void {
+  start(losesVotes = false): void {
     this.#store = createMemoryStore({ image: this.#store.crash('keep') });
-    if (forgets) this.#store.delete('ledger.votes');
-    const { clock, random, referee, others, all, isCheat } = this.#network;
+    if (losesVotes) this.#store.delete('ledger.votes');
+    const { clock, random, referee, others, all, isByzantine } = this.#network;
     const state = new KeyValueMachine(this.#store);
     const world = { clock, random, store: this.#store, log: silentLog, metrics: createMetrics() };
     const link = {
@@ -106,7 +106,7 @@ class Validator {
       blocks,
       sets,
       sign: (bytes) => {
-        if (!isCheat(this)) referee.voted(this.name, bytes);
+        if (!isByzantine(this)) referee.voted(this.name, bytes);
         return this.#signer.sign(bytes);
       },
       isLeader: (from, view) => this.head?.name === from && this.head.term === termOfView(view),
@@ -129,7 +129,7 @@ class Validator {
             const voter = name === this.name ? this.voter : this.#network.reach(name).voter;
             const reply = voter.answer(this.name, request);
             // A Byzantine leader pretends that no validator is locked and that the view is new.
-            return isCheat(this) && request.step === 'lock' ? { height: blocks.height } : reply;
+            return isByzantine(this) && request.step === 'lock' ? { height: blocks.height } : reply;
           },
         })),
       index: () => all.indexOf(this),
@@ -145,7 +145,7 @@ class Validator {
   async lead(term: number): Promise<void> {
     const first = term * viewsPerTerm;
     // A Byzantine leader reuses the same view for another block.
-    const view = this.#network.isCheat(this) ? first : Math.max(this.voter.nextView, first);
+    const view = this.#network.isByzantine(this) ? first : Math.max(this.voter.nextView, first);
     if (termOfView(view) !== term || !this.voter.participates) return;
     await this.#proposer.decide(view).catch(ignoreExpected);
   }
@@ -198,38 +198,42 @@ class Network {
     this.loss = this.random.fraction() / 3;
     this.#hasByzantine = this.random.fraction() < 0.5;
     this.all = Array.from({ length: validators }, (_, i) => new Validator(this, i));
-    for (const one of this.all) one.start();
+    for (const validator of this.all) validator.start();
   }
 
-  readonly others = (one: Validator): readonly Validator[] => this.all.filter((other) => other !== one);
-  readonly isCheat = (one: Validator): boolean => this.#hasByzantine && one === this.all[0];
+  readonly others = (validator: Validator): readonly Validator[] => this.all.filter((peer) => peer !== validator);
+  readonly isByzantine = (validator: Validator): boolean => this.#hasByzantine && validator === this.all[0];
 
   /** @throws LostError */
   reach(name: string): Validator {
-    const found = this.all.find((one) => one.name === name);
-    if (found === undefined || this.random.fraction() < this.loss) throw new LostError(`${name} is out of reach`);
-    return found;
+    const target = this.all.find((validator) => validator.name === name);
+    if (target === undefined || this.random.fraction() < this.loss) throw new LostError(`${name} is out of reach`);
+    return target;
   }
 
   /** Picks a new leader, which most validators learn about, and randomly restarts a node or lets one catch up. */
   async step(term: number, signal: AbortSignal): Promise<void> {
     const pick = (): Validator => this.all[Math.floor(validators * this.random.fraction())] as Validator;
-    const head = pick();
-    for (const one of this.all) {
-      if (one === head || this.random.fraction() >= this.loss) one.head = { name: head.name, term };
+    const leader = pick();
+    for (const validator of this.all) {
+      if (validator === leader || this.random.fraction() >= this.loss) validator.head = { name: leader.name, term };
     }
     // The previous leader may not know yet and keeps proposing.
-    const before = pick();
-    await Promise.all([head.lead(term), before.head === undefined ? undefined : before.lead(before.head.term)]);
-    if (this.isCheat(head)) {
-      head.start(true);
-      head.head = { name: head.name, term };
-      await head.lead(term);
+    const previousLeader = pick();
+    await Promise.all([
+      leader.lead(term),
+      previousLeader.head === undefined ? undefined : previousLeader.lead(previousLeader.head.term),
+    ]);
+    if (this.isByzantine(leader)) {
+      leader.start(true);
+      leader.head = { name: leader.name, term };
+      await leader.lead(term);
     }
     if (this.random.fraction() < 0.3) pick().start();
     if (this.random.fraction() < 0.5) await pick().catchUp(signal);
-    for (const one of this.all) one.report();
-    if (this.referee.doubles.length > 0) throw new Error(`voted twice in one view: ${this.referee.doubles.join()}`);
+    for (const validator of this.all) validator.report();
+    if (this.referee.doubleVoters.length > 0)
+      throw new Error(`voted twice in one view: ${this.referee.doubleVoters.join()}`);
   }
 }
 
@@ -246,7 +250,7 @@ export const playRounds = async (seed: number): Promise<number> => {
   const { height } = network.referee;
   for (let term = steps + 1; network.referee.height <= height; term++) {
     if (term > 3 * steps) throw new Error('no block was decided with a whole network');
-    for (const one of network.all) await one.catchUp(signal);
+    for (const validator of network.all) await validator.catchUp(signal);
     await network.step(term, signal);
   }
   return network.referee.height;

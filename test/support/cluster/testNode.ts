@@ -224,11 +224,13 @@ export class TestNode {
       },
       /** Returns the event that a new value of a fact causes. */
       eventForFact: <T>(fact: Fact<T>, value: T) =>
-        subscriptions.find((one) => 'fact' in one && one.fact.name === fact.name)!.event(value),
+        subscriptions
+          .find((subscription) => 'fact' in subscription && subscription.fact.name === fact.name)!
+          .event(value),
       /** Returns the value that the actor publishes for a fact. */
       published: <T>(fact: Fact<T>) =>
         factsPublishedBy(anyDefinition(definition))
-          .find((one) => one.fact.name === fact.name)!
+          .find((publication) => publication.fact.name === fact.name)!
           .of(snapshot),
     };
   }

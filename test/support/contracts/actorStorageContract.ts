@@ -12,7 +12,7 @@ export interface StorageSetting {
 }
 
 /** Joins as the only owner. */
-const own = async (storage: ActorStorage) => {
+const joinAsOwner = async (storage: ActorStorage) => {
   const events: string[] = [];
   let acquired = deferred<void>();
   const placement = await storage.join({
@@ -34,9 +34,13 @@ const own = async (storage: ActorStorage) => {
       await acquired.promise;
     }
   };
-  const commit = async (token: string, text: string | undefined, more: Partial<RecordChange> = {}): Promise<void> => {
+  const commit = async (
+    token: string,
+    text: string | undefined,
+    overrides: Partial<RecordChange> = {},
+  ): Promise<void> => {
     const data = text === undefined ? undefined : utf8(text);
-    await Promise.all((await partitionOf(token)).commit([{ token, data, dueMs: undefined, ...more }]));
+    await Promise.all((await partitionOf(token)).commit([{ token, data, dueMs: undefined, ...overrides }]));
   };
   const read = async (token: string) => textOf((await (await partitionOf(token)).get(token))?.data);
   return { placement, events, partitionOf, commit, read };
@@ -54,7 +58,7 @@ export const actorStorageContract = (title: string, setUp: () => StorageSetting)
 
   describe(`actor storage on ${title}`, () => {
     it('commits, scans, watches and deletes records', async (open) => {
-      const { placement, partitionOf, commit, read } = await own(await open());
+      const { placement, partitionOf, commit, read } = await joinAsOwner(await open());
       const index = new Map<string, string | undefined>();
       const scan = async () => {
         await placement.records.scan({
@@ -80,34 +84,34 @@ export const actorStorageContract = (title: string, setUp: () => StorageSetting)
     });
 
     it('hands records and due times to the next owner after a graceful release', async (open) => {
-      const first = await own(await open());
+      const first = await joinAsOwner(await open());
       const dueMs = Math.round((await first.partitionOf('due')).clock.now()) + 3_600_000;
       for (const token of ['due', 'cleared', 'deleted']) await first.commit(token, token, { dueMs });
       await first.commit('cleared', 'cleared');
       await first.commit('deleted', undefined);
       await first.placement.close();
       expect([first.placement.owned('due'), [...new Set(first.events)]]).toEqual([undefined, ['releasing']]);
-      const next = await own(await open());
-      const dueOf = async (token: string) => (await (await next.partitionOf(token)).dueTimes()).get(token);
+      const next = await joinAsOwner(await open());
+      const readDueTime = async (token: string) => (await (await next.partitionOf(token)).dueTimes()).get(token);
       // A shared store corrects the time by the delay of the write.
-      expect(Math.abs(((await dueOf('due')) ?? 0) - dueMs)).toBeLessThan(10_000);
-      expect([await dueOf('cleared'), await dueOf('deleted')]).toEqual([undefined, undefined]);
+      expect(Math.abs(((await readDueTime('due')) ?? 0) - dueMs)).toBeLessThan(10_000);
+      expect([await readDueTime('cleared'), await readDueTime('deleted')]).toEqual([undefined, undefined]);
       expect([await next.read('due'), (await next.partitionOf('due')).followsCrash]).toEqual(['due', false]);
       await next.placement.close();
     });
 
     it('fences a killed owner, and tells the next one about the crash', async (open) => {
-      const first = await own(await open());
+      const first = await joinAsOwner(await open());
       await first.commit('a', 'acknowledged');
-      const lost = await first.partitionOf('a');
+      const lostPartition = await first.partitionOf('a');
       first.placement.kill();
-      const next = await own(await open());
+      const next = await joinAsOwner(await open());
       const partition = await next.partitionOf('a');
-      expect([lost.isHeld, first.events.at(-1)]).toEqual([false, 'lost']);
-      const [late] = lost.commit([{ token: 'a', data: utf8('late'), dueMs: undefined }]);
-      await expect(late).rejects.toMatchObject({ code: 'LEASE_LOST' });
+      expect([lostPartition.isHeld, first.events.at(-1)]).toEqual([false, 'lost']);
+      const [lateCommit] = lostPartition.commit([{ token: 'a', data: utf8('late'), dueMs: undefined }]);
+      await expect(lateCommit).rejects.toMatchObject({ code: 'LEASE_LOST' });
       expect([await next.read('a'), partition.followsCrash]).toEqual(['acknowledged', true]);
-      expect([lost, partition].map(({ processId }) => partition.hasDied(processId))).toEqual([true, false]);
+      expect([lostPartition, partition].map(({ processId }) => partition.hasDied(processId))).toEqual([true, false]);
       await next.placement.close();
     });
 

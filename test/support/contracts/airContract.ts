@@ -9,7 +9,7 @@ import { until } from '../until.ts';
 /** Opens another node's endpoint on the same broadcast medium. */
 export type OpenAir = () => Promise<Air>;
 
-const largest = 65_507;
+const datagramBytesMax = 65_507;
 
 export const airContract = (name: string, open: OpenAir): void => {
   describe(`${name} as a broadcast transport`, () => {
@@ -17,18 +17,18 @@ export const airContract = (name: string, open: OpenAir): void => {
     let received: Uint8Array[][];
     const listen = async (): Promise<Air> => {
       const air = await open();
-      const own: Uint8Array[] = [];
-      air.hear((datagram) => void own.push(datagram));
+      const inbox: Uint8Array[] = [];
+      air.hear((datagram) => void inbox.push(datagram));
       radios.push(air);
-      received.push(own);
+      received.push(inbox);
       return air;
     };
     /** Broadcasts a marker and resolves when every listener has received it, and therefore all earlier datagrams. */
     const settled = async (sender: Air, inboxes: readonly Uint8Array[][]): Promise<void> => {
-      const last = Uint8Array.of(0xff, 0xff);
-      sender.broadcast(last);
-      await until('the last datagram', () => inboxes.every((own) => own.at(-1)?.[0] === 0xff) || undefined);
-      for (const own of inboxes) own.pop();
+      const marker = Uint8Array.of(0xff, 0xff);
+      sender.broadcast(marker);
+      await until('the last datagram', () => inboxes.every((inbox) => inbox.at(-1)?.[0] === 0xff) || undefined);
+      for (const inbox of inboxes) inbox.pop();
     };
 
     beforeEach(async () => {
@@ -61,15 +61,15 @@ export const airContract = (name: string, open: OpenAir): void => {
 
     it('silently drops a datagram that is too large', async () => {
       const [sender] = radios as [Air, Air];
-      sender.broadcast(new Uint8Array(largest + 1));
+      sender.broadcast(new Uint8Array(datagramBytesMax + 1));
       await settled(sender, received);
       expect(received).toEqual([[], []]);
     });
 
     it('does not deliver to a listener that unsubscribed', async () => {
-      const [sender, other] = radios as [Air, Air];
+      const [sender, peer] = radios as [Air, Air];
       const unsubscribed: Uint8Array[] = [];
-      const stop = other.hear((datagram) => void unsubscribed.push(datagram));
+      const stop = peer.hear((datagram) => void unsubscribed.push(datagram));
       stop();
       sender.broadcast(bytes);
       await settled(sender, received);
@@ -77,10 +77,10 @@ export const airContract = (name: string, open: OpenAir): void => {
     });
 
     it('neither sends nor receives after close, and can be closed twice', async () => {
-      const [sender, other] = radios as [Air, Air];
-      await other.close();
-      await other.close();
-      other.broadcast(bytes);
+      const [sender, peer] = radios as [Air, Air];
+      await peer.close();
+      await peer.close();
+      peer.broadcast(bytes);
       sender.broadcast(bytes);
       await settled(sender, received.slice(0, 1));
       expect(received).toEqual([[bytes], []]);

@@ -149,9 +149,9 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
     it('scans from a sequence number, with a filter or without payloads', async ({ name, stream, appendAll }) => {
       await appendAll('a', 'b', 'a');
       const scan = async (options: Parameters<typeof stream.scan>[0]): Promise<readonly string[]> => {
-        const found: string[] = [];
-        await stream.scan(options, (message) => found.push(`${message.seq}${textOf(message)}`));
-        return found;
+        const received: string[] = [];
+        await stream.scan(options, (message) => received.push(`${message.seq}${textOf(message)}`));
+        return received;
       };
       expect(await scan({ from: 2 })).toEqual(['2b', '3a']);
       expect(await scan({ from: 1, filter: `${name}.a`, headersOnly: true })).toEqual(['1', '3']);
@@ -160,11 +160,12 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
 
     it('follows stored and new messages until the signal aborts', async ({ name, stream, appendAll }) => {
       await appendAll('a', 'a', 'b');
-      const [ending, found] = [new AbortController(), [] as number[]];
-      for await (const { seq } of stream.follow({ from: 2, filter: `${name}.a` }, ending.signal))
-        if (found.push(seq) === 1) await appendAll('a');
-        else ending.abort();
-      expect(found).toEqual([2, 4]);
+      const controller = new AbortController();
+      const received = [] as number[];
+      for await (const { seq } of stream.follow({ from: 2, filter: `${name}.a` }, controller.signal))
+        if (received.push(seq) === 1) await appendAll('a');
+        else controller.abort();
+      expect(received).toEqual([2, 4]);
     });
 
     it('publishes the verdict on an append, which subscribers see either way', async ({
@@ -173,8 +174,8 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       stream,
       message,
     }) => {
-      const seen: string[] = [];
-      broker.subscribe(`${name}.*`, ({ data }) => seen.push(fromUtf8(data)));
+      const payloads: string[] = [];
+      broker.subscribe(`${name}.*`, ({ data }) => payloads.push(fromUtf8(data)));
       const appendAfter = async (lastSeq: number, key: string): Promise<number> => {
         const ack = new Promise<Uint8Array>((resolve) =>
           broker.subscribe(`ack.${name}.${key}`, ({ data }) => resolve(data)),
@@ -184,31 +185,32 @@ export const brokerContract = (title: string, setUp: () => BrokerSetting): void 
       };
       expect(await appendAfter(0, 'a')).toBe(1);
       expect(await failureOf(appendAfter(0, 'b'))).toBe('conflict');
-      expect(seen).toEqual(['a', 'b']);
+      expect(payloads).toEqual(['a', 'b']);
     });
 
     it('purges the matching messages up to a sequence number', async ({ name, stream, appendAll }) => {
       await appendAll('a', 'b', 'a', 'a');
       for (const upTo of [0, 1, 3]) await stream.purge(`${name}.a`, upTo);
-      const left = await Promise.all([1, 2, 3, 4].map((seq) => stream.get(seq)));
-      expect(left.map(textOf)).toEqual([undefined, 'b', undefined, 'a']);
+      const remaining = await Promise.all([1, 2, 3, 4].map((seq) => stream.get(seq)));
+      expect(remaining.map(textOf)).toEqual([undefined, 'b', undefined, 'a']);
     });
 
     it('keeps the subjects of streams apart', async ({ name, broker, stream, appendAll }) => {
       await appendAll('a');
-      const other = { name: `${name}-other`, subject: `${name}-guard.0.>` };
+      const otherStream = { name: `${name}-other`, subject: `${name}-guard.0.>` };
       const guard = () => broker.editSubjects(name, () => [`${name}-guard.*.moved`]);
-      await broker.createStream(other);
+      await broker.createStream(otherStream);
       expect(await failureOf(guard())).toBe('conflict');
-      for (const _ of ['once', 'twice']) await broker.deleteStream(other.name);
+      for (const _ of ['once', 'twice']) await broker.deleteStream(otherStream.name);
       expect([await guard(), await guard()]).toEqual([true, false]);
-      expect(await failureOf(broker.createStream(other))).toBe('conflict');
+      expect(await failureOf(broker.createStream(otherStream))).toBe('conflict');
       expect([await failureOf(appendAll('b')), textOf(await stream.next(0, '>'))]).toEqual(['unavailable', 'a']);
     });
 
     it('tells a missing responder from a silent one', async ({ name, broker, stream, connect }) => {
-      const [other, subject] = [await connect(), `ask.${name}`];
-      const ask = (text: string, timeoutMs = 30_000) => other.request(subject, utf8(text), timeoutMs);
+      const requester = await connect();
+      const subject = `ask.${name}`;
+      const ask = (text: string, timeoutMs = 30_000) => requester.request(subject, utf8(text), timeoutMs);
       const subscription = broker.subscribe(
         subject,
         (request) => request.data.length > 0 && request.respond(request.data),

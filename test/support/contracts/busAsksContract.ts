@@ -6,21 +6,21 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import type { Role } from '../../../protocol/roles.ts';
 import { type BusUnderTest, code, held, inbox, prefix, text } from './busContractSupport.ts';
 
-export const busAsksContract = (given: () => BusUnderTest): void => {
-  const connect = (node: string, role: Role, options?: Partial<BusOptions>) => given().connect(node, role, options);
-  const two = async () =>
+export const busAsksContract = (fixture: () => BusUnderTest): void => {
+  const connect = (node: string, role: Role, options?: Partial<BusOptions>) => fixture().connect(node, role, options);
+  const connectValidators = async () =>
     [await connect('validator-1', 'validator'), await connect('validator-2', 'validator')] as const;
 
   it('a request receives the reply of its handler, whether that is synchronous or asynchronous', async () => {
-    const [one, other] = await two();
+    const [caller, responder] = await connectValidators();
     const requests = inbox<BusRequest>();
-    other.answer('test.echo', (request) => {
+    responder.answer('test.echo', (request) => {
       requests.push(request);
       return { echo: request.payload };
     });
-    other.answer('test.other', async () => [1, 2]);
-    await other.flush();
-    expect(await one.ask('validator-2', 'test.echo', { n: 1 })).toEqual({ echo: { n: 1 } });
+    responder.answer('test.other', async () => [1, 2]);
+    await responder.flush();
+    expect(await caller.ask('validator-2', 'test.echo', { n: 1 })).toEqual({ echo: { n: 1 } });
     expect(await requests.next()).toEqual({
       timeoutMs: 5_000,
       from: 'validator-1',
@@ -28,17 +28,17 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
       payload: { n: 1 },
       format: 'json',
     });
-    expect(await one.ask('validator-2', 'test.other')).toEqual([1, 2]);
+    expect(await caller.ask('validator-2', 'test.other')).toEqual([1, 2]);
   });
 
   it('a reply uses the format of its request', async () => {
-    const [one, other] = await two();
-    const client = await given().raw('client-1');
+    const [caller, responder] = await connectValidators();
+    const client = await fixture().raw('client-1');
     const bytes = Uint8Array.of(1, 2);
-    other.answer('test.echo', () => ({ bytes }));
-    await other.flush();
-    expect(await one.ask('validator-2', 'test.echo')).toEqual({ bytes: '0102' });
-    expect(await one.ask('validator-2', 'test.echo', {}, { format: 'cbor' })).toEqual({ bytes });
+    responder.answer('test.echo', () => ({ bytes }));
+    await responder.flush();
+    expect(await caller.ask('validator-2', 'test.echo')).toEqual({ bytes: '0102' });
+    expect(await caller.ask('validator-2', 'test.echo', {}, { format: 'cbor' })).toEqual({ bytes });
     const replies = inbox<Frame>();
     client.subscribe('_INBOX.client-1.aaaaaaaaaaaaaaaa.*', replies.push);
     await client.flush();
@@ -60,11 +60,11 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
   });
 
   it('a request to any is answered by a ready validator, and never by one that is no longer ready', async () => {
-    const [one, other] = await two();
+    const [caller, responder] = await connectValidators();
     const device = await connect('device-1', 'device');
     const client = await connect('client-1', 'client');
-    for (const bus of [one, other, device]) bus.answer('test.echo', () => ({ by: bus.node }));
-    const asked = async () =>
+    for (const bus of [caller, responder, device]) bus.answer('test.echo', () => ({ by: bus.node }));
+    const collectResponders = async () =>
       new Set(
         (await Promise.all(Array.from({ length: 40 }, () => client.ask('any', 'test.echo')))).map(
           (reply) => (reply as { by: string }).by,
@@ -73,80 +73,80 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
     device.setReady(true);
     await device.flush();
     await expect(client.ask('any', 'test.echo')).rejects.toEqual(code('NO_RESPONDERS'));
-    one.setReady(true);
-    other.setReady(true);
-    await Promise.all([one.flush(), other.flush()]);
-    expect(await asked()).toEqual(new Set(['validator-1', 'validator-2']));
-    one.setReady(false);
-    await one.flush();
-    expect(await asked()).toEqual(new Set(['validator-2']));
-    expect(await one.ask('any', 'test.echo')).toEqual({ by: 'validator-2' });
+    caller.setReady(true);
+    responder.setReady(true);
+    await Promise.all([caller.flush(), responder.flush()]);
+    expect(await collectResponders()).toEqual(new Set(['validator-1', 'validator-2']));
+    caller.setReady(false);
+    await caller.flush();
+    expect(await collectResponders()).toEqual(new Set(['validator-2']));
+    expect(await caller.ask('any', 'test.echo')).toEqual({ by: 'validator-2' });
   });
 
   it('a read sent to any is answered by another validator while one hangs', async () => {
-    const [hanging, other] = await two();
+    const [hanging, responder] = await connectValidators();
     const idle = await connect('device-1', 'device');
     const client = await connect('client-1', 'client', { validators: ['device-1', 'validator-1', 'validator-2'] });
-    const late = held();
+    const heldHandler = held();
     idle.answer('test.read', () => ({ isReady: false }));
-    hanging.answer('test.read', late.wait);
-    other.answer('test.read', ({ any }) => ({ any }));
-    for (const bus of [hanging, other]) bus.setReady(true);
-    await Promise.all([hanging.flush(), other.flush(), idle.flush()]);
-    const asked = Array.from({ length: 20 }, () => client.ask('any', 'test.read', {}, { timeoutMs: 2_000 }));
-    expect(new Set((await Promise.all(asked)).map((reply) => JSON.stringify(reply)))).toEqual(
+    hanging.answer('test.read', heldHandler.wait);
+    responder.answer('test.read', ({ any }) => ({ any }));
+    for (const bus of [hanging, responder]) bus.setReady(true);
+    await Promise.all([hanging.flush(), responder.flush(), idle.flush()]);
+    const requests = Array.from({ length: 20 }, () => client.ask('any', 'test.read', {}, { timeoutMs: 2_000 }));
+    expect(new Set((await Promise.all(requests)).map((reply) => JSON.stringify(reply)))).toEqual(
       new Set(['{"any":true}']),
     );
-    late.release();
+    heldHandler.release();
   });
 
   it('a request fails immediately if there is no responder, and times out if the reply is late', async () => {
-    const [one, other] = await two();
-    await expect(one.ask('validator-2', 'test.echo')).rejects.toEqual(code('NO_RESPONDERS'));
-    const late = held();
-    other.answer('test.late', late.wait);
-    await other.flush();
-    await expect(one.ask('validator-2', 'test.late', {}, { timeoutMs: 20 })).rejects.toMatchObject({
+    const [caller, responder] = await connectValidators();
+    await expect(caller.ask('validator-2', 'test.echo')).rejects.toEqual(code('NO_RESPONDERS'));
+    const heldHandler = held();
+    responder.answer('test.late', heldHandler.wait);
+    await responder.flush();
+    await expect(caller.ask('validator-2', 'test.late', {}, { timeoutMs: 20 })).rejects.toMatchObject({
       code: 'ASK_TIMEOUT',
       details: { to: 'validator-2', verb: 'test.late', timeoutMs: 20 },
     });
-    await expect(one.ask('validator-2', 'test.late', {}, { timeoutMs: 60_000 })).rejects.toEqual(
+    await expect(caller.ask('validator-2', 'test.late', {}, { timeoutMs: 60_000 })).rejects.toEqual(
       code('BUS_OPTION_INVALID'),
     );
-    await expect(one.ask('validator-2', 'test.late', {}, { timeoutMs: Number.NaN })).rejects.toEqual(
+    await expect(caller.ask('validator-2', 'test.late', {}, { timeoutMs: Number.NaN })).rejects.toEqual(
       code('BUS_OPTION_INVALID'),
     );
-    late.release();
+    heldHandler.release();
   });
 
   it('an aborted request rejects with the reason of its signal', async () => {
-    const [one, other] = await two();
-    const late = held();
-    other.answer('test.late', late.wait);
-    await other.flush();
+    const [caller, responder] = await connectValidators();
+    const heldHandler = held();
+    responder.answer('test.late', heldHandler.wait);
+    await responder.flush();
     const controller = new AbortController();
-    const reply = one.ask('validator-2', 'test.late', {}, { signal: controller.signal });
-    await late.waiting;
+    const reply = caller.ask('validator-2', 'test.late', {}, { signal: controller.signal });
+    await heldHandler.waiting;
     controller.abort(new Error('enough'));
     await expect(reply).rejects.toThrow('enough');
-    await expect(one.ask('validator-2', 'test.late', {}, { signal: controller.signal })).rejects.toThrow('enough');
-    late.release();
+    await expect(caller.ask('validator-2', 'test.late', {}, { signal: controller.signal })).rejects.toThrow('enough');
+    heldHandler.release();
   });
 
   it('handler errors reach the caller with their code, and unexpected errors without their message', async () => {
     const refusals = inbox<BusRefusal>();
-    const one = await connect('validator-1', 'validator');
-    const other = await connect('validator-2', 'validator', { onRefused: refusals.push });
-    other.answer('test.echo', () => {
+    const caller = await connect('validator-1', 'validator');
+    const responder = await connect('validator-2', 'validator', { onRefused: refusals.push });
+    responder.answer('test.echo', () => {
       throw new IsochronError('MAT_REVOKED', 410, 'revoked — in epoch 7', { details: { matId: 'abc', epoch: 7 } });
     });
-    other.answer('test.other', async () => {
+    responder.answer('test.other', async () => {
       throw new Error('a secret path');
     });
-    other.answer('test.late', () => ({ loop: 10n }));
-    await other.flush();
+    responder.answer('test.late', () => ({ loop: 10n }));
+    await responder.flush();
     for (const format of ['json', 'cbor'] as const) {
-      await expect(one.ask('validator-2', 'test.echo', {}, { format })).rejects.toMatchObject({
+      await expect(caller.ask('validator-2', 'test.echo', {}, { format })).rejects.toMatchObject({
         name: 'RemoteError',
         code: 'MAT_REVOKED',
         status: 410,
@@ -154,20 +154,20 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
         details: { matId: 'abc', epoch: 7 },
       });
     }
-    await expect(one.ask('validator-2', 'test.other')).rejects.toMatchObject({
+    await expect(caller.ask('validator-2', 'test.other')).rejects.toMatchObject({
       code: 'INTERNAL',
       status: 500,
       message: 'internal error',
     });
     expect(await refusals.next()).toMatchObject({ reason: 'handlerFailed', error: new Error('a secret path') });
-    await expect(one.ask('validator-2', 'test.late')).rejects.toEqual(code('PAYLOAD_UNENCODABLE'));
+    await expect(caller.ask('validator-2', 'test.late')).rejects.toEqual(code('PAYLOAD_UNENCODABLE'));
   });
 
   it('error replies carry the headers of NATS ADR-32 and a body with the code', async () => {
-    const client = await given().raw('client-1');
-    const other = await connect('validator-2', 'validator');
-    other.answer('test.add', () => ({}));
-    await other.flush();
+    const client = await fixture().raw('client-1');
+    const responder = await connect('validator-2', 'validator');
+    responder.answer('test.add', () => ({}));
+    await responder.flush();
     const replies = inbox<Frame>();
     client.subscribe('_INBOX.client-1.aaaaaaaaaaaaaaaa.*', replies.push);
     await client.flush();
@@ -188,23 +188,23 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
   });
 
   it('a verb that is unknown or has no handler on the node returns 404', async () => {
-    const [one, other] = await two();
+    const [caller, responder] = await connectValidators();
     const host = await connect('host', 'host');
-    other.answer('test.echo', () => ({}));
-    other.setReady(true);
-    await other.flush();
-    await expect(one.ask('validator-2', 'test.other')).rejects.toMatchObject({ code: 'UNKNOWN_VERB', status: 404 });
+    responder.answer('test.echo', () => ({}));
+    responder.setReady(true);
+    await responder.flush();
+    await expect(caller.ask('validator-2', 'test.other')).rejects.toMatchObject({ code: 'UNKNOWN_VERB', status: 404 });
     await expect(host.ask('any', 'test.other')).rejects.toMatchObject({ code: 'UNKNOWN_VERB', status: 404 });
-    expect(() => other.answer('no.verb', () => ({}))).toThrow(code('UNKNOWN_VERB'));
-    expect(() => other.answer('test.echo', () => ({}))).toThrow(code('VERB_TAKEN'));
+    expect(() => responder.answer('no.verb', () => ({}))).toThrow(code('UNKNOWN_VERB'));
+    expect(() => responder.answer('test.echo', () => ({}))).toThrow(code('VERB_TAKEN'));
   });
 
   it('decodes 8-byte CBOR integers as numbers, and names the field if one is not a safe integer', async () => {
-    const [one, other] = await two();
-    other.answer('test.add', ({ payload }) => payload);
-    await other.flush();
+    const [caller, responder] = await connectValidators();
+    responder.answer('test.add', ({ payload }) => payload);
+    await responder.flush();
     const add = (a: bigint, term: bigint) =>
-      one.ask('validator-2', 'test.add', { a, terms: [1, term] }, { format: 'cbor' });
+      caller.ask('validator-2', 'test.add', { a, terms: [1, term] }, { format: 'cbor' });
     expect(await add(1_700_000_000_000n, -5_000_000_000n)).toEqual({
       a: 1_700_000_000_000,
       terms: [1, -5_000_000_000],
@@ -217,41 +217,41 @@ export const busAsksContract = (given: () => BusUnderTest): void => {
   });
 
   it('the schema strips unknown fields before the handler sees the request', async () => {
-    const [one, other] = await two();
-    other.answer('test.add', ({ payload }) => ({ payload }));
-    await other.flush();
-    expect(await one.ask('validator-2', 'test.add', { a: 1, terms: [], extra: true })).toEqual({
+    const [caller, responder] = await connectValidators();
+    responder.answer('test.add', ({ payload }) => ({ payload }));
+    await responder.flush();
+    expect(await caller.ask('validator-2', 'test.add', { a: 1, terms: [], extra: true })).toEqual({
       payload: { a: 1, terms: [] },
     });
   });
 
   it('a message larger than max_payload is not sent, and an oversized reply becomes an error', async () => {
-    const [one, other] = await two();
-    const large = { text: 'x'.repeat(given().maxPayload) };
-    expect(() => one.say('test.news', large)).toThrow(code('PAYLOAD_TOO_LARGE'));
-    expect(() => one.tell('validator-2', 'test.note', new Uint8Array(given().maxPayload))).toThrow(
+    const [caller, responder] = await connectValidators();
+    const large = { text: 'x'.repeat(fixture().maxPayload) };
+    expect(() => caller.say('test.news', large)).toThrow(code('PAYLOAD_TOO_LARGE'));
+    expect(() => caller.tell('validator-2', 'test.note', new Uint8Array(fixture().maxPayload))).toThrow(
       code('PAYLOAD_TOO_LARGE'),
     );
-    await expect(one.ask('validator-2', 'test.echo', large)).rejects.toEqual(code('PAYLOAD_TOO_LARGE'));
-    other.answer('test.echo', () => large);
-    other.answer('test.other', () => ({ fits: true }));
-    await other.flush();
-    await expect(one.ask('validator-2', 'test.echo')).rejects.toMatchObject({
+    await expect(caller.ask('validator-2', 'test.echo', large)).rejects.toEqual(code('PAYLOAD_TOO_LARGE'));
+    responder.answer('test.echo', () => large);
+    responder.answer('test.other', () => ({ fits: true }));
+    await responder.flush();
+    await expect(caller.ask('validator-2', 'test.echo')).rejects.toMatchObject({
       name: 'RemoteError',
       code: 'PAYLOAD_TOO_LARGE',
       status: 413,
     });
-    expect(await one.ask('validator-2', 'test.other')).toEqual({ fits: true });
+    expect(await caller.ask('validator-2', 'test.other')).toEqual({ fits: true });
   });
 
   it('names that are not valid subject tokens are rejected before anything is sent', async () => {
-    const one = await connect('validator-1', 'validator');
-    expect(() => one.tell('any', 'test.note', {})).toThrow(code('NAME_INVALID'));
-    expect(() => one.tell('A.b', 'test.note', {})).toThrow(code('NAME_INVALID'));
-    expect(() => one.say('test.>', {})).toThrow(code('NAME_INVALID'));
-    expect(() => one.hear('test', () => undefined)).toThrow(code('NAME_INVALID'));
-    await expect(one.ask('validator-2', 'test.echo.more')).rejects.toEqual(code('NAME_INVALID'));
-    await expect(one.ask('no one', 'test.echo')).rejects.toEqual(code('NAME_INVALID'));
-    expect(() => one.live('../etc', {})).toThrow(code('NAME_INVALID'));
+    const caller = await connect('validator-1', 'validator');
+    expect(() => caller.tell('any', 'test.note', {})).toThrow(code('NAME_INVALID'));
+    expect(() => caller.tell('A.b', 'test.note', {})).toThrow(code('NAME_INVALID'));
+    expect(() => caller.say('test.>', {})).toThrow(code('NAME_INVALID'));
+    expect(() => caller.hear('test', () => undefined)).toThrow(code('NAME_INVALID'));
+    await expect(caller.ask('validator-2', 'test.echo.more')).rejects.toEqual(code('NAME_INVALID'));
+    await expect(caller.ask('no one', 'test.echo')).rejects.toEqual(code('NAME_INVALID'));
+    expect(() => caller.live('../etc', {})).toThrow(code('NAME_INVALID'));
   });
 };

@@ -7,9 +7,9 @@ import { busResilienceContract } from './busResilienceContract.ts';
 
 export * from './busContractSupport.ts';
 
-export const busContract = (given: () => BusUnderTest): void => {
-  busMessagesContract(given);
-  busAsksContract(given);
-  busEdgesContract(given);
-  busResilienceContract(given);
+export const busContract = (fixture: () => BusUnderTest): void => {
+  busMessagesContract(fixture);
+  busAsksContract(fixture);
+  busEdgesContract(fixture);
+  busResilienceContract(fixture);
 };

@@ -39,10 +39,10 @@ const code = (expected: string) => expect.objectContaining({ code: expected });
 export const storeContract = (name: string, open: OpenStore): void => {
   describe(`${name} as a store`, () => {
     it.each(Object.entries(values))('returns the stored value: %s', (_, value) => {
-      const under = open();
-      under.store.put('a.value', value);
-      expect(under.store.get('a.value')).toStrictEqual(value);
-      expect(under.reopen().get('a.value')).toStrictEqual(value);
+      const fixture = open();
+      fixture.store.put('a.value', value);
+      expect(fixture.store.get('a.value')).toStrictEqual(value);
+      expect(fixture.reopen().get('a.value')).toStrictEqual(value);
     });
 
     it('returns undefined for an unknown key', () => {
@@ -58,22 +58,22 @@ export const storeContract = (name: string, open: OpenStore): void => {
 
     it('copies values, so that callers cannot mutate stored data', () => {
       const { store } = open();
-      const put = { nonce: Uint8Array.of(1, 2, 3) };
-      store.put('a', put);
-      put.nonce[0] = 9;
-      const got = store.get('a') as { nonce: Uint8Array };
-      expect(got.nonce).toEqual(Uint8Array.of(1, 2, 3));
-      got.nonce[0] = 9;
+      const writtenValue = { nonce: Uint8Array.of(1, 2, 3) };
+      store.put('a', writtenValue);
+      writtenValue.nonce[0] = 9;
+      const readValue = store.get('a') as { nonce: Uint8Array };
+      expect(readValue.nonce).toEqual(Uint8Array.of(1, 2, 3));
+      readValue.nonce[0] = 9;
       expect(store.get('a')).toEqual({ nonce: Uint8Array.of(1, 2, 3) });
     });
 
     it('deletes a key, and ignores a second delete', () => {
-      const under = open();
-      under.store.put('a', 1);
-      under.store.delete('a');
-      under.store.delete('a');
-      expect(under.store.get('a')).toBeUndefined();
-      expect(under.reopen().keys('')).toEqual([]);
+      const fixture = open();
+      fixture.store.put('a', 1);
+      fixture.store.delete('a');
+      fixture.store.delete('a');
+      expect(fixture.store.get('a')).toBeUndefined();
+      expect(fixture.reopen().keys('')).toEqual([]);
     });
 
     it('lists the keys that have a prefix, in ascending order', () => {
@@ -86,11 +86,11 @@ export const storeContract = (name: string, open: OpenStore): void => {
     });
 
     it('writes several entries atomically', () => {
-      const under = open();
-      under.store.putAll({ 'a.one': 1, 'a.two': 2 });
-      under.store.putAll({});
-      const again = under.reopen();
-      expect([again.get('a.one'), again.get('a.two')]).toEqual([1, 2]);
+      const fixture = open();
+      fixture.store.putAll({ 'a.one': 1, 'a.two': 2 });
+      fixture.store.putAll({});
+      const reopened = fixture.reopen();
+      expect([reopened.get('a.one'), reopened.get('a.two')]).toEqual([1, 2]);
     });
 
     it('writes none of several entries if one is invalid', () => {
@@ -104,24 +104,24 @@ export const storeContract = (name: string, open: OpenStore): void => {
 
     it('rejects a value that would not round-trip, and names the offending part', () => {
       const { store } = open();
-      const refuse = (value: unknown, part: string) =>
+      const expectRejected = (value: unknown, part: string) =>
         expect(() => store.put('a', value as StoreValue)).toThrow(
           expect.objectContaining({ code: 'STORE_INVALID', message: expect.stringContaining(part) }),
         );
-      refuse(undefined, 'value is undefined');
-      refuse({ a: [1, undefined] }, 'value.a.1 is undefined');
-      refuse({ f: () => 1 }, 'value.f is function');
-      refuse(new Map(), 'value is not a plain object');
-      refuse(new Float64Array(1), 'value is not a plain object');
-      refuse(Symbol('s'), 'value is symbol');
-      refuse(JSON.parse('{"__proto__": {"admin": true}}'), '__proto__');
-      refuse('x'.repeat(1_048_577), '1048576');
+      expectRejected(undefined, 'value is undefined');
+      expectRejected({ a: [1, undefined] }, 'value.a.1 is undefined');
+      expectRejected({ f: () => 1 }, 'value.f is function');
+      expectRejected(new Map(), 'value is not a plain object');
+      expectRejected(new Float64Array(1), 'value is not a plain object');
+      expectRejected(Symbol('s'), 'value is symbol');
+      expectRejected(JSON.parse('{"__proto__": {"admin": true}}'), '__proto__');
+      expectRejected('x'.repeat(1_048_577), '1048576');
       let deep: StoreValue = 1;
       for (let i = 0; i < 40; i++) deep = [deep];
-      refuse(deep, 'nested');
-      const circle: unknown[] = [];
-      circle.push(circle);
-      refuse(circle, 'nested');
+      expectRejected(deep, 'nested');
+      const cyclic: unknown[] = [];
+      cyclic.push(cyclic);
+      expectRejected(cyclic, 'nested');
       expect(store.keys('')).toEqual([]);
     });
 
@@ -160,8 +160,8 @@ export const storeContract = (name: string, open: OpenStore): void => {
       const filled = store.keys('fill.').length;
       expect(filled).toBeGreaterThan(2);
       const before = store.keys('');
-      const all = Object.fromEntries(['x', 'y', 'z', 'election.term'].map((key) => [key, new Uint8Array(80_000)]));
-      expect(() => store.putAll(all)).toThrow(code('STORE_FULL'));
+      const entries = Object.fromEntries(['x', 'y', 'z', 'election.term'].map((key) => [key, new Uint8Array(80_000)]));
+      expect(() => store.putAll(entries)).toThrow(code('STORE_FULL'));
       expect(store.keys('')).toEqual(before);
       expect(store.get('election.term')).toBe(7);
       for (const key of store.keys('fill.')) store.delete(key);
@@ -175,10 +175,10 @@ export const storeContract = (name: string, open: OpenStore): void => {
       ['empty', () => new Uint8Array()],
       ['one flipped bit', (entry: Uint8Array) => entry.map((byte, i) => (i === entry.length - 1 ? byte ^ 1 : byte))],
     ])('treats a corrupt entry (%s) as missing, reports it, and keeps the others', (_, damage) => {
-      const under = open();
-      under.store.putAll({ 'a.good': 'good', 'a.bad': { term: 513 } });
+      const fixture = open();
+      fixture.store.putAll({ 'a.good': 'good', 'a.bad': { term: 513 } });
       const damaged: string[] = [];
-      const store = under.reopenDamaged('a.bad', damage, (key) => damaged.push(key));
+      const store = fixture.reopenDamaged('a.bad', damage, (key) => damaged.push(key));
       expect(store.get('a.bad')).toBeUndefined();
       expect(store.get('a.good')).toBe('good');
       expect(damaged).toEqual(['a.bad']);

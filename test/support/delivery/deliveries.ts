@@ -68,8 +68,8 @@ export class DeliveryCluster {
     return settled(this.cluster, work);
   }
 
-  ask<V extends Verb>(verb: V, asked: VerbRequest<V>): Promise<VerbReply<V>> {
-    return settled<VerbReply<V>>(this.cluster, this.cluster.ask(this.server.name, verb, asked as object));
+  ask<V extends Verb>(verb: V, request: VerbRequest<V>): Promise<VerbReply<V>> {
+    return settled<VerbReply<V>>(this.cluster, this.cluster.ask(this.server.name, verb, request as object));
   }
 
   keyOf(clientId: string): DeliveryKey {
@@ -100,9 +100,9 @@ export class DeliveryCluster {
     });
   }
 
-  register({ clientId, secret }: DeliveryKey, more: Partial<VerbRequest<'delivery.register'>> = {}) {
+  register({ clientId, secret }: DeliveryKey, overrides: Partial<VerbRequest<'delivery.register'>> = {}) {
     const public_key = toBase64(openCurve().publicKey(secret));
-    return this.ask('delivery.register', { client_id: clientId, public_key, ...more });
+    return this.ask('delivery.register', { client_id: clientId, public_key, ...overrides });
   }
 
   /** Creates the administrator's signed approval of a client's key. */
@@ -138,8 +138,8 @@ export class DeliveryCluster {
   /** Returns the status, history and last error of a delivery. */
   async look(delivery: string): Promise<{ status: string; steps: string; error: string }> {
     const { deliveries, history = [] } = await this.ask('delivery.list', { id: delivery });
-    const [one] = deliveries;
+    const [record] = deliveries;
     const steps = history.map(({ status }) => status).join(' ');
-    return { status: one?.status ?? '', steps, error: one?.last_error ?? '' };
+    return { status: record?.status ?? '', steps, error: record?.last_error ?? '' };
   }
 }

@@ -37,9 +37,9 @@ import { wrongClock } from '../faults/clocks.ts';
 
 const system = nkeyOf(new Uint8Array(32).fill(3));
 const admin = nkeyOf(new Uint8Array(32).fill(4));
-const mandate = { clusterId: 'lab', peerId: admin.publicKey, validFromNs: 0n, validToNs: 9n * 10n ** 18n };
+const proofFields = { clusterId: 'lab', peerId: admin.publicKey, validFromNs: 0n, validToNs: 9n * 10n ** 18n };
 /** The administrator proof, in the form used in a membership. */
-const proof = signAdminProof(mandate, nkeySigner(system.seed));
+const proof = signAdminProof(proofFields, nkeySigner(system.seed));
 const adminProof = verifyAdminProof(proof, { systemKey: system.publicKey });
 
 const random = createRandom();
@@ -50,7 +50,13 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
   const clock = wrongClock(createClock(), 0);
   const { publicKey: kexKey } = createAgreer(kexSecret);
   const memberSeed = nkeyOf(random.bytes(32)).seed;
-  const about = { name: 'validator-1', cluster: 'lab', role: 'validator', mac: random.bytes(6), rank: 1 } as const;
+  const identityFields = {
+    name: 'validator-1',
+    cluster: 'lab',
+    role: 'validator',
+    mac: random.bytes(6),
+    rank: 1,
+  } as const;
   const world = {
     clock,
     random,
@@ -59,7 +65,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
     memory: new MemoStore(),
     metrics: createMetrics(nodeMetrics),
     backups: openBackups(join(dir, 'backups'), clock),
-    identity: createNodeIdentity({ ...about, memberSeed, kexSecret: toHex(kexSecret) }),
+    identity: createNodeIdentity({ ...identityFields, memberSeed, kexSecret: toHex(kexSecret) }),
     facts: { get: () => ({ byName: () => ({ kexKey }), adminProof }) },
     config: { systemKey: system.publicKey },
   } as unknown as ActorWorld;
@@ -67,7 +73,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
   const tables = openTables(file, { clock, schema: deliverySchema });
   const book = new CommandRegistry(deliveryCommands('lab', system.publicKey));
   // The proxy checks that every write is a command of the replicated log.
-  const checked = new Proxy(tables, {
+  const checkedTables = new Proxy(tables, {
     get: (_, name: keyof Tables) => {
       if (name !== 'change') return (tables[name] as () => unknown).bind(tables);
       return (sql: string, ...cells: SqlValue[]) => {
@@ -76,28 +82,28 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
       };
     },
   });
-  const desk = () => openServerContext(world, checked);
+  const openServer = () => openServerContext(world, checkedTables);
   /** The secret keys of each registered holder, newest first. */
   const secrets = new Map<string, Uint8Array[]>();
-  const keep = async (clientId: string, replace = false, given?: Uint8Array) => {
+  const registerHolder = async (clientId: string, replace = false, publicKeyOverride?: Uint8Array) => {
     const secret = random.bytes(32);
-    const publicKey = given ?? curve.publicKey(secret);
+    const publicKey = publicKeyOverride ?? curve.publicKey(secret);
     secrets.set(clientId, [secret, ...(secrets.get(clientId) ?? [])]);
-    const { records } = await desk();
+    const { records } = await openServer();
     // The key is replaced as if an administrator had approved it. Other tests cover the signatures.
     if (replace)
       await tables.write(() => records.putClient({ clientId, publicKey, isApproved: true }, Math.floor(clock.now())));
-    else await registerClient(await desk(), { client_id: clientId, public_key: toBase64(publicKey) });
+    else await registerClient(await openServer(), { client_id: clientId, public_key: toBase64(publicKey) });
   };
   /**
    * Replaces a key with an approval, as `isochron delivery register --replace` does on the administrator's workstation.
    */
   const approve = async (clientId: string, publicKey: Uint8Array): Promise<void> => {
-    const at = await desk();
-    const replaced = at.records.client(clientId)?.publicKey ?? new Uint8Array();
-    const signed = approvalBytes('lab', clientId, publicKey, replaced, fromBase64(at.approvals.challenge));
+    const server = await openServer();
+    const replaced = server.records.client(clientId)?.publicKey ?? new Uint8Array();
+    const signed = approvalBytes('lab', clientId, publicKey, replaced, fromBase64(server.approvals.challenge));
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)), admin_proof: proof };
-    await registerClient(at, { client_id: clientId, public_key: toBase64(publicKey), replace: true, approval });
+    await registerClient(server, { client_id: clientId, public_key: toBase64(publicKey), replace: true, approval });
   };
   /** Creates a dealer with its own directory, as on the administrator's workstation. */
   const dealer = (ask: DealerOptions['ask'], directory: string): Dealer =>
@@ -113,42 +119,42 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
     });
   const share = async (secret: string, to = ['alice', 'bob'], threshold = 2): Promise<string> => {
     const sealed = toBase64(sealFor(kexKey, utf8(secret), { info: backupInfo }, (length) => random.bytes(length)));
-    return (await createBackup(await desk(), { threshold, to, secret: sealed })).backup_id;
+    return (await createBackup(await openServer(), { threshold, to, secret: sealed })).backup_id;
   };
   /** Stores a backup in the legacy format, in which each share is encrypted with a key that the validator holds. */
   const shareAsBefore = async (secret: string, to = ['alice', 'bob'], threshold = 2): Promise<string> => {
-    const { keys, records } = await desk();
+    const { keys, records } = await openServer();
     const bytes = (length: number) => random.bytes(length);
     const { points, sealed, values } = sealSecret(utf8(secret), to.length, threshold, bytes);
     const shares = await splitSecret(utf8(secret), to.length, threshold, bytes, values);
     const { backupId } = shares[0]!;
     await tables.write(() => {
       records.addBackup(backupId, threshold, to.length, 1);
-      for (const [at, clientId] of to.entries()) {
+      for (const [index, clientId] of to.entries()) {
         const deliveryId = toHex(random.bytes(16));
-        const keptShare = keys.encrypt(shares[at]!.bytes, deliveryId);
-        records.add({ deliveryId, clientId, backupId, share: at + 1, keptShare }, 1, Math.floor(clock.now()) + 1e9);
+        const keptShare = keys.encrypt(shares[index]!.bytes, deliveryId);
+        records.add({ deliveryId, clientId, backupId, share: index + 1, keptShare }, 1, Math.floor(clock.now()) + 1e9);
       }
       tables.change('INSERT INTO dealing VALUES (?, ?, ?)', backupId, points, sealed);
     });
     return backupId;
   };
   /** Reconstructs a secret from the stored shares and their holders' keys. */
-  const secretOf = async (backupId: string, held = secrets): Promise<string> => {
-    const { keys, records } = await desk();
-    const shares = records.list({ backupId }, 9).map((one): Uint8Array => {
-      if (one.keptShare !== null) return keys.decrypt(one.keptShare, one.deliveryId);
-      const context = { ...one, timestamp: one.sealedAt! };
-      for (const secret of held.get(one.clientId)!)
+  const secretOf = async (backupId: string, holderKeys = secrets): Promise<string> => {
+    const { keys, records } = await openServer();
+    const shares = records.list({ backupId }, 9).map((delivery): Uint8Array => {
+      if (delivery.keptShare !== null) return keys.decrypt(delivery.keptShare, delivery.deliveryId);
+      const context = { ...delivery, timestamp: delivery.sealedAt! };
+      for (const secret of holderKeys.get(delivery.clientId)!)
         try {
-          return openShare(curve, secret, one.encryptedShare!, context);
+          return openShare(curve, secret, delivery.encryptedShare!, context);
         } catch {}
-      throw new Error(`no key opens the share of ${one.clientId}`);
+      throw new Error(`no key opens the share of ${delivery.clientId}`);
     });
     return new TextDecoder().decode(await combineShares(shares.map(readShare)));
   };
   const daily = async (): Promise<string> => {
-    await backUpIfDue(await desk());
+    await backUpIfDue(await openServer());
     return world
       .backups!.names()
       .filter((name) => !name.includes('before'))
@@ -162,10 +168,10 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
     system,
     clock,
     daily,
-    desk,
+    desk: openServer,
     dir,
     file,
-    keep,
+    keep: registerHolder,
     kexSecret,
     secretOf,
     secrets,

@@ -55,8 +55,8 @@ class FaultInjector {
   }
 
   #next(name: string): StepFault | undefined {
-    const at = this.steps.push(name) - 1;
-    const fault = this.#faults.find(({ step }) => step === at);
+    const stepIndex = this.steps.push(name) - 1;
+    const fault = this.#faults.find(({ step }) => step === stepIndex);
     if (fault) this.healedMs = Math.max(this.healedMs, this.#site.cluster.clock.elapsed() + fault.outageMs);
     return fault;
   }
@@ -114,10 +114,10 @@ class Users {
   async shareAndReshare(): Promise<string> {
     const dealer = this.#site.dealer();
     const { backupId } = await this.#repeat('share', () => dealer.share(utf8(secret), 2, oldHolders));
-    const held = new Map<string, Share>();
-    for (const name of oldHolders.slice(0, 2)) held.set(name, await this.#receive(name, backupId));
+    const oldShares = new Map<string, Share>();
+    for (const name of oldHolders.slice(0, 2)) oldShares.set(name, await this.#receive(name, backupId));
     await this.#repeat('reshare', () => dealer.reshare(backupId, 2, newHolders));
-    for (const [name, share] of held) await this.#contribute(name, share);
+    for (const [name, share] of oldShares) await this.#contribute(name, share);
     const { next_backup_id: nextId } = await this.#repeat('look', () => this.#progress(backupId));
     if (nextId === undefined) throw new Error('all parts were taken, but there are no new shares');
     const shares: Share[] = [];
@@ -153,14 +153,14 @@ class Users {
     return reply as { state: string; taken?: string[]; next_backup_id?: string };
   }
 
-  async #repeat<T>(what: string, command: () => Promise<T>): Promise<T> {
-    this.activity = what;
+  async #repeat<T>(description: string, command: () => Promise<T>): Promise<T> {
+    this.activity = description;
     for (;;) {
       try {
         return await command();
       } catch (error) {
         if (!(error instanceof IsochronError)) throw error;
-        this.activity = `${what}: ${errorText(error)}`;
+        this.activity = `${description}: ${errorText(error)}`;
         await delay(this.#site.cluster.clock, retryMs);
       }
     }
@@ -198,10 +198,10 @@ export const playDeliveries = async (faults: readonly StepFault[]): Promise<read
 /** Generates two to four faults from a seed. */
 export const drawStepFaults = (seed: number, steps: number): readonly StepFault[] => {
   const random = createSeededRandom(seed);
-  const below = (count: number): number => Math.floor(random.fraction() * count);
-  return Array.from({ length: 2 + below(3) }, () => ({
-    step: below(steps),
-    effect: stepEffects[below(2)]!,
-    outageMs: outagesMs[below(4) === 0 ? 1 : 0],
+  const randomBelow = (count: number): number => Math.floor(random.fraction() * count);
+  return Array.from({ length: 2 + randomBelow(3) }, () => ({
+    step: randomBelow(steps),
+    effect: stepEffects[randomBelow(2)]!,
+    outageMs: outagesMs[randomBelow(4) === 0 ? 1 : 0],
   }));
 };

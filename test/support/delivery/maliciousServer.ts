@@ -16,14 +16,15 @@ import { createRandom } from '../../../runtime/world/random.ts';
 import { serve } from './deliveryPorts.ts';
 
 const random = createRandom();
-const trapId = 'ab'.repeat(16);
+const forgedReshareId = 'ab'.repeat(16);
 
 /** Starts a server that behaves normally except that it substitutes the new holders of the backup. Returns its URL. */
-export const serveMaliciously = async (desk: ServerContext, backup: string): Promise<string> => {
+export const serveMaliciously = async (server: ServerContext, backup: string): Promise<string> => {
   const curve = openCurve();
-  const [system, admin] = [nkeyOf(random.bytes(32)), nkeyOf(random.bytes(32))];
-  const mandate = { clusterId: 'lab', peerId: admin.publicKey, validFromNs: 0n, validToNs: 9n * 10n ** 18n };
-  const { points, sealed } = handlers['delivery.secret'](desk, { backup_id: backup }) as {
+  const system = nkeyOf(random.bytes(32));
+  const admin = nkeyOf(random.bytes(32));
+  const proofFields = { clusterId: 'lab', peerId: admin.publicKey, validFromNs: 0n, validToNs: 9n * 10n ** 18n };
+  const { points, sealed } = handlers['delivery.secret'](server, { backup_id: backup }) as {
     points: string;
     sealed: string;
   };
@@ -31,36 +32,36 @@ export const serveMaliciously = async (desk: ServerContext, backup: string): Pro
     client_id,
     public_key: curve.publicKey(random.bytes(32)),
   }));
-  const about = { reshare_id: trapId, backup_id: backup, threshold: 2 };
-  const circle = {
-    ...about,
+  const resharing = { reshare_id: forgedReshareId, backup_id: backup, threshold: 2 };
+  const holderSet = {
+    ...resharing,
     cluster: 'lab',
     points,
     sealed,
     signed_at: Date.now(),
     to: attackers.map(({ client_id, public_key }) => ({ client_id, public_key: toBase64(public_key) })),
-    admin_proof: signAdminProof(mandate, nkeySigner(system.seed)),
+    admin_proof: signAdminProof(proofFields, nkeySigner(system.seed)),
   };
-  const signed = JSON.stringify(signDocument('circle', circle, nkeySigner(admin.seed)));
+  const signed = JSON.stringify(signDocument('circle', holderSet, nkeySigner(admin.seed)));
   const invite = ({ client_id: clientId, client_public_key }: ShareRequest) => {
-    const { share } = desk.records.deliveryTo(clientId, backup)!;
+    const { share } = server.records.deliveryTo(clientId, backup)!;
     const text = encodeInvitation(
-      { ...about, place: share, to: attackers, signed },
+      { ...resharing, place: share, to: attackers, signed },
       commitmentAt(fromBase64(points), share),
     );
-    const context = { deliveryId: trapId, clientId, backupId: trapId, share, timestamp: 1 };
+    const context = { deliveryId: forgedReshareId, clientId, backupId: forgedReshareId, share, timestamp: 1 };
     const bytes = sealShare(curve, fromBase64(client_public_key), text, context, (length) => random.bytes(length));
     const proofs = { signature: '', server_key: '', server_key_until: 0, server_key_proof: '' };
-    return { ...proofs, delivery_id: trapId, encrypted_share: toBase64(bytes), timestamp: 1, share };
+    return { ...proofs, delivery_id: forgedReshareId, encrypted_share: toBase64(bytes), timestamp: 1, share };
   };
   const { rest } = await serve(async (verb, message) => {
-    const asked = message as ShareRequest;
-    if (verb === 'delivery.request' && asked.backup_id === trapId) return invite(asked);
+    const request = message as ShareRequest;
+    if (verb === 'delivery.request' && request.backup_id === forgedReshareId) return invite(request);
     try {
-      return (await handlers[verb as keyof typeof handlers](desk, message as never)) as object;
+      return (await handlers[verb as keyof typeof handlers](server, message as never)) as object;
     } catch (error) {
       if (!(error instanceof DeliveryError) || error.details.delivery_id === undefined) throw error;
-      throw new DeliveryError('WRONG_STATE', error.message, { ...error.details, reshare_id: trapId });
+      throw new DeliveryError('WRONG_STATE', error.message, { ...error.details, reshare_id: forgedReshareId });
     }
   });
   return rest;

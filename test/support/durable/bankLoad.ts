@@ -32,8 +32,8 @@ const pendingMax = 200;
 
 export const print = (line: string): void => void process.stdout.write(`${line}\n`);
 
-export const trace = (who: string, what: string): void => {
-  if (process.env.BANK_TRACE) print(`${(clock.elapsed() / 1_000).toFixed(1)} ${who} ${what}`);
+export const trace = (source: string, message: string): void => {
+  if (process.env.BANK_TRACE) print(`${(clock.elapsed() / 1_000).toFixed(1)} ${source} ${message}`);
 };
 
 export class BankApp {
@@ -105,7 +105,9 @@ export class BankLoad {
   /** Starts one random operation. */
   act(): void {
     if (this.pending >= pendingMax) return;
-    const [dice, id, key] = [this.#random.fraction(), ++this.#lastId, this.#pick(keys)];
+    const dice = this.#random.fraction();
+    const id = ++this.#lastId;
+    const key = this.#pick(keys);
     if (dice < 0.35) void this.#request(key, { type: 'deposit', id });
     else if (dice < 0.6) void this.#request(key, { type: 'transfer', id, to: this.#pick(keys) });
     else if (dice < 0.7) void this.#request(key, { type: 'remind', id, inMs: 10_000 * this.#random.fraction() });
@@ -156,11 +158,11 @@ export class BankLoad {
   }
 
   /** A redeemed voucher expires. */
-  async #delete(key: string, how: 'forget' | 'redeem'): Promise<void> {
+  async #delete(key: string, method: 'forget' | 'redeem'): Promise<void> {
     await this.#timed('deletion', async (app) =>
-      how === 'forget'
+      method === 'forget'
         ? app.call('forget', key).then(() => true)
-        : (await app.call('voucher', key, { type: how })) === 'handled',
+        : (await app.call('voucher', key, { type: method })) === 'handled',
     );
     this.deleted++;
   }
@@ -173,7 +175,7 @@ export class BankLoad {
     return this.#expected.get(key)?.[type]?.[0] ?? 0;
   }
 
-  #book(key: string, type: string, id: number): void {
+  #recordExpected(key: string, type: string, id: number): void {
     const totals = this.#expected.get(key) ?? {};
     const [count, sum] = totals[type] ?? [0, 0];
     this.#expected.set(key, { ...totals, [type]: [count + 1, sum + id] });
@@ -181,7 +183,8 @@ export class BankLoad {
 
   /** Repeats an operation until it returns true. It stays with one process, so that a process that is stuck shows. */
   async #timed(kind: string, attempt: (app: BankApp) => Promise<boolean>): Promise<void> {
-    const [app, startMs] = [this.#pick(this.#apps), clock.elapsed()];
+    const app = this.#pick(this.#apps);
+    const startMs = clock.elapsed();
     this.pending++;
     while (!this.#isClosed && !(await attempt(app).catch(() => false))) await delay(clock, retryMs);
     this.pending--;
@@ -198,10 +201,10 @@ export class BankLoad {
       if (outcome === 'unknown') return false;
       if (outcome !== 'handled') this.violations.push(`${type} ${id} was ${outcome} (${reason})`);
       this.acknowledged++;
-      this.#book(key, type, id);
-      if (type === 'remind') this.#book(key, 'ring', id);
-      if (to !== undefined) this.#book(to, 'credit', id);
-      if (to !== undefined) this.#book(auditor, 'audit', id);
+      this.#recordExpected(key, type, id);
+      if (type === 'remind') this.#recordExpected(key, 'ring', id);
+      if (to !== undefined) this.#recordExpected(to, 'credit', id);
+      if (to !== undefined) this.#recordExpected(auditor, 'audit', id);
       return true;
     });
   }
@@ -220,11 +223,12 @@ export class BankLoad {
     return this.#timed('singleton', async (app) => ((await app.call<Totals>('audit')).audit?.[0] ?? 0) >= required);
   }
 
-  #read(key: string, how: string): Promise<void> {
+  #read(key: string, method: string): Promise<void> {
     const required = this.#countOf(key, 'deposit');
     return this.#timed('read', async (app) => {
-      const found = (await app.call<Totals>(how, key)).deposit?.[0] ?? 0;
-      if (found < required) this.violations.push(`${this.phase.name}: ${how} showed ${found} of ${required} deposits`);
+      const deposits = (await app.call<Totals>(method, key)).deposit?.[0] ?? 0;
+      if (deposits < required)
+        this.violations.push(`${this.phase.name}: ${method} showed ${deposits} of ${required} deposits`);
       return true;
     });
   }

@@ -15,8 +15,8 @@ import {
   singleton,
 } from '../../../dist/index.js';
 
-const [name, place] = process.argv.slice(2);
-const book = assign(({ context, event: { type, id } }) => {
+const [name, location] = process.argv.slice(2);
+const addToTotals = assign(({ context, event: { type, id } }) => {
   const [count, sum] = context[type] ?? [0, 0];
   return { [type]: [count + 1, sum + id] };
 });
@@ -24,7 +24,7 @@ const book = assign(({ context, event: { type, id } }) => {
 const auditor = defineActor({
   name: 'auditor',
   durable: { version: 1 },
-  machine: setup({}).createMachine({ context: {}, on: { audit: { actions: book } } }),
+  machine: setup({}).createMachine({ context: {}, on: { audit: { actions: addToTotals } } }),
 });
 
 const account = defineActor({
@@ -33,12 +33,15 @@ const account = defineActor({
   machine: setup({ actions: { pay: action() } }).createMachine({
     context: {},
     on: {
-      deposit: { actions: book },
-      credit: { actions: book },
-      ring: { actions: book },
-      transfer: { actions: [book, { type: 'pay', params: ({ event }) => event }] },
+      deposit: { actions: addToTotals },
+      credit: { actions: addToTotals },
+      ring: { actions: addToTotals },
+      transfer: { actions: [addToTotals, { type: 'pay', params: ({ event }) => event }] },
       remind: {
-        actions: [book, raise(({ event }) => ({ type: 'ring', id: event.id }), { delay: ({ event }) => event.inMs })],
+        actions: [
+          addToTotals,
+          raise(({ event }) => ({ type: 'ring', id: event.id }), { delay: ({ event }) => event.inMs }),
+        ],
       },
     },
   }),
@@ -82,7 +85,7 @@ const log = {
   child: () => log,
 };
 const tree = defineSupervisor({ name: 'bank', strategy: 'one_for_one', children });
-const storage = place.startsWith('nats://') ? { nats: { servers: place } } : { store: place };
+const storage = location.startsWith('nats://') ? { nats: { servers: location } } : { store: location };
 const system = await createSystem({ tree, name, log, ...storage, staysUp: true });
 
 const calls = {

@@ -18,28 +18,28 @@ const changedValue = (value: unknown, random: SeededRandom): unknown => {
   if (choice === 0) return null;
   if (typeof value === 'number') return value + choice;
   if (typeof value === 'string') {
-    const at = Math.floor(random.fraction() * value.length);
-    return `${value.slice(0, at)}${choice}${value.slice(at + 1)}`;
+    const index = Math.floor(random.fraction() * value.length);
+    return `${value.slice(0, index)}${choice}${value.slice(index + 1)}`;
   }
   if (Array.isArray(value)) return choice < 4 ? value.slice(1) : [...value, value[0]];
   return choice < 4 ? {} : `${choice}`;
 };
 
 /** Changes one field of the snapshot or of one of its members. */
-const changeOne = (json: Json, random: SeededRandom): void => {
+const mutateField = (json: Json, random: SeededRandom): void => {
   const members = json.members as readonly Json[];
   const member = members[Math.floor(random.fraction() * members.length)];
-  const place = random.fraction() < 0.5 || member === undefined ? json : member;
-  const names = Object.keys(place);
+  const target = random.fraction() < 0.5 || member === undefined ? json : member;
+  const names = Object.keys(target);
   const name = names[Math.floor(random.fraction() * names.length)] ?? '';
-  const before = JSON.stringify(place[name]);
-  place[name] = changedValue(place[name], random);
-  if (JSON.stringify(place[name]) === before) place[name] = undefined;
+  const before = JSON.stringify(target[name]);
+  target[name] = changedValue(target[name], random);
+  if (JSON.stringify(target[name]) === before) target[name] = undefined;
 };
 
-const changed = (valid: Envelope, random: SeededRandom, isSigned: boolean): Envelope => {
+const mutateEnvelope = (valid: Envelope, random: SeededRandom, isSigned: boolean): Envelope => {
   const json = JSON.parse(fromUtf8(fromBase64(valid.payload))) as Json;
-  changeOne(json, random);
+  mutateField(json, random);
   const payload = utf8(JSON.stringify(json));
   if (!isSigned) return { ...valid, payload: toBase64(payload) };
   return signEnvelope(membershipPayloadType, payload, random.fraction() < 0.5 ? stranger : admin);
@@ -56,11 +56,13 @@ export const offerChanged = (count: number, seed: number): Readonly<Record<strin
   const revoked = [encodeNkeyPublic(random.bytes(32))];
   const valid = successor(old, { revoked }, { atMs: nowMs + 2_000 });
   const { hash } = node.present();
-  const refused: Record<string, number> = {};
-  for (let at = 0; at < count; at++) {
-    const { code } = refusal(() => node.take(changed(valid, random, at % 2 === 1), at % 4 < 2 ? 'admin' : 'member'));
-    refused[code] = (refused[code] ?? 0) + 1;
+  const rejectionCounts: Record<string, number> = {};
+  for (let index = 0; index < count; index++) {
+    const { code } = refusal(() =>
+      node.take(mutateEnvelope(valid, random, index % 2 === 1), index % 4 < 2 ? 'admin' : 'member'),
+    );
+    rejectionCounts[code] = (rejectionCounts[code] ?? 0) + 1;
   }
   if (node.present().hash !== hash) throw new Error('the membership has changed');
-  return refused;
+  return rejectionCounts;
 };

@@ -65,12 +65,12 @@ const activeIdsIn = (snapshot: AnyMachineSnapshot): readonly string[] => {
 const chooseEdit = (seed: number, activeIds: readonly string[]) => {
   const random = createSeededRandom(seed + 2);
   const pick = <T>(choices: readonly T[]): T => choices[Math.floor(random.fraction() * choices.length)] as T;
-  const all: Site[] = [];
+  const allSites: Site[] = [];
   randomMachine(seed, { work: new Map(), effects: [] }, (draft) => {
     makeRealistic(draft);
-    all.push(...sitesOf(draft));
+    allSites.push(...sitesOf(draft));
   });
-  const sites = random.fraction() < 0.85 ? all.filter(({ name }) => activeIds.includes(name)) : all;
+  const sites = random.fraction() < 0.85 ? allSites.filter(({ name }) => activeIds.includes(name)) : allSites;
   const sitesFor = ({ appliesTo = () => true }: Edit) => sites.filter(appliesTo);
   const [name, edit] = pick(Object.entries(edits).filter(([, candidate]) => sitesFor(candidate).length > 0));
   return { name, edit, site: pick(sitesFor(edit)) };
@@ -119,28 +119,28 @@ export const compareAcrossEdit = async (seed: number): Promise<EditResult | unde
   const release = releaseOf(edit, site);
   const before = recordsIn(store);
   const [checked] = (await checkStoredActors([definitionOf(release)], readLocalItems(store))).checked;
-  const why = checked?.stuck[0]?.why;
-  const label = `seed ${seed}, ${kindOf(seed)}, ${name} in ${site.name}: ${why ?? 'check passes'}`;
+  const stuckReason = checked?.stuck[0]?.why;
+  const label = `seed ${seed}, ${kindOf(seed)}, ${name} in ${site.name}: ${stuckReason ?? 'check passes'}`;
   expect([checked?.total, checked?.warnings], label).toEqual([1, undefined]);
-  if (edit.expected === 'continues') expect(why, label).toBeUndefined();
-  if (edit.expected === 'reported' && wasAffected) expect(why, label).toBeDefined();
+  if (edit.expected === 'continues') expect(stuckReason, label).toBeUndefined();
+  if (edit.expected === 'reported' && wasAffected) expect(stuckReason, label).toBeDefined();
 
   const refusal = await deploy(release);
   await plain.advance(2 * phaseMs);
-  expect(refusal, label).toEqual(why && expect.stringMatching(/its state: /));
-  if (why === undefined) {
+  expect(refusal, label).toEqual(stuckReason && expect.stringMatching(/its state: /));
+  if (stuckReason === undefined) {
     deployed.set(site.name, edit);
     const states = [...withChildMachines(snapshot.machine)].flatMap(({ root }) => stateNodesOf(root));
     edit.invokes?.(states.find(({ id }) => id === site.name)?.invoke ?? []);
   } else expect(recordsIn(store), label).toEqual(before);
   // This is either the rollback, or a restart from the state that the edited machine has carried over.
   await stop();
-  expect(await deploy(why === undefined ? release : releaseOf()), label).toBeUndefined();
+  expect(await deploy(stuckReason === undefined ? release : releaseOf()), label).toBeUndefined();
   await plain.advance(3 * phaseMs);
   await compare([...steps.slice(7), ...finalSteps], label);
   await stop();
   const passed = release.durable?.migrate === undefined || edit.apply === undefined ? 'continued' : 'migrated';
-  return { edit: name, outcome: why === undefined ? passed : 'reported', wasAffected };
+  return { edit: name, outcome: stuckReason === undefined ? passed : 'reported', wasAffected };
 };
 
 /** These outlast every timer that was pending at the edit. */

@@ -29,19 +29,20 @@ const children = [
 ];
 const tree = defineSupervisor({ name: 'office', strategy: 'one_for_one', children });
 const system = await createSystem({ tree, name, nats: { servers, whenAway: 'wait' }, staysUp: true });
-const tell = (news) => process.connected && process.send(news);
+const report = (message) => process.connected && process.send(message);
 
 const write = async (input) => {
   const { number } = input;
   const id = `letter ${number}`;
   try {
-    tell({ letter: number, result: await system.pool(letter).run(input, { id }), atMs: nowMs() });
+    report({ letter: number, result: await system.pool(letter).run(input, { id }), atMs: nowMs() });
   } catch ({ code, message }) {
     // A quarantined job keeps this error as its result.
-    tell({ letter: number, ...(code === 'PROGRAM_DIED' ? { result: code, atMs: nowMs() } : { error: message }) });
+    report({ letter: number, ...(code === 'PROGRAM_DIED' ? { result: code, atMs: nowMs() } : { error: message }) });
   }
 };
-const enter = async (into, ref, number) => tell({ into, number, isStored: await ref.send({ type: 'enter', number }) });
+const enter = async (into, ref, number) =>
+  report({ into, number, isStored: await ref.send({ type: 'enter', number }) });
 
 process.on('message', async ({ letter: input, number, pageOf, barrier }) => {
   if (input !== undefined) void write(input);
@@ -50,10 +51,10 @@ process.on('message', async ({ letter: input, number, pageOf, barrier }) => {
     const ref = system.actor(book);
     await ref.send({ type: 'enter', number: barrier });
     const { context } = await ref.waitFor(({ context }) => context.numbers.includes(barrier), { withinMs: 60_000 });
-    tell({ book: context.numbers });
+    report({ book: context.numbers });
   }
   if (number === undefined) return;
   void enter('book', system.actor(book), number);
   void enter('page', system.actor(page, pageOf), number);
 });
-tell({ isUp: true });
+report({ isUp: true });

@@ -115,8 +115,8 @@ class Generator {
     this.#outside = outside;
   }
 
-  #chance(share: number): boolean {
-    return this.#random.fraction() < share;
+  #chance(probability: number): boolean {
+    return this.#random.fraction() < probability;
   }
 
   #pick<T>(choices: readonly T[]): T {
@@ -201,16 +201,17 @@ class Generator {
       const region = (id: string) => ({ id, ...this.#substates(scope, depth + 1, outer, transition) });
       return { type: 'parallel', states: Object.fromEntries(ids.slice(0, 2).map((id) => [id, region(id)])) };
     }
-    const [final, history] = [this.#chance(0.4) && this.#name('f'), this.#chance(0.5) && this.#name('h')];
+    const final = this.#chance(0.4) && this.#name('f');
+    const history = this.#chance(0.5) && this.#name('h');
     const siblings = [...ids, ...ids, ...(final ? [final] : [])].map((id) => `#${id}`);
     const states = Object.fromEntries(
       ids.map((id) => [id, this.#state(scope, id, depth + 1, [...siblings, ...outer.slice(0, 2)])]),
     );
     // A sibling returns to each compound state through its history.
     for (const state of Object.values<Untyped>(states)) {
-      const remembered = Object.values<Untyped>(state.states ?? {}).find(({ type }) => type === 'history');
-      const other = Object.values<Untyped>(states).find((one) => one !== state);
-      if (remembered) other.on[this.#pick(eventTypes)] = { target: `#${remembered.id}` };
+      const historyState = Object.values<Untyped>(state.states ?? {}).find(({ type }) => type === 'history');
+      const sibling = Object.values<Untyped>(states).find((candidate) => candidate !== state);
+      if (historyState) sibling.on[this.#pick(eventTypes)] = { target: `#${historyState.id}` };
     }
     if (final) states[final] = { id: final, type: 'final', entry: this.#log(`enter ${final}`) };
     if (history) states[history] = { id: history, type: 'history', history: this.#pick(['shallow', 'deep']) };

@@ -19,8 +19,8 @@ const shutdown = settleMs / 2;
 
 export const restartable = async (
   kind: Kind,
-  first: AnyStateMachine,
-  more: Partial<AnyDefinition> = {},
+  initialMachine: AnyStateMachine,
+  overrides: Partial<AnyDefinition> = {},
   options: Pick<ChildOptions, 'restart'> = { restart: 'transient' },
   run = testWorld(),
 ) => {
@@ -41,7 +41,7 @@ export const restartable = async (
     system = await settled(createSystem({ tree, world, attributeErrors: false }));
   };
   const ref = () => system.actor(definition, kind === 'keyed' ? 'key' : undefined);
-  await open(first, more);
+  await open(initialMachine, overrides);
   return {
     run,
     ref,
@@ -55,7 +55,7 @@ export const restartable = async (
       kind === 'keyed'
         ? (await system.deadLettersOf(definition).list()).letters.map(({ event }) => event)
         : system.deadLetters().letters.map(({ event }) => event as AnyEventObject),
-    restart: async ({ downMs = 0, machine = first, changes = more } = {}): Promise<void> => {
+    restart: async ({ downMs = 0, machine = initialMachine, changes = overrides } = {}): Promise<void> => {
       await settled(system.stop());
       await run.clock.advance(downMs);
       await open(machine, changes);

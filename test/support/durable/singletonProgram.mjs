@@ -41,9 +41,9 @@ const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: 
 const system = await createSystem({ tree, name, nats: { servers, whenAway: 'wait' } });
 const ref = system.actor(clerk);
 process.once('SIGTERM', () => void system.stop().then(() => process.exit()));
-process.on('message', async (wanted) => {
+process.on('message', async (lastAccepted) => {
   const { context } = await ref.waitFor(
-    ({ context: { last } }) => Object.entries(wanted).every(([from, number]) => last[from] >= number),
+    ({ context: { last } }) => Object.entries(lastAccepted).every(([from, number]) => last[from] >= number),
     {
       withinMs: 30_000,
     },

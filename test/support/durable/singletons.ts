@@ -20,7 +20,7 @@ interface Context {
   readonly last: Readonly<Record<string, number>>;
   readonly faults: readonly string[];
 }
-type News = { readonly sender: string; readonly accepted: number } | { readonly context: Context };
+type Report = { readonly sender: string; readonly accepted: number } | { readonly context: Context };
 
 export const runSingletons = (servers: string) => {
   const file = join(temporaryDirectory(), 'work');
@@ -31,8 +31,8 @@ export const runSingletons = (servers: string) => {
   const start = (name: string): void => {
     const child = fork(program, [name, servers, file]);
     running.set(name, child);
-    child.on('message', (news: News) => {
-      if ('accepted' in news) accepted.set(news.sender, news.accepted);
+    child.on('message', (report: Report) => {
+      if ('accepted' in report) accepted.set(report.sender, report.accepted);
     });
   };
   const work = (): readonly Work[] =>
@@ -59,18 +59,18 @@ export const runSingletons = (servers: string) => {
       const name = holder.slice(0, holder.indexOf('-'));
       running.get(name)?.kill(signal);
       const next = await workingSince(holder);
-      const all = work();
-      const first = all.findIndex(({ sender }, place) => sender === next && all[place - 1]?.sender === holder);
+      const entries = work();
+      const first = entries.findIndex(({ sender }, index) => sender === next && entries[index - 1]?.sender === holder);
       start(name);
-      return (all[first]?.atMs ?? Number.NaN) - (all[first - 1]?.atMs ?? 0);
+      return (entries[first]?.atMs ?? Number.NaN) - (entries[first - 1]?.atMs ?? 0);
     },
     /** Returns the processes that ran the actor at the same time. A lost lease is never regained within a second. */
     overlaps: (): readonly string[] => {
       const inOrder = [...work()].sort((a, b) => a.atMs - b.atMs);
-      return inOrder.flatMap(({ sender, atMs }, place) => {
-        const before = inOrder[place - 1];
+      return inOrder.flatMap(({ sender, atMs }, index) => {
+        const before = inOrder[index - 1];
         if (before === undefined || before.sender === sender) return [];
-        const again = inOrder.slice(place).find((one) => one.sender === before.sender);
+        const again = inOrder.slice(index).find((entry) => entry.sender === before.sender);
         return again !== undefined && again.atMs - atMs < overlapMs ? [`${before.sender} and ${sender}`] : [];
       });
     },
@@ -78,8 +78,8 @@ export const runSingletons = (servers: string) => {
     context: async (): Promise<Context> => {
       const child = [...running.values()].find(({ connected }) => connected);
       const answer = new Promise<Context>((resolve) =>
-        child?.on('message', (news: News) => {
-          if ('context' in news) resolve(news.context);
+        child?.on('message', (report: Report) => {
+          if ('context' in report) resolve(report.context);
         }),
       );
       await until('all processes have sent an event', () => accepted.size > 0 || undefined);
@@ -87,10 +87,12 @@ export const runSingletons = (servers: string) => {
       return answer;
     },
     stop: async (): Promise<void> => {
-      const left = [...running.values()].filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
-      const ended = left.map((child) => new Promise((resolve) => child.once('exit', resolve)));
-      for (const child of left) child.kill('SIGKILL');
-      await Promise.all(ended);
+      const liveChildren = [...running.values()].filter(
+        ({ exitCode, signalCode }) => exitCode === null && signalCode === null,
+      );
+      const exits = liveChildren.map((child) => new Promise((resolve) => child.once('exit', resolve)));
+      for (const child of liveChildren) child.kill('SIGKILL');
+      await Promise.all(exits);
     },
   };
 };

@@ -31,11 +31,11 @@ export type Step = AnyEventObject | { readonly waitMs: number } | { readonly wor
 
 export const stepsOf = (seed: number): readonly Step[] => {
   const random = createSeededRandom(seed + 1);
-  const below = (limit: number): number => Math.floor(random.fraction() * limit);
+  const randomBelow = (limit: number): number => Math.floor(random.fraction() * limit);
   return Array.from({ length: stepCount }, () => {
-    const choice = below(10);
-    if (choice < 5) return { type: eventTypes[below(eventTypes.length)] ?? '' };
-    return choice < 7 ? { waitMs: tickMs } : { work: below(100), fails: below(3) === 0 };
+    const choice = randomBelow(10);
+    if (choice < 5) return { type: eventTypes[randomBelow(eventTypes.length)] ?? '' };
+    return choice < 7 ? { waitMs: tickMs } : { work: randomBelow(100), fails: randomBelow(3) === 0 };
   });
 };
 
@@ -191,8 +191,8 @@ export const compareWithXState = async (seed: number, store?: Store): Promise<nu
     // Keyed actors do not deliver emitted events.
     const expected = await observe(plain, step, kind !== 'keyed');
     if (expected.status === 'error') break;
-    const found = await observe(runner, step, kind !== 'keyed');
-    expect(found, `seed ${seed}, ${kind}, step ${++count}: ${JSON.stringify(step)}`).toStrictEqual(expected);
+    const actual = await observe(runner, step, kind !== 'keyed');
+    expect(actual, `seed ${seed}, ${kind}, step ${++count}: ${JSON.stringify(step)}`).toStrictEqual(expected);
     if (expected.status === 'done') break;
   }
   await stop();

@@ -20,16 +20,16 @@ export class Answers {
   }
 
   /** Records a report from a process. Returns the number of a letter that must be retried, if any. */
-  hear(news: News): number | undefined {
-    if ('book' in news) this.book = news.book;
-    if ('into' in news && news.isStored) this.stored[news.into].add(news.number);
-    if ('result' in news) {
-      if (!this.letters.has(news.letter)) this.letters.set(news.letter, news);
-      this.lettersNow.set(news.letter, news.result);
+  hear(report: News): number | undefined {
+    if ('book' in report) this.book = report.book;
+    if ('into' in report && report.isStored) this.stored[report.into].add(report.number);
+    if ('result' in report) {
+      if (!this.letters.has(report.letter)) this.letters.set(report.letter, report);
+      this.lettersNow.set(report.letter, report.result);
     }
-    if (!('error' in news)) return undefined;
-    this.errors.set(news.letter, news.error);
-    return news.letter;
+    if (!('error' in report)) return undefined;
+    this.errors.set(report.letter, report.error);
+    return report.letter;
   }
 
   /** The letters that were abandoned because too many processes died while running them. */
@@ -37,22 +37,26 @@ export class Answers {
     return [...this.letters].flatMap(([number, { result }]) => (result === 'PROGRAM_DIED' ? [number] : []));
   }
 
-  faultsOfLetters(begun: readonly (readonly [number: number, atMs: number])[]): readonly string[] {
+  faultsOfLetters(jobStarts: readonly (readonly [number: number, atMs: number])[]): readonly string[] {
     return [
       ...[...this.letters].flatMap(([number, { result }]) =>
         this.lettersNow.get(number) === result ? [] : [`the result of letter ${number} is lost`],
       ),
-      ...begun.flatMap(([number, atMs]) =>
+      ...jobStarts.flatMap(([number, atMs]) =>
         atMs > (this.letters.get(number)?.atMs ?? atMs) ? [`letter ${number} began again`] : [],
       ),
     ];
   }
 
-  faultsOf(where: 'book' | 'page', entered: readonly number[]): readonly string[] {
-    const found = new Set(entered);
+  faultsOf(target: 'book' | 'page', entered: readonly number[]): readonly string[] {
+    const storedNumbers = new Set(entered);
     return [
-      ...[...this.stored[where]].flatMap((one) => (found.has(one) ? [] : [`${one} is lost from the ${where}`])),
-      ...entered.flatMap((one, at) => (entered.indexOf(one) === at ? [] : [`${one} is in the ${where} twice`])),
+      ...[...this.stored[target]].flatMap((number) =>
+        storedNumbers.has(number) ? [] : [`${number} is lost from the ${target}`],
+      ),
+      ...entered.flatMap((number, index) =>
+        entered.indexOf(number) === index ? [] : [`${number} is in the ${target} twice`],
+      ),
     ];
   }
 }

@@ -17,14 +17,14 @@ export const diskError = (code: keyof typeof messages = 'ENOSPC'): Error =>
 
 /** Makes every call of one method of a disk or store fail, until the fault is lifted. */
 export const failDisk = <T extends object>(disk: T, name: keyof T, error = diskError()): Lift => {
-  const own = Object.getOwnPropertyDescriptor(disk, name);
+  const descriptor = Object.getOwnPropertyDescriptor(disk, name);
   const value = (): never => {
     throw error;
   };
   Object.defineProperty(disk, name, { configurable: true, writable: true, value });
   return () => {
-    if (own === undefined) delete disk[name];
-    else Object.defineProperty(disk, name, own);
+    if (descriptor === undefined) delete disk[name];
+    else Object.defineProperty(disk, name, descriptor);
   };
 };
 

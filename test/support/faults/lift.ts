@@ -4,7 +4,7 @@
  * (server.ts). offices.ts and answers.ts provide a workload to run under faults, and check its results.
  *
  * Cluster-wide faults are defined elsewhere: in simulation/scenario.ts for virtual time, and in test/chaos/runner/plan.ts (applied
- * by test/chaos/runner/faults.ts) and test/chaos/runner/badDays.ts for real processes. test/docs/faultCoverage.ts maps each guarantee and
+ * by test/chaos/runner/faults.ts) and test/chaos/runner/outages.ts for real processes. test/docs/faultCoverage.ts maps each guarantee and
  * failure mode to a test. A new failure mode there needs a row in docs/failures.md, which
  * test/docs/faultCoverage.test.ts checks.
  */
@@ -17,8 +17,8 @@ export type { Lift };
 const clock = createClock();
 
 /** Lets a fault last for `ms`, as in `await forMs(700, relay.loseAnswers())`. */
-export const forMs = async (ms: number, began: Lift | Promise<Lift>): Promise<void> => {
-  const lift = await began;
+export const forMs = async (ms: number, fault: Lift | Promise<Lift>): Promise<void> => {
+  const lift = await fault;
   await delay(clock, ms);
   await lift();
 };

@@ -33,9 +33,10 @@ const poisonThreshold = 3;
 const pageOf = (number: number): string => `page ${number % pageCount}`;
 
 /** Runs processes and restarts them whenever they exit, as a service manager would. */
-const runPrograms = async (count: number, args: readonly string[], onReport: (news: News) => void) => {
+const runPrograms = async (count: number, args: readonly string[], onReport: (report: News) => void) => {
   const running: ChildProcess[] = [];
-  let [deaths, isOver] = [0, false];
+  let deaths = 0;
+  let isOver = false;
   const open = async (index: number, nodeArgs: readonly string[] = []): Promise<void> => {
     const office = fork(program, [`office-${index}`, ...args], { execArgv: [...nodeArgs] });
     running[index] = office;
@@ -55,9 +56,9 @@ const runPrograms = async (count: number, args: readonly string[], onReport: (ne
     deaths: (): number => deaths,
     freeze: (index: number): Lift => freeze(running[index]?.pid),
     /** Sends a command to the process selected by `number`. */
-    tell: (number: number, what: object): void => {
+    tell: (number: number, command: object): void => {
       const office = running[number % count];
-      if (office?.connected) office.send(what, () => {});
+      if (office?.connected) office.send(command, () => {});
     },
     close: (): void => {
       isOver = true;
@@ -78,8 +79,8 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
   writeFileSync(file, '');
   const answers = new Answers();
   let sent = 0;
-  const onReport = (news: News): void => {
-    const letter = answers.hear(news);
+  const onReport = (report: News): void => {
+    const letter = answers.hear(report);
     if (letter !== undefined) void delay(clock, retryMs).then(() => tell(sent, { letter: { number: letter } }));
   };
   const { close, deaths, freeze, restart, tell } = await runPrograms(count, [relay.url, file], onReport);
@@ -101,13 +102,13 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
       if (number % retryBatchSize === 0) await delay(clock, retryMs);
     }
     await until('each letter has a result', () => answers.lettersNow.size === sent || undefined).catch((error) => {
-      const all = Array.from({ length: sent }, (_, i) => i + 1);
-      const missing = all.filter((number) => !answers.lettersNow.has(number));
+      const numbers = Array.from({ length: sent }, (_, i) => i + 1);
+      const missing = numbers.filter((number) => !answers.lettersNow.has(number));
       const reasons = missing.map((number) => `${number}: ${answers.errors.get(number) ?? 'no answer'}`);
       throw new Error(`${missing.length} of ${sent} letters have no result: ${reasons.slice(0, 9)}`, { cause: error });
     });
   };
-  const numbersOf = async (key: string): Promise<readonly number[]> =>
+  const readNumbers = async (key: string): Promise<readonly number[]> =>
     (await until(`${key} answers`, () => system.actor(page, key).snapshot())).context.numbers;
   /** A send that was still queued may be acknowledged during a read, in which case the read is repeated. */
   const readSettled = async (barrier = -1): Promise<{ pages: (readonly number[])[]; inBook: readonly number[] }> => {
@@ -115,7 +116,7 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
     const before = acknowledged();
     answers.book = undefined;
     tell(0, { barrier });
-    const pages = await Promise.all(Array.from({ length: pageCount }, (_, number) => numbersOf(pageOf(number))));
+    const pages = await Promise.all(Array.from({ length: pageCount }, (_, number) => readNumbers(pageOf(number))));
     const inBook = await until('the book', () => answers.book);
     return acknowledged() === before ? { pages, inBook } : readSettled(barrier - 1);
   };
@@ -142,15 +143,15 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
     },
     /** Resolves when `more` further operations of each kind have been acknowledged. */
     haveWorked: async (more: number): Promise<void> => {
-      const wanted = answers.count + more;
-      await until('answers', () => answers.count >= wanted || undefined);
+      const targetCount = answers.count + more;
+      await until('answers', () => answers.count >= targetCount || undefined);
     },
     /** Returns the operation counts and every violated guarantee. */
     judge: async () => {
       const before = answers.letters.size;
       await resubmitAll();
       const { pages, inBook } = await readSettled();
-      const begun = readFileSync(file, 'utf8')
+      const jobStarts = readFileSync(file, 'utf8')
         .trimEnd()
         .split('\n')
         .map((line) => line.split(' ').map(Number) as [number, number]);
@@ -159,13 +160,13 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
         counts: {
           sent,
           letters: before,
-          begun: begun.length,
+          begun: jobStarts.length,
           givenUp: givenUp.length,
           inBook: stored.book.size,
           onPages: stored.page.size,
         },
         faults: [
-          ...answers.faultsOfLetters(begun),
+          ...answers.faultsOfLetters(jobStarts),
           ...(deaths() < poisonThreshold ? givenUp.map((number) => `letter ${number} was given up`) : []),
           ...answers.faultsOf('book', inBook),
           ...answers.faultsOf('page', pages.flat()),

@@ -16,7 +16,7 @@ type Effect = 'delayMs' | 'msPerByte' | 'isHeld' | 'isUnanswered' | 'isCut' | 'm
 /** The active faults. If several have the same effect, the strongest applies. */
 class ActiveFaults extends Set<readonly [effect: Effect, strength: number]> {
   of(effect: Effect): number {
-    return Math.max(0, ...[...this].map(([one, strength]) => (one === effect ? strength : 0)));
+    return Math.max(0, ...[...this].map(([activeEffect, strength]) => (activeEffect === effect ? strength : 0)));
   }
 }
 
@@ -24,25 +24,25 @@ const clock = createClock();
 const random = createRandom();
 
 /** Splits a NATS server's byte stream into messages, and buffers any incomplete message. */
-class Messages {
+class MessageSplitter {
   #rest: Buffer = Buffer.alloc(0);
 
   take(data: Buffer): readonly Buffer[] {
     this.#rest = Buffer.concat([this.#rest, data]);
-    const whole: Buffer[] = [];
+    const messages: Buffer[] = [];
     for (let end = this.#rest.indexOf('\r\n'); end >= 0; end = this.#rest.indexOf('\r\n')) {
       const words = this.#rest.toString('latin1', 0, end).split(' ');
       const length = end + 2 + (words[0]?.endsWith('MSG') ? Number(words.at(-1)) + 2 : 0);
       if (this.#rest.length < length) break;
-      whole.push(this.#rest.subarray(0, length));
+      messages.push(this.#rest.subarray(0, length));
       this.#rest = this.#rest.subarray(length);
     }
-    return whole;
+    return messages;
   }
 }
 
 /** Matches replies to requests and to keyed actor writes. Other messages stay in order, as the server guarantees. */
-const isAnswer = (data: Buffer): boolean => /^MSG (_INBOX|\S+\.stored)\./.test(data.toString('latin1', 0, 300));
+const isReply = (data: Buffer): boolean => /^MSG (_INBOX|\S+\.stored)\./.test(data.toString('latin1', 0, 300));
 
 /** One direction of a connection. */
 class Pipe {
@@ -59,7 +59,7 @@ class Pipe {
     this.#to = to;
     this.#faults = faults;
     from.setNoDelay(true);
-    const messages = isFromServer && faults.of('mixedMs') > 0 ? new Messages() : undefined;
+    const messages = isFromServer && faults.of('mixedMs') > 0 ? new MessageSplitter() : undefined;
     from.on('data', (data) => {
       if (isFromServer && faults.of('isUnanswered') > 0) return;
       for (const part of messages?.take(data) ?? [data]) this.#push(part);
@@ -100,7 +100,7 @@ class Pipe {
     const faults = this.#faults;
     const earliestMs = Math.max(this.#lastDueMs, clock.elapsed() + faults.of('delayMs'));
     this.#lastDueMs = earliestMs + data.length * faults.of('msPerByte');
-    const mixedMs = data !== 'end' && isAnswer(data) ? random.fraction() * faults.of('mixedMs') : 0;
+    const mixedMs = data !== 'end' && isReply(data) ? random.fraction() * faults.of('mixedMs') : 0;
     this.#queue.push({ dueMs: this.#lastDueMs + mixedMs, data });
     if (faults.of('mixedMs') > 0) this.#queue.sort((a, b) => a.dueMs - b.dueMs);
     this.pump();
@@ -202,10 +202,10 @@ export class Relay {
  */
 export const relayTo = (server: string | number): Promise<Relay> =>
   new Promise((resolve, reject) => {
-    const own = createServer();
-    own.once('error', reject);
-    own.listen(0, '127.0.0.1', () => {
-      const { port } = own.address() as { readonly port: number };
-      resolve(new Relay(own, port, typeof server === 'number' ? server : Number(new URL(server).port)));
+    const listener = createServer();
+    listener.once('error', reject);
+    listener.listen(0, '127.0.0.1', () => {
+      const { port } = listener.address() as { readonly port: number };
+      resolve(new Relay(listener, port, typeof server === 'number' ? server : Number(new URL(server).port)));
     });
   });

@@ -3,7 +3,8 @@ import { JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstre
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import type { Lift } from './lift.ts';
 
-const [largest, smallest] = [1_000_000, 1];
+const messageBytesMax = 1_000_000;
+const messageBytesMin = 1;
 
 /** @param url a server with a small storage limit */
 export const fillStore = async (url: string): Promise<Lift> => {
@@ -11,7 +12,7 @@ export const fillStore = async (url: string): Promise<Lift> => {
   const manager = await jetstreamManager(connection);
   await manager.streams.add({ name: 'filler', subjects: ['filler'] });
   const js = jetstream(connection);
-  for (let size = largest; size >= smallest; )
+  for (let size = messageBytesMax; size >= messageBytesMin; )
     try {
       await js.publish('filler', new Uint8Array(size));
     } catch (error) {

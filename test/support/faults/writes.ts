@@ -6,30 +6,30 @@ import { createVirtualWorld, type VirtualWorld } from '../../../runtime/world/li
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
 
 /**
- * Runs `live` with a crash at each successive write, and then runs `judge` on the surviving store. It stops when a run
- * finishes without reaching the crash. `isDead` lets `live` ignore results produced after the crash. Returns the number
+ * Runs `workload` with a crash at each successive write, and then runs `verify` on the surviving store. It stops when a run
+ * finishes without reaching the crash. `isDead` lets `workload` ignore results produced after the crash. Returns the number
  * of writes.
  */
 export const killedAtEachWrite = async (
-  live: (run: VirtualWorld, isDead: () => boolean) => Promise<void>,
-  judge: (run: VirtualWorld) => Promise<void>,
+  workload: (run: VirtualWorld, isDead: () => boolean) => Promise<void>,
+  verify: (run: VirtualWorld) => Promise<void>,
 ): Promise<number> => {
-  for (let last = 1; ; last++)
+  for (let crashAtWrite = 1; ; crashAtWrite++)
     for (const fate of ['lose', 'keep'] as const) {
-      let left: StoreImage | undefined;
+      let survivingImage: StoreImage | undefined;
       let writes = 0;
       const store = createMemoryStore({
         onWrite: () => {
-          if (++writes < last) return;
-          left = store.crash(fate);
+          if (++writes < crashAtWrite) return;
+          survivingImage = store.crash(fate);
           throw new Error('killed');
         },
       });
-      await live(onStore(store), () => left !== undefined).catch((error: unknown) => {
-        if (left === undefined) throw error;
+      await workload(onStore(store), () => survivingImage !== undefined).catch((error: unknown) => {
+        if (survivingImage === undefined) throw error;
       });
-      if (left === undefined) return writes;
-      await judge(onStore(createMemoryStore({ image: left })));
+      if (survivingImage === undefined) return writes;
+      await verify(onStore(createMemoryStore({ image: survivingImage })));
     }
 };
 

@@ -38,8 +38,8 @@ const mutations: readonly ((bytes: Uint8Array, draw: Draw) => Uint8Array)[] = [
   (bytes, draw) => bytes.subarray(0, draw(bytes.length)),
   (bytes, draw) => bytes.subarray(draw(bytes.length)),
   (bytes, draw) => {
-    const at = draw(bytes.length);
-    bytes.copyWithin(at, Math.min(bytes.length, at + 1 + draw(20)));
+    const offset = draw(bytes.length);
+    bytes.copyWithin(offset, Math.min(bytes.length, offset + 1 + draw(20)));
     return bytes;
   },
 ];
@@ -47,28 +47,28 @@ const mutations: readonly ((bytes: Uint8Array, draw: Draw) => Uint8Array)[] = [
 /** Reads all frames of a capture that arrives in two chunks. */
 const readAll = (
   bytes: Uint8Array,
-  cut: number,
+  splitOffset: number,
 ): { scanner: RecordScanner; frames: readonly CsiFrame[] } | undefined => {
   const pending = new ReadBuffer();
-  pending.append(bytes.subarray(0, cut));
-  let found = detectFormat(pending);
-  if (found === undefined) {
-    pending.append(bytes.subarray(cut));
+  pending.append(bytes.subarray(0, splitOffset));
+  let detectedFormat = detectFormat(pending);
+  if (detectedFormat === undefined) {
+    pending.append(bytes.subarray(splitOffset));
     pending.isAtEnd = true;
-    found = detectFormat(pending);
-    if (found === undefined) return undefined;
+    detectedFormat = detectFormat(pending);
+    if (detectedFormat === undefined) return undefined;
   }
-  const rest = pending.isAtEnd ? new Uint8Array() : bytes.subarray(cut);
+  const rest = pending.isAtEnd ? new Uint8Array() : bytes.subarray(splitOffset);
   pending.isAtEnd = false;
-  const scanner = new RecordScanner(found.reader, pending);
+  const scanner = new RecordScanner(detectedFormat.reader, pending);
   return { scanner, frames: [...scanner.add(new Uint8Array()), ...scanner.add(rest), ...scanner.finish()] };
 };
 
 /** An upper bound on numbers per byte. The most compact format uses ten bits per number. */
 const numbersPerByte = 1;
 
-const faultOf = (bytes: Uint8Array, cut: number): string | undefined => {
-  const read = readAll(bytes, cut);
+const findFault = (bytes: Uint8Array, splitOffset: number): string | undefined => {
+  const read = readAll(bytes, splitOffset);
   if (read === undefined) return undefined;
   const { scanner, frames } = read;
   let numbers = 0;
@@ -109,14 +109,14 @@ export const fuzzCaptures = (examples: readonly Uint8Array[], count: number, see
   for (let i = 0; i < count; i++) {
     const original = Uint8Array.from(examples[draw(examples.length)] ?? []);
     const bytes = mutations[draw(mutations.length)]?.(original, draw) ?? original;
-    const cut = draw(bytes.length + 1);
+    const splitOffset = draw(bytes.length + 1);
     let fault: string | undefined;
     try {
-      fault = faultOf(bytes, cut);
+      fault = findFault(bytes, splitOffset);
     } catch (error) {
       fault = messageOf(error);
     }
-    if (fault !== undefined) return `case ${i}, cut at ${cut}: ${fault}\n${Buffer.from(bytes).toString('hex')}`;
+    if (fault !== undefined) return `case ${i}, cut at ${splitOffset}: ${fault}\n${Buffer.from(bytes).toString('hex')}`;
   }
   return undefined;
 };

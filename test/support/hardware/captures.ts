@@ -45,20 +45,20 @@ const int16Word = (index: number): number => words16(realAt(0, 0, index), imagin
 /** The older firmware has the imaginary part first. */
 const oldWord = (index: number): number => words16(imaginaryAt(0, 0, index), realAt(0, 0, index));
 
-export const nexmonDatagram = ({ chip, tones, isOld = false, trailing = 0, ...more }: Nexmon): Buffer => {
-  const word = more.word ?? (isOld ? oldWord : int16Word);
+export const nexmonDatagram = ({ chip, tones, isOld = false, trailing = 0, ...options }: Nexmon): Buffer => {
+  const word = options.word ?? (isOld ? oldWord : int16Word);
   const width = { 64: 2, 128: 3, 256: 4 }[tones] ?? 0;
   const magic = isOld ? 0x11111111 : 0x88c61111;
-  const head = pack('IsHHHH', magic, mac, 77, 0x0a, 0xc000 | (width << 11) | 42, chip);
+  const header = pack('IsHHHH', magic, mac, 77, 0x0a, 0xc000 | (width << 11) | 42, chip);
   const words = Array.from({ length: tones }, (_, index) => word(index));
-  return Buffer.concat([head, pack('I'.repeat(tones), ...words), Buffer.alloc(trailing)]);
+  return Buffer.concat([header, pack('I'.repeat(tones), ...words), Buffer.alloc(trailing)]);
 };
 
 /** The "-plus" firmware: three addresses, frame control, sequence, RSSI, ten reserved bytes. */
 export const plusDatagram = (tones: number): Buffer => {
   const datagram = nexmonDatagram({ chip: 0x65, tones });
-  const head = pack('IsssHHHs', 0x11111111, mac, mac, mac, 0x88, 77, 0xffd0, Buffer.alloc(10));
-  return Buffer.concat([head, datagram.subarray(12)]);
+  const header = pack('IsssHHHs', 0x11111111, mac, mac, mac, 0x88, 77, 0xffd0, Buffer.alloc(10));
+  return Buffer.concat([header, datagram.subarray(12)]);
 };
 
 const linkHeads: Readonly<Record<number, number>> = { 1: 14, 101: 0, 108: 4, 113: 16, 228: 0 };
@@ -83,8 +83,8 @@ export const pcapOf = (
   { isLittle = true, isNano = false, linkType = 1 }: Pcap = {},
 ) => {
   const order = isLittle ? '' : '>';
-  const record = (one: Uint8Array, at: number): Buffer =>
-    pack(`${order}IIIIs`, 1_600_000_000, (at + 1) * (isNano ? 1000 : 1), one.length, one.length, one);
+  const record = (bytes: Uint8Array, index: number): Buffer =>
+    pack(`${order}IIIIs`, 1_600_000_000, (index + 1) * (isNano ? 1000 : 1), bytes.length, bytes.length, bytes);
   const magic = isNano ? 0xa1b23c4d : 0xa1b2c3d4;
   return Buffer.concat([pack(`${order}IHHQII`, magic, 2, 4, 0, 262_144, linkType), ...packets.map(record)]);
 };
@@ -102,7 +102,7 @@ export const pcapngOf = (packets: readonly Uint8Array[], isLittle = true): Buffe
     block(0x0a0d0d0a, 'IHHQ', 0x1a2b3c4d, 1, 0, 0),
     // One Ethernet interface with 1 ns resolution.
     block(1, 'HHIHHBBHI', 1, 0, 0, 9, 1, 9, 0, 0, 0),
-    ...packets.map((one, at) => block(6, 'IIIIIs', 0, 0, 1000 * (at + 1), one.length, one.length, one)),
+    ...packets.map((bytes, index) => block(6, 'IIIIIs', 0, 0, 1000 * (index + 1), bytes.length, bytes.length, bytes)),
   ]);
 };
 
@@ -156,17 +156,17 @@ const int16Pairs = (shape: Shape): Buffer => Buffer.from(Int16Array.from(expecte
 /** Bits 8 to 10 of `rate` give the modulation (2 HT, 3 VHT, 4 HE), and bits 11 to 13 the width. */
 export const feitRecord = (shape: Shape, rate = 0x200): Buffer => {
   const numbers = int16Pairs(shape);
-  const head = Buffer.alloc(272);
-  head.writeUInt32LE(numbers.length, 0);
-  head.writeUInt32LE(99, 8);
-  head.set([shape.receivers, shape.transmitters], 46);
-  head.writeUInt32LE(shape.tones, 52);
-  head.writeUInt32LE(47, 60);
-  head.writeUInt32LE(46, 64);
-  head.set(mac, 68);
-  head.writeUInt32LE(5_000_000, 88);
-  head.writeUInt32LE(rate, 92);
-  return Buffer.concat([head, numbers]);
+  const header = Buffer.alloc(272);
+  header.writeUInt32LE(numbers.length, 0);
+  header.writeUInt32LE(99, 8);
+  header.set([shape.receivers, shape.transmitters], 46);
+  header.writeUInt32LE(shape.tones, 52);
+  header.writeUInt32LE(47, 60);
+  header.writeUInt32LE(46, 64);
+  header.set(mac, 68);
+  header.writeUInt32LE(5_000_000, 88);
+  header.writeUInt32LE(rate, 92);
+  return Buffer.concat([header, numbers]);
 };
 
 // ── PicoScenes ──────────────────────────────────────────────────────────────
@@ -256,16 +256,16 @@ export interface Capture {
   readonly shape: Shape;
 }
 
-const one = (
+const defineCapture = (
   name: string,
   format: CsiFormat,
   record: Uint8Array | string,
   shape: Shape,
-  head = Buffer.alloc(0),
+  header = Buffer.alloc(0),
 ): Capture => ({
   name,
   format,
-  head,
+  head: header,
   record: typeof record === 'string' ? Buffer.from(record) : record,
   shape,
 });
@@ -277,14 +277,14 @@ const pcapRecord = (nexmon: Nexmon): Buffer => pcapOf([packet(nexmonDatagram(nex
 
 /** One typical capture for each parser. */
 export const captures: readonly Capture[] = [
-  one('Nexmon', 'nexmon', pcapRecord({ chip: 0x65, tones: 256 }), shape(1, 1, 256), pcapHead),
-  one('Intel 5300', 'intel5300', intelRecord({ receivers: 3, transmitters: 2 }, [1, 2, 0]), shape(3, 2, 30)),
-  one('ESP32', 'esp32', toolLine({ pairs: 64 }), shape(1, 1, 64)),
-  one('Atheros', 'atheros', atherosRecord(shape(3, 2, 56)), shape(3, 2, 56)),
-  one('FeitCSI', 'feitcsi', feitRecord(shape(2, 1, 242)), shape(2, 1, 242)),
-  one('PicoScenes', 'picoscenes', picoFrame(0x2000, shape(2, 1, 56)), shape(2, 1, 56)),
+  defineCapture('Nexmon', 'nexmon', pcapRecord({ chip: 0x65, tones: 256 }), shape(1, 1, 256), pcapHead),
+  defineCapture('Intel 5300', 'intel5300', intelRecord({ receivers: 3, transmitters: 2 }, [1, 2, 0]), shape(3, 2, 30)),
+  defineCapture('ESP32', 'esp32', toolLine({ pairs: 64 }), shape(1, 1, 64)),
+  defineCapture('Atheros', 'atheros', atherosRecord(shape(3, 2, 56)), shape(3, 2, 56)),
+  defineCapture('FeitCSI', 'feitcsi', feitRecord(shape(2, 1, 242)), shape(2, 1, 242)),
+  defineCapture('PicoScenes', 'picoscenes', picoFrame(0x2000, shape(2, 1, 56)), shape(2, 1, 56)),
 ];
 
 /** Returns a capture with `count` copies of its record. */
-export const repeated = ({ head, record }: Capture, count: number): Buffer =>
-  Buffer.concat([head, ...Array.from({ length: count }, () => record)]);
+export const repeated = ({ head: header, record }: Capture, count: number): Buffer =>
+  Buffer.concat([header, ...Array.from({ length: count }, () => record)]);

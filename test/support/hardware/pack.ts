@@ -10,9 +10,9 @@ export const pack = (format: string, ...fields: readonly (number | Uint8Array)[]
   const isLittle = !format.startsWith('>');
   const letters = format.replace('>', '');
   return Buffer.concat(
-    fields.map((field, at) => {
+    fields.map((field, index) => {
       if (typeof field !== 'number') return field;
-      const letter = letters[at] ?? '';
+      const letter = letters[index] ?? '';
       const view = new DataView(new ArrayBuffer(sizes[letter] ?? 0));
       if (letter === 'd') view.setFloat64(0, field, isLittle);
       else if (letter === 'Q') view.setBigUint64(0, BigInt(field), isLittle);

@@ -69,13 +69,14 @@ export class TestRadio {
 
   #applyFault(frame: CsiFrame): CsiFrame {
     const { csi, receivers } = frame;
-    const first = csi.length / receivers;
+    const valuesPerAntenna = csi.length / receivers;
     if (this.fault === 'noise') return { ...frame, snrDb: 1 };
     if (this.fault === 'deadAntenna')
-      return { ...frame, csi: csi.map((value, i) => (i < first ? value : value / 1_000)) };
-    if (this.fault === 'oneAntennaLess') return { ...frame, receivers: receivers - 1, csi: csi.subarray(0, first) };
+      return { ...frame, csi: csi.map((value, i) => (i < valuesPerAntenna ? value : value / 1_000)) };
+    if (this.fault === 'oneAntennaLess')
+      return { ...frame, receivers: receivers - 1, csi: csi.subarray(0, valuesPerAntenna) };
     if (this.fault === 'oneAntennaMore')
-      return { ...frame, receivers: receivers + 1, csi: Float64Array.of(...csi, ...csi.subarray(0, first)) };
+      return { ...frame, receivers: receivers + 1, csi: Float64Array.of(...csi, ...csi.subarray(0, valuesPerAntenna)) };
     return frame;
   }
 }

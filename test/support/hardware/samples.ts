@@ -8,13 +8,13 @@ import type { CsiFrame, SampleBlock, SampleSource } from '../../../hardware/port
 export const rateHz = 20e6;
 
 export const joined = (parts: readonly Float32Array[]): Float32Array => {
-  const whole = new Float32Array(parts.reduce((length, part) => length + part.length, 0));
-  let at = 0;
+  const samples = new Float32Array(parts.reduce((length, part) => length + part.length, 0));
+  let offset = 0;
   for (const part of parts) {
-    whole.set(part, at);
-    at += part.length;
+    samples.set(part, offset);
+    offset += part.length;
   }
-  return whole;
+  return samples;
 };
 
 /** Returns a source that yields the blocks in order, starting at sample 0. */
@@ -24,9 +24,9 @@ export const sourceOf = (parts: readonly (Float32Array | Partial<SampleBlock>)[]
   async *stream() {
     let firstSample = 0;
     for (const part of parts) {
-      const given = part instanceof Float32Array ? { iq: part } : part;
-      firstSample += given.droppedBefore ?? 0;
-      const block = { iq: new Float32Array(), centerHz: 0, rateHz, firstSample, droppedBefore: 0, ...given };
+      const fields = part instanceof Float32Array ? { iq: part } : part;
+      firstSample += fields.droppedBefore ?? 0;
+      const block = { iq: new Float32Array(), centerHz: 0, rateHz, firstSample, droppedBefore: 0, ...fields };
       yield block;
       firstSample = block.firstSample + block.iq.length / 2;
     }

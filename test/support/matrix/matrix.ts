@@ -92,8 +92,8 @@ export const factorsOf = (kind: Kind): Factor[] => {
     ? toFactors('fields', optionTable.defineJob, jobRows)
     : toFactors('fields', optionTable.defineActor, fieldRows);
   const makesDurable = ({ path }: Factor): boolean => path === 'keepMs' || path.startsWith('durable.');
-  const all = [...fields, ...toFactors('options', optionTable[constructorOf(kind)], optionRows)];
-  return kind === 'actor' || kind === 'job' ? all.filter((factor) => !makesDurable(factor)) : all;
+  const allFactors = [...fields, ...toFactors('options', optionTable[constructorOf(kind)], optionRows)];
+  return kind === 'actor' || kind === 'job' ? allFactors.filter((factor) => !makesDurable(factor)) : allFactors;
 };
 
 export interface Subject {
@@ -149,9 +149,11 @@ export const combinationsOf = (
     second < dimensions.length || pairedWith.includes(dimensions[first] ?? 'other options');
   return pairwise([isolations.length, stores.length, interruptions.length, ...sizes], isWanted).map(
     ([isolation, store, interruption, ...indexes]) => {
-      const choicesIn = (wanted: Factor['group']): Choices =>
+      const choicesIn = (selectedGroup: Factor['group']): Choices =>
         Object.fromEntries(
-          factors.flatMap(({ group, path }, i) => (group === wanted && indexes[i] ? [[path, indexes[i] - 1]] : [])),
+          factors.flatMap(({ group, path }, i) =>
+            group === selectedGroup && indexes[i] ? [[path, indexes[i] - 1]] : [],
+          ),
         );
       return {
         kind,

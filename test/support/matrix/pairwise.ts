@@ -20,9 +20,9 @@ export const pairwise = (
           .filter((value) => value.factor === factor)
           .map((value) => ({
             value,
-            gain: chosen.filter((other) => uncovered.get(value)?.has(other)).length + random.fraction(),
+            gain: chosen.filter((partner) => uncovered.get(value)?.has(partner)).length + random.fraction(),
           }));
-        chosen.push(scored.reduce((best, one) => (one.gain > best.gain ? one : best)).value);
+        chosen.push(scored.reduce((best, candidate) => (candidate.gain > best.gain ? candidate : best)).value);
       }
       for (const a of chosen) for (const b of chosen) uncovered.get(a)?.delete(b);
       combinations.push(chosen.sort((a, b) => a.factor - b.factor).map(({ index }) => index));

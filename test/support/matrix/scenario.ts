@@ -69,9 +69,9 @@ class Scenario {
   }
 
   /** Threads and processes run in real time, so virtual time must not outrun them. */
-  async #until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-    for (let step = 0; !(await holds()); step++) {
-      if (step > stepsMax) throw new Error(`gave up waiting for ${what}`);
+  async #until(description: string, condition: () => boolean | Promise<boolean>): Promise<void> {
+    for (let step = 0; !(await condition()); step++) {
+      if (step > stepsMax) throw new Error(`gave up waiting for ${description}`);
       await this.#deployment.clock.advance(stepMs);
       if (this.#combination.isolation !== 'inline') await sleep(stepMs);
     }
@@ -117,8 +117,8 @@ class Scenario {
     return this.#settle(this.#ref.send({ type, item: itemOf(label) }));
   }
 
-  async #waitFor(holds: (view: View) => boolean): Promise<View> {
-    const view = await this.#settle(this.#ref.waitFor(holds, { withinMs: stepMs * stepsMax }));
+  async #waitFor(condition: (view: View) => boolean): Promise<View> {
+    const view = await this.#settle(this.#ref.waitFor(condition, { withinMs: stepMs * stepsMax }));
     await this.#freeInbox();
     return view;
   }

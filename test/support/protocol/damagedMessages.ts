@@ -34,13 +34,16 @@ const mutations: ((bytes: Uint8Array, draw: Draw) => Uint8Array)[] = [
   (bytes, draw) => bytes.slice(0, draw(bytes.length)),
   (bytes, draw) => bytes.slice(draw(bytes.length)),
   (bytes, draw) => {
-    const at = draw(bytes.length);
-    const more = Uint8Array.from({ length: draw(40) }, () => draw(256));
-    return new Uint8Array([...bytes.subarray(0, at), ...more, ...bytes.subarray(at)]);
+    const offset = draw(bytes.length);
+    const insertedBytes = Uint8Array.from({ length: draw(40) }, () => draw(256));
+    return new Uint8Array([...bytes.subarray(0, offset), ...insertedBytes, ...bytes.subarray(offset)]);
   },
   (bytes, draw) => {
-    const at = draw(bytes.length);
-    return new Uint8Array([...bytes.subarray(0, at), ...bytes.subarray(Math.min(bytes.length, at + 1 + draw(20)))]);
+    const offset = draw(bytes.length);
+    return new Uint8Array([
+      ...bytes.subarray(0, offset),
+      ...bytes.subarray(Math.min(bytes.length, offset + 1 + draw(20))),
+    ]);
   },
   (_bytes, draw) => Uint8Array.from({ length: draw(400) }, () => draw(256)),
 ];
@@ -49,10 +52,10 @@ const mutations: ((bytes: Uint8Array, draw: Draw) => Uint8Array)[] = [
 export const decodeDamaged = (count: number): void => {
   const seed = Number(process.env.ISOCHRON_SEED ?? 20_251_119);
   const draw = generator(seed);
-  const whole = examples.map((example) => signMessage(example, clusterId, signer.sign));
+  const validMessages = examples.map((example) => signMessage(example, clusterId, signer.sign));
   const codes = new Map<string, number>();
   for (let i = 0; i < count; i++) {
-    const bytes = mutations[draw(mutations.length)]!(whole[draw(whole.length)]!, draw);
+    const bytes = mutations[draw(mutations.length)]!(validMessages[draw(validMessages.length)]!, draw);
     let code = 'decoded';
     try {
       const message = decodeMessage(bytes);

@@ -86,7 +86,7 @@ export const examples: readonly UnsignedMessage[] = [
 
 const macsOf = (maxLength: number) =>
   fc
-    .uniqueArray(bytesOf(6), { selector: (one) => one.join(), maxLength, size: 'max' })
+    .uniqueArray(bytesOf(6), { selector: (address) => address.join(), maxLength, size: 'max' })
     .map((macs) => macs.sort(compareBytes));
 const u16 = fc.integer({ min: 0, max: 0xffff });
 const u32 = fc.integer({ min: 0, max: 0xffff_ffff });

@@ -20,20 +20,20 @@ const renamed: Readonly<Record<string, string>> = {
   issued_at: 'issuedAtMs',
 };
 
-const fieldOf = (name: string, value: unknown): object => {
+const convertField = (name: string, value: unknown): object => {
   if (name === 'beacon_ext') return fieldsOf(value);
   const key = renamed[name] ?? name.replace(/_(.)/g, (_, letter: string) => letter.toUpperCase());
-  return { [key]: name === 'beacon' ? decodeMessage(fromHex(String(value))) : valueIn(name, value) };
+  return { [key]: name === 'beacon' ? decodeMessage(fromHex(String(value))) : convertValue(name, value) };
 };
 
-const valueIn = (name: string, value: unknown): unknown => {
+const convertValue = (name: string, value: unknown): unknown => {
   if (typeof value === 'string') return name === 'region' ? value : fromHex(value);
-  if (Array.isArray(value)) return value.map((one) => valueIn(name, one));
+  if (Array.isArray(value)) return value.map((item) => convertValue(name, item));
   return typeof value === 'object' ? fieldsOf(value) : value;
 };
 
 export const fieldsOf = (fields: unknown): object =>
-  Object.assign({}, ...Object.entries(Object(fields)).map(([name, value]) => fieldOf(name, value)));
+  Object.assign({}, ...Object.entries(Object(fields)).map(([name, value]) => convertField(name, value)));
 
 export const messageOf = (type: string, fields: unknown): UnsignedMessage =>
   ({ type, ...fieldsOf(fields) }) as UnsignedMessage;

@@ -42,7 +42,7 @@ export const disturb = async (
   { kills, stepsBetween }: { readonly kills: number; readonly stepsBetween: number },
 ): Promise<{ written: number; lost: string[] }> => {
   const random = createSeededRandom(1);
-  const work = new Work(random);
+  const work = new UserActions(random);
   const rootOf = (region: string): string => folderOf(`disturbed/${region}`);
   const running = new Map<string, Running>();
   const begin = (region: string): void => {
@@ -63,19 +63,19 @@ export const disturb = async (
   let last = '';
   await until('the folders to be equal, and to stay so', async () => {
     const [first = '', ...others] = regions.map((region) => JSON.stringify(treeOf(rootOf(region))));
-    const isStill = first === last && others.every((other) => other === first);
+    const isStill = first === last && others.every((tree) => tree === first);
     last = first;
     if (!isStill) await delay(clock, stillMs);
     return isStill ? true : undefined;
   });
-  for (const one of running.values()) one.signal('SIGTERM');
+  for (const replica of running.values()) replica.signal('SIGTERM');
   await Promise.all([...running.values()].map(({ ended }) => ended));
-  const found = new Set([...work.replaced, ...regions.flatMap((region) => marksIn(rootOf(region)))]);
-  return { written: work.written.size, lost: [...work.written].filter((mark) => !found.has(mark)) };
+  const survivingMarks = new Set([...work.replaced, ...regions.flatMap((region) => marksIn(rootOf(region)))]);
+  return { written: work.written.size, lost: [...work.written].filter((mark) => !survivingMarks.has(mark)) };
 };
 
 /** Performs random user actions. Each content starts with a unique marker. */
-class Work {
+class UserActions {
   readonly written = new Set<string>();
   /** Contents that a user saw and then replaced or deleted. */
   readonly replaced = new Set<string>();
@@ -99,35 +99,35 @@ class Work {
 
   #act(root: string): void {
     const path = join(root, this.draw(folders), this.draw(names));
-    const other = join(root, this.draw(folders), this.draw(names));
-    const what = this.#random.fraction();
-    if (what < 0.55) this.#write(path);
-    else if (what < 0.7) {
-      this.#see(path);
+    const targetPath = join(root, this.draw(folders), this.draw(names));
+    const roll = this.#random.fraction();
+    if (roll < 0.55) this.#write(path);
+    else if (roll < 0.7) {
+      this.#markReplaced(path);
       rmSync(path, { recursive: true, force: true });
-    } else if (what < 0.8) {
-      mkdirSync(join(other, '..'), { recursive: true });
-      this.#see(other);
-      renameSync(path, other);
-    } else if (what < 0.85) {
+    } else if (roll < 0.8) {
+      mkdirSync(join(targetPath, '..'), { recursive: true });
+      this.#markReplaced(targetPath);
+      renameSync(path, targetPath);
+    } else if (roll < 0.85) {
       const folder = join(root, this.draw(['one', 'two']));
-      this.#see(folder);
+      this.#markReplaced(folder);
       rmSync(folder, { recursive: true, force: true });
-    } else if (what < 0.95) appendFileSync(path, '+');
+    } else if (roll < 0.95) appendFileSync(path, '+');
     else mkdirSync(path);
   }
 
   #write(path: string): void {
     const mark = `<${this.written.size} ${path}>`;
     mkdirSync(join(path, '..'), { recursive: true });
-    this.#see(path);
+    this.#markReplaced(path);
     writeFileSync(path, mark + (this.#random.fraction() < 0.2 ? 'x'.repeat(largeBytes) : ''));
     this.written.add(mark);
   }
 
-  #see(path: string): void {
+  #markReplaced(path: string): void {
     if (!existsSync(path)) return;
-    if (statSync(path).isDirectory()) for (const name of readdirSync(path)) this.#see(join(path, name));
+    if (statSync(path).isDirectory()) for (const name of readdirSync(path)) this.#markReplaced(join(path, name));
     else this.replaced.add(markOf(readFileSync(path, 'utf8')));
   }
 }

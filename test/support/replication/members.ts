@@ -53,16 +53,16 @@ export const tablesIn =
  * Creates a replica. Without a folder it stores only metadata. If its actors run, `tablesClock` must be their virtual
  * clock.
  */
-export const memberOf = (name: string, meeting: MemoryServer, folder?: string, tablesClock = createClock()): Member => {
-  const about = { cluster: 'files', node: name, role: 'validator', clock, random } as const;
-  const bus = new MemoryHub({ clock }).connect(about);
+export const memberOf = (name: string, server: MemoryServer, folder?: string, tablesClock = createClock()): Member => {
+  const busOptions = { cluster: 'files', node: name, role: 'validator', clock, random } as const;
+  const bus = new MemoryHub({ clock }).connect(busOptions);
   const replica = openReplica(name, tablesIn(tablesClock), clock, folder !== undefined);
   // These replicas never lose power, so waiting for fsync would only slow the tests down.
   const sync = async (): Promise<void> => {};
   const disk = folder === undefined ? undefined : new NodeDisk(folder, { clock, history: replica.history, sync });
   const site = createReplicaContext({
     replica,
-    coordinator: meeting.link(() => true),
+    coordinator: server.link(() => true),
     disk,
     strategy: 'lww',
     share: 'files',
@@ -73,58 +73,60 @@ export const memberOf = (name: string, meeting: MemoryServer, folder?: string, t
 };
 
 export const createMemoryServer = (): MemoryServer => {
-  const meeting = new MemoryServer({ now: () => clock.now(), fraction: () => 1 });
-  meeting.isReliable = true;
-  return meeting;
+  const server = new MemoryServer({ now: () => clock.now(), fraction: () => 1 });
+  server.isReliable = true;
+  return server;
 };
 
 export const write = async ({ site }: Member, path: string): Promise<void> => {
   const data = utf8(path);
-  const about = { size: data.length, hash: hashOf(data), data, modifiedMs: 1, isExecutable: false };
+  const metadata = { size: data.length, hash: hashOf(data), data, modifiedMs: 1, isExecutable: false };
   await clock.advance(1_000);
-  await site.replica.write([{ file: { path, kind: 'file', ...about }, stamp: path } satisfies ScannedFile]);
+  await site.replica.write([{ file: { path, kind: 'file', ...metadata }, stamp: path } satisfies ScannedFile]);
 };
 
 /** Runs one full sync round on each replica, as after a start. */
 export const exchange = async (...members: readonly Member[]): Promise<void> => {
-  for (const one of members) await exchangeOne(one);
+  for (const member of members) await exchangeOne(member);
 };
 
 const exchangeOne = async ({ site, world }: Member): Promise<void> => {
   const { signal } = new AbortController();
   const hasDisk = site.disk !== undefined;
-  const own = site as FolderContext;
-  if (hasDisk) await scanAll(world, own, signal);
+  const folderContext = site as FolderContext;
+  if (hasDisk) await scanAll(world, folderContext, signal);
   await joinShare(world, site);
   await fetchMessages(world, site);
   await mergeFetchedChanges(world, site);
-  if (hasDisk) while (await applyPendingWrites(world, own, 1_000, signal));
+  if (hasDisk) while (await applyPendingWrites(world, folderContext, 1_000, signal));
   await pushQueued(world, site, 1_000, signal);
   await clock.advance(10_000);
   await exchangeState(world, site);
-  if (hasDisk) await mirrorRemoteLocks(world, own);
+  if (hasDisk) await mirrorRemoteLocks(world, folderContext);
   await uploadMissing(world, site, 1_000, signal);
   await republish(world, site, signal);
 };
 
 /** Creates two replicas with folders that are in sync after `exchangeAll`. */
 export const pairOf = () => {
-  const meeting = createMemoryServer();
-  const [here, there] = [temporaryDirectory(), temporaryDirectory()];
-  const [eu, us] = [memberOf('eu', meeting, here), memberOf('us', meeting, there)];
-  return { meeting, here, there, eu, us, exchangeAll: () => exchange(eu, us, eu) };
+  const server = createMemoryServer();
+  const euFolder = temporaryDirectory();
+  const usFolder = temporaryDirectory();
+  const eu = memberOf('eu', server, euFolder);
+  const us = memberOf('us', server, usFolder);
+  return { meeting: server, here: euFolder, there: usFolder, eu, us, exchangeAll: () => exchange(eu, us, eu) };
 };
 
 /** Like `pairOf`, but the replicas also resolve their conflicts. */
 export const resolvingPair = (strategy: ConflictStrategy = 'lww') => {
   const pair = pairOf();
-  const turn = async (one: Member): Promise<void> => {
-    Object.assign(one.site, { strategy });
-    await exchange(one);
-    await resolveAllConflicts(one.world, one.site);
+  const turn = async (member: Member): Promise<void> => {
+    Object.assign(member.site, { strategy });
+    await exchange(member);
+    await resolveAllConflicts(member.world, member.site);
   };
   const exchangeAll = async (): Promise<void> => {
-    for (const one of [pair.eu, pair.us, pair.eu, pair.us, pair.eu]) await turn(one);
+    for (const member of [pair.eu, pair.us, pair.eu, pair.us, pair.eu]) await turn(member);
   };
   return { ...pair, turn, exchangeAll };
 };

@@ -22,9 +22,9 @@ export class MemoryServer {
   #entries = new Map<string, ShareEntry>();
   #contents = new Map<string, { readonly content: Uint8Array; revision: number }>();
   #revision = 0;
-  #forgotten = new Set<number>();
-  readonly #listeners = new Set<(news: CoordinatorEvent) => void>();
-  readonly #announcementListeners = new Set<(one: Announcement) => void>();
+  #deletedSequences = new Set<number>();
+  readonly #listeners = new Set<(event: CoordinatorEvent) => void>();
+  readonly #announcementListeners = new Set<(announcement: Announcement) => void>();
   isReliable = false;
 
   constructor(options: MemoryServerOptions) {
@@ -33,7 +33,7 @@ export class MemoryServer {
 
   /** Number of messages deleted by garbage collection. */
   get forgotten(): number {
-    return this.#forgotten.size;
+    return this.#deletedSequences.size;
   }
 
   get sent(): number {
@@ -47,17 +47,15 @@ export class MemoryServer {
 
   /** Takes a snapshot and returns a function that restores the server to it. */
   backup(): () => void {
-    const [messages, entries, contents, forgotten] = [
-      [...this.#messages],
-      new Map(this.#entries),
-      new Map(this.#contents),
-      new Set(this.#forgotten),
-    ];
+    const messages = [...this.#messages];
+    const entries = new Map(this.#entries);
+    const contents = new Map(this.#contents);
+    const forgotten = new Set(this.#deletedSequences);
     return () => {
       this.#messages = [...messages];
       this.#entries = new Map(entries);
       this.#contents = new Map(contents);
-      this.#forgotten = new Set(forgotten);
+      this.#deletedSequences = new Set(forgotten);
       for (const listener of this.#listeners) listener('away');
     };
   }
@@ -67,16 +65,18 @@ export class MemoryServer {
     const { fraction, now } = this.#options;
     const handle = async <T>(work: () => T): Promise<T> => {
       if (!isUp()) throw new Error('the server is unreachable');
-      const done = work();
+      const result = work();
       if (!this.isReliable && fraction() < lostReplyRate) throw new Error('the reply was lost');
-      return done;
+      return result;
     };
     const state = () => ({ id: 'one', first: 1, last: this.#messages.length });
     return {
       open: () => handle(state),
       state: () => handle(state),
       read: (from, to) =>
-        handle(() => this.#messages.slice(from - 1, to).filter(({ sequence }) => !this.#forgotten.has(sequence))),
+        handle(() =>
+          this.#messages.slice(from - 1, to).filter(({ sequence }) => !this.#deletedSequences.has(sequence)),
+        ),
       publish: (region, _id, data) =>
         handle(() => {
           this.#messages.push({ sequence: this.#messages.length + 1, region, data, storedMs: now() });
@@ -87,7 +87,8 @@ export class MemoryServer {
         handle(() => {
           for (const onAnnouncement of this.#announcementListeners) onAnnouncement({ region, data });
         }),
-      deleteMessages: (sequences) => handle(() => sequences.forEach((one) => void this.#forgotten.add(one))),
+      deleteMessages: (sequences) =>
+        handle(() => sequences.forEach((sequence) => void this.#deletedSequences.add(sequence))),
       watch: (listener, onAnnouncement = () => undefined) => {
         this.#listeners.add(listener);
         this.#announcementListeners.add(onAnnouncement);
@@ -98,19 +99,20 @@ export class MemoryServer {
       },
       entry: (key) => handle(() => this.#entries.get(key)),
       keys: (prefix) => handle(() => [...this.#entries.keys()].filter((key) => key.startsWith(prefix))),
-      setEntry: (key, text, over) =>
+      setEntry: (key, text, expectedRevision) =>
         handle(() => {
           const before = this.#entries.get(key);
-          if (over !== undefined && over !== (before?.revision ?? 0)) throw new Error('the entry has another revision');
+          if (expectedRevision !== undefined && expectedRevision !== (before?.revision ?? 0))
+            throw new Error('the entry has another revision');
           this.#entries.set(key, { text, revision: (before?.revision ?? 0) + 1, storedMs: now() });
         }),
       removeEntry: (key, revision) =>
         handle(() => this.#entries.get(key)?.revision === revision && this.#entries.delete(key)),
       has: (hash) =>
         handle(() => {
-          const found = this.#contents.get(hash);
-          if (found !== undefined) found.revision = ++this.#revision;
-          return found !== undefined;
+          const blob = this.#contents.get(hash);
+          if (blob !== undefined) blob.revision = ++this.#revision;
+          return blob !== undefined;
         }),
       listBlobs: () => handle(() => [...this.#contents.keys()]),
       revisionOf: (hash) => handle(() => this.#contents.get(hash)?.revision),

@@ -39,7 +39,7 @@ export type Work = (person: Person) => Promise<void>;
 
 const upTo = (random: SeededRandom, max: number): number => 1 + integerBelow(random, max);
 const draw = <T>(random: SeededRandom, list: readonly T[]): T => list[integerBelow(random, list.length)] as T;
-const times = async (count: number, work: (i: number) => unknown): Promise<void> => {
+const repeat = async (count: number, work: (i: number) => unknown): Promise<void> => {
   for (let i = 0; i < count; i++) await work(i);
 };
 
@@ -76,7 +76,7 @@ const code: Work = async ({ main, random, rest }) => {
   const git = (...args: readonly string[]): Promise<string> => run(site, 'git', [...identity, ...args]);
   mkdirSync(site, { recursive: true });
   const commit = async (): Promise<void> => {
-    await times(upTo(random, 4), () => {
+    await repeat(upTo(random, 4), () => {
       const path = join(site, draw(random, ['src', 'docs', '.']), `${draw(random, ['a', 'b', 'c', 'd'])}.ts`);
       write(path, `${random.fraction()}\n${'x\n'.repeat(upTo(random, 200))}`);
     });
@@ -87,14 +87,14 @@ const code: Work = async ({ main, random, rest }) => {
   };
   if (!existsSync(join(site, '.git'))) await git('init', '-q');
   await commit();
-  await times(upTo(random, 3), async () => {
+  await repeat(upTo(random, 3), async () => {
     const branch = `topic-${Math.floor(random.fraction() * 1e9)}`;
     await git('switch', '-qc', branch);
-    await times(upTo(random, 3), commit);
+    await repeat(upTo(random, 3), commit);
     await git('switch', '-q', 'main');
     if (random.fraction() < 0.5) await commit();
-    const way = random.fraction();
-    if (way < 0.5) await git('merge', '-q', '--no-ff', '-X', 'theirs', '-m', 'merge', branch);
+    const roll = random.fraction();
+    if (roll < 0.5) await git('merge', '-q', '--no-ff', '-X', 'theirs', '-m', 'merge', branch);
     else {
       await git('switch', '-q', branch);
       await git('rebase', '-q', '-X', 'theirs', 'main');
@@ -111,10 +111,10 @@ const code: Work = async ({ main, random, rest }) => {
 /** Like `npm ci`, deletes and rewrites all packages. Most files are unchanged. */
 const packages: Work = async ({ main, random, rest }) => {
   const modules = join(main, 'packages', 'node_modules');
-  await times(upTo(random, 2), async () => {
+  await repeat(upTo(random, 2), async () => {
     rmSync(modules, { recursive: true, force: true });
     const count = 20 + integerBelow(random, 60);
-    await times(count, async (i) => {
+    await repeat(count, async (i) => {
       const version = random.fraction() < 0.1 ? random.fraction() : 1;
       for (const file of ['package.json', 'index.js', 'lib/a.js', 'lib/b.js', 'lib/util/c.js', 'README.md', 'LICENSE'])
         write(join(modules, `p${i}`, file), file === 'LICENSE' ? 'MIT' : `${file} of p${i} ${version}\n`.repeat(20));
@@ -128,21 +128,21 @@ const packages: Work = async ({ main, random, rest }) => {
 
 /** Like an office application, saves by writing a temporary file and renaming it, while holding a lock file. */
 const letters: Work = async ({ main, random, rest }) => {
-  const at = (name: string): string => join(main, 'letters', name);
+  const pathTo = (name: string): string => join(main, 'letters', name);
   const name = draw(random, ['offer.docx', 'Müller & Söhne.odt', 'figures.xlsx']);
-  write(at(`.~lock.${name}#`), 'somebody');
-  await times(upTo(random, 8), async (i) => {
+  write(pathTo(`.~lock.${name}#`), 'somebody');
+  await repeat(upTo(random, 8), async (i) => {
     const data = random.bytes(10_000 + integerBelow(random, 200_000));
-    write(at(`lu${i}.tmp`), data);
-    if (random.fraction() < 0.5 || !existsSync(at(name))) renameSync(at(`lu${i}.tmp`), at(name));
+    write(pathTo(`lu${i}.tmp`), data);
+    if (random.fraction() < 0.5 || !existsSync(pathTo(name))) renameSync(pathTo(`lu${i}.tmp`), pathTo(name));
     else {
-      renameSync(at(name), at(`~WRL${i}.tmp`));
-      renameSync(at(`lu${i}.tmp`), at(name));
-      rmSync(at(`~WRL${i}.tmp`));
+      renameSync(pathTo(name), pathTo(`~WRL${i}.tmp`));
+      renameSync(pathTo(`lu${i}.tmp`), pathTo(name));
+      rmSync(pathTo(`~WRL${i}.tmp`));
     }
     await rest();
   });
-  rmSync(at(`.~lock.${name}#`));
+  rmSync(pathTo(`.~lock.${name}#`));
 };
 
 const accounts: Work = async ({ main, random, rest }) => {
@@ -151,7 +151,7 @@ const accounts: Work = async ({ main, random, rest }) => {
   const database = new Database(file);
   database.exec(`PRAGMA journal_mode = ${draw(random, ['WAL', 'DELETE'])}`);
   database.exec('CREATE TABLE IF NOT EXISTS entry (id INTEGER PRIMARY KEY, amount REAL, about TEXT)');
-  await times(upTo(random, 30), async () => {
+  await repeat(upTo(random, 30), async () => {
     // Prepared statements would keep the file open until they are collected.
     database.exec(
       `INSERT INTO entry (amount, about) VALUES (${random.fraction()}, '${'x'.repeat(upTo(random, 2_000))}')`,
@@ -164,35 +164,35 @@ const accounts: Work = async ({ main, random, rest }) => {
 
 /** Imports photos, sorts them into directories and renames them. */
 const photos: Work = async ({ main, random, rest }) => {
-  const at = (...names: readonly string[]): string => join(main, 'photos', ...names);
-  await times(upTo(random, 12), (i) => write(at('new', `IMG_${i}.jpg`), random.bytes(upTo(random, 300_000))));
+  const pathTo = (...names: readonly string[]): string => join(main, 'photos', ...names);
+  await repeat(upTo(random, 12), (i) => write(pathTo('new', `IMG_${i}.jpg`), random.bytes(upTo(random, 300_000))));
   await rest();
-  const year = at(String(2020 + integerBelow(random, 6)));
+  const year = pathTo(String(2020 + integerBelow(random, 6)));
   mkdirSync(year, { recursive: true });
-  for (const name of readdirSync(at('new'))) {
-    renameSync(at('new', name), join(year, `${draw(random, ['sea', 'été', 'home'])} ${random.fraction()}.jpg`));
+  for (const name of readdirSync(pathTo('new'))) {
+    renameSync(pathTo('new', name), join(year, `${draw(random, ['sea', 'été', 'home'])} ${random.fraction()}.jpg`));
     if (random.fraction() < 0.2) await rest();
   }
-  if (random.fraction() < 0.5) rmSync(at('new'), { recursive: true });
+  if (random.fraction() < 0.5) rmSync(pathTo('new'), { recursive: true });
   const [first = ''] = readdirSync(year);
-  mkdirSync(at('best'), { recursive: true });
-  copyFileSync(join(year, first), at('best', first));
-  if (random.fraction() < 0.5) renameSync(year, at(`${random.fraction()}`));
+  mkdirSync(pathTo('best'), { recursive: true });
+  copyFileSync(join(year, first), pathTo('best', first));
+  if (random.fraction() < 0.5) renameSync(year, pathTo(`${random.fraction()}`));
   else if (random.fraction() < 0.3) rmSync(join(year, first));
   await rest();
 };
 
 /** Renames a large file during its transfer, then edits its middle and its end. */
 const films: Work = async ({ main, random, rest }) => {
-  const at = (name: string): string => join(main, 'films', name);
-  write(at('raw.mov'), random.bytes(upTo(random, 20_000_000)));
+  const pathTo = (name: string): string => join(main, 'films', name);
+  write(pathTo('raw.mov'), random.bytes(upTo(random, 20_000_000)));
   await rest();
-  renameSync(at('raw.mov'), at('holidays.mov'));
-  await times(upTo(random, 4), async () => {
-    const file = openSync(at('holidays.mov'), 'r+');
+  renameSync(pathTo('raw.mov'), pathTo('holidays.mov'));
+  await repeat(upTo(random, 4), async () => {
+    const file = openSync(pathTo('holidays.mov'), 'r+');
     writeSync(file, random.bytes(upTo(random, 100)), 0, undefined, integerBelow(random, fstatSync(file).size));
     closeSync(file);
-    if (random.fraction() < 0.5) appendFileSync(at('holidays.mov'), random.bytes(upTo(random, 100_000)));
+    if (random.fraction() < 0.5) appendFileSync(pathTo('holidays.mov'), random.bytes(upTo(random, 100_000)));
     await rest();
   });
 };
@@ -200,7 +200,7 @@ const films: Work = async ({ main, random, rest }) => {
 /** Archives a directory, deletes it and extracts it again. */
 const archive: Work = async ({ main, random, rest }) => {
   const top = join(main, 'archive');
-  await times(upTo(random, 40), (i) => write(join(top, 'old', `part ${i % 4}`, `${i}.txt`), `${random.fraction()}`));
+  await repeat(upTo(random, 40), (i) => write(join(top, 'old', `part ${i % 4}`, `${i}.txt`), `${random.fraction()}`));
   await rest();
   await run(top, 'tar', ['-czf', 'old.tar.gz', 'old']);
   rmSync(join(top, 'old'), { recursive: true });
@@ -219,7 +219,7 @@ export const works: Readonly<Record<string, Work>> = { code, packages, letters, 
 export const sharedNote = 'shared.md';
 
 export const notes: Work = async ({ main, name, random, rest, wrote }) => {
-  await times(upTo(random, 10), async () => {
+  await repeat(upTo(random, 10), async () => {
     const path = join(main, 'notes', draw(random, [sharedNote, `${name}.md`, `${name}.md`]));
     const line = `<${name} ${random.fraction()}>\n`;
     mkdirSync(dirname(path), { recursive: true });

@@ -66,7 +66,9 @@ const write = (region: Region, name: string, nowMs: number, text: string | undef
   const clock = incrementClock(base, name, ++region.count);
   const updatedAt = nextTime(region.time, name, nowMs);
   const spares =
-    region.versions === undefined ? [] : losersOf(region.versions).filter((one) => dominatesOrEquals(clock, one.clock));
+    region.versions === undefined
+      ? []
+      : losersOf(region.versions).filter((version) => dominatesOrEquals(clock, version.clock));
   const change: ChangeEvent = {
     type: text === undefined ? 'DELETE' : 'UPDATE',
     region: name,
@@ -87,27 +89,27 @@ const write = (region: Region, name: string, nowMs: number, text: string | undef
 };
 
 /** Plays a history, then lets every replica send and receive everything. */
-const play = (made: readonly Choice[], skews: readonly number[]): History => {
-  const all = regions.map(
+const play = (steps: readonly Choice[], skews: readonly number[]): History => {
+  const replicas = regions.map(
     (): Region => ({ versions: undefined, time: undefined, count: 0, receivedCount: 0, unsent: [] }),
   );
   const sent: ChangeEvent[] = [];
-  const receiveUpTo = (one: Region, end: number): void => {
-    for (; one.receivedCount < Math.min(end, sent.length); one.receivedCount++)
-      receive(one, sent[one.receivedCount] as ChangeEvent);
+  const receiveUpTo = (replica: Region, end: number): void => {
+    for (; replica.receivedCount < Math.min(end, sent.length); replica.receivedCount++)
+      receive(replica, sent[replica.receivedCount] as ChangeEvent);
   };
-  for (const [at, choice] of made.entries()) {
-    const one = all[choice.region] as Region;
+  for (const [index, choice] of steps.entries()) {
+    const replica = replicas[choice.region] as Region;
     const name = regions[choice.region] as string;
-    const nowMs = 1_000_000 + at * 1_000 + (skews[choice.region] ?? 0);
-    if (choice.does === 'write') write(one, name, nowMs, `${name} ${choice.text}`);
-    if (choice.does === 'delete' && one.versions !== undefined) write(one, name, nowMs, undefined);
-    if (choice.does === 'receive') receiveUpTo(one, choice.upTo);
-    if (choice.does === 'send') sent.push(...one.unsent.splice(0));
+    const nowMs = 1_000_000 + index * 1_000 + (skews[choice.region] ?? 0);
+    if (choice.does === 'write') write(replica, name, nowMs, `${name} ${choice.text}`);
+    if (choice.does === 'delete' && replica.versions !== undefined) write(replica, name, nowMs, undefined);
+    if (choice.does === 'receive') receiveUpTo(replica, choice.upTo);
+    if (choice.does === 'send') sent.push(...replica.unsent.splice(0));
   }
-  for (const one of all) sent.push(...one.unsent.splice(0));
-  for (const one of all) receiveUpTo(one, sent.length);
-  return { sent, ends: all.map(({ versions }) => versions) };
+  for (const replica of replicas) sent.push(...replica.unsent.splice(0));
+  for (const replica of replicas) receiveUpTo(replica, sent.length);
+  return { sent, ends: replicas.map(({ versions }) => versions) };
 };
 
 // ── The laws ────────────────────────────────────────────────────────────────
@@ -125,11 +127,12 @@ const mirrored = { before: 'after', after: 'before', equal: 'equal', concurrent:
 
 const textOf = (versions: Versions | undefined): readonly string[] =>
   (versions ?? []).map(
-    (one) => `${changeIdOf(one)} ${one.file.path} ${one.file.kind} ${one.file.hash} ${one.updatedAt.ms}`,
+    (version) =>
+      `${changeIdOf(version)} ${version.file.path} ${version.file.kind} ${version.file.hash} ${version.updatedAt.ms}`,
   );
 
-const known = (changes: readonly ChangeEvent[]): Versions | undefined =>
-  changes.reduce<Versions | undefined>((versions, one) => addVersion(versions, one), undefined);
+const mergeVersions = (changes: readonly ChangeEvent[]): Versions | undefined =>
+  changes.reduce<Versions | undefined>((versions, change) => addVersion(versions, change), undefined);
 
 interface Runs {
   readonly numRuns: number;
@@ -162,44 +165,45 @@ export const laws: Readonly<Record<string, (runs: Runs) => void>> = {
     ),
   'replicas that received the same changes converge, regardless of order and duplicates': (runs) =>
     fc.assert(
-      fc.property(choices, clocks, fc.infiniteStream(fc.nat()), (made, skews, draws) => {
-        const { sent, ends } = play(made, skews);
+      fc.property(choices, clocks, fc.infiniteStream(fc.nat()), (steps, skews, draws) => {
+        const { sent, ends } = play(steps, skews);
         const [first, ...others] = ends.map(textOf);
-        for (const other of others) expect(other).toEqual(first);
+        for (const versions of others) expect(versions).toEqual(first);
         const shuffled = [...sent, ...sent]
           .map((change) => ({ change, at: draws.next().value as number }))
           .sort((a, b) => a.at - b.at)
           .map(({ change }) => change);
-        expect(textOf(known(shuffled))).toEqual(first ?? []);
+        expect(textOf(mergeVersions(shuffled))).toEqual(first ?? []);
       }),
       runs,
     ),
   'every version is the winner, a retained loser, or was replaced by a causal successor': (runs) =>
     fc.assert(
-      fc.property(choices, clocks, (made, skews) => {
-        const { sent, ends } = play(made, skews);
-        const left = new Set((ends[0] ?? []).map(changeIdOf));
+      fc.property(choices, clocks, (steps, skews) => {
+        const { sent, ends } = play(steps, skews);
+        const survivingIds = new Set((ends[0] ?? []).map(changeIdOf));
         for (const change of sent) {
           const successors = sent.filter(
-            (one) =>
-              compareClocks(one.clock, change.clock) === 'after' && one.spares?.includes(changeIdOf(change)) !== true,
+            (candidate) =>
+              compareClocks(candidate.clock, change.clock) === 'after' &&
+              candidate.spares?.includes(changeIdOf(change)) !== true,
           );
-          expect(left.has(changeIdOf(change)) || successors.length > 0).toBe(true);
+          expect(survivingIds.has(changeIdOf(change)) || successors.length > 0).toBe(true);
         }
       }),
       runs,
     ),
   'forks are independent of order and keep every version': (runs) =>
     fc.assert(
-      fc.property(choices, clocks, (made, skews) => {
-        const { ends } = play(made, skews);
+      fc.property(choices, clocks, (steps, skews) => {
+        const { ends } = play(steps, skews);
         const versions = ends[0];
         if (versions === undefined) return;
         const copies = forkChanges(versions, 'eu');
-        expect(copies).toEqual(forkChanges(known([...versions].reverse()) as Versions, 'eu'));
+        expect(copies).toEqual(forkChanges(mergeVersions([...versions].reverse()) as Versions, 'eu'));
         if (copies.length === 0) return;
-        const kept = new Set(copies.map(({ file }) => file.hash));
-        for (const { file } of versions) expect(kept.has(file.hash)).toBe(true);
+        const copiedHashes = new Set(copies.map(({ file }) => file.hash));
+        for (const { file } of versions) expect(copiedHashes.has(file.hash)).toBe(true);
       }),
       runs,
     ),

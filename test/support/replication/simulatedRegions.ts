@@ -49,7 +49,7 @@ interface Region {
 
 const minuteMs = 60_000;
 const clockErrorMs = 10 * minuteMs;
-const changing: ReadonlySet<string> = new Set([
+const mutatingMethods: ReadonlySet<string> = new Set([
   'stage',
   'install',
   'makeFolder',
@@ -59,8 +59,8 @@ const changing: ReadonlySet<string> = new Set([
 ]);
 
 /** Returns the fault-injecting disk for one incarnation of a replica. */
-const diskOf = (region: Region, replica: Replica, fraction: () => number, die: () => void): Disk => {
-  const life = region.life;
+const createFaultyDisk = (region: Region, replica: Replica, fraction: () => number, die: () => void): Disk => {
+  const incarnation = region.life;
   // Skip fsync, because time is virtual.
   const disk = new NodeDisk(region.folder, {
     clock: region.world.clock,
@@ -72,8 +72,8 @@ const diskOf = (region: Region, replica: Replica, fraction: () => number, die: (
       const method: unknown = Reflect.get(disk, name);
       if (typeof method !== 'function') return method;
       return (...args: unknown[]) => {
-        if (region.life !== life) throw new Error('this process is gone');
-        if (changing.has(String(name))) {
+        if (region.life !== incarnation) throw new Error('this process is gone');
+        if (mutatingMethods.has(String(name))) {
           if (region.isFull) throw diskError();
           // Occasionally crash at this step.
           if (fraction() < 0.002) die();
@@ -88,13 +88,13 @@ const diskOf = (region: Region, replica: Replica, fraction: () => number, die: (
 export const simulate = async ({ files, hours, regions, seed, shareKey, strategy }: Simulated) => {
   const random = createSeededRandom(seed);
   const fraction = (): number => random.fraction();
-  const below = (n: number): number => Math.floor(random.fraction() * n);
+  const randomBelow = (n: number): number => Math.floor(random.fraction() * n);
   const clock = createVirtualClock({ startMs: 1_700_000_000_000 });
-  const meeting = new MemoryServer({ now: () => clock.now(), fraction });
+  const server = new MemoryServer({ now: () => clock.now(), fraction });
   const root = mkdtempSync(join(tmpdir(), 'isochron-regions-'));
   const start = async (region: Region): Promise<void> => {
-    const life = ++region.life;
-    const isUp = (): boolean => region.isOnline && region.life === life;
+    const incarnation = ++region.life;
+    const isUp = (): boolean => region.isOnline && region.life === incarnation;
     const die = (): void => {
       clock.soon(() => void crash(region));
       throw new Error('the process dies');
@@ -103,11 +103,11 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
     const site = createReplicaContext({
       replica,
       coordinator: withEncryption(
-        meeting.link(isUp),
+        server.link(isUp),
         { share: 'files', region: region.name, key: '01'.repeat(32), shareKey },
         random,
       ),
-      disk: diskOf(region, replica, fraction, die),
+      disk: createFaultyDisk(region, replica, fraction, die),
       strategy,
       share: 'files',
       // There is no file watcher here, so only full scans detect changes.
@@ -131,55 +131,55 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
     await system.stop();
     await start(region);
   };
-  const create = (at: number): Region => {
-    const name = `region-${at}`;
+  const create = (index: number): Region => {
+    const name = `region-${index}`;
     const folder = join(root, name);
     mkdirSync(join(folder, '.isochron'), { recursive: true });
-    const own = clock.clockOf({ offsetMs: (fraction() * 2 - 1) * clockErrorMs });
-    const about = { cluster: 'files', node: name, role: 'validator', clock: own, random } as const;
-    const bus = new MemoryHub({ clock: own }).connect(about);
-    const world = createWorld({ name, clock: own, random, bus, store: createMemoryStore() });
-    const tables = openTables(':memory:', { clock: own, schema: regionSchema });
+    const replicaClock = clock.clockOf({ offsetMs: (fraction() * 2 - 1) * clockErrorMs });
+    const busOptions = { cluster: 'files', node: name, role: 'validator', clock: replicaClock, random } as const;
+    const bus = new MemoryHub({ clock: replicaClock }).connect(busOptions);
+    const world = createWorld({ name, clock: replicaClock, random, bus, store: createMemoryStore() });
+    const tables = openTables(':memory:', { clock: replicaClock, schema: regionSchema });
     return { name, folder, tables, world, life: 0, isOnline: true, isFull: false, system: undefined };
   };
-  const all = Array.from({ length: regions }, (_, at) => create(at));
-  for (const region of all) await start(region);
+  const replicas = Array.from({ length: regions }, (_, index) => create(index));
+  for (const region of replicas) await start(region);
   let written = 0;
   for (let minute = 0; minute < hours * 60; minute++) {
-    const region = all[below(regions)] as Region;
+    const region = replicas[randomBelow(regions)] as Region;
     for (let i = 0; i < Math.ceil(files / 60); i++) {
-      const path = join(region.folder, `folder-${below(10)}`, `file-${below(files / 10)}`);
+      const path = join(region.folder, `folder-${randomBelow(10)}`, `file-${randomBelow(files / 10)}`);
       if (fraction() < 0.2) rmSync(path, { force: true });
       else {
         mkdirSync(dirname(path), { recursive: true });
         writeFileSync(path, `${region.name} ${++written} ${fraction() < 0.05 ? 'x'.repeat(5_000) : ''}`);
       }
     }
-    const other = all[below(regions)] as Region;
+    const faultTarget = replicas[randomBelow(regions)] as Region;
     const chance = fraction();
-    if (chance < 0.1) other.isOnline = !other.isOnline;
-    else if (chance < 0.15) other.isFull = !other.isFull;
+    if (chance < 0.1) faultTarget.isOnline = !faultTarget.isOnline;
+    else if (chance < 0.15) faultTarget.isFull = !faultTarget.isFull;
     // Stopping may take virtual time, which passes only here.
-    const end = chance >= 0.15 && chance < 0.2 ? crash(other) : undefined;
+    const end = chance >= 0.15 && chance < 0.2 ? crash(faultTarget) : undefined;
     await clock.advance(minuteMs);
     await end;
   }
-  for (const region of all) Object.assign(region, { isOnline: true, isFull: false });
-  meeting.isReliable = true;
+  for (const region of replicas) Object.assign(region, { isOnline: true, isFull: false });
+  server.isReliable = true;
   // Allow two garbage collections, then add a new replica.
   await clock.advance(30 * minuteMs);
   const newcomer = create(regions);
-  all.push(newcomer);
+  replicas.push(newcomer);
   await start(newcomer);
-  const trees = () => all.map(({ folder }) => treeOf(folder));
+  const trees = () => replicas.map(({ folder }) => treeOf(folder));
   const isEqual = (): boolean => new Set(trees().map((tree) => JSON.stringify(tree))).size === 1;
   let waited = 0;
   for (; waited < 60 && !(isEqual() && waited > 3); waited++) await clock.advance(minuteMs);
-  const ends = trees();
-  const stopped = Promise.all(all.map(({ system }) => system?.stop()));
+  const finalTrees = trees();
+  const stopped = Promise.all(replicas.map(({ system }) => system?.stop()));
   await clock.advance(minuteMs);
   await stopped;
-  for (const { tables } of all) tables.close();
+  for (const { tables } of replicas) tables.close();
   rmSync(root, { recursive: true, force: true });
-  return { trees: ends, crashes, written, messages: meeting.sent, forgotten: meeting.forgotten, waited };
+  return { trees: finalTrees, crashes, written, messages: server.sent, forgotten: server.forgotten, waited };
 };

@@ -68,7 +68,7 @@ const placesOf = (boom, rejected) => ({
 });
 
 /** The number of handles per actor: a server, both ends of a connection, and an interval. */
-const Held = 4;
+const handlesPerActor = 4;
 
 /** Opens a server, a client connection and an interval, and releases them when `signal` aborts. */
 const hold = (clock, signal) => {
@@ -83,14 +83,14 @@ const hold = (clock, signal) => {
   });
 };
 
-const once = new Set();
+const disarmedActors = new Set();
 const arm = (name) => () => {
-  if (once.has(name)) return false;
-  once.add(name);
+  if (disarmedActors.has(name)) return false;
+  disarmedActors.add(name);
   return true;
 };
 
-const guilty = (name) => {
+const defineCrashingActor = (name) => {
   const boom = () => {
     throw new Error(name);
   };
@@ -141,12 +141,12 @@ const random = createRandom();
 const hub = new MemoryHub({ clock });
 hub.connect({ cluster: 'test', node: 'other', role: 'validator', clock, random }).answer('epoch.get', () => ({}));
 const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
-const held = () => process.getActiveResourcesInfo().sort();
+const activeHandles = () => process.getActiveResourcesInfo().sort();
 const unattributed = [];
 installCrashHandlers((error) => unattributed.push(error.message));
 
 const names = [...Object.keys(placesOf()), 'bystander'];
-once.add('bystander');
+disarmedActors.add('bystander');
 const backoff = { minMs: 0, maxMs: 0, jitter: 0, resetAfterMs: 1 };
 const system = new System({
   world: {
@@ -163,27 +163,27 @@ const system = new System({
     name: 'group',
     strategy: 'one_for_one',
     intensity: names.length,
-    children: names.map((name) => actor(guilty(name), { backoff })),
+    children: names.map((name) => actor(defineCrashingActor(name), { backoff })),
   }),
   onExit: () => setTimeout(() => Promise.reject(new Error('nobody')), 1),
 });
 
-/** Waits until `is` returns true, for at most 40 seconds. */
-const until = async (is) => {
+/** Waits until `condition` returns true, for at most 40 seconds. */
+const until = async (condition) => {
   const deadline = clock.elapsed() + 40_000;
-  while (!is() && clock.elapsed() < deadline) await pause(10);
+  while (!condition() && clock.elapsed() < deadline) await pause(10);
 };
 const restarted = () => system.tree().children.filter(({ restarts }) => restarts > 0).length;
 
 // Node opens stdout and stderr lazily. Open them now, and wait for handles left over from module loading to close.
 void [process.stdout, process.stderr];
-await until(() => !held().includes('CloseReq'));
-const before = held();
+await until(() => !activeHandles().includes('CloseReq'));
+const before = activeHandles();
 await system.start();
 await until(() => restarted() === names.length - 1);
 // Wait until the restarted actors have opened their connections again.
-await until(() => held().length === before.length + Held * names.length);
-const after = held();
+await until(() => activeHandles().length === before.length + handlesPerActor * names.length);
+const after = activeHandles();
 const units = system.tree().children.map(({ actor: name, restarts, status, lastExit }) => ({
   name,
   restarts,
@@ -191,5 +191,5 @@ const units = system.tree().children.map(({ actor: name, restarts, status, lastE
   why: lastExit?.detail,
 }));
 system.stop();
-await until(() => held().length === before.length && unattributed.length > 0);
-process.stdout.write(JSON.stringify({ units, unattributed, before, after, stopped: held() }));
+await until(() => activeHandles().length === before.length && unattributed.length > 0);
+process.stdout.write(JSON.stringify({ units, unattributed, before, after, stopped: activeHandles() }));

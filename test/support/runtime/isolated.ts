@@ -75,7 +75,7 @@ export interface Started {
   readonly kept: unknown[];
   starts(): number;
   /** Sends the actor one of the commands in isolated.mjs. */
-  do(what: string, params?: object): void;
+  do(command: string, params?: object): void;
   up(): Promise<void>;
   /** Resolves when the actor has declined to start. */
   ignored(): Promise<boolean>;
@@ -95,7 +95,7 @@ export const start = (
     readonly observer?: Observer;
   } = {},
 ): Started => {
-  const { definition = doerActor, on = realWorld(), observer, ...more } = options;
+  const { definition = doerActor, on = realWorld(), observer, ...unitOptions } = options;
   const world: RuntimeWorld = { ...on.world, facts: on.facts, memory: new MemoStore(), observerOf: () => observer };
   const exits: ExitReason[] = [];
   const states: string[] = [];
@@ -120,7 +120,7 @@ export const start = (
       changed: (state) => void states.push(state),
       kept: (state) => void kept.push(state),
     },
-    ...more,
+    ...unitOptions,
   });
   const busy = (): Promise<Line> =>
     until('what held it', async () => {
@@ -134,7 +134,7 @@ export const start = (
     returned,
     kept,
     starts: () => starts,
-    do: (what, params) => unit.deliver({ type: 'do', what, ...params }),
+    do: (command, params) => unit.deliver({ type: 'do', what: command, ...params }),
     up: () => until('its start', () => (starts > 0 ? (true as const) : undefined)).then(() => undefined),
     ignored: () => until('that it declined', () => ignored || undefined),
     exited: () => until('its exit', () => exits[0]),

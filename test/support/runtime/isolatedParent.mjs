@@ -19,22 +19,22 @@ import { createRandom } from '../../../dist/runtime/world/random.js';
 import { createMemoryStore } from '../../../dist/storage/memory/store.js';
 import { doerActor } from './isolated.mjs';
 
-const [how] = process.argv.slice(2);
+const [scenario] = process.argv.slice(2);
 /** The hang threshold in milliseconds. It is far above the event loop lag of a busy machine. */
 const hungAfterMs = 2_000;
 const clock = createClock();
 const random = createRandom();
 const spawned = [];
-const say = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
+const printJson = (line) => process.stdout.write(`${JSON.stringify(line)}\n`);
 
 /** Each actor needs its own bus, because two actors with the same definition serve the same verbs. */
-const busOfItsOwn = () =>
+const createBus = () =>
   new MemoryHub({ clock }).connect({ cluster: 'test', node: 'node-1', role: 'validator', clock, random });
 
 const world = {
   clock,
   random,
-  bus: busOfItsOwn(),
+  bus: createBus(),
   store: createMemoryStore(),
   identity: { name: 'node-1' },
   log: { ...silentLog, child: () => world.log, info: (_, { pid }) => pid !== undefined && spawned.push(pid) },
@@ -50,9 +50,9 @@ const isolated = () =>
       id: 'node-1/doer',
       incarnation: 1,
       isolation: 'process',
-      world: { ...world, bus: busOfItsOwn() },
-      hungAfterMs: how === 'freeze' ? hungAfterMs : undefined,
-      hooks: { started: () => resolve(unit), exited: ({ type }) => say({ exited: type }) },
+      world: { ...world, bus: createBus() },
+      hungAfterMs: scenario === 'freeze' ? hungAfterMs : undefined,
+      hooks: { started: () => resolve(unit), exited: ({ type }) => printJson({ exited: type }) },
     });
   });
 
@@ -60,9 +60,9 @@ const run = async () => {
   const units = [await isolated(), await isolated()];
   for (const unit of units) unit.deliver({ type: 'do', what: 'spawn', tells: true });
   while (spawned.length < units.length) await new Promise((resolve) => setTimeout(resolve, 10));
-  if (how === 'hang') for (const unit of units) unit.deliver({ type: 'do', what: 'hang' });
+  if (scenario === 'hang') for (const unit of units) unit.deliver({ type: 'do', what: 'hang' });
   // Allow time for the hang to begin, since a hung actor cannot report it.
-  setTimeout(() => say({ pids: [...units.map((unit) => unit.view().pid), ...spawned] }), 300);
+  setTimeout(() => printJson({ pids: [...units.map((unit) => unit.view().pid), ...spawned] }), 300);
 };
 
 const watched = () => {
@@ -71,8 +71,8 @@ const watched = () => {
   const instance = new Instance(doerActor, 'node-1/doer', world, { started: () => {}, exited: () => {} });
   instance.start();
   setTimeout(() => {
-    if (how === 'watchdog') instance.deliver({ type: 'do', what: 'hang' });
-    say({ lag: lag.read() });
+    if (scenario === 'watchdog') instance.deliver({ type: 'do', what: 'hang' });
+    printJson({ lag: lag.read() });
     lag.close();
     instance.stop();
     watchdog.stop();
@@ -89,6 +89,6 @@ const node = async () => {
   instance.deliver({ type: 'do', what: 'hang' });
 };
 
-if (how === 'node') await node();
-else if (how === 'watchdog' || how === 'stopped') watched();
+if (scenario === 'node') await node();
+else if (scenario === 'watchdog' || scenario === 'stopped') watched();
 else await run();

@@ -96,7 +96,7 @@ export const testWorld = (node = 'node-1'): TestWorld => {
       await clock.settle();
       return reply;
     },
-    logged: (wanted) => lines.filter((line) => line.action === wanted),
+    logged: (action) => lines.filter((line) => line.action === action),
     counted: (name) =>
       metrics
         .read()

@@ -93,12 +93,16 @@ export class SupervisorModel {
   /** `del_child`, then `do_auto_shutdown`. */
   private endForGood(child: Child, reason: ExitReason): void {
     child.pid = 'undefined';
-    const left = this.children.filter((one) => one !== child && one.rules.significant && one.pid !== 'undefined');
+    const significantSiblings = this.children.filter(
+      (sibling) => sibling !== child && sibling.rules.significant && sibling.pid !== 'undefined',
+    );
     const { autoShutdown } = this.rules;
-    const ends = child.rules.significant && (autoShutdown === 'any' || (autoShutdown === 'all' && left.length === 0));
-    this.report(child, reason, ends ? 'end group' : 'stay down');
+    const endsGroup =
+      child.rules.significant &&
+      (autoShutdown === 'any' || (autoShutdown === 'all' && significantSiblings.length === 0));
+    this.report(child, reason, endsGroup ? 'end group' : 'stay down');
     this.dropIfUnsaved(child);
-    if (ends) this.terminate({ type: 'shutdown' });
+    if (endsGroup) this.terminate({ type: 'shutdown' });
   }
 
   /** As in OTP, the specs of temporary and dynamic children are not kept after they exit. */
@@ -107,7 +111,7 @@ export class SupervisorModel {
   }
 
   private drop(child: Child): void {
-    this.children = this.children.filter((one) => one !== child);
+    this.children = this.children.filter((sibling) => sibling !== child);
     this.log.push(`forget ${child.rules.id}`);
   }
 
@@ -137,7 +141,7 @@ export class SupervisorModel {
   /** `add_restart/1`: returns false if there were more than `intensity` restarts within the period. */
   private addRestart(): boolean {
     this.restartTimes.push(this.nowMs);
-    this.restartTimes = this.restartTimes.filter((at) => this.nowMs - at <= this.rules.periodMs);
+    this.restartTimes = this.restartTimes.filter((restartMs) => this.nowMs - restartMs <= this.rules.periodMs);
     return this.restartTimes.length <= this.rules.intensity;
   }
 
@@ -154,7 +158,7 @@ export class SupervisorModel {
   }
 
   private groupOf(child: Child): Child[] {
-    const others = this.children.filter((one) => one !== child);
+    const others = this.children.filter((sibling) => sibling !== child);
     if (this.rules.strategy === 'one_for_all') return others;
     if (this.rules.strategy === 'rest_for_one') return this.children.slice(this.children.indexOf(child) + 1);
     return [];
@@ -291,8 +295,8 @@ export class SupervisorModel {
 
   private handleStartChild(rules: ChildRules): CommandRejection | undefined {
     if (!this.sound(rules, this.rules)) return 'notAllowed';
-    const present = this.find(rules.id);
-    if (present !== undefined) return typeof present.pid === 'number' ? 'alreadyStarted' : 'alreadyPresent';
+    const existing = this.find(rules.id);
+    if (existing !== undefined) return typeof existing.pid === 'number' ? 'alreadyStarted' : 'alreadyPresent';
     this.children.push(newChild(rules, 'queued', 'start_child'));
     return undefined;
   }
@@ -319,8 +323,8 @@ export class SupervisorModel {
     if (typeof child.pid === 'number') this.shutDown(child, 'stay down');
     // The canceled restart is never retried, so the children that would have started with it also stay down.
     if (child.pid === 'restarting')
-      for (const one of this.groupOf(child))
-        if (one.attempt === 'supervisor' && typeof one.pid !== 'number') one.pid = 'undefined';
+      for (const sibling of this.groupOf(child))
+        if (sibling.attempt === 'supervisor' && typeof sibling.pid !== 'number') sibling.pid = 'undefined';
     child.pid = 'undefined';
     this.dropIfUnsaved(child);
     return undefined;
@@ -360,9 +364,9 @@ export class SupervisorModel {
     if (!rules.children.every((child) => this.sound(child, rules))) return 'notAllowed';
     if (isDynamic && rules.children.some(({ id }) => this.find(id) === undefined)) return 'notAllowed';
     const changed = rules.children.map((next) => this.changedChild(next));
-    const kept = this.children.filter((child) => !changed.includes(child));
+    const unchanged = this.children.filter((child) => !changed.includes(child));
     this.rules = rules;
-    this.children = [...changed, ...kept];
+    this.children = [...changed, ...unchanged];
     return undefined;
   }
 

@@ -31,10 +31,10 @@ export const registerSdk = (): TestSpans => {
   return {
     all,
     one: (name) => {
-      const [found, ...more] = all().filter((span) => span.name === name);
-      if (found === undefined || more.length > 0)
+      const [match, ...duplicates] = all().filter((span) => span.name === name);
+      if (match === undefined || duplicates.length > 0)
         throw new Error(`not one span '${name}' among ${all().map((span) => span.name)}`);
-      return found;
+      return match;
     },
   };
 };

@@ -103,30 +103,30 @@ const withCrashPoints = (machine: AnyStateMachine): { machine: AnyStateMachine; 
     return { type: 'crashPoint', params: { id } };
   };
   const transitions = (value: unknown, id: string) =>
-    listOf(value).map((one, index) => {
-      const config = (typeof one === 'string' ? { target: one } : one) as Config;
+    listOf(value).map((item, index) => {
+      const config = (typeof item === 'string' ? { target: item } : item) as Config;
       return { ...config, actions: [...listOf(config.actions), point(`${id}[${index}]`)] };
     });
-  const named = (value: unknown, id: string) =>
+  const instrumentTransitions = (value: unknown, id: string) =>
     Object.fromEntries(
-      Object.entries((value ?? {}) as Config).map(([key, one]) => [key, transitions(one, `${id} ${key}`)]),
+      Object.entries((value ?? {}) as Config).map(([key, item]) => [key, transitions(item, `${id} ${key}`)]),
     );
   /** Returns whether a state can be exited. The root can be exited only if the machine has a final state. */
-  const isLeft = ({ states }: Config, path: string): boolean =>
+  const canExit = ({ states }: Config, path: string): boolean =>
     path !== machine.id || Object.values((states ?? {}) as Configs).some(({ type }) => type === 'final');
   const state = (config: Config, path: string): Config => ({
     ...config,
     entry: [...listOf(config.entry), point(`${path} entry`)],
-    ...(isLeft(config, path) ? { exit: [...listOf(config.exit), point(`${path} exit`)] } : {}),
-    on: named(config.on, path),
-    after: named(config.after, `${path} after`),
+    ...(canExit(config, path) ? { exit: [...listOf(config.exit), point(`${path} exit`)] } : {}),
+    on: instrumentTransitions(config.on, path),
+    after: instrumentTransitions(config.after, `${path} after`),
     always: transitions(config.always, `${path} always`),
     ...(config.onDone === undefined ? {} : { onDone: transitions(config.onDone, `${path} done`) }),
-    invoke: listOf(config.invoke).map((one) => {
-      const invoke = one as Config;
-      const of = (field: 'onDone' | 'onError') =>
+    invoke: listOf(config.invoke).map((item) => {
+      const invoke = item as Config;
+      const instrumentHandler = (field: 'onDone' | 'onError') =>
         invoke[field] === undefined ? {} : { [field]: transitions(invoke[field], `${path} ${invoke.src} ${field}`) };
-      return { ...invoke, ...of('onDone'), ...of('onError') };
+      return { ...invoke, ...instrumentHandler('onDone'), ...instrumentHandler('onError') };
     }),
     states: Object.fromEntries(
       Object.entries((config.states ?? {}) as Configs).map(([name, inner]) => [name, state(inner, `${path}.${name}`)]),
@@ -171,16 +171,18 @@ const effectsOf = (machine: AnyStateMachine, injection: Injection, running: Runn
       running.set(name, { resolve, reject });
       signal.addEventListener('abort', () => reject(new Error('aborted')), { once: true });
     });
-  const last = (_input: unknown, signal: AbortSignal) => every(world.clock, 50, () => {}, signal);
-  const known: Readonly<Record<string, unknown>> = {
+  const runActivity = (_input: unknown, signal: AbortSignal) => every(world.clock, 50, () => {}, signal);
+  const implementations: Readonly<Record<string, unknown>> = {
     crashPoint: ({ id }: { readonly id: string }) => injection.reached(id),
     ...Object.fromEntries(['fetch', 'write', 'dial'].map((name) => [name, work(name)])),
-    ...Object.fromEntries(['watchDisk', 'listen'].map((name) => [name, last])),
+    ...Object.fromEntries(['watchDisk', 'listen'].map((name) => [name, runActivity])),
     ...Object.fromEntries(['tell', 'announce'].map((name) => [name, () => {}])),
   };
   const { actions, actors } = machine.implementations as { readonly actions: object; readonly actors: object };
-  const wanted = [...Object.keys(actions), ...Object.keys(actors)].filter((name) => known[name] !== undefined);
-  return Object.fromEntries(wanted.map((name) => [name, known[name]]));
+  const effectNames = [...Object.keys(actions), ...Object.keys(actors)].filter(
+    (name) => implementations[name] !== undefined,
+  );
+  return Object.fromEntries(effectNames.map((name) => [name, implementations[name]]));
 };
 
 const userMachine = (name: string, plain: AnyStateMachine, events: readonly AnyEventObject[]): UserMachine => {

@@ -15,7 +15,7 @@ export interface PlainServer {
   down(signal?: NodeJS.Signals): Promise<void>;
 }
 
-const listens = (port: number): Promise<boolean> =>
+const isListening = (port: number): Promise<boolean> =>
   new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1');
     socket.once('connect', () => resolve(true)).once('error', () => resolve(false));
@@ -61,7 +61,7 @@ export const startRouted = async (directory: string, count = 3): Promise<readonl
 const start = async (
   directory: string,
   port: number,
-  more: string,
+  extraConfig: string,
   firstStoreMb?: number,
   jetStream = '',
 ): Promise<PlainServer> => {
@@ -72,12 +72,12 @@ const start = async (
     const limit = storeMb === undefined ? '' : `, max_file_store: ${storeMb}MB`;
     writeFileSync(
       file,
-      `jetstream { store_dir: ${JSON.stringify(join(directory, 'jetstream'))}${limit}\n${jetStream} }\n${more}`,
+      `jetstream { store_dir: ${JSON.stringify(join(directory, 'jetstream'))}${limit}\n${jetStream} }\n${extraConfig}`,
     );
     const args = ['-a', '127.0.0.1', '-p', String(port), '-c', file];
     child = spawn(requireNatsServer(), args, { stdio: 'ignore' });
     killWithThisProcess(child);
-    await until('the server to listen', async () => ((await listens(port)) ? true : undefined));
+    await until('the server to listen', async () => ((await isListening(port)) ? true : undefined));
   };
   const down = async (signal: NodeJS.Signals = 'SIGTERM'): Promise<void> => {
     const ended = new Promise((resolve) => child?.once('exit', resolve));

@@ -44,7 +44,8 @@ export const terms: AgreementContext = {
 export const linkSecret = new Uint8Array(32).fill(9);
 
 /** The number of frames per window and their spacing in ms, as in the `field` preset. */
-const [framesPerWindow, frameMs] = [6, 5];
+const framesPerWindow = 6;
+const frameMs = 5;
 /** The delay between the transmissions of the two ends. */
 const turnaroundMs = 0.5;
 
@@ -120,13 +121,13 @@ interface Run {
 }
 
 /** Guesses that adjacent subcarriers have equal bits, and that consecutive runs alternate. */
-const runsOf = (places: readonly number[], kept: Uint8Array): readonly Run[] => {
+const runsOf = (places: readonly number[], retainedMask: Uint8Array): readonly Run[] => {
   const runs: Run[] = [];
   for (const [i, place] of places.entries()) {
     const antenna = Math.floor(place / 52);
     const last = runs.at(-1);
-    if (kept[i] === 0) continue;
-    if (last?.antenna === antenna && kept[i - 1] === 1) last.places.push(place);
+    if (retainedMask[i] === 0) continue;
+    if (last?.antenna === antenna && retainedMask[i - 1] === 1) last.places.push(place);
     else runs.push({ antenna, places: [place], isHigh: last?.antenna === antenna ? !last.isHigh : true });
   }
   return runs;
@@ -140,13 +141,16 @@ export const guessOf = (end: AgreementParty, { mask, usable }: PlacesAnswer): Ag
   const places = selectPlaces(end.config, unpackBits(usable, 8 * usable.length));
   const all = unpackBits(mask, places.length * end.windows.length);
   const values = end.windows.map((window) => new Float32Array(window.values.length).fill(1));
-  const runs = values.flatMap((own, at) =>
-    runsOf(places, all.subarray(at * places.length, (at + 1) * places.length)).map((run) => ({ ...run, own })),
+  const runs = values.flatMap((own, index) =>
+    runsOf(places, all.subarray(index * places.length, (index + 1) * places.length)).map((run) => ({ ...run, own })),
   );
-  let left = Math.ceil(0.5 * runs.flatMap((run) => run.places).length);
+  let remaining = Math.ceil(0.5 * runs.flatMap((run) => run.places).length);
   for (const run of runs.toSorted((a, b) => b.places.length - a.places.length))
-    for (const place of run.places) if (left-- > 0) run.own[place] = run.isHigh ? 2 : 0;
-  return { ...end, windows: end.windows.map((window, at) => ({ ...window, values: values[at] ?? window.values })) };
+    for (const place of run.places) if (remaining-- > 0) run.own[place] = run.isHigh ? 2 : 0;
+  return {
+    ...end,
+    windows: end.windows.map((window, index) => ({ ...window, values: values[index] ?? window.values })),
+  };
 };
 
 // ── Eavesdropper ──
@@ -169,9 +173,9 @@ const overhear = ({ answer, sketch }: Agreed, own: LinkVector) => {
     bits,
     Uint8Array.from(places, (_, i) => (masks[0]?.[i] ?? 0) & (masks[1]?.[i] ?? 0)),
   );
-  const mended = openSketch(unpackBits(sketch.helper, heard.length), heard) ?? heard;
+  const correctedBits = openSketch(unpackBits(sketch.helper, heard.length), heard) ?? heard;
   const packed = (all: Uint8Array): FeatureBits => ({ count: all.length, packed: packBits(all) });
-  return { heard: packed(heard), mended: packed(mended) };
+  return { heard: packed(heard), mended: packed(correctedBits) };
 };
 
 export interface Listener {
@@ -195,8 +199,8 @@ export const listen = (seed: number, windows: number, correlations: readonly num
   const rows: (readonly number[])[] = [];
   const refused: Record<string, number> = {};
   let agreed = 0;
-  for (let at = 0; at < windows; at++) {
-    const ends = windowsOf(channel, at * 1_000);
+  for (let index = 0; index < windows; index++) {
+    const ends = windowsOf(channel, index * 1_000);
     rows.push(selectPlaces(config, ends.validator.usable).map((place) => ends.validator.values[place] ?? 0));
     let result: Agreed | undefined;
     const code = codeOf(() => {
@@ -206,16 +210,19 @@ export const listen = (seed: number, windows: number, correlations: readonly num
     if (result === undefined) continue;
     agreed++;
     const bits = result.device;
-    const ours = () => deriveFeatureKeys(linkSecret, bits, { ...terms, counter: 0 }).featureKey;
+    const deriveRealKey = () => deriveFeatureKeys(linkSecret, bits, { ...terms, counter: 0 }).featureKey;
     for (const { end, stats } of listeners) {
-      const { heard, mended } = overhear(result, linkVectorOf(measure(end, at * 1_000), 'validator', 1));
+      const { heard, mended: correctedBits } = overhear(
+        result,
+        linkVectorOf(measure(end, index * 1_000), 'validator', 1),
+      );
       stats.leakBits = Math.max(stats.leakBits, leakedBitCount(result.device.count));
       if (sameBits(heard, result.device)) stats.heard++;
-      if (!sameBits(mended, result.device)) continue;
+      if (!sameBits(correctedBits, result.device)) continue;
       stats.corrected++;
       // The eavesdropper does not know the link secret, and has to use one of its own.
-      const guessedKey = deriveFeatureKeys(sha256(u32Bytes(at)), mended, { ...terms, counter: 0 }).featureKey;
-      if (toHex(guessedKey) === toHex(ours())) stats.keys++;
+      const guessedKey = deriveFeatureKeys(sha256(u32Bytes(index)), correctedBits, { ...terms, counter: 0 }).featureKey;
+      if (toHex(guessedKey) === toHex(deriveRealKey())) stats.keys++;
     }
   }
   for (const { stats } of listeners)
@@ -225,14 +232,14 @@ export const listen = (seed: number, windows: number, correlations: readonly num
 
 /** Formats an eavesdropper's success rates next to the bounds from the estimate. */
 export const lineOf = (
-  { correlation, statedBits, leakBits, heard, corrected: mended, keys }: Listener,
+  { correlation, statedBits, leakBits, heard, corrected: correctedBits, keys }: Listener,
   agreed: number,
 ): string => {
   const allowed = (bits: number): string => Math.min(1, 2 ** -bits).toFixed(4);
   return [
     `correlation ${correlation}: stated ${statedBits.toFixed(2)} bits`,
     `S measured directly ${(heard / agreed).toFixed(4)} (allowed ${allowed(statedBits)})`,
-    `with the sketch, which gives ${leakBits} bits away, ${(mended / agreed).toFixed(4)} (allowed ${allowed(statedBits - leakBits)})`,
+    `with the sketch, which gives ${leakBits} bits away, ${(correctedBits / agreed).toFixed(4)} (allowed ${allowed(statedBits - leakBits)})`,
     `K ${keys} times`,
   ].join('; ');
 };

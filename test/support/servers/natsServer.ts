@@ -18,7 +18,8 @@ export interface TestLogin extends ServerUser {
 }
 
 export const login = (name: string, role: Role): TestLogin => {
-  const [key, storeKey] = [generateNkey(randomBytes), generateNkey(randomBytes)];
+  const key = generateNkey(randomBytes);
+  const storeKey = generateNkey(randomBytes);
   const store = role === 'validator' || role === 'host' ? { storeKey: storeKey.publicKey } : {};
   return { name, role, natsKey: key.publicKey, seed: key.seed, ...store, storeSeed: storeKey.seed };
 };
@@ -74,9 +75,9 @@ export const startTestServer = async (
       return server;
     },
     seed: (name) => {
-      const found = logins.find((known) => known.name === name);
-      if (found === undefined) throw new Error(`no login ${name}`);
-      return found.seed;
+      const match = logins.find((user) => user.name === name);
+      if (match === undefined) throw new Error(`no login ${name}`);
+      return match.seed;
     },
     down: () => server.stop(),
     up: async (changes) => {

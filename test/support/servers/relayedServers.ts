@@ -12,9 +12,9 @@ export const startRelayedServers = async (nodeDirs: readonly string[]) => {
   const relays = await relayedRoutes(files.map(({ routes }) => routes.port));
   const start = async (directory: string, index: number) => {
     const node = await readNodeFiles(directory);
-    const own = validatorServerConfig(node, files[index] as ServerJson, node.snapshot, node.natsSeed);
-    const routes = own.routes && { ...own.routes, others: relays.routesFrom(index), advertise: relays.advertise };
-    return startNatsServer({ directory, config: { ...own, ...(routes && { routes }) }, clock: createClock() });
+    const config = validatorServerConfig(node, files[index] as ServerJson, node.snapshot, node.natsSeed);
+    const routes = config.routes && { ...config.routes, others: relays.routesFrom(index), advertise: relays.advertise };
+    return startNatsServer({ directory, config: { ...config, ...(routes && { routes }) }, clock: createClock() });
   };
   const servers = await Promise.all(nodeDirs.map(start));
   const stop = () => Promise.all(servers.map((server) => server.stop()));

@@ -2,16 +2,15 @@
 import { type Browser, chromium } from 'playwright-core';
 import { findChromium } from '../../../scripts/chromium.ts';
 
-const installed = (): string => {
-  const found = findChromium();
-  if (found === undefined)
-    throw new Error('Chromium was not found; run node scripts/ensure-chromium.mjs to install it');
-  return found;
+const requireChromium = (): string => {
+  const path = findChromium();
+  if (path === undefined) throw new Error('Chromium was not found; run node scripts/ensure-chromium.mjs to install it');
+  return path;
 };
 
 /** Launches Chromium with background networking disabled, so that every request comes from the page. */
 export const openBrowser = (): Promise<Browser> =>
   chromium.launch({
-    executablePath: installed(),
+    executablePath: requireChromium(),
     args: ['--disable-quic', '--disable-background-networking', '--disable-component-update', '--disable-sync'],
   });

@@ -10,11 +10,11 @@ export const openHub = async (port = 0, runs?: RunStore): Promise<{ readonly url
   const server = createServer((request, response) => void hub.handle(request, response));
   const url = await listenOnPort(server, '127.0.0.1', port);
   const close = async (): Promise<void> => {
-    const kept = hub.close();
-    const closed = new Promise((resolve) => server.close(resolve));
+    const hubClosed = hub.close();
+    const serverClosed = new Promise((resolve) => server.close(resolve));
     server.closeAllConnections();
-    await closed;
-    await kept;
+    await serverClosed;
+    await hubClosed;
   };
   return { url, close };
 };

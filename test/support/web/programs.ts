@@ -36,11 +36,11 @@ export class Stage {
   readonly #hooks = new Map<string, UnitHooks>();
   readonly manners = new Map<string, ChildBehaviour>();
 
-  program(name: string, manner: ChildBehaviour = {}, options: ChildOptions = {}): ChildDefinition {
-    this.manners.set(name, manner);
+  program(name: string, behaviour: ChildBehaviour = {}, options: ChildOptions = {}): ChildDefinition {
+    this.manners.set(name, behaviour);
     const start = (hooks: UnitHooks, incarnation: number) => this.#start(name, hooks, incarnation);
     return program(
-      { name, start, ...(manner.refuseStop && { refuseStop: manner.refuseStop }) },
+      { name, start, ...(behaviour.refuseStop && { refuseStop: behaviour.refuseStop }) },
       { backoff: atOnce, ...options },
     );
   }
@@ -62,10 +62,10 @@ export class Stage {
   }
 
   #start(name: string, hooks: UnitHooks, incarnation: number): Unit {
-    const manner = this.manners.get(name) ?? {};
+    const behaviour = this.manners.get(name) ?? {};
     this.events.push(`start ${name}`);
     this.#hooks.set(name, hooks);
-    const { start = 'at once' } = manner;
+    const { start = 'at once' } = behaviour;
     if (start === 'at once') hooks.started();
     else if (start !== 'later') start(hooks, incarnation);
     return {
@@ -73,11 +73,11 @@ export class Stage {
       view: () => ({ state: 'on stage', mailbox: 0, isolation: 'process', pid: 1_000 + incarnation }),
       stop: () => {
         this.events.push(`stop ${name}`);
-        if (manner.stop !== 'deaf') hooks.exited(shutdown);
+        if (behaviour.stop !== 'deaf') hooks.exited(shutdown);
       },
       kill: () => {
         this.events.push(`kill ${name}`);
-        if (manner.kill !== 'later') hooks.exited(killed);
+        if (behaviour.kill !== 'later') hooks.exited(killed);
       },
     };
   }
@@ -107,10 +107,10 @@ export const supervise = (
   const unit = new SupervisorUnit(group(children, options), 'node-1', runtime, hooks, directory);
   const node = (name: string) => {
     const find = (nodes: ReturnType<SupervisorUnit['children']>): (typeof nodes)[number] | undefined =>
-      nodes.find(({ id }) => id === `node-1/${name}`) ?? nodes.map((one) => find([...one.children])).find(Boolean);
-    const found = find(unit.children());
-    if (found === undefined) throw new Error(`no unit ${name}`);
-    return found;
+      nodes.find(({ id }) => id === `node-1/${name}`) ?? nodes.map((child) => find([...child.children])).find(Boolean);
+    const match = find(unit.children());
+    if (match === undefined) throw new Error(`no unit ${name}`);
+    return match;
   };
   return { ...world, unit, exits, reports, node, phase: () => unit.view().state };
 };
