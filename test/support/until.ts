@@ -1,11 +1,11 @@
 /** Polls for a condition that has no event to wait on. */
 import { createClock } from '../../runtime/clock/clock.ts';
+import { backoffMs } from '../../timing/backoff.ts';
 import { delay } from '../../timing/waiting.ts';
 
 const clock = createClock();
 /** The interval doubles, because most conditions hold within a few milliseconds. */
-const firstPollMs = 2;
-const pollMsMax = 50;
+const pollBackoff = { minMs: 2, maxMs: 50 };
 /** The timeout is far longer than any machine needs, unless something is hung. */
 const timeoutMs = 120_000;
 
@@ -19,7 +19,7 @@ export const until = async <T>(
 ): Promise<T> => {
   const endMs = clock.elapsed() + timeoutMs;
   let lastError: unknown;
-  for (let pollMs = firstPollMs; ; pollMs = Math.min(2 * pollMs, pollMsMax)) {
+  for (let retries = 0; ; retries++) {
     try {
       const result = await probe();
       if (result !== undefined) return result;
@@ -27,6 +27,6 @@ export const until = async <T>(
       lastError = error;
     }
     if (clock.elapsed() > endMs) throw new Error(`timed out waiting for ${description}`, { cause: lastError });
-    await delay(clock, pollMs);
+    await delay(clock, backoffMs(retries, pollBackoff));
   }
 };

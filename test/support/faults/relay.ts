@@ -5,7 +5,7 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import type { Timer } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 import type { Lift } from './lift.ts';
 
 /**
@@ -51,7 +51,7 @@ class Pipe {
   readonly #faults: ActiveFaults;
   /** The queued data. The end of the connection is queued too, so that it has the same delay. */
   readonly #queue: { readonly dueMs: number; readonly data: Buffer | 'end' }[] = [];
-  #timer: Timer | undefined;
+  readonly #timer = new Timeout(clock);
   #lastDueMs = 0;
 
   constructor(from: Socket, to: Socket, faults: ActiveFaults, isFromServer: boolean) {
@@ -71,13 +71,12 @@ class Pipe {
 
   /** Forwards the data that is due, and schedules the next item. */
   pump(): void {
-    if (this.#timer !== undefined) clock.cancel(this.#timer);
-    this.#timer = undefined;
+    this.#timer.cancel();
     if (this.#faults.of('isHeld') > 0) return;
     for (let next = this.#queue[0]; next !== undefined; next = this.#queue[0]) {
       const waitMs = next.dueMs - clock.elapsed();
       if (waitMs > 0) {
-        this.#timer = clock.after(waitMs, () => this.pump());
+        this.#timer.start(waitMs, () => this.pump());
         return;
       }
       this.#queue.shift();

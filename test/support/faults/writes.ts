@@ -6,9 +6,9 @@ import { createVirtualWorld, type VirtualWorld } from '../../../runtime/world/li
 import { createMemoryStore, type StoreImage } from '../../../storage/memory/store.ts';
 
 /**
- * Runs `workload` with a crash at each successive write, and then runs `verify` on the surviving store. It stops when a run
- * finishes without reaching the crash. `isDead` lets `workload` ignore results produced after the crash. Returns the number
- * of writes.
+ * Runs `workload` with a crash at each successive write, and then runs `verify` on the surviving store. It stops when
+ * a run finishes without reaching the crash. `isDead` lets `workload` ignore results produced after the crash.
+ * Returns the number of writes.
  */
 export const killedAtEachWrite = async (
   workload: (run: VirtualWorld, isDead: () => boolean) => Promise<void>,
