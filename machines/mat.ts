@@ -1,10 +1,12 @@
 /**
- * Statechart of the coordinator that signs admission tokens (`mat`) with FROST threshold signatures (RFC 9591). Tokens
- * are signed one at a time, each by `threshold` validators.
+ * Statechart of the admission token service (`mat`), which issues, revokes and rotates tokens.
  *
- * Nonce commitments are collected in advance, so signing a token takes one round. A signer that does not reply is
- * excluded until it provides new commitments. A signer that returns an invalid signature share is excluded until the
- * next epoch. With a threshold of one, this machine stays in `idle`, because each validator signs on its own.
+ * With a threshold of one, this validator signs on its own. Otherwise it coordinates FROST threshold signatures (RFC
+ * 9591), one token at a time. Nonce commitments are collected in advance, so a token takes one round. A signer that does
+ * not reply is excluded until it provides new commitments. A signer that returns an invalid signature share is excluded
+ * until the next epoch.
+ *
+ * Revocation has no state of its own, because it must neither wait for a signing round nor interrupt one.
  *
  * The queue sheds load: it refuses a request that could not be signed before its caller's timeout, and drops one whose
  * timeout has passed.
@@ -15,16 +17,16 @@ import { action, task } from '../runtime/core/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type ChosenSigner = { readonly name: string; readonly commitment: Commitment };
-/** `call` is the request ID. The token and its proof stay in the effects, because the context is public. */
-export type SigningRound = { readonly call: number; readonly signers: readonly ChosenSigner[] };
+/** The token and its proof stay in the effects, because the context is public. */
+export type SigningRound = { readonly requestId: number; readonly signers: readonly ChosenSigner[] };
 /** Unused commitments by validator. */
 export type CommitmentPool = Readonly<Record<string, readonly Commitment[]>>;
 
 /** Why a signing round failed. If it lists no validator, the token itself cannot be signed. */
 export type RoundFailure = {
   readonly message: string;
-  readonly silent: readonly string[];
-  readonly cheated: readonly string[];
+  readonly unresponsive: readonly string[];
+  readonly faulty: readonly string[];
 };
 
 export type MatInput = {
@@ -34,34 +36,75 @@ export type MatInput = {
   /** Maximum number of queued tokens. Further requests are rejected, and the device tries another validator. */
   readonly capacity: number;
 };
+/** Numbers of tokens. `verified` and `rejected` count the two results of a verification. */
+export type TokenCounts = Readonly<Record<'issued' | 'verified' | 'rejected' | 'revoked', number>>;
+export const zeroTokenCounts: TokenCounts = { issued: 0, verified: 0, rejected: 0, revoked: 0 };
+
 export type MatContext = MatInput & {
+  /** The totals since this actor started. */
+  readonly tokens: TokenCounts;
+  readonly epoch: number;
+  /** Whether an epoch has begun since the last rotation. */
+  readonly isRotationDue: boolean;
   /** Request IDs of the queued tokens. The first one is being signed. */
   readonly queue: readonly number[];
   /** Moving average of the time that one token takes. */
   readonly signingMs: number;
-  readonly stock: CommitmentPool;
-  readonly cheaters: readonly string[];
+  readonly commitmentPool: CommitmentPool;
+  readonly excludedSigners: readonly string[];
   /** Whether commitments were requested from all validators for the first token in the queue. */
-  readonly hasPrepared: boolean;
+  readonly hasRequestedCommitments: boolean;
   /**
    * The last signing round for the first token in the queue, or null if no round has run since commitments were
    * collected.
    */
   readonly round: SigningRound | null;
 };
+
+/** The facts that determine whether a revocation covers all the tokens that it should. */
+export type RevocationCoverage = {
+  readonly scope: 'token' | 'pseudonym' | 'device';
+  /** The validators that did not list their tokens. */
+  readonly unreachable: readonly string[];
+  /** Whether any validator may run version 0.5 or earlier, which rejects tokens only by their ID. */
+  readonly hasOlderValidator: boolean;
+};
+
 export type MatEvent =
-  | { readonly type: 'token.wanted'; readonly call: number; readonly timeoutMs: number }
+  /** A device has proved its keys, or an operator grants a token. `threshold` validators must sign it. */
+  | {
+      readonly type: 'token.requested';
+      readonly requestId: number;
+      readonly threshold: number;
+      readonly timeoutMs: number;
+    }
   /** The caller's timeout has passed. */
-  | { readonly type: 'token.abandoned'; readonly call: number }
-  /** The signer actor has completed a task, or the task has failed. */
-  | { readonly type: 'work.done'; readonly call: number; readonly outcome: unknown }
+  | { readonly type: 'token.abandoned'; readonly requestId: number }
+  /** The `signer` actor has completed a task, or the task has failed. */
+  | { readonly type: 'signer.replied'; readonly requestId: number; readonly outcome: unknown }
+  /** A caller revokes one token, or all tokens of a device or pseudonym. */
+  | {
+      readonly type: 'revocation.requested';
+      readonly requestId: number;
+      readonly newEntries: number;
+      readonly freeEntries: number;
+    }
+  /** The revocation is on disk and was broadcast. It may be incomplete if a validator did not list its tokens. */
+  | ({ readonly type: 'revocation.stored'; readonly requestId: number } & RevocationCoverage)
+  /** Lists the validators that have recently restarted, and may therefore have lost the IDs of valid tokens. */
+  | { readonly type: 'uptimes.checked'; readonly requestId: number; readonly restarted: readonly string[] }
+  /** Reports how many tokens were issued, verified, rejected and revoked since the last report. */
+  | ({ readonly type: 'tokens.counted' } & TokenCounts)
+  /** A new epoch has begun, or this validator has just learned the epoch. */
   | { readonly type: 'epoch.began'; readonly epoch: number };
 
 export type SignedToken = { readonly token: Uint8Array; readonly tookMs: number };
-export type DeliverParams = { readonly call: number; readonly token: Uint8Array };
-export type RejectTokensParams = { readonly calls: readonly number[]; readonly reason: string };
-export type SettleParams = { readonly call: number; readonly outcome: unknown };
-type ExcludeParams = Pick<RoundFailure, 'silent' | 'cheated'>;
+export type DeliverParams = { readonly requestId: number; readonly token: Uint8Array };
+export type RejectTokensParams = { readonly requestIds: readonly number[]; readonly reason: string };
+export type SettleParams = { readonly requestId: number; readonly outcome: unknown };
+type RequestParams = { readonly requestId: number };
+export type IncompleteParams = RequestParams & { readonly validators: readonly string[]; readonly reason: string };
+type ExcludeParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
 /** The assumed time per token until it has been measured. */
 const initialSigningMs = 50;
@@ -71,19 +114,22 @@ const latestTokenWeight = 1 / 8;
 const timeoutFractionMax = 0.8;
 
 /** Returns the validators that can sign now: this one first, then those with the most unused commitments. */
-export const availableSigners = ({ self, stock, cheaters }: MatContext): readonly ChosenSigner[] =>
-  Object.entries(stock)
-    .filter(([name]) => !cheaters.includes(name))
-    .sort(([a, some], [b, others]) => Number(b === self) - Number(a === self) || others.length - some.length)
+export const availableSigners = ({ self, commitmentPool, excludedSigners }: MatContext): readonly ChosenSigner[] =>
+  Object.entries(commitmentPool)
+    .filter(([name]) => !excludedSigners.includes(name))
+    .sort(
+      ([nameA, commitmentsA], [nameB, commitmentsB]) =>
+        Number(nameB === self) - Number(nameA === self) || commitmentsB.length - commitmentsA.length,
+    )
     .flatMap(([name, [commitment]]) => (commitment === undefined ? [] : [{ name, commitment }]));
 
-const withoutValidators = (stock: CommitmentPool, names: readonly string[]): CommitmentPool =>
-  Object.fromEntries(Object.entries(stock).filter(([name]) => !names.includes(name)));
+const withoutValidators = (commitmentPool: CommitmentPool, names: readonly string[]): CommitmentPool =>
+  Object.fromEntries(Object.entries(commitmentPool).filter(([name]) => !names.includes(name)));
 
 /** Removes the commitments of a round. A commitment is never reused, even if the round fails. */
-const withoutUsedCommitments = (stock: CommitmentPool, signers: readonly ChosenSigner[]): CommitmentPool => ({
-  ...stock,
-  ...Object.fromEntries(signers.map(({ name }) => [name, (stock[name] ?? []).slice(1)])),
+const withoutUsedCommitments = (commitmentPool: CommitmentPool, signers: readonly ChosenSigner[]): CommitmentPool => ({
+  ...commitmentPool,
+  ...Object.fromEntries(signers.map(({ name }) => [name, (commitmentPool[name] ?? []).slice(1)])),
 });
 
 const currentRequestId = ({ context }: { context: MatContext }): number => context.queue[0] ?? 0;
@@ -93,6 +139,7 @@ const mat = setup({
     input: {} as MatInput,
     context: {} as MatContext,
     events: {} as MatEvent,
+    tags: {} as 'signingAlone',
   },
   actors: {
     runSigningRound: task<SignedToken, SigningRound | null>(),
@@ -102,101 +149,205 @@ const mat = setup({
     deliverToken: action<DeliverParams>(),
     rejectTokens: action<RejectTokensParams>(),
     settleSignerTask: action<SettleParams>(),
+    signAlone: action<RequestParams>(),
+    storeRevocation: action<RequestParams>(),
+    refuseRevocation: action<RequestParams>(),
+    checkUptimes: action<RequestParams>(),
+    confirmRevocation: action<RequestParams>(),
+    reportIncomplete: action<IncompleteParams>(),
     updateGroupKeys: action(),
+    dropExpiredTokens: action(),
 
+    addCounts: assign(({ context: { tokens }, event }) => {
+      const { issued, verified, rejected, revoked } = narrowEvent(event, 'tokens.counted');
+      return {
+        tokens: {
+          issued: tokens.issued + issued,
+          verified: tokens.verified + verified,
+          rejected: tokens.rejected + rejected,
+          revoked: tokens.revoked + revoked,
+        },
+      };
+    }),
+    scheduleRotation: assign(({ event }) => ({ epoch: narrowEvent(event, 'epoch.began').epoch, isRotationDue: true })),
+    finishRotation: assign({ isRotationDue: false }),
     enqueue: assign(({ context, event }) => ({
-      queue: [...context.queue, narrowEvent(event, 'token.wanted').call],
+      queue: [...context.queue, narrowEvent(event, 'token.requested').requestId],
     })),
-    dequeue: assign(({ context }) => ({ queue: context.queue.slice(1), hasPrepared: false, round: null })),
+    dequeue: assign(({ context }) => ({ queue: context.queue.slice(1), hasRequestedCommitments: false, round: null })),
     /** The first token stays in the queue, because its signing round is already running. */
     dropAbandoned: assign(({ context, event }) => ({
-      queue: context.queue.filter((call, at) => at === 0 || call !== narrowEvent(event, 'token.abandoned').call),
+      queue: context.queue.filter(
+        (requestId, position) => position === 0 || requestId !== narrowEvent(event, 'token.abandoned').requestId,
+      ),
     })),
     recordDuration: assign(({ context }, { tookMs }: Pick<SignedToken, 'tookMs'>) => ({
       signingMs: Math.round(context.signingMs + latestTokenWeight * (tookMs - context.signingMs)),
     })),
-    clearQueue: assign({ queue: [], hasPrepared: false, round: null }),
+    clearQueue: assign({ queue: [], hasRequestedCommitments: false, round: null }),
     selectSigners: assign(({ context }) => {
       const signers = availableSigners(context).slice(0, context.threshold);
       return {
-        round: { call: currentRequestId({ context }), signers },
-        stock: withoutUsedCommitments(context.stock, signers),
+        round: { requestId: currentRequestId({ context }), signers },
+        commitmentPool: withoutUsedCommitments(context.commitmentPool, signers),
       };
     }),
-    storeCommitments: assign((_, { stock }: { readonly stock: CommitmentPool }) => ({
-      stock,
-      hasPrepared: true,
+    storeCommitments: assign((_, { commitmentPool }: { readonly commitmentPool: CommitmentPool }) => ({
+      commitmentPool,
+      hasRequestedCommitments: true,
       round: null,
     })),
-    excludeSigners: assign(({ context }, { silent, cheated }: ExcludeParams) => ({
-      stock: withoutValidators(context.stock, [...silent, ...cheated]),
-      cheaters: [...context.cheaters, ...cheated],
+    excludeSigners: assign(({ context }, { unresponsive, faulty }: ExcludeParams) => ({
+      commitmentPool: withoutValidators(context.commitmentPool, [...unresponsive, ...faulty]),
+      excludedSigners: [...context.excludedSigners, ...faulty],
     })),
     /**
      * Readmits excluded signers. A validator may have signed incorrectly because its key share was outdated, and may
      * have a new one by now.
      */
-    readmitSigners: assign({ cheaters: [] }),
+    readmitSigners: assign({ excludedSigners: [] }),
   },
   guards: {
+    /** The threshold comes with the request, because the key share can be replaced while this actor is running. */
+    isThresholdOne: ({ event }) => narrowEvent(event, 'token.requested').threshold === 1,
+    isRotationDue: ({ context }) => context.isRotationDue,
+    isRevocationListFull: ({ event }) => {
+      const { newEntries, freeEntries } = narrowEvent(event, 'revocation.requested');
+      return newEntries > freeEntries;
+    },
+    /**
+     * An unreachable validator may know another pseudonym of the device. It may also know token IDs, which matter only
+     * to older validators.
+     */
+    lacksValidatorReply: ({ event }) => {
+      const { scope, unreachable, hasOlderValidator } = narrowEvent(event, 'revocation.stored');
+      return unreachable.length > 0 && (scope === 'device' || hasOlderValidator);
+    },
+    hasOlderValidator: ({ event }) => narrowEvent(event, 'revocation.stored').hasOlderValidator,
+    hasRecentRestart: ({ event }) => narrowEvent(event, 'uptimes.checked').restarted.length > 0,
     isQueueEmpty: ({ context }) => context.queue.length === 0,
     hasEnoughSigners: ({ context }) => availableSigners(context).length >= context.threshold,
-    hasRequestedCommitments: ({ context }) => context.hasPrepared,
+    /** Too few validators can sign, although all were just asked for commitments. */
+    areSignersUnavailable: ({ context }) => context.hasRequestedCommitments,
     /**
      * Enough validators provided commitments but then declined to sign. The token itself is at fault, so it is
      * rejected.
      */
-    wasRefusedBySigners: ({ context }) => context.hasPrepared && context.round !== null,
+    wasRefusedBySigners: ({ context }) => context.hasRequestedCommitments && context.round !== null,
     isQueueFull: ({ context }) => context.queue.length >= context.capacity,
     wouldTimeOut: ({ context, event }) =>
       (context.queue.length + 1) * context.signingMs >
-      timeoutFractionMax * narrowEvent(event, 'token.wanted').timeoutMs,
-    hasFaultySigners: (_, { silent, cheated }: ExcludeParams) => silent.length + cheated.length > 0,
+      timeoutFractionMax * narrowEvent(event, 'token.requested').timeoutMs,
+    hasFaultySigners: (_, { unresponsive, faulty }: ExcludeParams) => unresponsive.length + faulty.length > 0,
   },
+  delays: { burstWindow: 500 },
 });
 
-const failureOf = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
+const roundFailure = ({ event }: { event: { readonly error: unknown } }): RoundFailure => event.error as RoundFailure;
+const requestParams = ({ event }: { event: RequestParams }): RequestParams => ({ requestId: event.requestId });
+const confirmRevocation = { type: 'confirmRevocation', params: requestParams } as const;
+const signAloneIfAllowed = { guard: 'isThresholdOne', actions: { type: 'signAlone', params: requestParams } } as const;
+const startThresholdSigning = { target: 'selectingSigners', actions: 'enqueue' } as const;
 const refuseToken = {
   type: 'rejectTokens',
-  params: ({ event }: { event: { readonly call: number } }) => ({
-    calls: [event.call],
+  params: ({ event }: { event: { readonly requestId: number } }) => ({
+    requestIds: [event.requestId],
     reason: 'too many tokens are waiting to be signed',
   }),
 } as const;
 
 export const matMachine = mat.createMachine({
   id: 'mat',
+  description:
+    'Issues, revokes and rotates admission tokens (MATs), and counts the results of verifications. A validator signs alone if the threshold is one, and otherwise coordinates a threshold signature. Revocations are handled immediately in every state.',
   context: ({ input }) => ({
+    tokens: zeroTokenCounts,
+    epoch: 0,
     ...input,
+    isRotationDue: false,
     queue: [],
     signingMs: initialSigningMs,
-    stock: {},
-    cheaters: [],
-    hasPrepared: false,
+    commitmentPool: {},
+    excludedSigners: [],
+    hasRequestedCommitments: false,
     round: null,
   }),
   initial: 'idle',
   on: {
-    'token.wanted': [
+    'token.requested': [
       { guard: 'isQueueFull', actions: refuseToken },
       { guard: 'wouldTimeOut', actions: refuseToken },
       { actions: 'enqueue' },
     ],
     'token.abandoned': { actions: 'dropAbandoned' },
-    'work.done': {
-      actions: { type: 'settleSignerTask', params: ({ event }) => ({ call: event.call, outcome: event.outcome }) },
+    'signer.replied': {
+      actions: {
+        type: 'settleSignerTask',
+        params: ({ event }) => ({ requestId: event.requestId, outcome: event.outcome }),
+      },
     },
-    'epoch.began': { actions: ['readmitSigners', 'updateGroupKeys'] },
+    'revocation.requested': [
+      { guard: 'isRevocationListFull', actions: { type: 'refuseRevocation', params: requestParams } },
+      { actions: { type: 'storeRevocation', params: requestParams } },
+    ],
+    'revocation.stored': [
+      {
+        guard: 'lacksValidatorReply',
+        actions: {
+          type: 'reportIncomplete',
+          params: ({ event }) => ({
+            requestId: event.requestId,
+            validators: event.unreachable,
+            reason: 'did not reply',
+          }),
+        },
+      },
+      { guard: 'hasOlderValidator', actions: { type: 'checkUptimes', params: requestParams } },
+      { actions: confirmRevocation },
+    ],
+    'uptimes.checked': [
+      {
+        guard: 'hasRecentRestart',
+        actions: {
+          type: 'reportIncomplete',
+          params: ({ event }) => ({
+            requestId: event.requestId,
+            validators: event.restarted,
+            reason: 'may have restarted and not all validators are upgraded',
+          }),
+        },
+      },
+      { actions: confirmRevocation },
+    ],
+    'tokens.counted': { actions: 'addCounts' },
+    // The group keys decide which tokens are valid, so they do not wait for the rotation.
+    'epoch.began': { actions: ['scheduleRotation', 'updateGroupKeys'] },
   },
   states: {
     idle: {
       description: 'No token is waiting to be signed.',
-      on: { 'token.wanted': { target: 'selectingSigners', actions: 'enqueue' } },
+      always: { guard: 'isRotationDue', target: 'rotating' },
+      on: {
+        'token.requested': [{ ...signAloneIfAllowed, target: 'signingAlone' }, startThresholdSigning],
+      },
+    },
+    signingAlone: {
+      description: 'Signs tokens without other validators. Further requests of a burst are signed as they arrive.',
+      tags: 'signingAlone',
+      after: { burstWindow: 'idle' },
+      on: { 'token.requested': [signAloneIfAllowed, startThresholdSigning] },
+    },
+    rotating: {
+      description: 'After an epoch boundary, drops the records of expired tokens and readmits excluded signers.',
+      entry: ['dropExpiredTokens', 'readmitSigners'],
+      exit: 'finishRotation',
+      always: [{ guard: 'isQueueEmpty', target: 'idle' }, { target: 'selectingSigners' }],
     },
     selectingSigners: {
       description: 'Takes the next token from the queue and chooses its signers.',
       always: [
         { guard: 'isQueueEmpty', target: 'idle' },
+        { guard: 'isRotationDue', target: 'rotating' },
         { guard: 'hasEnoughSigners', target: 'signing', actions: 'selectSigners' },
         {
           guard: 'wasRefusedBySigners',
@@ -205,7 +356,7 @@ export const matMachine = mat.createMachine({
             {
               type: 'rejectTokens',
               params: ({ context }) => ({
-                calls: [currentRequestId({ context })],
+                requestIds: [currentRequestId({ context })],
                 reason: 'too few validators agreed to sign the token',
               }),
             },
@@ -213,12 +364,12 @@ export const matMachine = mat.createMachine({
           ],
         },
         {
-          guard: 'hasRequestedCommitments',
+          guard: 'areSignersUnavailable',
           target: 'idle',
           actions: [
             {
               type: 'rejectTokens',
-              params: ({ context }) => ({ calls: context.queue, reason: 'too few validators can sign now' }),
+              params: ({ context }) => ({ requestIds: context.queue, reason: 'too few validators can sign now' }),
             },
             'clearQueue',
           ],
@@ -233,9 +384,12 @@ export const matMachine = mat.createMachine({
         src: 'collectCommitments',
         onDone: {
           target: 'selectingSigners',
-          actions: { type: 'storeCommitments', params: ({ event }) => ({ stock: event.output }) },
+          actions: { type: 'storeCommitments', params: ({ event }) => ({ commitmentPool: event.output }) },
         },
-        onError: { target: 'selectingSigners', actions: { type: 'storeCommitments', params: () => ({ stock: {} }) } },
+        onError: {
+          target: 'selectingSigners',
+          actions: { type: 'storeCommitments', params: () => ({ commitmentPool: {} }) },
+        },
       },
     },
     signing: {
@@ -249,7 +403,7 @@ export const matMachine = mat.createMachine({
           actions: [
             {
               type: 'deliverToken',
-              params: ({ context, event }) => ({ call: currentRequestId({ context }), token: event.output.token }),
+              params: ({ context, event }) => ({ requestId: currentRequestId({ context }), token: event.output.token }),
             },
             { type: 'recordDuration', params: ({ event }) => ({ tookMs: event.output.tookMs }) },
             'dequeue',
@@ -257,9 +411,9 @@ export const matMachine = mat.createMachine({
         },
         onError: [
           {
-            guard: { type: 'hasFaultySigners', params: failureOf },
+            guard: { type: 'hasFaultySigners', params: roundFailure },
             target: 'selectingSigners',
-            actions: { type: 'excludeSigners', params: failureOf },
+            actions: { type: 'excludeSigners', params: roundFailure },
           },
           {
             target: 'selectingSigners',
@@ -267,8 +421,8 @@ export const matMachine = mat.createMachine({
               {
                 type: 'rejectTokens',
                 params: ({ context, event }) => ({
-                  calls: [currentRequestId({ context })],
-                  reason: failureOf({ event }).message,
+                  requestIds: [currentRequestId({ context })],
+                  reason: roundFailure({ event }).message,
                 }),
               },
               'dequeue',

@@ -7,7 +7,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { hears } from '../../runtime/core/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
-import { agreementFact, type ClockFact, clockFact, featuresFact, resyncFact } from '../facts.ts';
+import { type ClockFact, clockFact, currentKeysFact, featuresFact, resyncFact } from '../facts.ts';
 import { recordWindows } from '../radio/links.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { agreeDeviceKeys, deriveDeviceKeys } from './deviceKeys.ts';
@@ -22,13 +22,13 @@ const logBurstMs = 60_000;
 
 /** Maps clock updates to events. Only a change of epoch, leader or synchronisation matters, not a clock correction. */
 const createClockEventMapper = (isValidator: boolean) => {
-  let last = '';
+  let lastKey = '';
   return ({ epoch, head, synchronized }: ClockFact) => {
     const home = isValidator ? null : head;
     const key = `${epoch} ${home} ${synchronized}`;
-    if (key === last) return undefined;
-    last = key;
-    return { type: 'clock.told', epoch, home, isSynchronized: synchronized } as const;
+    if (key === lastKey) return undefined;
+    lastKey = key;
+    return { type: 'clock.updated', epoch, home, isSynchronized: synchronized } as const;
   };
 };
 
@@ -45,21 +45,21 @@ export const keyRotation = defineNodeActor({
   input: (world) => {
     reportCorruptEntries(world);
     const { hardware, parameters } = world.config;
-    const startsAgreements = world.identity.role === 'device' && hardware !== undefined;
-    return { retryMs: parameters.beaconIntervalMs, epochsKept: keyRetentionEpochs(parameters), startsAgreements };
+    const isDeviceWithRadio = world.identity.role === 'device' && hardware !== undefined;
+    return { retryMs: parameters.beaconIntervalMs, retentionEpochs: keyRetentionEpochs(parameters), isDeviceWithRadio };
   },
 
   effects: (world) => {
     const { clock, identity, log, metrics } = world;
-    const ring = keyring.of(world);
-    const burst = createBurstLog(log, clock, logBurstMs);
+    const nodeKeyring = keyring.of(world);
+    const failureLog = createBurstLog(log, clock, logBurstMs);
     return {
       deleteExpiredKeys: ({ before }) => {
-        ring.deleteBefore(before);
+        nodeKeyring.deleteBefore(before);
         persistKeys(world);
       },
       clearKeys: () => {
-        ring.clear();
+        nodeKeyring.clear();
         persistKeys(world);
       },
       deriveKeys: async (input, signal) => {
@@ -76,7 +76,7 @@ export const keyRotation = defineNodeActor({
       reportFailure: ({ error }) => {
         const reason = error instanceof IsochronError ? error.code : 'CRASH';
         metrics.count('keys_failed_total', { code: reason });
-        burst.warn('keys_not_derived', { reason, error: errorText(error) });
+        failureLog.warn('keys_not_derived', { reason, error: errorText(error) });
       },
     };
   },
@@ -87,14 +87,20 @@ export const keyRotation = defineNodeActor({
       hears(resyncFact, (isForced) => (isForced ? { type: 'resync.forced' } : undefined)),
       hears(clockFact, createClockEventMapper(isValidator)),
       // The device initiates a key agreement. A validator only records its windows.
-      hears(featuresFact, (measured) => {
-        recordWindows(world, measured);
+      hears(featuresFact, (measurements) => {
+        recordWindows(world, measurements);
         return isValidator ? undefined : { type: 'channel.measured' };
       }),
     ];
   },
 
-  states: (state) => [state(agreementFact, ({ context: { channel, reason, worth } }) => ({ channel, reason, worth }))],
+  states: (state) => [
+    state(currentKeysFact, (snapshot) => {
+      const { epoch, home, channel } = snapshot.context;
+      if (epoch === null) return null;
+      return snapshot.hasTag('current') ? { epoch, home, channel } : undefined;
+    }),
+  ],
 
   answers: (world) => (world.identity.role === 'validator' ? keyHandlers(world) : {}),
 });

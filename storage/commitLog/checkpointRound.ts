@@ -2,8 +2,6 @@
 import type { StoredEntry } from './logEntry.ts';
 import { type LoggedChange, type LogTail, messageBytes } from './logTail.ts';
 
-const roundRecords = 64;
-
 export interface Round {
   readonly changes: readonly (readonly [token: string, change: LoggedChange])[];
   /** The space that the changes take in the record stream. */
@@ -13,14 +11,21 @@ export interface Round {
 }
 
 /** Returns the oldest changes up to `target`. The changes of one entry stay together, so a round can exceed its limits. */
-export const nextRound = (tail: LogTail, target: StoredEntry, bytesMax = Number.POSITIVE_INFINITY): Round => {
+export const nextRound = (
+  tail: LogTail,
+  target: StoredEntry,
+  recordsMax: number,
+  bytesMax = Number.POSITIVE_INFINITY,
+): Round => {
+  let lastEntry: StoredEntry | undefined;
   const changes: [string, LoggedChange][] = [];
   let bytes = 0;
   for (const [token, change] of tail.changes) {
     const { entry, data } = change;
     if (entry.index > target.index) break;
-    if (entry !== changes.at(-1)?.[1].entry && (changes.length >= roundRecords || bytes >= bytesMax))
+    if (entry !== lastEntry && (changes.length >= recordsMax || bytes >= bytesMax))
       return { changes, bytes, upTo: { index: entry.index - 1, seq: entry.seq - 1 } };
+    lastEntry = entry;
     changes.push([token, change]);
     bytes += messageBytes + (data?.length ?? 0);
   }

@@ -1,14 +1,20 @@
 /** The streams and subjects of the commit-log layout. They are a stored format, which `storage/README.md` describes. */
 import type { StreamConfig } from '../broker.ts';
-import { type ActorAddress, baseSubject, type MessageLocation, qualifiedName } from '../distributed/layout.ts';
+import {
+  type ActorAddress,
+  baseSubject,
+  hashSlotOf,
+  hashSlotsOf,
+  type MessageLocation,
+  namespaceOf,
+  qualifiedName,
+} from '../distributed/layout.ts';
 import { splitWithToken } from '../tokens.ts';
 
 /** The shards of all definitions in a namespace are spread over this many pairs of a log stream and a record stream. */
 const pairCount = 2;
 export const pairNumbers: readonly number[] = Array.from({ length: pairCount }, (_, number) => number);
 export const pairOf = (shard: number): number => shard % pairCount;
-
-export const namespaceOf = (name: string): string => name.slice(0, Math.max(0, name.indexOf('=')));
 
 /** The index of the log entry that a checkpointed record comes from. A migrated record has none. */
 export const indexHeader = 'Isochron-Index';
@@ -18,25 +24,33 @@ export interface NamespaceStream extends MessageLocation {
   readonly root: string;
 }
 
-const streamOf = ({ cluster, name }: ActorAddress, part: string, limits?: Partial<StreamConfig>): NamespaceStream => {
-  const qualified = qualifiedName(namespaceOf(name), part);
-  const root = `iso.v1.${cluster}.store.${qualified}`;
-  const config = { name: `isochron-${cluster}-store-${qualified}`, subject: `${root}.>`, ...limits };
+const describeStream = (
+  { cluster, name }: ActorAddress,
+  part: string,
+  limits?: Partial<StreamConfig>,
+): NamespaceStream => {
+  const qualifiedPart = qualifiedName(namespaceOf(name), part);
+  const root = `iso.v1.${cluster}.store.${qualifiedPart}`;
+  const config = { name: `isochron-${cluster}-store-${qualifiedPart}`, subject: `${root}.>`, ...limits };
   return { config, root, prefix: `${root}.${name}.` };
 };
 
 /** With these shares, a namespace reserves 35% of an account, which leaves room for another one or a synced folder. */
-const shares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
+const accountShares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
 
 export const logsOf = (address: ActorAddress, pair: number): NamespaceStream =>
-  streamOf(address, `log-${pair}`, { share: shares.log, allowsProvenReads: true });
+  describeStream(address, `log-${pair}`, { share: accountShares.log, allowsProvenReads: true });
 export const recordsOf = (address: ActorAddress, pair: number): NamespaceStream =>
-  streamOf(address, `records-${pair}`, { maxPerSubject: 1, share: shares.records, allowsProvenReads: true });
+  describeStream(address, `records-${pair}`, {
+    maxPerSubject: 1,
+    share: accountShares.records,
+    allowsProvenReads: true,
+  });
 /** All definitions share this stream, so its capacity is ten times the limit for one definition. */
 export const lettersOf = (address: ActorAddress): NamespaceStream =>
-  streamOf(address, 'letters', { maxMessages: 100_000, share: shares.letters });
+  describeStream(address, 'letters', { maxMessages: 100_000, share: accountShares.letters });
 export const historyOf = (address: ActorAddress): NamespaceStream =>
-  streamOf(address, 'history', { share: shares.history });
+  describeStream(address, 'history', { share: accountShares.history });
 
 export const isLogStream = (cluster: string, stream: string): boolean =>
   stream.startsWith(`isochron-${cluster}-store-`) && /[-=]log-\d+$/.test(stream);
@@ -55,13 +69,20 @@ export const isRecordSubject = (subject: string): boolean => splitWithToken(subj
 export const tokenIn = (subject: string): string => splitWithToken(subject).at(-1) ?? '';
 
 export const shardNames = (address: ActorAddress, shard: number) => {
-  const [logs, records] = [logsOf(address, pairOf(shard)), recordsOf(address, pairOf(shard))];
-  const [log, prefix] = [logs.prefix + shard, `${records.prefix}${shard}.`];
+  const logs = logsOf(address, pairOf(shard));
+  const records = recordsOf(address, pairOf(shard));
+  const log = logs.prefix + shard;
+  const prefix = `${records.prefix}${shard}.`;
   return {
     logs: logs.config,
     records: records.config,
     log,
-    recordPrefix: `${prefix}of.`,
+    /** The subject of a record depends only on its hash slot, so it survives a change of the shard count. */
+    record: (token: string) => `${records.prefix}${hashSlotOf(token)}.of.${token}`,
+    recordFilters: hashSlotsOf(address, shard).map((slot) => `${records.prefix}${slot}.of.>`),
+    duePagePrefix: `${prefix}due.`,
+    /** Each compaction of the record stream ends its filler with an empty message on this subject. */
+    filler: `${records.root}.filler`,
     hung: `${prefix}hung`,
     /** A message on this subject means that a secure erasure is pending. */
     erasure: `${prefix}forgotten`,

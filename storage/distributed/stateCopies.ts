@@ -9,6 +9,7 @@ import { LogReader } from '../commitLog/logReader.ts';
 import type { LayoutName } from '../commitLog/registry.ts';
 import { encodeEntry } from '../entries.ts';
 import { RecordReader } from '../streamPerShard/recordReader.ts';
+import { isPageToken, pageToken } from '../tokens.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
 import { type ActorAddress, actorsBucket, withoutNamespace } from './layout.ts';
 import { readMessages } from './readAll.ts';
@@ -47,9 +48,9 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
   let isChanged = true;
   let commitCount: number | undefined;
   const set = (token: string, data: Uint8Array, dueMs?: number): void => {
-    const known = records.get(token);
+    const previousCopy = records.get(token);
     // A checkpoint stores the same version again.
-    if (known !== undefined && compareBytes(known.read(), data) === 0) return;
+    if (previousCopy !== undefined && compareBytes(previousCopy.read(), data) === 0) return;
     records.set(token, { read: spool(data), dueMs });
     isChanged = true;
   };
@@ -66,14 +67,16 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
       return hasChanged;
     },
     *items() {
-      for (const [name, { read, dueMs }] of records)
-        yield { kind: 'record', actor: address.name, name, data: read(), dueMs };
+      for (const [name, { read, dueMs }] of records) {
+        const readPage = (slot: number) => records.get(pageToken(name, slot))?.read();
+        if (!isPageToken(name)) yield { kind: 'record', actor: address.name, name, data: read(), dueMs, readPage };
+      }
     },
   };
 };
 
 /** The bytes of a damaged record take the place of its state, so that only this singleton is unreadable in the copy. */
-const singletonRecordOf = ({ name }: ActorAddress, entry: BucketEntry | undefined): SingletonRecord => {
+const decodeOrWrapDamaged = ({ name }: ActorAddress, entry: BucketEntry | undefined): SingletonRecord => {
   try {
     return decodeSingleton(entry) ?? { handled: 0, entries: {} };
   } catch {
@@ -93,14 +96,14 @@ export const singletonCopy = ({ broker, address, clock }: CopyContext): StateCop
       return inbox === undefined || entry?.revision !== previous?.revision;
     },
     readInbox: async () => {
-      const { handled } = singletonRecordOf(address, entry);
-      const queued = (await readMessages(broker.stream(inboxStream(address)), { clock })).filter(
+      const { handled } = decodeOrWrapDamaged(address, entry);
+      const queuedEvents = (await readMessages(broker.stream(inboxStream(address)), { clock })).filter(
         ({ seq }) => seq > handled,
       );
-      inbox = queued.map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
+      inbox = queuedEvents.map((message) => ({ data: message.data, id: message.header(messageIdHeader) ?? '' }));
     },
     *items() {
-      const item: SingletonItem = { entries: singletonRecordOf(address, entry).entries, inbox: inbox ?? [] };
+      const item: SingletonItem = { entries: decodeOrWrapDamaged(address, entry).entries, inbox: inbox ?? [] };
       yield { kind: 'singleton', actor: address.name, name: '', data: encodeCbor(item) };
     },
   };

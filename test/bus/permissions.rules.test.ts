@@ -23,6 +23,7 @@ const policy: [callers: readonly Role[], methods: Verb[]][] = [
       'membership.status',
       'membership.push',
       'presence.status',
+      'mat.state',
       'mat.verify',
       'delivery.request',
       'delivery.batch',
@@ -149,7 +150,10 @@ describe.each(roles)('the role %s', (role) => {
     const requests = policy
       .flatMap(([callers, methods]) => (callers.includes(role) ? methods : []))
       .map((method) => `ask.*.me.${method}`);
-    expect(actual.publish.toSorted()).toEqual([...expected.publish, ...inCluster(...requests)].sort());
+    const applicationMethods = role === 'validator' || role === 'device' ? inCluster('ask.*.me.app.*') : [];
+    expect(actual.publish.toSorted()).toEqual(
+      [...expected.publish, ...applicationMethods, ...inCluster(...requests)].sort(),
+    );
   });
 
   test('receives only the messages meant for it', () => {

@@ -37,7 +37,7 @@ export class EmittedLog {
   /** The events of the current dispatch, which may still fail. */
   #uncommitted: EmittedEntry[] = [];
 
-  /** @param stored a value that `image` returned */
+  /** @param stored a value that `serialize` returned */
   constructor(clock: Clock, stored: StoreValue | undefined) {
     const { sinceMs = clock.now(), count = 0, events = [] } = (stored ?? {}) as Partial<SerializedLog>;
     this.#clock = clock;
@@ -53,25 +53,25 @@ export class EmittedLog {
   }
 
   /** Accepts the events of a dispatch that succeeded, and returns whether there were any. */
-  handled(): boolean {
+  acceptDispatch(): boolean {
     if (this.#uncommitted.length === 0) return false;
     this.#count += this.#uncommitted.length;
     this.#events = [...this.#events, ...this.#uncommitted.splice(0)].slice(-eventsMax);
     return true;
   }
 
-  failed(): void {
+  discardDispatch(): void {
     this.#uncommitted = [];
   }
 
-  image(): SerializedLog | undefined {
+  serialize(): SerializedLog | undefined {
     const oldestMs = this.#clock.now() - retentionMs;
     let bytes = 0;
-    const lastDropped = this.#events.findLastIndex(([atMs, { length }]) => {
+    const lastDroppedIndex = this.#events.findLastIndex(([atMs, { length }]) => {
       bytes += length;
       return atMs < oldestMs || bytes > bytesMax;
     });
-    this.#events = this.#events.slice(lastDropped + 1);
+    this.#events = this.#events.slice(lastDroppedIndex + 1);
     return this.#count === 0 ? undefined : { sinceMs: this.#sinceMs, count: this.#count, events: this.#events };
   }
 }
@@ -93,15 +93,15 @@ export class EmittedCursor {
     this.#afterMs = undefined;
     if (stored === undefined) return { events: [], missed: 0 };
     const { sinceMs, count, events } = stored as SerializedLog;
-    const before = afterMs === undefined ? 0 : count - events.filter(([atMs]) => atMs > afterMs).length;
-    const seen = sinceMs === this.#sinceMs ? this.#count : before;
-    const unseen = Math.max(0, count - seen);
+    const skippedCount = afterMs === undefined ? 0 : count - events.filter(([atMs]) => atMs > afterMs).length;
+    const seenCount = sinceMs === this.#sinceMs ? this.#count : skippedCount;
+    const unseenCount = Math.max(0, count - seenCount);
     this.#sinceMs = sinceMs;
-    this.#count = seen + unseen;
-    const found = events.slice(Math.max(0, events.length - unseen));
+    this.#count = seenCount + unseenCount;
+    const newEntries = events.slice(Math.max(0, events.length - unseenCount));
     return {
-      events: found.map(([, data]) => valueFromBytes(data) as AnyEventObject),
-      missed: unseen - found.length,
+      events: newEntries.map(([, data]) => valueFromBytes(data) as AnyEventObject),
+      missed: unseenCount - newEntries.length,
     };
   }
 }

@@ -10,7 +10,7 @@ import type { VisibleState } from '../../core/view.ts';
 import type { DurableOptions } from '../state/restore.ts';
 import { decodeState } from '../state/values.ts';
 import { type ContextOptions, matchContext } from './contextFields.ts';
-import { blockerOf, type Finding, type ReportFinding } from './findings.ts';
+import { type Finding, findBlocker, type ReportFinding } from './findings.ts';
 import { matchMachine } from './matchMachine.ts';
 import { migrateState, validateState } from './migration.ts';
 import { StateNames } from './stateNames.ts';
@@ -58,7 +58,7 @@ export const matchStoredState = (
     const { version = Number.NaN } = stored;
     if (!Number.isSafeInteger(version)) throw new Error('the stored state has no version');
     const decoded = validateState(decodeState(stored.state));
-    const migrate = (old: PersistedState): PersistedState => migrateState(durable, version, old);
+    const migrate = (oldState: PersistedState): PersistedState => migrateState(durable, version, oldState);
     const migrated =
       keys === undefined ? migrate(decoded) : migrateWithKeys(attachKeys(decoded, keys), migrate, report);
     const state = matchMachine(machine, migrated, {
@@ -66,7 +66,7 @@ export const matchStoredState = (
       renamed: durable.renamed,
       report,
     });
-    return { state: blockerOf(findings) === undefined ? state : undefined, findings };
+    return { state: findBlocker(findings) === undefined ? state : undefined, findings };
   } catch (error) {
     return { state: undefined, findings: [{ severity: 'unreadable', why: errorText(error) }] };
   }
@@ -93,17 +93,17 @@ export const matchFinalState = (
     findings,
   });
   // A migration must not run twice. Without a version, only a missing state proves that the result is outdated.
-  const from = version ?? Math.max(1, durable.version - Number(names.value(value) === undefined));
-  if (from > durable.version) return resultOf({ value, context });
+  const fromVersion = version ?? Math.max(1, durable.version - Number(names.value(value) === undefined));
+  if (fromVersion > durable.version) return resultOf({ value, context });
   try {
-    const copy = from === durable.version ? context : deepCopy(context);
+    const copy = fromVersion === durable.version ? context : deepCopy(context);
     const stored = { value, context: copy, history: {}, delayed: [], invoked: [], ...(fields && { fields }) };
-    const state = migrateState(durable, from, stored);
-    const current = names.value(state.value);
-    if (current === undefined) throw new Error(`the machine has no state ${JSON.stringify(state.value)}`);
+    const state = migrateState(durable, fromVersion, stored);
+    const currentValue = names.value(state.value);
+    if (currentValue === undefined) throw new Error(`the machine has no state ${JSON.stringify(state.value)}`);
     return resultOf({
       ...state,
-      value: current,
+      value: currentValue,
       ...matchContext(machine, state, contextOptionsOf(definition), report),
     });
   } catch (error) {

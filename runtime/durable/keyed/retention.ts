@@ -1,11 +1,15 @@
 /**
  * Applies the current `keepMs` to finished actors. An activation corrects the expiry in its record, which covers a longer
  * retention, because the actor is activated at its old expiry. For a shorter one, a background scan finds the actors.
+ * Once a scan has found none, the storage remembers that, and later starts skip it.
  */
-import type { RecordSource } from '../../../storage/actorStorage.ts';
+import type { AppliedRetention, RecordSource } from '../../../storage/actorStorage.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
-import type { Clock, Timer } from '../../../timing/clock.ts';
+import { isPageToken } from '../../../storage/tokens.ts';
+import { backoffMs } from '../../../timing/backoff.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
 
 export interface Retention {
   /** When the actor finished. Releases up to 0.5 did not store it. */
@@ -30,13 +34,14 @@ export const retentionOf = (
 };
 
 /** Partitions arrive in bursts, which share a scan. The delay doubles, so that frequent takeovers cause few scans. */
-const firstDelayMs = 1_000;
-const delayMaxMs = 300_000;
+const scanBackoff = { minMs: 1_000, maxMs: 300_000 };
 
 export interface SweepOptions {
   readonly keepMs: number;
   readonly clock: Clock;
   readonly reporter: FailureReporter;
+  /** The result covers the partitions that this process owns at the time of the call. */
+  readonly getRetention?: () => AppliedRetention | undefined;
   readonly scan: RecordSource['scanOnce'];
   /** Receives each finished actor that must be activated before its stored expiry. */
   readonly onDue: (token: string, dueMs: number) => void;
@@ -44,36 +49,43 @@ export interface SweepOptions {
 
 export class RetentionSweep {
   readonly #options: SweepOptions;
-  #delayMs = firstDelayMs;
-  #timer: Timer | undefined;
-  #isWanted = false;
+  #runCount = 0;
+  readonly #nextScan: Timeout;
+  #isActive = false;
   #isScanning = false;
+  /** Whether the running scan covers all owned partitions, and has found no expiry to shorten. */
+  #isScanClean = false;
 
   constructor(options: SweepOptions) {
     this.#options = options;
+    this.#nextScan = new Timeout(options.clock);
   }
 
   request(): void {
-    this.#isWanted = true;
-    this.#timer ??= this.#options.clock.after(this.#delayMs, () => void this.#run());
+    this.#isActive = true;
+    this.#isScanClean = false;
+    if (!this.#nextScan.isPending) this.#nextScan.start(backoffMs(this.#runCount, scanBackoff), () => void this.#run());
   }
 
   cancel(): void {
-    if (this.#timer !== undefined) this.#options.clock.cancel(this.#timer);
-    this.#timer = undefined;
-    this.#isWanted = false;
+    this.#nextScan.cancel();
+    this.#isActive = false;
   }
 
   async #run(): Promise<void> {
-    this.#timer = undefined;
-    this.#delayMs = Math.min(2 * this.#delayMs, delayMaxMs);
+    this.#runCount++;
     // The running scan may already have passed the records of a partition that has arrived since.
     if (this.#isScanning) return this.request();
+    const { getRetention, scan } = this.#options;
+    const retention = getRetention?.();
+    if (retention?.isApplied === true) return;
     this.#isScanning = true;
+    this.#isScanClean = true;
     try {
-      await this.#options.scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
+      await scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
+      if (this.#isScanClean && this.#isActive) retention?.markApplied();
     } catch (error) {
-      if (!this.#isWanted) return;
+      if (!this.#isActive) return;
       this.#options.reporter.failed('scan', error);
       this.request();
     } finally {
@@ -83,9 +95,10 @@ export class RetentionSweep {
 
   #visit(token: string, data: Uint8Array): void {
     const { keepMs, clock, onDue } = this.#options;
-    const stored = readRetention(data);
+    const stored = isPageToken(token) ? undefined : readRetention(data);
     const untilMs = stored && retentionOf(stored, keepMs, clock.now()).untilMs;
     if (untilMs === undefined || untilMs >= (stored?.untilMs ?? Number.POSITIVE_INFINITY)) return;
+    this.#isScanClean = false;
     // An estimated time must be stored now, or every restart would postpone the expiry.
     onDue(token, stored?.atMs === undefined ? 0 : untilMs);
   }
@@ -94,11 +107,11 @@ export class RetentionSweep {
 const readRetention = (data: Uint8Array): Retention | undefined => {
   try {
     const done = new CborItem(data).field('done');
-    const timeOf = (name: string): number | undefined => {
+    const readTime = (name: string): number | undefined => {
       const value = done?.field(name)?.decode();
       return Number.isFinite(value) ? Number(value) : undefined;
     };
-    return done && { atMs: timeOf('atMs'), untilMs: timeOf('untilMs') };
+    return done && { atMs: readTime('atMs'), untilMs: readTime('untilMs') };
   } catch {
     // A damaged record is preserved, and queries list it as unreadable.
     return undefined;

@@ -4,12 +4,14 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
+import { CborItem } from '../../../storage/cborItem.ts';
+import { checksumBytes } from '../../../storage/entries.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
-import { blockerOf } from '../evolution/findings.ts';
+import { findBlocker } from '../evolution/findings.ts';
 import { matchStoredState, type StateEntry } from '../evolution/matchStored.ts';
 import { taskKeysSuffix } from '../evolution/taskKeys.ts';
 import { triedByKey } from '../record.ts';
@@ -41,6 +43,8 @@ export class StoredMachine {
   #offsetMs: number;
   /** The earliest timer, or 0 if a task is running. */
   #stateDueMs: number | undefined;
+  /** The machine's own context object, if the stored state was serialised directly from it. */
+  #serializedContext: unknown;
 
   constructor(record: ActorRecord, definition: AnyDefinition, id: string, clock: Clock) {
     this.#record = record;
@@ -53,6 +57,7 @@ export class StoredMachine {
       get: (key) => store.get(key),
       put: (key, value) => this.#put(key, value, undefined),
       stage: (key, value, bytesMax) => this.#put(key, value, bytesMax),
+      putPlainState: (entry) => this.#putPlainState(entry),
       putAll: (entries) => store.putAll(entries),
       delete: (key) => store.delete(key),
       keys: (prefix) => store.keys(prefix),
@@ -92,7 +97,7 @@ export class StoredMachine {
   get mismatch(): string | undefined {
     const entry = this.#entry;
     if (entry.state === undefined || this.#record.done !== undefined) return undefined;
-    return blockerOf(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
+    return findBlocker(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
   }
 
   #put(key: string, value: StoreValue, bytesMax: number | undefined): void {
@@ -101,7 +106,25 @@ export class StoredMachine {
     if (dueMs !== undefined) this.#adjustForClockJump();
     if (bytesMax === undefined) this.#record.store.put(key, value);
     else this.#record.store.stage(key, value, bytesMax);
-    if (!isState) return;
+    if (isState) this.#onStateSaved(dueMs, undefined);
+  }
+
+  #putPlainState(entry: StateEntry): boolean {
+    const dueMs = earliestDueMs(entry.state);
+    if (dueMs !== undefined) this.#adjustForClockJump();
+    const isStored = this.#record.store.putPlainState(entry);
+    if (isStored) this.#onStateSaved(dueMs, entry.state.context);
+    return isStored;
+  }
+
+  /** Returns the serialised form of a context, if it is the very object that the last saved state held. */
+  findEncodedContext(context: unknown): CborItem | undefined {
+    const entry = context === this.#serializedContext ? this.#record.store.encodedState : undefined;
+    return entry && new CborItem(entry, checksumBytes).field('state')?.field('context');
+  }
+
+  #onStateSaved(dueMs: number | undefined, serializedContext: unknown): void {
+    this.#serializedContext = serializedContext;
     this.#record.version++;
     this.#stateDueMs = dueMs;
   }
@@ -121,8 +144,9 @@ export class StoredMachine {
       };
     if (this.#stateDueMs) this.#stateDueMs -= aheadMs;
     const { state, ...rest } = this.#entry;
-    const shifted = state && mapTimers(state, (timer) => ({ ...timer, dueMs: timer.dueMs - aheadMs }));
-    if (shifted !== undefined) record.store.put(record.stateKey, { ...rest, state: shifted } as unknown as StoreValue);
+    const shiftedState = state && mapTimers(state, (timer) => ({ ...timer, dueMs: timer.dueMs - aheadMs }));
+    if (shiftedState !== undefined)
+      record.store.put(record.stateKey, { ...rest, state: shiftedState } as unknown as StoreValue);
   }
 
   /** When the machine must run, or when its final state expires. */
@@ -151,10 +175,10 @@ export class StoredMachine {
     this.#adjustForClockJump();
     const { every } = this.#definition;
     const nowMs = this.#clock.now();
-    const scheduled = every && dueScheduledEvent(every as Times, this.store, this.#id, nowMs);
+    const scheduledEvent = every && dueScheduledEvent(every as Times, this.store, this.#id, nowMs);
     const { state } = this.#entry;
     const timer = state && collectTimers(state).find(({ dueMs }) => dueMs <= nowMs);
-    return scheduled ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
+    return scheduledEvent ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
   }
 
   /** One pseudo-event for all tasks that restart with the machine. A durable job counts its attempts itself. */
@@ -171,10 +195,10 @@ export class StoredMachine {
     const { state: encoded, version = 0 } = this.#entry;
     if (encoded === undefined) return;
     const state = decodeState(encoded);
-    const amended = type.startsWith(taskEventPrefix)
+    const newState = type.startsWith(taskEventPrefix)
       ? withTasksMarkedFailed(state, this.#isRestartable, type)
       : withoutTimers(state, (timer) => timer.dueMs <= nowMs && timer.event.type === type);
-    this.store.put(this.#record.stateKey, { version, state: encodeState(amended) });
+    this.store.put(this.#record.stateKey, { version, state: encodeState(newState) });
   }
 
   /** The idempotency keys of tasks, by task path. */
@@ -187,8 +211,8 @@ export class StoredMachine {
   }
 
   forgetIdempotencyKey(task: string): void {
-    const { [task]: key, ...others } = this.idempotencyKeys;
-    if (key !== undefined) this.idempotencyKeys = others;
+    const { [task]: key, ...remainingKeys } = this.idempotencyKeys;
+    if (key !== undefined) this.idempotencyKeys = remainingKeys;
   }
 
   /** The encoded input of the request that created the actor. */

@@ -80,8 +80,8 @@ test('only the last eight replaced keys are stored, and the highest counter is c
   const written = new EpochKeys(10);
   for (let counter = 0; counter < 12; counter++) written.put(mac, { ...keysOf(10, counter), counter });
   const loaded = new EpochKeys(10);
-  loaded.adopt(0, written.shards[0]!.stored());
-  expect(loaded.allOfDevice(mac).map(({ counter }) => counter)).toEqual([3, 4, 5, 6, 7, 8, 9, 10, 11]);
+  loaded.loadShard(0, written.shards[0]!.toStoredBytes());
+  expect(loaded.listByDevice(mac).map(({ counter }) => counter)).toEqual([3, 4, 5, 6, 7, 8, 9, 10, 11]);
   expect(loaded.derivationCount(mac)).toBe(12);
 });
 
@@ -97,7 +97,7 @@ test('onlyMeasuredKeys refuses unmeasured keys and their tokens, and accepts a v
   const { derive, node, request } = load(first.node.restart());
   Object.assign(node.world.config, { parameters: { ...labParameters, onlyMeasuredKeys: true } });
   const issue = () =>
-    node.load(mat).request('device-1', 'mat.issue', claimOf(keyring.of(node.world).derivedFor(10, wanted.deviceMac)!));
+    node.start(mat).request('device-1', 'mat.issue', claimOf(keyring.of(node.world).derivedFor(10, wanted.deviceMac)!));
   const lookUp = () => request('validator-1', 'keys.get', { pseudonym });
   for (const attempt of [derive, () => derive({ epoch: 11 }), lookUp, issue])
     await expect(attempt()).rejects.toMatchObject({ code: 'MEASUREMENT_REQUIRED' });
