@@ -12,7 +12,7 @@ export interface Source {
 export const root = fileURLToPath(new URL('../..', import.meta.url));
 
 const skipped: ReadonlySet<string> = new Set(['.git', 'coverage', 'dist', 'node_modules']);
-const isText = /\.(?:[cm]?[jt]s|json|jsonc|md|sh|yaml)$/;
+const isText = /\.(?:[cm]?[jt]s|json|jsonc|md|sh|svelte|yaml)$/;
 
 export const readRepository = (): readonly Source[] =>
   readdirSync(root)
@@ -28,4 +28,4 @@ export const readRepository = (): readonly Source[] =>
 
 /** Checks whether a file is product code, as opposed to scripts, tests, benchmarks or examples. */
 export const isProduct = ({ path }: Source): boolean =>
-  /\.ts$/.test(path) && !/^(?:bench|chaos|examples|scripts|test)\/|\.config\.ts$/.test(path);
+  /\.ts$/.test(path) && !/^(?:bench|examples|scripts|test)\/|\.config\.ts$/.test(path);
