@@ -15,7 +15,7 @@ export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyE
 export { createClock } from './runtime/clock/clock.ts';
 export { now } from './runtime/core/attribution.ts';
 export { callerOf, withCaller } from './runtime/core/caller.ts';
-export type { KeptLetter, LettersAsked, LettersPage } from './runtime/core/deadLetterQueue.ts';
+export type { StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from './runtime/core/deadLetterQueue.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -38,8 +38,8 @@ export {
   UnitStateError,
 } from './runtime/core/errors.ts';
 export { type Fact, fact } from './runtime/core/facts.ts';
-export type { HistoryWanted, KeyFound, KeysFound, KeysWanted } from './runtime/core/keyedActors.ts';
-export { defaultMailbox, type MailboxOptions, type Overflow, type Sent } from './runtime/core/mailbox.ts';
+export type { HistoryQuery, KeyedActorSummary, KeysPage, KeysQuery } from './runtime/core/keyedActors.ts';
+export { defaultMailbox, type MailboxOptions, type Overflow, type SendResult } from './runtime/core/mailbox.ts';
 export { action, activity, task } from './runtime/core/placeholder.ts';
 export type { Recipient } from './runtime/core/recipient.ts';
 export type {
@@ -58,7 +58,7 @@ export type { CheckResult } from './runtime/durable/admin/checkStored.ts';
 export { matchStoredState, type StateMatch } from './runtime/durable/evolution/matchStored.ts';
 export { type KeyedOptions, keyed } from './runtime/durable/keyed/keyed.ts';
 export type {
-  KeptLetters,
+  DeadLetterQueue,
   ResendAllOptions,
   ResendOutcome,
 } from './runtime/durable/requests.ts';
@@ -101,9 +101,9 @@ export type {
   PoolDefinition,
   ProgramDefinition,
   SupervisorDefinition,
-  Unit,
-  UnitHooks,
-  UnitView,
+  ChildHandle,
+  ChildHooks,
+  ChildView,
 } from './runtime/supervisor/tree.ts';
 export { actor, program, supervisor } from './runtime/supervisor/tree.ts';
 export type { BlastRadius, ChildCounts, ChildSummary } from './runtime/supervisor/views.ts';
@@ -111,10 +111,10 @@ export {
   ActorSystem,
   type CreateSystemOptions,
   createSystem,
-  type PoolChild,
+  type PoolChildOptions,
   type StopOptions,
 } from './runtime/system/createSystem.ts';
-export type { DeadReason, LettersFound } from './runtime/system/deadLetters.ts';
+export type { DeadLetterReason, RecentDeadLetters } from './runtime/system/deadLetters.ts';
 export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/system/notices.ts';
 export type { ActorRef } from './runtime/system/ref.ts';
 export type { Schema } from './runtime/system/userVerbs.ts';
@@ -122,10 +122,10 @@ export {
   ask,
   defineMessage,
   defineVerb,
-  type OwnAskOptions,
-  type OwnMessage,
-  type OwnSayOptions,
-  type OwnVerb,
+  type RpcCallOptions,
+  type MessageType,
+  type PublishOptions,
+  type RpcMethod,
   say,
 } from './runtime/system/userVerbs.ts';
 export type { WaitOptions } from './runtime/system/waits.ts';
@@ -135,3 +135,4 @@ export type { Log, Metrics } from './runtime/world/world.ts';
 export type { Store } from './storage/store.ts';
 export type { Clock } from './timing/clock.ts';
 export { DeadlineError, deadline, delay, every } from './timing/waiting.ts';
+export * from './runtime/deprecated.ts';

@@ -21,18 +21,18 @@ import { createClock } from '../runtime/clock/clock.ts';
 import { createRandom } from '../runtime/world/random.ts';
 import { watchEpoch } from './epochWatch.ts';
 import { LoginError, NoSealKeyError, ReplyError } from './errors.ts';
-import { type ClientLogin, readLogin } from './login.ts';
+import { type ClientCredentials, readLogin } from './login.ts';
 import { askService } from './service.ts';
 import { openTokenVerifier, type TokenVerifier } from './tokenVerifier.ts';
 
-export { type ClientLogin, readLogin };
+export { type ClientCredentials, readLogin };
 
 export interface ClientOptions {
   /**
    * A node directory (`nodes/<name>`), a cluster directory (to connect as its operator), or explicit credentials. A
    * node does not receive its own requests, so use other credentials to address it by name.
    */
-  readonly login: string | ClientLogin;
+  readonly login: string | ClientCredentials;
   /** The NATS server URL, if it differs from the one in the credentials. */
   readonly nats?: string;
   /** The node that receives requests unless a call specifies another. Default: `any`, meaning any ready validator. */
@@ -75,8 +75,8 @@ const localNodeTimeoutMs = 1_000;
  * Returns the current server addresses. The local node knows them even if they changed after its files were written.
  */
 const fetchCurrentServers = async (
-  login: string | ClientLogin,
-  { name, nats, role, servers = [nats] }: ClientLogin,
+  login: string | ClientCredentials,
+  { name, nats, role, servers = [nats] }: ClientCredentials,
 ) => {
   if (typeof login !== 'string' || name === role) return servers;
   const reply = await askService(login, 'get_servers', {}, { timeoutMs: localNodeTimeoutMs }).catch(() => undefined);
@@ -87,11 +87,11 @@ const fetchCurrentServers = async (
 /** A cluster client. Create one with `connectClient`. */
 export class Client {
   readonly #bus: Bus;
-  readonly #credentials: ClientLogin;
+  readonly #credentials: ClientCredentials;
   readonly #node: string;
   #sealKey: SealRecipient | undefined;
 
-  constructor(bus: Bus, login: ClientLogin, node = 'any') {
+  constructor(bus: Bus, login: ClientCredentials, node = 'any') {
     this.#bus = bus;
     this.#credentials = login;
     this.#node = node;
@@ -125,7 +125,7 @@ export class Client {
    * and a validator may read those of any device.
    * @throws NoSealKeyError if the credentials have no `kexSecret`
    */
-  async keys(query: KeyQuestion, options?: CallOptions): Promise<ClientKeys | undefined> {
+  async keys(query: DeviceKeysQuery, options?: CallOptions): Promise<ClientKeys | undefined> {
     return this.#findKeys(this.#keyRequest(query), options);
   }
 
@@ -154,7 +154,7 @@ export class Client {
    * @throws NoSealKeyError if the credentials have no `kexSecret`
    */
   async deriveKeys(
-    { nonce, features, featureVector, ...query }: DeriveQuestion,
+    { nonce, features, featureVector, ...query }: DeriveKeysRequest,
     options?: CallOptions,
   ): Promise<ClientKeys> {
     const request = {
@@ -181,7 +181,7 @@ export class Client {
   }
 
   /** Checks whether a token is currently valid, and returns the reason if it is not (`verify_mat_token`). */
-  verifyToken(token: Uint8Array | Pick<Token, 'bytes'> | ServiceToken, options?: CallOptions): Promise<Verdict> {
+  verifyToken(token: Uint8Array | Pick<Token, 'bytes'> | ServiceToken, options?: CallOptions): Promise<TokenVerification> {
     const tokenObject = ArrayBuffer.isView(token) ? { bytes: token } : token;
     return this.#ask(
       'mat.verify',
@@ -231,7 +231,7 @@ export class Client {
     if (this.#credentials.kexSecret === undefined) throw new NoSealKeyError(this.#credentials.name);
   }
 
-  #keyRequest({ epoch, deviceMac = this.#credentials.mac }: KeyQuestion): KeyRequest {
+  #keyRequest({ epoch, deviceMac = this.#credentials.mac }: DeviceKeysQuery): KeyRequest {
     this.#requireSealKey();
     if (deviceMac === undefined) throw new MacError('deviceMac');
     const mac = typeof deviceMac === 'string' ? parseMac(deviceMac, 'deviceMac') : deviceMac;
@@ -270,13 +270,13 @@ export interface CallOptions {
   readonly signal?: AbortSignal;
 }
 
-export interface KeyQuestion {
+export interface DeviceKeysQuery {
   readonly epoch: number;
   /** The device's MAC address, as 6 bytes or as text such as `02:01:00:00:00:01`. Default: this device. */
   readonly deviceMac?: Uint8Array | string;
 }
 
-export interface DeriveQuestion extends KeyQuestion {
+export interface DeriveKeysRequest extends DeviceKeysQuery {
   /** A fresh 16-byte nonce. Default: the validator generates one. */
   readonly nonce?: Uint8Array;
   /** Bits that both ends have derived from their radio channel. */
@@ -344,7 +344,7 @@ export interface Token {
   readonly issuers: readonly string[];
 }
 
-export type Verdict = VerbReply<'mat.verify'>;
+export type TokenVerification = VerbReply<'mat.verify'>;
 
 /**
  * Returns true if the error means that the keys do not exist. UNKNOWN_VERB is excluded, although it also has status

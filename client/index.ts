@@ -12,3 +12,4 @@ export * from './client.ts';
 export * from './errors.ts';
 export * from './service.ts';
 export type { TokenVerifier } from './tokenVerifier.ts';
+export * from './deprecated.ts';

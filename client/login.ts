@@ -10,7 +10,7 @@ import { type Role, roles } from '../protocol/roles.ts';
 import { LoginError } from './errors.ts';
 
 /** The credentials of a member, or of `operator` or `viewer`, which have no `kexSecret` or MAC address. */
-export interface ClientLogin {
+export interface ClientCredentials {
   readonly cluster: string;
   /** The member name. For `operator` and `viewer`, it equals the role. */
   readonly name: string;
@@ -34,7 +34,7 @@ export interface ClientLogin {
  * Reads a node's credentials from its directory (`nodes/<name>`), or the operator's from the cluster directory.
  * @throws LoginError
  */
-export const readLogin = (directory: string): ClientLogin => {
+export const readLogin = (directory: string): ClientCredentials => {
   try {
     return readCredentials(directory);
   } catch (error) {
@@ -45,7 +45,7 @@ export const readLogin = (directory: string): ClientLogin => {
   }
 };
 
-const readCredentials = (directory: string): ClientLogin => {
+const readCredentials = (directory: string): ClientCredentials => {
   const config = readValidatedJson(join(directory, 'isochron.json'), configSchema);
   const { cluster, name, role, nats } = config;
   const commonFields = {

@@ -23,7 +23,7 @@ const timeoutMsDefault = 15_000;
 
 /** Lets byte fields be passed as `Uint8Array`, such as the keys that a `Client` returns. */
 type WithBytes<T> = { readonly [K in keyof T]: T[K] extends string | undefined ? T[K] | Uint8Array : T[K] };
-export type ServiceQuestion<M extends ServiceMethodName> = WithBytes<z.input<(typeof serviceMethods)[M]['request']>>;
+export type ServiceCall<M extends ServiceMethodName> = WithBytes<z.input<(typeof serviceMethods)[M]['request']>>;
 
 /** Serialises a request. Tokens are sent as base64 and all other bytes as hex. */
 const encodeRequest = (request: object): string => {
@@ -53,7 +53,7 @@ export interface ServiceOptions {
 export const askService = async <M extends ServiceMethodName>(
   directory: string,
   method: M,
-  request: ServiceQuestion<M>,
+  request: ServiceCall<M>,
   options: ServiceOptions = {},
 ): Promise<ServiceReply<M>> => {
   warnAboutUnknownOptions('askService', options, serviceOptions);

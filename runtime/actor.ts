@@ -27,4 +27,5 @@ export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
 export type { JobDefinition } from './jobs/job.ts';
 export type { Notice } from './system/notices.ts';
-export { ask, defineMessage, defineVerb, type OwnMessage, type OwnVerb, say } from './system/userVerbs.ts';
+export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './system/userVerbs.ts';
+export type { OwnMessage, OwnVerb } from './deprecated.ts';

@@ -36,8 +36,8 @@ import { type CrashEffect, createMemoryStore, type MemoryStore, type StoreImage 
 import type { OpenTables } from '../storage/store.ts';
 import type { Clock } from '../timing/clock.ts';
 import { defineSimulatedApplication, watchApplicationCrashes } from './application.ts';
-import { type Lift, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
-import type { Deed } from './scenario.ts';
+import { type EndFault, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
+import type { ByzantineBehaviour } from './scenario.ts';
 import { MessageSteps, type ProtocolStep, stepOfWrite } from './steps.ts';
 import { MovingShare } from './tokenShares.ts';
 import { Traitor } from './traitor.ts';
@@ -82,7 +82,7 @@ export interface SimulationOptions {
 }
 
 /** An event that an actor has handled. */
-export interface Handled {
+export interface HandledEvent {
   readonly node: string;
   /** The name of the actor or supervisor, such as `epoch`, `election` or `time`. */
   readonly actor: string;
@@ -93,7 +93,7 @@ export interface Handled {
 }
 
 /** A listener that receives each message and the delay of each delivered copy. A lost message has no delays. */
-export type Ear = (message: InTransit, delaysMs: readonly number[]) => void;
+export type MessageListener = (message: InTransit, delaysMs: readonly number[]) => void;
 
 /** A hook that is called at each protocol step. It returns true to drop the message. */
 export type StepHook = (step: ProtocolStep) => boolean;
@@ -122,7 +122,7 @@ export class SimulatedCluster {
   /** The nodes that were given new keys, each with the membership in its new directory. */
   readonly #replacements = new Map<string, { readonly node: NodeMaterial; readonly membership: unknown }>();
   readonly #traitors = new Map<string, Traitor>();
-  readonly #listeners = new Set<Ear>();
+  readonly #listeners = new Set<MessageListener>();
   readonly #stepHooks = new Set<StepHook>();
   readonly #messageSteps = new MessageSteps();
   #clockErrorMs = 0;
@@ -330,23 +330,23 @@ export class SimulatedCluster {
   }
 
   /** Disconnects a node from the server. */
-  disconnect(name: string): Lift {
+  disconnect(name: string): EndFault {
     this.#hub.setConnected(name, false);
     return () => this.#hub.setConnected(name, true);
   }
 
-  stopServer(): Lift {
+  stopServer(): EndFault {
     this.#hub.setServing(false);
     return () => this.#hub.setServing(true);
   }
 
-  fillDisk(name: string): Lift {
+  fillDisk(name: string): EndFault {
     this.#running.get(name)?.store.resize(0);
     return () => this.#running.get(name)?.store.resize(this.#diskBytes(name));
   }
 
   /** Makes a node Byzantine, so that it attacks the other nodes using its own valid keys. */
-  betray(name: string, deed: Deed): Lift {
+  betray(name: string, deed: ByzantineBehaviour): EndFault {
     const traitor = new Traitor({
       deed,
       node: this.member(name),
@@ -372,7 +372,7 @@ export class SimulatedCluster {
   }
 
   /** Calls `listener` for every event that the node's actors and supervisors handle, until the node stops. */
-  observe(name: string, listener: (handled: Handled) => void): void {
+  observe(name: string, listener: (handled: HandledEvent) => void): void {
     const { system } = this.#runningNode(name);
     const prefix = name.length + 1;
     for (const id of descendantIds(system.tree())) {
@@ -385,13 +385,13 @@ export class SimulatedCluster {
   }
 
   /** Calls `listener` for every message that is sent, until the returned function is called. */
-  listen(listener: Ear): Lift {
+  listen(listener: MessageListener): EndFault {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
 
   /** Calls `hook` for each sent message and during each disk write, until the returned function is called. */
-  onStep(hook: StepHook): Lift {
+  onStep(hook: StepHook): EndFault {
     this.#stepHooks.add(hook);
     return () => void this.#stepHooks.delete(hook);
   }

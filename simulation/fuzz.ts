@@ -5,7 +5,7 @@
 import { defaultThreshold } from '../protocol/tokens/groupKey.ts';
 import { createSeededRandom, type SeededRandom } from '../runtime/world/random.ts';
 import {
-  type Deed,
+  type ByzantineBehaviour,
   deeds,
   type Fault,
   type FaultType,
@@ -166,7 +166,7 @@ const drawFault = (random: RandomPicker, type: FaultType, nodes: readonly string
     case 'serverDown':
       return { type, atMs, forMs };
     case 'traitor':
-      return { type, atMs, node, forMs, deed: random.pick<Deed>(deeds) };
+      return { type, atMs, node, forMs, deed: random.pick<ByzantineBehaviour>(deeds) };
     case 'interrupt':
       return drawInterrupt(random, atMs, forMs);
     default:
@@ -204,7 +204,7 @@ const drawPartition = (
 // ── Shrinking ────────────────────────────────────────────────────────────────
 
 /** Checks whether a scenario still fails in the same way. */
-export type Fails = (scenario: Scenario) => Promise<boolean>;
+export type FailurePredicate = (scenario: Scenario) => Promise<boolean>;
 
 /**
  * Maximum number of runs while shrinking. This is enough for a dozen faults, and caps the time spent on scenarios with
@@ -220,7 +220,7 @@ const shrunkFaultMsMin = 500;
  */
 export const shrink = async (
   scenario: Scenario,
-  fails: Fails,
+  fails: FailurePredicate,
   onSmaller: (scenario: Scenario) => void = () => {},
 ): Promise<Scenario> => {
   let smallest = scenario;

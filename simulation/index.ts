@@ -3,7 +3,7 @@ export * from './cluster.ts';
 export * from './fuzz.ts';
 export * from './invariants/all.ts';
 export * from './network.ts';
-export { type News, type Order, type Outcome, SimulationPool } from './pool.ts';
+export { type SimulationUpdate, type SimulationTask, type SimulationOutcome, SimulationPool } from './pool.ts';
 export * from './run.ts';
 export * from './scenario.ts';
 /** An alias of `usualMs`, kept for compatibility. */
@@ -13,3 +13,4 @@ export { type ProtocolStep, protocolSteps } from './steps.ts';
 export * from './trace.ts';
 export * from './traceFile.ts';
 export * from './watch.ts';
+export * from './deprecated.ts';

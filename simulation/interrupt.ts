@@ -3,7 +3,7 @@
  * are recorded in the trace, so a replay shows when they occurred and which nodes they affected.
  */
 import type { SimulatedCluster } from './cluster.ts';
-import type { Lift } from './network.ts';
+import type { EndFault } from './network.ts';
 import { endOf, type Fault } from './scenario.ts';
 import { isWriteStep, type ProtocolStep } from './steps.ts';
 import type { Trace } from './trace.ts';
@@ -17,13 +17,13 @@ export class Interrupt {
   readonly #fault: InterruptFault;
   readonly #cluster: SimulatedCluster;
   readonly #trace: Trace;
-  readonly #startFault: (fault: Fault) => Lift;
+  readonly #startFault: (fault: Fault) => EndFault;
   /** The cleanup functions that `end` calls. */
-  readonly #cleanups: Lift[] = [];
+  readonly #cleanups: EndFault[] = [];
   #occurrences = 0;
 
   /** @param start starts a fault immediately, and returns a function that ends it */
-  constructor(fault: InterruptFault, cluster: SimulatedCluster, trace: Trace, start: (fault: Fault) => Lift) {
+  constructor(fault: InterruptFault, cluster: SimulatedCluster, trace: Trace, start: (fault: Fault) => EndFault) {
     this.#fault = fault;
     this.#cluster = cluster;
     this.#trace = trace;
@@ -31,7 +31,7 @@ export class Interrupt {
     this.#cleanups.push(cluster.onStep((step) => step.name === fault.step && this.#onStep(step)));
   }
 
-  readonly end: Lift = () => {
+  readonly end: EndFault = () => {
     for (const cleanUp of this.#cleanups.splice(0)) cleanUp();
   };
 

@@ -23,7 +23,7 @@ export const perfectNetwork: NetworkConditions = { loss: 0, delayMs: 0, jitterMs
 export const operatorName = 'operator';
 
 /** A function that ends a fault. */
-export type Lift = () => void;
+export type EndFault = () => void;
 
 interface SlowLink {
   readonly from: string;
@@ -52,24 +52,24 @@ export class VirtualNetwork {
   }
 
   /** Splits nodes into groups that cannot reach each other. Unlisted nodes can still reach every node. */
-  partition(...groups: readonly (readonly string[])[]): Lift {
+  partition(...groups: readonly (readonly string[])[]): EndFault {
     const sets = groups.map((group) => new Set(group));
     const cuts = sets.flatMap((from) => sets.filter((to) => to !== from).map((to) => ({ from, to })));
     return addWithUndo(this.#cuts, cuts);
   }
 
   /** Blocks messages in one direction, from `from` to `to`. */
-  cut(from: readonly string[], to: readonly string[]): Lift {
+  cut(from: readonly string[], to: readonly string[]): EndFault {
     return addWithUndo(this.#cuts, [{ from: new Set(from), to: new Set(to) }]);
   }
 
   /** Delays messages from `from` to `to`. */
-  slow(from: string, to: string, delayMs: number): Lift {
+  slow(from: string, to: string, delayMs: number): EndFault {
     return addWithUndo(this.#slowLinks, [{ from, to, delayMs }]);
   }
 
   /** Degrades the network, so that each condition is at least as bad as the given value. */
-  worsen(conditions: Partial<NetworkConditions>): Lift {
+  worsen(conditions: Partial<NetworkConditions>): EndFault {
     const undo = addWithUndo(this.#degradations, [{ ...perfectNetwork, ...conditions }]);
     this.#updateConditions();
     return () => {
@@ -79,7 +79,7 @@ export class VirtualNetwork {
   }
 
   /** Disables the network's baseline loss and duplication. Delays are unchanged. */
-  makeReliable(): Lift {
+  makeReliable(): EndFault {
     const base = this.#base;
     const set = (conditions: NetworkConditions): void => {
       this.#base = conditions;
@@ -134,7 +134,7 @@ export class VirtualNetwork {
   }
 }
 
-const addWithUndo = <T>(set: Set<T>, items: readonly T[]): Lift => {
+const addWithUndo = <T>(set: Set<T>, items: readonly T[]): EndFault => {
   for (const item of items) set.add(item);
   return () => {
     for (const item of items) set.delete(item);

@@ -8,35 +8,35 @@ import type { RunResult } from './run.ts';
 import type { Scenario } from './scenario.ts';
 
 /** A task for a worker thread. */
-export type Order =
+export type SimulationTask =
   | { readonly type: 'run'; readonly scenario: Scenario; readonly shrink: boolean }
   /** Runs the scenario twice, and writes the trace during the second run. */
   | { readonly type: 'trace'; readonly scenario: Scenario; readonly file: string; readonly isochron: string };
 
-export interface Outcome {
+export interface SimulationOutcome {
   readonly result: RunResult;
   /** The smallest scenario found that violates the same invariant. */
   readonly shortest?: Scenario;
 }
 
 /** A progress report from a worker thread. */
-export interface News {
+export interface SimulationUpdate {
   /** Virtual time since the start of the run, in ms. */
   readonly virtualMs: number;
   /** The smallest failing scenario so far. It is set only while a scenario is being shrunk. */
-  readonly failed?: Outcome;
+  readonly failed?: SimulationOutcome;
 }
 
 export type ThreadMessage =
-  | ({ readonly type: 'news' } & News)
-  | { readonly type: 'done'; readonly outcome: Outcome }
+  | ({ readonly type: 'news' } & SimulationUpdate)
+  | { readonly type: 'done'; readonly outcome: SimulationOutcome }
   /** Errors lose their fields when passed between threads, so the system error `code` is sent separately. */
   | { readonly type: 'failed'; readonly message: string; readonly code: string | undefined };
 
 interface PendingRun {
-  readonly order: Order;
-  readonly onNews: (news: News) => void;
-  readonly resolve: (outcome: Outcome) => void;
+  readonly order: SimulationTask;
+  readonly onNews: (news: SimulationUpdate) => void;
+  readonly resolve: (outcome: SimulationOutcome) => void;
   readonly reject: (error: unknown) => void;
 }
 
@@ -61,7 +61,7 @@ export class SimulationPool {
    * Queues a task. Invariant violations are part of the outcome.
    * @throws the worker's error, for example if a file cannot be written
    */
-  run(order: Order, onNews: (news: News) => void = () => {}): Promise<Outcome> {
+  run(order: SimulationTask, onNews: (news: SimulationUpdate) => void = () => {}): Promise<SimulationOutcome> {
     return new Promise((resolve, reject) => {
       this.#queue.push({ order, onNews, resolve, reject });
       this.#startNextRun();

@@ -2,7 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { errorText } from '../protocol/errors.ts';
 import { shrink } from './fuzz.ts';
-import type { News, Order, Outcome, ThreadMessage } from './pool.ts';
+import type { SimulationUpdate, SimulationTask, SimulationOutcome, ThreadMessage } from './pool.ts';
 import { type RunResult, runScenario } from './run.ts';
 import type { Scenario } from './scenario.ts';
 import type { TraceEntry } from './trace.ts';
@@ -35,7 +35,7 @@ const run = async (scenario: Scenario, onEntry: (entry: TraceEntry) => void): Pr
   }
 };
 
-const reportProgress = (progress: News): void => send({ type: 'news', ...progress });
+const reportProgress = (progress: SimulationUpdate): void => send({ type: 'news', ...progress });
 
 const createProgressReporter = (): ((entry: TraceEntry) => void) => {
   let reportedMs = 0;
@@ -46,7 +46,7 @@ const createProgressReporter = (): ((entry: TraceEntry) => void) => {
   };
 };
 
-const runAndShrink = async (scenario: Scenario, mayShrink: boolean): Promise<Outcome> => {
+const runAndShrink = async (scenario: Scenario, mayShrink: boolean): Promise<SimulationOutcome> => {
   const result = await run(scenario, createProgressReporter());
   const invariant = result.violations[0]?.promise;
   if (invariant === undefined || !mayShrink) return { result };
@@ -64,7 +64,7 @@ const runWithTrace = async ({
   scenario,
   file,
   isochron,
-}: Extract<Order, { readonly type: 'trace' }>): Promise<Outcome> => {
+}: Extract<SimulationTask, { readonly type: 'trace' }>): Promise<SimulationOutcome> => {
   const result = await run(scenario, createProgressReporter());
   const writer = new TraceWriter(file, result, isochron);
   try {
@@ -77,7 +77,7 @@ const runWithTrace = async ({
   return { result };
 };
 
-const execute = async (task: Order): Promise<void> => {
+const execute = async (task: SimulationTask): Promise<void> => {
   try {
     const outcome = task.type === 'run' ? await runAndShrink(task.scenario, task.shrink) : await runWithTrace(task);
     send({ type: 'done', outcome });
@@ -87,4 +87,4 @@ const execute = async (task: Order): Promise<void> => {
   }
 };
 
-parentPort?.on('message', (task: Order) => void execute(task));
+parentPort?.on('message', (task: SimulationTask) => void execute(task));

@@ -3,7 +3,7 @@ import { SimulatedCluster, type SimulationOptions } from './cluster.ts';
 import { Interrupt } from './interrupt.ts';
 import { invariants, livenessInvariants } from './invariants/all.ts';
 import { noApplicationCrash } from './invariants/application.ts';
-import type { Lift } from './network.ts';
+import type { EndFault } from './network.ts';
 import { endOf, type Fault, parseScenario, type Scenario } from './scenario.ts';
 import { settleMs, type Violation, Watch, type WatchOptions } from './watch.ts';
 
@@ -75,7 +75,7 @@ const buildRunResult = (cluster: SimulatedCluster, watch: Watch, scenario: Scena
 
 // ── Faults ───────────────────────────────────────────────────────────────────
 
-const noop: Lift = () => {};
+const noop: EndFault = () => {};
 
 /** The start or the end of a fault. */
 interface FaultStep {
@@ -121,7 +121,7 @@ export class Faults {
   }
 
   /** Starts a fault immediately, and records its start and end in the trace. */
-  #start(fault: Fault): Lift {
+  #start(fault: Fault): EndFault {
     const { trace } = this.#watch;
     trace.fault(fault, 'begins');
     const endFault = this.#inject(fault);
@@ -131,7 +131,7 @@ export class Faults {
     };
   }
 
-  #inject(fault: Fault): Lift {
+  #inject(fault: Fault): EndFault {
     const { network } = this.#cluster;
     switch (fault.type) {
       case 'partition':
@@ -154,7 +154,7 @@ export class Faults {
     }
   }
 
-  #injectOnNode(fault: Extract<Fault, { readonly node: string }>): Lift {
+  #injectOnNode(fault: Extract<Fault, { readonly node: string }>): EndFault {
     const cluster = this.#cluster;
     const { node } = fault;
     switch (fault.type) {
@@ -184,7 +184,7 @@ export class Faults {
     }
   }
 
-  #loseKeys(node: string, disk: 'keep' | 'lose'): Lift {
+  #loseKeys(node: string, disk: 'keep' | 'lose'): EndFault {
     const restart = this.#crash(node, 'keep');
     return () => {
       if (disk === 'lose') this.#cluster.replaceDisk(node);
@@ -193,7 +193,7 @@ export class Faults {
     };
   }
 
-  #crash(node: string, disk: 'keep' | 'lose' | 'tear'): Lift {
+  #crash(node: string, disk: 'keep' | 'lose' | 'tear'): EndFault {
     const cluster = this.#cluster;
     this.#activeCrashes.set(node, (this.#activeCrashes.get(node) ?? 0) + 1);
     if (disk === 'keep') cluster.crash(node);

@@ -31,7 +31,7 @@ const defineFaultSchema = <T extends string, S extends z.ZodRawShape>(type: T, s
 
 /** The behaviours of a traitor, which is a Byzantine node with valid keys. */
 export const deeds = ['silence', 'forge', 'replay', 'equivocate', 'lie'] as const;
-export type Deed = (typeof deeds)[number];
+export type ByzantineBehaviour = (typeof deeds)[number];
 
 /** The effects that an `interrupt` fault can have. They are described in docs/simulation.md. */
 export const interruptions = ['crash', 'crashReceiver', 'powerCut', 'isolate', 'lose', 'fullDisk'] as const;

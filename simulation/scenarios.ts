@@ -10,7 +10,7 @@ import {
 } from './scenario.ts';
 
 /** The cluster size and the duration of a run. */
-export interface Stage {
+export interface ScenarioSize {
   readonly validators: number;
   readonly devices: number;
   readonly durationMs: number;
@@ -22,42 +22,42 @@ export interface NamedScenario {
   /** A one-sentence description of what the scenario demonstrates. */
   readonly shows: string;
   /** The default cluster size and duration. */
-  readonly usual: Stage;
+  readonly usual: ScenarioSize;
   /**
    * Builds the network, clocks and faults. Faults occur in the first two thirds of the run, leaving time for recovery.
    */
-  readonly happens: (stage: Stage) => Pick<ScenarioInput, 'network' | 'clocks' | 'faults'>;
+  readonly happens: (stage: ScenarioSize) => Pick<ScenarioInput, 'network' | 'clocks' | 'faults'>;
 }
 
 const secondMs = 1_000;
 const minuteMs = 60_000;
 
-const defaultStage: Stage = { validators: 2, devices: 1, durationMs: 10 * minuteMs };
+const defaultStage: ScenarioSize = { validators: 2, devices: 1, durationMs: 10 * minuteMs };
 
 const faultPhaseFraction = 2 / 3;
 
 /** Returns the start times of a repeated fault that lasts `forMs`. The first one starts after a minute. */
-const faultStartTimes = ({ durationMs }: Stage, everyMs: number, forMs: number): readonly number[] => {
+const faultStartTimes = ({ durationMs }: ScenarioSize, everyMs: number, forMs: number): readonly number[] => {
   const latestMs = durationMs * faultPhaseFraction - forMs;
   const count = Math.max(1, Math.floor((latestMs - minuteMs) / everyMs) + 1);
   return Array.from({ length: count }, (_, i) => minuteMs + i * everyMs);
 };
 
 /** Selects nodes in rotation, starting with the initial leader, which is the validator with the highest rank. */
-const nodeForRound = (stage: Stage, round: number): string => {
+const nodeForRound = (stage: ScenarioSize, round: number): string => {
   const validators = nodesOf({ ...stage, devices: 0 }).toReversed();
   const nodes = [...validators, ...nodesOf(stage).slice(validators.length)];
   return nodes[round % nodes.length] ?? 'validator-1';
 };
 
 /** Returns the last device, or the last validator if there are no devices. */
-const lastNode = (stage: Stage): string => nodesOf(stage).at(-1) ?? 'validator-1';
+const lastNode = (stage: ScenarioSize): string => nodesOf(stage).at(-1) ?? 'validator-1';
 
 const partitionMs = minuteMs;
 
 type FaultInput = NonNullable<ScenarioInput['faults']>;
 
-const isolateNodeFault = (stage: Stage, round: number, atMs: number): FaultInput[number] => {
+const isolateNodeFault = (stage: ScenarioSize, round: number, atMs: number): FaultInput[number] => {
   const isolatedNode = nodeForRound(stage, round);
   const otherNodes = nodesOf(stage).filter((node) => node !== isolatedNode);
   // A single node cannot be partitioned from others, so it is disconnected from the server instead.
@@ -84,7 +84,7 @@ const onEachNodeInTurn =
 
 const attackMs = 45 * secondMs;
 
-const traitorFaults = (stage: Stage, node: string): Pick<ScenarioInput, 'faults'> => ({
+const traitorFaults = (stage: ScenarioSize, node: string): Pick<ScenarioInput, 'faults'> => ({
   faults: faultStartTimes(stage, minuteMs, attackMs).map((atMs, i) => ({
     type: 'traitor',
     atMs,
@@ -202,7 +202,7 @@ export const namedScenarios: readonly NamedScenario[] = [
   },
 ];
 
-export interface StagingOptions extends Partial<Stage> {
+export interface ScenarioOptions extends Partial<ScenarioSize> {
   /** The random seed. Default: 1. */
   readonly seed?: number;
   readonly preset?: Scenario['preset'];
@@ -212,7 +212,7 @@ export interface StagingOptions extends Partial<Stage> {
  * Builds a built-in scenario.
  * @throws ScenarioError if the name is unknown or an option is invalid
  */
-export const scenarioNamed = (name: string, options: StagingOptions = {}): Scenario => {
+export const scenarioNamed = (name: string, options: ScenarioOptions = {}): Scenario => {
   const scenario = namedScenarios.find((candidate) => candidate.name === name);
   if (scenario === undefined) {
     const names = namedScenarios.map((candidate) => candidate.name).join(', ');
@@ -227,7 +227,7 @@ export const scenarioNamed = (name: string, options: StagingOptions = {}): Scena
  * Validates the size and duration before faults are computed from them.
  * @throws ScenarioError if they are invalid
  */
-const validateStage = (stage: Stage): Stage => {
+const validateStage = (stage: ScenarioSize): ScenarioSize => {
   parseScenario(stage);
   return stage;
 };

@@ -13,7 +13,7 @@ import { decodeMessage, signMessage } from '../protocol/wire.ts';
 import type { VirtualClock } from '../runtime/clock/virtualClock.ts';
 import type { SeededRandom } from '../runtime/world/random.ts';
 import { every } from '../timing/waiting.ts';
-import type { Deed } from './scenario.ts';
+import type { ByzantineBehaviour } from './scenario.ts';
 
 /** Interval between forged or replayed messages. */
 const attackIntervalMs = 1_000;
@@ -26,7 +26,7 @@ const falseTermRoundsMax = 40;
 const termsPerRound = 256;
 
 export interface TraitorOptions {
-  readonly deed: Deed;
+  readonly deed: ByzantineBehaviour;
   readonly node: NodeMaterial;
   readonly cluster: string;
   readonly clock: VirtualClock;

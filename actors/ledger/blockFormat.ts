@@ -2,14 +2,14 @@
 import { equalBytes } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { type BlockHeader, hashBytes, noStateRoot, unlistedProposerIndex } from '../../protocol/ledger/block.ts';
-import type { BlockFacts, BlockFormat, ChainTip } from './chain.ts';
+import type { BlockMetadata, BlockFormat, ChainTip } from './chain.ts';
 import { PeerFaultError } from './errors.ts';
 
 /**
  * Calls `format.read` and validates its result.
  * @throws TypeError naming the invalid field
  */
-const readBlockFacts = (format: BlockFormat, block: Uint8Array): BlockFacts => {
+const readBlockFacts = (format: BlockFormat, block: Uint8Array): BlockMetadata => {
   const facts = format.read(block);
   const { height, hash, parent } = facts;
   if (!Number.isSafeInteger(height)) throw new TypeError(`\`height\` is ${describeValue(height)}, not a whole number`);

@@ -2,7 +2,7 @@
 import type { Block, BlockHeader } from '../../protocol/ledger/block.ts';
 import type { CommitProof } from '../../protocol/ledger/certificate.ts';
 import type { StateChunk } from '../../protocol/ledger/state.ts';
-import type { Question, Reply } from '../../protocol/ledger/verbs.ts';
+import type { SyncPeerRequest, SyncPeerReply } from '../../protocol/ledger/verbs.ts';
 import type { StoreValue } from '../../storage/store.ts';
 
 export interface BlockRange {
@@ -16,7 +16,7 @@ export interface ChainTip {
   readonly proof?: CommitProof;
 }
 
-export interface Announced {
+export interface BlockAnnouncement {
   /** The block, encoded with `encodeBlock`. */
   readonly block: Uint8Array;
   /** The block's header and finality proof, encoded with `encodeProven`. */
@@ -32,9 +32,9 @@ export interface PeerLink {
   /** Sends a request to a peer. Rejects if the peer is unreachable or does not reply in time. */
   ask(
     peer: PeerId,
-    question: Question,
+    question: SyncPeerRequest,
     options: { readonly timeoutMs: number; readonly signal: AbortSignal },
-  ): Promise<Reply>;
+  ): Promise<SyncPeerReply>;
 }
 
 /** A read-only view of the state at one height, used to serve snapshots. */
@@ -73,7 +73,7 @@ export interface Database {
   apply(blocks: readonly Block[]): void | Promise<void>;
 }
 
-export interface BlockFacts {
+export interface BlockMetadata {
   /** The first block has height 1. */
   readonly height: number;
   /** The 32-byte block hash. Compute it from the block's contents, because a peer can put any value in a hash field. */
@@ -91,7 +91,7 @@ export interface BlockFormat {
    * Parses a block.
    * @throws Error if the bytes are not a block
    */
-  read(block: Uint8Array): BlockFacts;
+  read(block: Uint8Array): BlockMetadata;
   /**
    * Checks whether the last of these consecutive blocks is signed by enough of the currently known validators. The
    * given blocks may themselves change the validators. All earlier blocks have been applied, including to `database`.

@@ -1,6 +1,6 @@
 /** The errors of ledger sync. Each class identifies who is at fault, which determines the response (docs/ledger.md). */
 import { IsochronError } from '../../protocol/errors.ts';
-import type { Reply } from '../../protocol/ledger/verbs.ts';
+import type { SyncPeerReply } from '../../protocol/ledger/verbs.ts';
 import type { BlockRange } from './chain.ts';
 
 /** An argument is invalid. `details.field` names it. */
@@ -35,9 +35,9 @@ export class PeerFaultError extends IsochronError {
 
 /** A peer cannot serve a request at the moment, through no fault of its own. */
 export class PeerUnavailableError extends IsochronError {
-  readonly refused: Reply['refused'];
+  readonly refused: SyncPeerReply['refused'];
 
-  constructor(refused: Reply['refused']) {
+  constructor(refused: SyncPeerReply['refused']) {
     super('SYNC_PEER_AWAY', 503, `the peer cannot serve the request now: ${refused}`);
     this.refused = refused;
   }

@@ -36,7 +36,7 @@ export {
   type StateChunk,
   type StateDelta,
 } from '../../protocol/ledger/state.ts';
-export { headersMax, type Question, questionSchema, type Reply, replyBytesMax } from '../../protocol/ledger/verbs.ts';
+export { headersMax, type SyncPeerRequest, questionSchema, type SyncPeerReply, replyBytesMax } from '../../protocol/ledger/verbs.ts';
 export { rawDeflate } from '../../runtime/rawDeflate.ts';
 export {
   assertSyncConsistency,
@@ -52,15 +52,15 @@ export {
 } from '../../simulation/ledger/scenarios.ts';
 export {
   honest,
-  type Lie,
+  type PeerMisbehaviour,
   liar,
   TestChain,
   type TestChainOptions,
   type TestPeer,
 } from '../../simulation/ledger/testChain.ts';
 export type {
-  Announced,
-  BlockFacts,
+  BlockAnnouncement,
+  BlockMetadata,
   BlockFormat,
   ConsensusLink,
   Database,
@@ -100,3 +100,4 @@ export {
   type SyncState,
   type SyncStatus,
 } from './sync/syncManager.ts';
+export * from './deprecated.ts';

@@ -14,7 +14,7 @@ import type { RoundReply, RoundRequest } from '../../protocol/ledger/verbs.ts';
 import { WireReader } from '../../protocol/tlv.ts';
 import type { Store } from '../../storage/store.ts';
 import type { BlockStore } from './blockStore.ts';
-import type { Announced } from './chain.ts';
+import type { BlockAnnouncement } from './chain.ts';
 import type { KnownSets } from './validatorSets.ts';
 
 interface VotingState {
@@ -40,7 +40,7 @@ interface VoterOptions {
    * Applies a decided block if it extends the local chain.
    * @throws IsochronError if its proof is invalid
    */
-  readonly applyDecided: (decision: Announced) => 'applied' | 'known' | 'ahead';
+  readonly applyDecided: (decision: BlockAnnouncement) => 'applied' | 'known' | 'ahead';
   /** Called when a request shows that this validator is missing blocks. */
   readonly fellBehind: () => void;
 }
@@ -205,7 +205,7 @@ export class Voter {
   }
 
   /** Applies a decided block. While blocks are missing, it only triggers a sync. */
-  #handleDecided(decision: Announced): RoundReply {
+  #handleDecided(decision: BlockAnnouncement): RoundReply {
     const { blocks, applyDecided, fellBehind } = this.#options;
     if (!this.participates || applyDecided(decision) === 'ahead') fellBehind();
     return { height: blocks.height };

@@ -11,7 +11,7 @@ import { rolldown } from 'rolldown';
 import { type Actor, assign, createActor, createMachine } from 'xstate';
 import { createInspect } from '../../client/inspect.ts';
 import { createProgramHub } from '../../cluster/webUi/programs.ts';
-import { serveConsole } from '../../cluster/webUi/server.ts';
+import { serveWebUi } from '../../cluster/webUi/server.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { openBrowser } from '../../test/support/web/browser.ts';
 import { bar, figure, type Part, quantile, type Scale } from '../report.ts';
@@ -110,7 +110,7 @@ const clickThroughViews = async (page: Page, session: CDPSession, { clickMs, sha
 const measureClicks = async ({ rounds, say }: Pick<Scale, 'rounds' | 'say'>) => {
   const clock = createClock();
   const programs = createProgramHub({ clock });
-  const { url, close } = await serveConsole({ clock, cluster: undefined, programs, port: 0 });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs, port: 0 });
   const stop = startProgram(url);
   const browser = await openBrowser();
   try {

@@ -8,12 +8,12 @@ import { Session } from 'node:inspector/promises';
 import { createRequire, findSourceMap } from 'node:module';
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
-import type { Announced, PeerLink } from '../../actors/ledger/chain.ts';
+import type { BlockAnnouncement, PeerLink } from '../../actors/ledger/chain.ts';
 import { createSyncManager, type SyncManager } from '../../actors/ledger/sync/syncManager.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { askVerb } from '../../bus/requester.ts';
-import type { Question } from '../../protocol/ledger/verbs.ts';
+import type { SyncPeerRequest } from '../../protocol/ledger/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { TestChain } from '../../simulation/ledger/testChain.ts';
@@ -94,7 +94,7 @@ const supply = async (options: ChainOptions & ConnectionOptions): Promise<void> 
   for (const name of options.suppliers) {
     bus = await connect(name, options);
     bus.answer('ledger.fetch', ({ from, payload }) =>
-      servedChain.supplier.answer(`${name}:${from}`, payload as Question),
+      servedChain.supplier.answer(`${name}:${from}`, payload as SyncPeerRequest),
     );
     await bus.flush();
   }
@@ -170,7 +170,7 @@ const follow = async (count: number): Promise<readonly number[]> => {
       if (delays.length >= count) resolve(delays);
     };
     bus?.receive(newBlockTopic, ({ payload }) => {
-      const announced = payload as Announced & { readonly atMs: number };
+      const announced = payload as BlockAnnouncement & { readonly atMs: number };
       pendingBlocks.push({ height: ++height, atMs: announced.atMs });
       syncManager.noteNewBlock({ ...announced, from: 'supplier-1' });
     });

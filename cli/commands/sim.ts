@@ -5,7 +5,7 @@ import { availableParallelism, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { commandText } from '../../cluster/commandText.ts';
 import { version } from '../../runtime/version.ts';
-import { type Outcome, SimulationPool } from '../../simulation/pool.ts';
+import { type SimulationOutcome, SimulationPool } from '../../simulation/pool.ts';
 import { namedScenarios } from '../../simulation/scenarios.ts';
 import { every } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
@@ -110,7 +110,7 @@ class Simulations {
     }
   }
 
-  #finish(seed: number, { result, shortest }: Outcome): void {
+  #finish(seed: number, { result, shortest }: SimulationOutcome): void {
     this.#progress.end(seed);
     this.#tally.add(result);
     this.#finishedEarly.set(seed, { result, shortest, reproductionArgs: this.#chosenRuns.reproductionArgs(seed) });

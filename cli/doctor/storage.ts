@@ -12,7 +12,7 @@ import {
   inspectServerStorage,
   replicasText,
   type StorageReport,
-  storageProblemsOf,
+  describeStorageProblems,
   validatorsOnlyText,
 } from '../../cluster/status/storage.ts';
 import type { Context } from '../command.ts';
@@ -20,7 +20,7 @@ import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { serverVersionCheck } from './machine.ts';
 
 const replicaChecks = (report: StorageReport): readonly CheckResult[] => {
-  const problems = storageProblemsOf(report);
+  const problems = describeStorageProblems(report);
   return problems.length === 0
     ? [ok('storage', replicasText(report))]
     : problems.map((problem) => warn('storage', problem));

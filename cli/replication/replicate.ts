@@ -85,7 +85,7 @@ const join = async (context: Context, args: Arguments<'replicate'>): Promise<Exi
   const { readInvitation } = await import('./joining.ts');
   const preparedJoin = await readInvitation(context, args, strategy);
   if (preparedJoin === undefined) return exitCodes.interrupted;
-  const { about: regionFile, folder, join } = preparedJoin;
+  const { regionFile, folder, join } = preparedJoin;
   context.output.message(`the sync group '${regionFile.share}' is hosted at ${regionFile.nats}`);
   if (args.dryRun) return printDryRun(context, args, folder, regionFile);
   await join();

@@ -43,7 +43,7 @@ export class SyncReporter {
   round(): void {
     const { clock, output } = this.#context;
     if (this.#region === undefined) return;
-    const { site } = this.#region;
+    const { context: site } = this.#region;
     const state = { ...buildRegionState(site, clock.now()), isRunning: true, share: site.share };
     const text = formatSyncSummary({ ...state, may: isReadOnlyReplica(site) ? 'read' : 'write' });
     if (text === this.#lastMessage) return;
@@ -68,7 +68,7 @@ export class SyncReporter {
     const error = await Promise.race([inSync, this.#firstFailure.promise, waitForAbort(signal)]);
     if (error !== undefined) return exitCodeOf(error);
     this.round();
-    const { due, may, queued } = buildRegionStatus(region.site, clock.now());
+    const { due, may, queued } = buildRegionStatus(region.context, clock.now());
     return due + (may === 'read' ? 0 : queued) === 0 ? exitCodes.ok : exitCodes.failure;
   }
 

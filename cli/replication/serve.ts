@@ -91,9 +91,9 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
     printServerInfo(context, pendingHost, share, initialInvitation);
     return exitCodes.ok;
   }
-  const host = await FolderHost.start({ dir, file, clock, addresses, tell: notify });
+  const host = await FolderHost.start({ dir, file, clock, addresses, report: notify });
   try {
-    output.message(`serving synced folders from ${dir}, with ${bytesText(host.left.freeBytes)} available`);
+    output.message(`serving synced folders from ${dir}, with ${bytesText(host.freeSpace.freeBytes)} available`);
     printServerInfo(context, pendingHost, share, initialInvitation);
     await waitForAbort(signal);
     return exitCodes.ok;
@@ -116,19 +116,19 @@ const isAlreadyServing = async (dir: string, { port }: HostFile): Promise<boolea
 class PendingHost implements Host {
   readonly dir: string;
   readonly clock: Clock;
-  readonly left = { freeBytes: 0, isNearlyFull: false };
+  readonly freeSpace = { freeBytes: 0, isNearlyFull: false };
   file: HostFile;
 
   constructor(dir: string, file: HostFile, clock: Clock) {
     this.dir = dir;
     this.clock = clock;
     this.file = file;
-    this.change(file);
+    this.reconfigure(file);
   }
 
   readonly addresses = (): readonly string[] => addressesOf(this.file);
 
-  change(next: HostFile): void {
+  reconfigure(next: HostFile): void {
     writeHostFile(this.dir, next);
     this.file = next;
   }
@@ -189,7 +189,7 @@ const ensureFirstInvitation = (host: PendingHost, share: string, isEncrypted: bo
       existingShare.invitations.find(({ key }) => key === invitationCredentials(secret).publicKey) ?? {};
     if (untilMs > clock.now()) return { line: encodeInvitation({ ...invitationFields, secret }), untilMs };
     if (Object.keys(existingShare.people).length > 0) return undefined;
-    host.change({ ...host.file, shares: { ...host.file.shares, [share]: { people: {}, invitations: [] } } });
+    host.reconfigure({ ...host.file, shares: { ...host.file.shares, [share]: { people: {}, invitations: [] } } });
   }
   const secret = random.bytes(secretBytes);
   const invitation = { key: invitationCredentials(secret).publicKey, may: 'write', isForAll: true } as const;

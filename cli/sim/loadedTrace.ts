@@ -1,5 +1,5 @@
 /** A trace loaded into memory for interactive replay. A simulated week takes a few megabytes. */
-import { type Deed, type Fault, named, nodesOf, type Scenario } from '../../simulation/scenario.ts';
+import { type ByzantineBehaviour, type Fault, named, nodesOf, type Scenario } from '../../simulation/scenario.ts';
 import { type TraceHeader, TraceReader, type TraceRecord, TraceTruncatedError } from '../../simulation/traceFile.ts';
 
 /** Kinds of records that can be searched for. */
@@ -147,7 +147,7 @@ const faultLabels: Readonly<Record<Exclude<Fault['type'], 'traitor'>, string>> =
   interrupt: 'interrupted',
 };
 
-const byzantineLabels: Readonly<Record<Deed, string>> = {
+const byzantineLabels: Readonly<Record<ByzantineBehaviour, string>> = {
   silence: 'silent',
   forge: 'forges',
   replay: 'replays',

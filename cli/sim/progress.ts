@@ -1,6 +1,6 @@
 /** Tracks the running simulations and renders their progress bar. */
 
-import type { News, Outcome } from '../../simulation/pool.ts';
+import type { SimulationUpdate, SimulationOutcome } from '../../simulation/pool.ts';
 import type { Paint } from '../output.ts';
 import { count, progressBar } from '../render/text.ts';
 import { formatFactor, type RunTally, speedupOf } from './results.ts';
@@ -9,7 +9,7 @@ const barWidth = 24;
 
 interface ActiveRun {
   readonly durationMs: number;
-  progress: News;
+  progress: SimulationUpdate;
 }
 
 export class SimulationProgress {
@@ -27,7 +27,7 @@ export class SimulationProgress {
     this.#active.set(seed, { durationMs, progress: { virtualMs: 0 } });
   }
 
-  update(seed: number, progress: News): void {
+  update(seed: number, progress: SimulationUpdate): void {
     const run = this.#active.get(seed);
     if (run !== undefined) run.progress = progress;
   }
@@ -37,7 +37,7 @@ export class SimulationProgress {
   }
 
   /** Runs that have failed and are still being shrunk. */
-  get failed(): readonly (readonly [seed: number, outcome: Outcome])[] {
+  get failed(): readonly (readonly [seed: number, outcome: SimulationOutcome])[] {
     return [...this.#active].flatMap(([seed, { progress }]) =>
       progress.failed === undefined ? [] : [[seed, progress.failed]],
     );
@@ -59,7 +59,7 @@ export class SimulationProgress {
   }
 }
 
-const shrinkingLine = (seed: number, { failed }: News, paint: Paint): readonly string[] => {
+const shrinkingLine = (seed: number, { failed }: SimulationUpdate, paint: Paint): readonly string[] => {
   if (failed === undefined) return [];
   const faultCount = (failed.shortest ?? failed.result.scenario).faults.length;
   const heading = paint('red', `seed ${seed} violated an invariant`);

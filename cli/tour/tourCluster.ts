@@ -46,6 +46,6 @@ export const startTourCluster = async (context: Context) => {
   const ready = cluster.started.then(() => waitForAgreement(cluster.bus, cluster.nodes, context.clock, context.signal));
   const failure = await Promise.race([ready.then(() => undefined), cluster.ended, cluster.failed]);
   if (failure !== undefined) throw clusterEndedError(failure);
-  health.agreed();
+  health.markAgreed();
   return { dir: cluster.dir, page };
 };

@@ -16,7 +16,7 @@ import { ed25519Verify, equalBytes } from '../../protocol/crypto.ts';
 import { type Curve, openCurve } from '../../protocol/delivery/curve.ts';
 import { originTagOf } from '../../protocol/delivery/dealing.ts';
 import {
-  type Circle,
+  type HolderSet,
   readReshareInvitation,
   signShareEvidence,
   systemKeyMac,
@@ -299,7 +299,7 @@ export class DeliveryClient {
    */
   async contribute(
     share: Share,
-    agree: (circle: Circle) => unknown,
+    agree: (circle: HolderSet) => unknown,
     signal?: AbortSignal,
   ): Promise<ContributionReply | undefined> {
     const { transport } = this.#options;

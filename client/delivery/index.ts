@@ -1,5 +1,5 @@
 /** The `isochron/delivery` entry point: clients for share holders over NATS, REST or gRPC (docs/delivery.md). */
-export type { Circle } from '../../protocol/delivery/holderSet.ts';
+export type { HolderSet } from '../../protocol/delivery/holderSet.ts';
 export type { Share } from '../../protocol/delivery/limits.ts';
 export { combineShares, shareFromText, shareToText } from '../../protocol/delivery/share.ts';
 export type { ContributionReply, DeliveryRecord } from '../../protocol/delivery/verbs.ts';
@@ -12,3 +12,4 @@ export * from './mock.ts';
 export { type OpenedDealer, openDealer } from './openDealer.ts';
 export { overGrpc, overRest, pinOf, type ServerTrust } from './ports.ts';
 export { type DeliveryTransport, type RetryOptions, ServerUnreachableError, TlsError } from './transport.ts';
+export * from './deprecated.ts';

@@ -5,7 +5,7 @@
 import type { AnyStateMachine, EventFromLogic, Observer, Subscription } from 'xstate';
 import type { RefusalOf, Replying, ReplyOf } from '../../runtime/core/replies.ts';
 import type { View } from '../../runtime/core/view.ts';
-import type { DeadReason } from '../../runtime/system/deadLetters.ts';
+import type { DeadLetterReason } from '../../runtime/system/deadLetters.ts';
 
 export interface Definition extends Replying {
   readonly machine: AnyStateMachine;
@@ -39,7 +39,7 @@ export type RemoteOutcome<D extends Definition = Definition, Type extends string
 } & (
   | { readonly outcome: 'handled'; readonly reply: Json<ReplyOf<D, Type>>; readonly error?: undefined }
   | { readonly outcome: 'refused'; readonly reply?: undefined; readonly error?: Json<RefusalOf<D, Type>> }
-  | { readonly outcome: 'failed'; readonly reply?: undefined; readonly error?: undefined; readonly reason: DeadReason }
+  | { readonly outcome: 'failed'; readonly reply?: undefined; readonly error?: undefined; readonly reason: DeadLetterReason }
   | {
       readonly outcome: 'unknown';
       readonly reply?: undefined;

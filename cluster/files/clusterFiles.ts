@@ -296,14 +296,14 @@ export const readClusterFiles = (dir: string): ClusterFiles => {
   assertClusterDirectory(resolvedDir);
   const file = clusterPaths(resolvedDir).config;
   const config = readValidatedJson(file, clusterConfigSchema);
-  return { dir: resolvedDir, config, parameters: parametersOf(file, config) };
+  return { dir: resolvedDir, config, parameters: effectiveParameters(file, config) };
 };
 
 /**
  * Returns the effective parameters of a configuration.
  * @throws FileError that identifies the parameter
  */
-export const parametersOf = (file: string, config: Pick<ClusterConfigJson, 'preset' | 'parameters'>): Parameters =>
+export const effectiveParameters = (file: string, config: Pick<ClusterConfigJson, 'preset' | 'parameters'>): Parameters =>
   withFileErrors(file, () => parseParameters(config.preset, config.parameters));
 
 /**

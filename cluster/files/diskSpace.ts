@@ -3,18 +3,18 @@ import { execFileSync } from 'node:child_process';
 import { type StatsFs, statfsSync } from 'node:fs';
 
 interface DiskSpace {
-  readonly all: number;
+  readonly total: number;
   readonly free: number;
 }
 
-const unknownSpace: DiskSpace = { all: 0, free: Number.POSITIVE_INFINITY };
+const unknownSpace: DiskSpace = { total: 0, free: Number.POSITIVE_INFINITY };
 
 /** Returns the size and free space, in bytes, of the disk at `path`. Some network drives do not report them. */
 export const readDiskSpace = (path: string): DiskSpace => {
   try {
     const stats = statfsSync(path);
     const blockSize = detectBlockSize(path, stats);
-    return stats.blocks > 0 ? { all: stats.blocks * blockSize, free: stats.bavail * blockSize } : unknownSpace;
+    return stats.blocks > 0 ? { total: stats.blocks * blockSize, free: stats.bavail * blockSize } : unknownSpace;
   } catch {
     return unknownSpace;
   }

@@ -75,7 +75,7 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
   // This default is not in the presets, because clusters created by releases up to 0.3 may have clients that depend on
   // `false`.
   const parameters = { onlySealedSecrets: true, ...plan.parameters };
-  const cluster = plan.cluster ?? clusterNameOf(basename(dir));
+  const cluster = plan.cluster ?? toClusterName(basename(dir));
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
   // The cluster gets a private certificate authority that only its own nodes trust.
   const authority = nats.servers !== undefined && isTls(nats) ? createAuthority(cluster) : undefined;
@@ -350,7 +350,7 @@ const asciiTransliterations: Readonly<Record<string, string>> = {
 };
 
 /** Converts a directory name into a cluster name that is valid in NATS subjects. */
-export const clusterNameOf = (directoryName: string): string => {
+export const toClusterName = (directoryName: string): string => {
   const name = directoryName
     .normalize('NFC')
     .toLowerCase()

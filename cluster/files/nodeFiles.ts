@@ -16,7 +16,7 @@ import {
   checkEpochDuration,
   type NodeConfigJson,
   nodeConfigSchema,
-  parametersOf,
+  effectiveParameters,
   readKexKey,
   readMembership,
   readNkey,
@@ -88,7 +88,7 @@ export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson
   applyPendingChange(resolvedDir);
   const paths = nodePaths(resolvedDir);
   const config = configOverride ?? withOwnServer(resolvedDir, readValidatedJson(paths.config, nodeConfigSchema));
-  const parameters = parametersOf(paths.config, config);
+  const parameters = effectiveParameters(paths.config, config);
   if (config.preset === 'field') assertNoClusterSecrets(resolvedDir);
   const { envelope, snapshot } = readOwnMembership(paths.membership, config);
   const member = requireMember(paths.membership, snapshot, config);

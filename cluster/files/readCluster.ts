@@ -34,7 +34,7 @@ export interface LoadedCluster extends ClusterFiles {
   /** Nodes of this cluster, validators first. */
   readonly nodes: readonly NodeFiles[];
   /** Node configurations that were rewritten to match the cluster's `isochron.json`. */
-  readonly updated: readonly string[];
+  readonly updatedFiles: readonly string[];
 }
 
 /** @throws FileError */
@@ -74,7 +74,7 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
     hostSeed: host.seed,
     users: serverUsers(snapshot, publicKeys),
     nodes,
-    updated: changedConfigs.map(({ file }) => file),
+    updatedFiles: changedConfigs.map(({ file }) => file),
   };
 };
 

@@ -13,7 +13,7 @@ import { silentLog } from '../../runtime/observability/log/log.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ProgramDefinition, Unit, UnitHooks, UnitView } from '../../runtime/supervisor/tree.ts';
+import type { ProgramDefinition, ChildHandle, ChildHooks, ChildView } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { Metrics, Random } from '../../runtime/world/world.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
@@ -108,13 +108,13 @@ interface InlineNodeOptions {
 }
 
 /** A node that runs in the process of `host`, as a nested actor system. */
-class InlineNode implements Unit {
+class InlineNode implements ChildHandle {
   readonly id: string;
   readonly #system: System;
   readonly #service: Promise<() => Promise<void>> | undefined;
   #isKilled = false;
 
-  constructor({ files, hub, clock, random, env, store, tables, isServed }: InlineNodeOptions, hooks: UnitHooks) {
+  constructor({ files, hub, clock, random, env, store, tables, isServed }: InlineNodeOptions, hooks: ChildHooks) {
     this.id = files.config.name;
     const metrics = createMetrics(nodeMetrics);
     const log = silentLog;
@@ -155,7 +155,7 @@ class InlineNode implements Unit {
     await bus.drain();
   }
 
-  view(): UnitView {
+  view(): ChildView {
     return { state: 'running', mailbox: 0, isolation: 'inline', pid: process.pid };
   }
 

@@ -10,7 +10,7 @@ import type { Readable } from 'node:stream';
 import { z } from 'zod';
 import { onProcessExit, processExitReason } from '../../runtime/isolation/childProcess.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ProgramDefinition, Unit, UnitHooks, UnitView } from '../../runtime/supervisor/tree.ts';
+import type { ProgramDefinition, ChildHandle, ChildHooks, ChildView } from '../../runtime/supervisor/tree.ts';
 import { type Hang, type LivenessOptions, monitorWatchdogPipe } from '../../runtime/watchdog/liveness.ts';
 import type { Timer } from '../../timing/clock.ts';
 import { cliMainFile } from '../commandText.ts';
@@ -50,11 +50,11 @@ export const defineNodeProcess = (options: NodeProcessOptions): ProgramDefinitio
   },
 });
 
-class NodeProcess implements Unit {
+class NodeProcess implements ChildHandle {
   readonly id: string;
   readonly #child: ChildProcess;
   readonly #options: NodeProcessOptions;
-  readonly #hooks: UnitHooks;
+  readonly #hooks: ChildHooks;
   readonly #startTimer: Timer;
   readonly #unwatch: () => void;
   #state: 'starting' | 'running' | 'stopping' = 'starting';
@@ -62,7 +62,7 @@ class NodeProcess implements Unit {
   #killReason: ExitReason | undefined;
   #lastError = '';
 
-  constructor(options: NodeProcessOptions, hooks: UnitHooks) {
+  constructor(options: NodeProcessOptions, hooks: ChildHooks) {
     const { name, dir, nats, clock, hungAfterMs, env, log, file = cliMainFile } = options;
     this.id = name;
     this.#options = options;
@@ -91,7 +91,7 @@ class NodeProcess implements Unit {
     );
   }
 
-  view(): UnitView {
+  view(): ChildView {
     return { state: this.#state, mailbox: 0, isolation: 'process', pid: this.#child.pid ?? null };
   }
 
@@ -142,7 +142,7 @@ class NodeProcess implements Unit {
   }
 }
 
-const stoppedNodePlaceholder = (id: string, hooks: UnitHooks): Unit => ({
+const stoppedNodePlaceholder = (id: string, hooks: ChildHooks): ChildHandle => ({
   id,
   start: () => hooks.ignored?.(),
   view: () => ({ state: '', mailbox: 0, isolation: 'process', pid: null }),

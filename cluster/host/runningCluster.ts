@@ -104,7 +104,7 @@ export interface HostHealth {
    * Records that the nodes have reached their first agreement. From then on, readiness depends on the tree and the
    * nodes' checks.
    */
-  agreed(): void;
+  markAgreed(): void;
 }
 
 const noAgreementCheck: Check = {
@@ -162,7 +162,7 @@ export const serveHostHealth = async (
       healthSource = { cluster, gatherer: new Gatherer({ bus: cluster.bus, clock, host: () => cluster.tree() }) };
       registerBusMetrics(cluster.bus, metrics);
     },
-    agreed: () => {
+    markAgreed: () => {
       isAgreed = true;
     },
   };

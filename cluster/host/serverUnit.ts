@@ -8,7 +8,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ProgramDefinition, Unit, UnitHooks, UnitView } from '../../runtime/supervisor/tree.ts';
+import type { ProgramDefinition, ChildHandle, ChildHooks, ChildView } from '../../runtime/supervisor/tree.ts';
 import { hungAfterMsDefault, processHeartbeatMsOf } from '../../runtime/watchdog/activityBoard.ts';
 import { LivenessMonitor, type LivenessOptions } from '../../runtime/watchdog/liveness.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -97,17 +97,17 @@ const toExitReason = (error: unknown): ExitReason => ({
   message: messageOf(error),
 });
 
-class SupervisedNatsServer implements Unit {
+class SupervisedNatsServer implements ChildHandle {
   readonly id: string;
   readonly #options: NatsProcessOptions;
-  readonly #hooks: UnitHooks;
+  readonly #hooks: ChildHooks;
   readonly #monitoring = new AbortController();
   /** Undefined while the server is starting. */
   #server: ManagedServer | undefined;
   /** Why the server is being stopped. Undefined while it should keep running. */
   #stopReason: 'stopped' | 'killed' | 'hung' | undefined;
 
-  constructor(options: NatsProcessOptions, pendingServer: Promise<ManagedServer>, hooks: UnitHooks) {
+  constructor(options: NatsProcessOptions, pendingServer: Promise<ManagedServer>, hooks: ChildHooks) {
     this.id = options.id;
     this.#options = options;
     this.#hooks = hooks;
@@ -118,7 +118,7 @@ class SupervisedNatsServer implements Unit {
     );
   }
 
-  view(): UnitView {
+  view(): ChildView {
     const state = this.#server === undefined ? 'starting' : 'running';
     const pid = this.#server?.pid ?? null;
     return {

@@ -10,7 +10,7 @@ import type { Random } from '../../runtime/world/world.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import { type NodeConfigJson, nodeConfigSchema, parametersOf, readNkey, tlsOption } from '../files/clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema, effectiveParameters, readNkey, tlsOption } from '../files/clusterFiles.ts';
 import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptiedFiles.ts';
 import { quarantineLostStore } from '../files/lostStore.ts';
 import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';
@@ -151,7 +151,7 @@ const writeMembership = (dir: string, nodeConfig: NodeConfigJson, { envelope, sn
     parameters: { ...settings?.parameters, ...nodeConfig.parameters },
     nats: { ...nodeConfig.nats, ...(ca === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }) },
   };
-  const hasSameEpochDuration = parametersOf(file, config).epochDurationMs === deltaTMs;
+  const hasSameEpochDuration = effectiveParameters(file, config).epochDurationMs === deltaTMs;
   const parameters = hasSameEpochDuration ? config.parameters : { ...config.parameters, epochDurationMs: deltaTMs };
   writeFilesAtomic(dir, [
     ...(ca === undefined ? [] : [readableFile(tls('caFile'), ca)]),

@@ -167,7 +167,7 @@ export const unknownStorage = (reason: string): StorageReport => ({
 });
 
 /** Describes the problems, with one line for all streams that have the same one. */
-export const storageProblemsOf = ({ error, nearlyFull, underReplicated }: StorageReport): readonly string[] => [
+export const describeStorageProblems = ({ error, nearlyFull, underReplicated }: StorageReport): readonly string[] => [
   ...(error === null ? [] : [`the streams cannot be listed: ${error}`]),
   ...[...new Set(underReplicated.map(({ problem }) => problem))].map((problem) => {
     const streams = underReplicated.filter((entry) => entry.problem === problem).map(({ stream }) => stream);
@@ -176,9 +176,9 @@ export const storageProblemsOf = ({ error, nearlyFull, underReplicated }: Storag
   ...(nearlyFull.length === 0 ? [] : [`nearly full: ${formatNameList(nearlyFull)}: raise nats.maxBytes (--max-bytes)`]),
 ];
 
-/** Like `storageProblemsOf`, but storage that is disabled or cannot be inspected from here is not a problem. */
+/** Like `describeStorageProblems`, but storage that is disabled or cannot be inspected from here is not a problem. */
 export const confirmedStorageProblems = (storage: StorageReport): readonly string[] =>
-  storage.error === null || storage.isUnavailable ? storageProblemsOf(storage) : [];
+  storage.error === null || storage.isUnavailable ? describeStorageProblems(storage) : [];
 
 export const replicasText = ({ streams, replicas }: StorageReport): string => {
   if (replicas === null) return 'no streams';

@@ -58,7 +58,7 @@ export const serveClusterWebUi = async (
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
   const history = { isValidProof, timeline: () => recorder?.past(), logs };
   const cluster = { name, systemKey, websockets: () => websockets, past: history };
-  const { url, close } = await serveConsole({
+  const { url, close } = await serveWebUi({
     clock,
     cluster,
     port,
@@ -156,7 +156,7 @@ interface WebUiServer {
 }
 
 /** @throws a system error if the port cannot be opened */
-export const serveConsole = (options: WebUiOptions): Promise<WebUiServer> => {
+export const serveWebUi = (options: WebUiOptions): Promise<WebUiServer> => {
   const { port } = options;
   return listen(options, port ?? webUiPortDefault).catch((error: unknown) => {
     if (port !== undefined || systemCodeOf(error) !== 'EADDRINUSE') throw error;

@@ -1,5 +1,5 @@
 /**
- * Verifies the holder set (`Circle`) for resharing: the names and keys of the new holders, signed by an administrator.
+ * Verifies the holder set (`HolderSet`) for resharing: the names and keys of the new holders, signed by an administrator.
  * Old holders verify it before they contribute. New holders use it to check that their shares belong to the same secret
  * (docs/wire.md).
  */
@@ -30,7 +30,7 @@ const invitationSchema = z.object({
 export type ReshareInvitation = z.infer<typeof invitationSchema>;
 
 /** The resharing that a holder is asked to approve. */
-export interface Circle {
+export interface HolderSet {
   readonly reshare_id: string;
   /** The backup whose shares are reshared. */
   readonly backup_id: string;
@@ -73,7 +73,7 @@ export interface TrustAnchor {
 const signatureAgeMsMax = 30 * 86_400_000;
 
 /** @throws ShareError if the invitation is not for this share; DeliveryError if no administrator signed it */
-export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: TrustAnchor): Circle => {
+export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: TrustAnchor): HolderSet => {
   const text = bytes.subarray(1 + macBytes);
   const expected = hmacSha256(openCurve().publicKey(keyValueOf(share)), text);
   if (bytes[0] !== invitationVersion || !equalBytes(expected, bytes.subarray(1, 1 + macBytes)))

@@ -46,7 +46,7 @@ export const questionSchema = z.discriminatedUnion('want', [
     .describe('Requests one chunk of a snapshot.'),
   z.object({ want: z.literal('leaves'), height }).describe("Requests all of a snapshot's bucket hashes."),
 ]);
-export type Question = z.infer<typeof questionSchema>;
+export type SyncPeerRequest = z.infer<typeof questionSchema>;
 
 /** Reasons for which a peer may decline a request. None of them counts as misbehaviour. */
 const refusalReasons = ['busy', 'pruned', 'unknown'] as const;
@@ -59,7 +59,7 @@ export const replySchema = z.object({
   afterMs: z.int().optional().describe('How long to wait before retrying after `busy`.'),
   deflated: z.boolean().optional().describe('Whether `bytes` are compressed (raw deflate, RFC 1951).'),
 });
-export type Reply = Readonly<z.infer<typeof replySchema>>;
+export type SyncPeerReply = Readonly<z.infer<typeof replySchema>>;
 
 /** Maximum reply size. With its envelope, a reply must fit in a 1 MiB NATS message. */
 export const replyBytesMax = 655_360;

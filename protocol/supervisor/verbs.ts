@@ -245,7 +245,7 @@ const historyStepSchema = z.object({
     error: z.string().optional().describe('Why the event failed. In that case, the state is unchanged.'),
   }),
 });
-export type PastStep = z.infer<typeof historyStepSchema>;
+export type HistoryStep = z.infer<typeof historyStepSchema>;
 
 /** What an event would do to an actor in its current state. */
 export const previewSchema = z.object({

@@ -121,7 +121,7 @@ export class VersionArchive implements Archive {
   }
 
   bytesMax(bytes: number): number | undefined {
-    const { all: totalBytes, free } = readDiskSpace(this.#folder);
+    const { total: totalBytes, free } = readDiskSpace(this.#folder);
     return totalBytes === 0 ? undefined : Math.floor(Math.min(totalBytes * archiveFractionMax, (free + bytes) / 2));
   }
 

@@ -308,7 +308,7 @@ export class NodeDisk implements Disk {
   }
 
   checkFreeSpace(bytes: number): void {
-    const { all: totalBytes, free } = readDiskSpace(this.#privateDir);
+    const { total: totalBytes, free } = readDiskSpace(this.#privateDir);
     if (free - (bytes < pieceBytes ? 0 : totalBytes * reservedFraction) < bytes)
       throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });
   }

@@ -47,7 +47,7 @@ export interface FolderHostOptions {
   /** Returns the current `host:port` addresses at which other machines can reach the server. */
   readonly addresses: () => readonly string[];
   /** Reports a status change or problem to the operator. */
-  readonly tell: (text: string, isProblem: boolean) => void;
+  readonly report: (text: string, isProblem: boolean) => void;
   /** Interval between free-space checks, in ms. */
   readonly capacityCheckIntervalMs?: number;
 }
@@ -105,12 +105,12 @@ export class FolderHost implements Host {
     return this.#file;
   }
 
-  get left(): ReturnType<typeof freeSpaceOf> {
+  get freeSpace(): ReturnType<typeof freeSpaceOf> {
     return freeSpaceOf(this.#limitMb, this.#capacity);
   }
 
   /** Applies a new configuration immediately. The remaining members keep their connections. */
-  change(file: HostFile): void {
+  reconfigure(file: HostFile): void {
     writeHostFile(this.#options.dir, file);
     this.#file = file;
     this.#server?.reload(this.#config());
@@ -153,11 +153,11 @@ export class FolderHost implements Host {
         lastReported = '';
         if (signal.aborted) await server.stop();
         const reason = await server.exited;
-        if (reason.type !== 'shutdown') this.#options.tell('nats-server exited and is being restarted', true);
+        if (reason.type !== 'shutdown') this.#options.report('nats-server exited and is being restarted', true);
         this.#server = undefined;
       } catch (error) {
         const text = isDiskFull(error) ? diskFullText(this.dir) : errorText(error);
-        if (text !== lastReported) this.#options.tell(text, true);
+        if (text !== lastReported) this.#options.report(text, true);
         lastReported = text;
         await sleepUnlessAborted(this.clock, restartDelayMs, signal);
       }
@@ -208,18 +208,18 @@ export class FolderHost implements Host {
     for (let check = 1, lastRestartCheck = -checksBetweenRestartsMin; ; check++) {
       await sleepUnlessAborted(this.clock, everyMs, signal);
       if (signal.aborted) return;
-      const previousSpace = this.left;
+      const previousSpace = this.freeSpace;
       await this.#measure(check % checksPerFullScan === 0);
       if (check >= lastRestartCheck + checksBetweenRestartsMin && (await this.#restartIfNeeded()))
         lastRestartCheck = check;
-      const { left } = this;
+      const { freeSpace: left } = this;
       if (left.isNearlyFull !== previousSpace.isNearlyFull || left.isDiskFull !== previousSpace.isDiskFull)
-        this.#options.tell(capacityText(left, this.dir), left.isNearlyFull);
+        this.#options.report(capacityText(left, this.dir), left.isNearlyFull);
     }
   }
 
   async #measure(isCountScheduled: boolean): Promise<void> {
-    const { dir, tell } = this.#options;
+    const { dir, report: tell } = this.#options;
     const previousCapacity = this.#capacity;
     try {
       const estimate = estimateCapacity(previousCapacity.usedBytes, dir, this.#file.roomMb);

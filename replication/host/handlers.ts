@@ -18,9 +18,9 @@ export interface Host {
   readonly file: HostFile;
   readonly clock: Clock;
   readonly addresses: () => readonly string[];
-  readonly left: Pick<HostState, 'freeBytes' | 'isDiskFull' | 'isNearlyFull'>;
+  readonly freeSpace: Pick<HostState, 'freeBytes' | 'isDiskFull' | 'isNearlyFull'>;
   /** Persists the new configuration and reloads nats-server. */
-  change(file: HostFile): void;
+  reconfigure(file: HostFile): void;
 }
 
 const emptyShare: ServedShare = { people: {}, invitations: [] };
@@ -28,7 +28,7 @@ const emptyShare: ServedShare = { people: {}, invitations: [] };
 const updateShare = (host: Host, share: string, changes: Partial<ServedShare>): void => {
   const { file } = host;
   const currentShare = file.shares[share] ?? emptyShare;
-  host.change({ ...file, shares: { ...file.shares, [share]: { ...currentShare, ...changes } } });
+  host.reconfigure({ ...file, shares: { ...file.shares, [share]: { ...currentShare, ...changes } } });
 };
 
 // ── Members ─────────────────────────────────────────────────────────────────
@@ -61,7 +61,7 @@ const buildHostState = (host: Host, share: string, accessLevel: AccessLevel): Ho
   people: Object.entries(host.file.shares[share]?.people ?? {}).flatMap(([region, member]) =>
     member.isRemoved ? [] : [{ region, may: member.may, key: member.key }],
   ),
-  ...host.left,
+  ...host.freeSpace,
 });
 
 /**

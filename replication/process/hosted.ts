@@ -3,7 +3,7 @@ import { hostname } from 'node:os';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
 import { createConnector } from '../../bus/nats/credentials.ts';
 import { retryAcrossReloads } from '../../bus/nats/reloads.ts';
-import { clusterNameOf } from '../../cluster/files/makeCluster.ts';
+import { toClusterName } from '../../cluster/files/makeCluster.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -28,7 +28,7 @@ interface JoinParameters {
 }
 
 /** Returns the default region name, which is derived from the host name. */
-export const defaultRegionName = (): string => clusterNameOf(hostname().split('.')[0] ?? '');
+export const defaultRegionName = (): string => toClusterName(hostname().split('.')[0] ?? '');
 
 /**
  * Redeems an invitation.

@@ -251,7 +251,7 @@ interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
 
 export interface PreparedJoin {
   /** The region file that the folder will have after joining. */
-  readonly about: RegionFile;
+  readonly regionFile: RegionFile;
   /**
    * Redeems the invitation.
    * @throws ReplicationError `INVITATION_OVER` if another folder redeemed it first
@@ -280,7 +280,7 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     if (isSameHostedShare(existingFile, invitation))
       return prepareHostedJoin(options, { ...existingFile, nats }, true, true);
     if (authority === undefined && existingFile.nats === nats)
-      return { about: existingFile, join: async () => undefined };
+      return { regionFile: existingFile, join: async () => undefined };
     throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
   }
   if (authority !== undefined)
@@ -302,7 +302,7 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     writeRegionFile(folder, joinedRegionFile);
     await plainCoordinator.close();
   };
-  return { about: joinedRegionFile, join };
+  return { regionFile: joinedRegionFile, join };
 };
 
 /** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */
@@ -343,7 +343,7 @@ const prepareHostedJoin = (
     await waitUntilAdmitted(joinedCoordinator, clock);
     await joinedCoordinator.close();
   };
-  return { about: regionFile, join };
+  return { regionFile, join };
 };
 
 /** Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the share key. */

@@ -94,7 +94,7 @@ export interface RunningRegion {
   readonly region: string;
   readonly share: string;
   readonly isEncrypted: boolean;
-  readonly site: ReplicaContext;
+  readonly context: ReplicaContext;
   readonly system: RegionSystem;
   /** The URL of the health and metrics endpoints. */
   readonly healthUrl: string | undefined;
@@ -176,7 +176,7 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
     region,
     share,
     isEncrypted: regionFile.shareKey !== undefined,
-    site: context,
+    context,
     system,
     healthUrl: health?.url,
     stop,

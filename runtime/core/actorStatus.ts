@@ -5,18 +5,18 @@
 
 import type { AnyEventObject } from 'xstate';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
-import type { UnitHooks } from '../supervisor/tree.ts';
+import type { ChildHooks } from '../supervisor/tree.ts';
 import { board } from '../watchdog/activityBoard.ts';
 import type { Log, World } from '../world/world.ts';
-import { type AnyDefinition, factsPublishedBy, type Stated } from './define.ts';
+import { type AnyDefinition, factsPublishedBy, type PublishedFact } from './define.ts';
 import type { FactBoard } from './facts.ts';
 import type { MachineView } from './view.ts';
 
 export class ActorStatus {
   readonly #world: Pick<World, 'clock'> & { readonly facts: FactBoard };
   readonly #log: Log;
-  readonly #hooks: UnitHooks;
-  readonly #publishedFacts: readonly Stated[];
+  readonly #hooks: ChildHooks;
+  readonly #publishedFacts: readonly PublishedFact[];
   #value: unknown;
   #state = '';
   #sinceMs = 0;
@@ -29,7 +29,7 @@ export class ActorStatus {
     id: string,
     world: Pick<World, 'clock'> & { readonly facts: FactBoard },
     log: Log,
-    hooks: UnitHooks,
+    hooks: ChildHooks,
   ) {
     this.#world = world;
     this.#log = log;

@@ -18,7 +18,7 @@ import type { Bus, BusMessage, BusRequest } from '../../bus/bus.ts';
 import type { Topic } from '../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../protocol/verbs.ts';
 import { checkRenamedStates } from '../durable/evolution/stateNames.ts';
-import { type CalendarTime, checkSchedules, type Times, type TimesIn } from '../durable/schedules.ts';
+import { type ScheduleTime, checkSchedules, type Times, type TimesIn } from '../durable/schedules.ts';
 import {
   checkMisplacedOptions,
   checkRestoreOptions,
@@ -159,12 +159,12 @@ export const refuse = (reason: string): Refusal => ({ refused: reason });
  * A fact that an actor publishes. Its value is recomputed after every transition, and published whenever it changes to
  * something other than `undefined`.
  */
-export interface Stated {
+export interface PublishedFact {
   readonly fact: Fact<unknown>;
   readonly of: (snapshot: unknown) => unknown;
 }
 /** The function passed to `states`. It types the snapshot according to the machine. */
-export type StateFact<S> = <T>(fact: Fact<T>, of: (snapshot: S) => T | undefined) => Stated;
+export type StateFact<S> = <T>(fact: Fact<T>, of: (snapshot: S) => T | undefined) => PublishedFact;
 const declareFact: StateFact<unknown> = (fact, of) => ({ fact: fact as Fact<unknown>, of });
 
 /** A subscription that maps a fact to an event. If `event` returns `undefined`, nothing is delivered. */
@@ -291,7 +291,7 @@ export interface ActorDefinition<
   /** Subscribes to facts (`hears`) and monitors other actors (`noticesOf`). */
   readonly hears?: (world: W) => readonly HearsEntry<EventFromLogic<NoInfer<M>>>[];
   /** Publishes facts that are derived from the machine's snapshot after every transition. */
-  readonly states?: (state: StateFact<SnapshotFrom<NoInfer<M>>>) => readonly Stated[];
+  readonly states?: (state: StateFact<SnapshotFrom<NoInfer<M>>>) => readonly PublishedFact[];
   /** Handles built-in verbs (RPC methods). Use `serves` for your own verbs. */
   readonly answers?: (world: W) => AnyAnswersOf<M>;
   /** Serves your own verbs (RPC methods) and messages: `serves: ({ answer, hear }) => [answer(price, …)]`. */
@@ -319,7 +319,7 @@ export interface ActorDefinition<
    * computes the schedule from the state: `{ remind: ({ context }) => context.remindAt }`.
    */
   readonly every?: {
-    readonly [Type in EventFromLogic<NoInfer<M>>['type']]?: CalendarTime | TimesIn<StateOf<NoInfer<M>>>;
+    readonly [Type in EventFromLogic<NoInfer<M>>['type']]?: ScheduleTime | TimesIn<StateOf<NoInfer<M>>>;
   };
   /**
    * Controls how the actor resumes from a saved state, both with `durable` and after a failure whose remedy is
@@ -504,10 +504,10 @@ export const checkEffects = (definition: AnyDefinition, effects: object): void =
   if (extra !== undefined) throw new DefinitionError(definition.name, extra, 'is an effect without a placeholder');
 };
 
-const noFacts: readonly Stated[] = [];
+const noFacts: readonly PublishedFact[] = [];
 
 /** Returns the facts that a definition publishes. */
-export const factsPublishedBy = (definition: AnyDefinition): readonly Stated[] =>
+export const factsPublishedBy = (definition: AnyDefinition): readonly PublishedFact[] =>
   definition.states?.(declareFact as never) ?? noFacts;
 
 /** Erases the machine's type, for code that treats all actors alike. */

@@ -16,8 +16,8 @@ import type { StateSaver } from '../durable/state/stateSaver.ts';
 import { redactedErrorText } from '../observability/log/redact.ts';
 import type { EventPreview } from '../observability/preview.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import type { Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
-import type { DeadReason } from '../system/deadLetters.ts';
+import type { ChildHandle, ChildHooks, ChildView } from '../supervisor/tree.ts';
+import type { DeadLetterReason } from '../system/deadLetters.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
@@ -67,14 +67,14 @@ export interface DeliveryListener {
   after(view: MachineView, isHandled: boolean): void;
 }
 
-export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
+export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
   readonly id: string;
   readonly definition: AnyDefinition;
   /** The event being handled, for crash reports. */
   handling: AnyEventObject | undefined;
   effect: string | undefined;
   readonly #environment: InstanceEnvironment;
-  readonly #hooks: UnitHooks;
+  readonly #hooks: ChildHooks;
   readonly #status: ActorStatus;
   readonly #saver: StateSaver | undefined;
   readonly #deferred: DeferredEvents | undefined;
@@ -98,7 +98,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     definition: AnyDefinition,
     id: string,
     world: RuntimeWorld,
-    hooks: UnitHooks,
+    hooks: ChildHooks,
     options: StartOptions = {},
   ) {
     this.id = id;
@@ -112,7 +112,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
-      const savedState = this.#saver?.first(options.restore);
+      const savedState = this.#saver?.loadInitialState(options.restore);
       this.#parts = (savedState && this.#tryRestore(savedState)) ?? createParts(this, this.#environment);
     } catch (error) {
       this.#phase = 'ended';
@@ -125,7 +125,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     for (const event of this.#deferred?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
     // Each iteration drops or postpones one task, so the loop terminates.
-    while (this.#phase === 'amended') this.#restartMachine(() => this.#saver?.first(this.persist()));
+    while (this.#phase === 'amended') this.#restartMachine(() => this.#saver?.loadInitialState(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#saver?.reject(this.#restoreError));
     this.#replayDeferred();
     if (!this.#isOpen) return;
@@ -262,7 +262,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
-  #reportDeadLetter(event: AnyEventObject, reason: DeadReason, cause?: string): false {
+  #reportDeadLetter(event: AnyEventObject, reason: DeadLetterReason, cause?: string): false {
     if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(event, reason, cause);
     else this.#environment.world.metrics.count('dead_letters_total', { actor: this.definition.name, reason });
     return false;
@@ -291,14 +291,14 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   /**
-   * Stops delivering events to the machine until `goOn` is called. Running tasks continue, and their results are
+   * Stops delivering events to the machine until `resume` is called. Running tasks continue, and their results are
    * queued.
    */
   pause(): void {
     this.#unpause ??= this.#parts.engine.pause();
   }
 
-  goOn(): void {
+  resume(): void {
     const unpause = this.#unpause;
     this.#unpause = undefined;
     if (unpause !== undefined && this.#parts.scope.open) this.guard(unpause);
@@ -316,7 +316,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
     }
   }
 
-  view(): UnitView {
+  view(): ChildView {
     return { state: stateText(this.#parts.engine.view().value), mailbox: 0, isolation: 'inline', pid: null };
   }
 
@@ -327,12 +327,12 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   }
 
   /** Returns whether only an external event can change the state. */
-  rests(): boolean {
+  isQuiescent(): boolean {
     return this.#isOnlyWaiting(0);
   }
 
   /** Returns whether the instance is waiting only for events and for delays, which its stored state preserves. */
-  idles(): boolean {
+  canPassivate(): boolean {
     return this.#isOnlyWaiting(this.#parts.engine.delayCount + (this.#scheduleRunner === undefined ? 0 : 1));
   }
 
@@ -396,7 +396,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
    */
   #removeCrashCause(error: unknown): boolean {
     try {
-      const verdict = this.#saver?.crashed(this.#parts.engine, error, this.handling);
+      const verdict = this.#saver?.onCrashed(this.#parts.engine, error, this.handling);
       if (verdict?.deadLetter !== undefined)
         this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error));
       return verdict !== undefined;
@@ -558,8 +558,8 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   // ── Dispatch and exit ─────────────────────────────────────────────────────
 
   #beginDispatch(): void {
-    const { holders } = this.#environment.world;
-    if (this.#depth++ === 0 && holders !== undefined) this.#dispatchStartMs = holders.begins();
+    const { dispatchHooks } = this.#environment.world;
+    if (this.#depth++ === 0 && dispatchHooks !== undefined) this.#dispatchStartMs = dispatchHooks.begins();
     this.#status.enter();
   }
 
@@ -567,7 +567,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
   #endDispatch(): void {
     this.#status.leave();
     if (--this.#depth > 0) return;
-    this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.handling);
+    this.#environment.world.dispatchHooks?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.handling);
     if (this.#saver !== undefined && this.#isHealthy) this.#save(this.#saver);
     if (this.#isHealthy) this.#hooks.dispatched?.();
     this.#parts.engine.cause = undefined;
@@ -619,7 +619,7 @@ export class Instance implements Unit, Subscriber, EngineHost, ScopeOwner {
 
   #saveBeforeExit(): void {
     try {
-      this.#saver?.ending(this.#parts.engine);
+      this.#saver?.onStopping(this.#parts.engine);
     } catch (error) {
       this.releaseFailed(error);
     }

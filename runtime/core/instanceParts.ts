@@ -3,7 +3,7 @@ import type { AnyEventObject } from 'xstate';
 import { type StateToRestore, withRenewedContext } from '../durable/state/restoration.ts';
 import { StateSaver } from '../durable/state/stateSaver.ts';
 import { slotsFor } from '../durable/state/taskSlots.ts';
-import type { UnitHooks } from '../supervisor/tree.ts';
+import type { ChildHooks } from '../supervisor/tree.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Log } from '../world/world.ts';
 import { runAttributedTo } from './attribution.ts';
@@ -26,7 +26,7 @@ export interface InstanceParts extends Omit<SubscriberParts, 'world'> {
 export interface StartOptions {
   /** The state to resume from, if possible. By default, a durable actor resumes from its stored state. */
   readonly restore?: PersistedState | undefined;
-  /** Saves the state after every successful dispatch, for `persist` and `UnitHooks.kept`. */
+  /** Saves the state after every successful dispatch, for `persist` and `ChildHooks.kept`. */
   readonly keep?: boolean;
   /**
    * Controls how the final state is stored. With `true`, a durable actor stores it for `applyCompletionPolicy`. A function
@@ -153,7 +153,7 @@ const idempotencyKey = async (owner: Incarnation, keyFor: StartOptions['keyFor']
 export const createSaver = (
   { id, definition }: Pick<Incarnation, 'id' | 'definition'>,
   { world: { clock, metrics, store }, log }: InstanceEnvironment,
-  hooks: UnitHooks,
+  hooks: ChildHooks,
   { restore, keep }: StartOptions,
 ): StateSaver | undefined => {
   if (definition.durable === undefined && restore === undefined && keep !== true) return undefined;

@@ -1,6 +1,6 @@
 /** The interface of a child that hosts keyed actors, which `durable/` implements. */
 import type { AnyEventObject } from 'xstate';
-import type { PastStep, PendingWork } from '../../protocol/supervisor/verbs.ts';
+import type { HistoryStep, PendingWork } from '../../protocol/supervisor/verbs.ts';
 import type { Liveness } from '../../storage/actorStorage.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { EventOutcome, StoredDeadLetters } from './deadLetterQueue.ts';
@@ -12,7 +12,7 @@ import type { MachineView, Projection } from './view.ts';
  * The keyed (virtual) actors of one definition, wherever they run. `token` is a key's encoded form, used in ids and
  * subjects.
  */
-export interface ActorsByKey {
+export interface KeyedActors {
   readonly definition: AnyDefinition;
   readonly project?: Projection | undefined;
   /** Sends an event. Resolves with true once the resulting state is stored. */
@@ -82,7 +82,7 @@ export interface EventResult {
 
 /** A keyed actor and the collection that it belongs to. */
 export interface KeyedActorTarget {
-  readonly actors: ActorsByKey;
+  readonly actors: KeyedActors;
   readonly token: string;
   readonly key: string;
 }
@@ -94,8 +94,8 @@ export interface StoredActors {
   inspect(token: string): Promise<InspectedActor | undefined>;
   /** @internal The number of actors with each status, as of the last call to `keys`. */
   readonly statuses: Readonly<Record<KeyStatus, number>>;
-  history(token: string, query: HistoryWanted): Promise<readonly PastStep[] | undefined>;
-  keys(query: KeysWanted): Promise<KeysFound>;
+  history(token: string, query: HistoryQuery): Promise<readonly HistoryStep[] | undefined>;
+  keys(query: KeysQuery): Promise<KeysPage>;
   /** The number of actors in each state, as of the last call to `keys`. */
   readonly states: Readonly<Record<string, number>>;
 }
@@ -111,7 +111,7 @@ export interface InspectedActor {
 export type KeyStatus = 'active' | 'done' | 'unreadable';
 
 /** Selects the newest steps of a history. */
-export interface HistoryWanted {
+export interface HistoryQuery {
   /** Returns only the steps before the one with this number. */
   readonly before?: number | undefined;
   /** The maximum number of steps. The default is 200. */
@@ -119,7 +119,7 @@ export interface HistoryWanted {
 }
 
 /** A query for keyed actors. An actor must match all given conditions. */
-export interface KeysWanted {
+export interface KeysQuery {
   /** A state such as `paying`. Its substates match too. */
   readonly state?: string | undefined;
   /** `active`, `done`, or `unreadable` if this process cannot resume the actor. */
@@ -136,7 +136,7 @@ export interface KeysWanted {
   readonly limit?: number | undefined;
 }
 
-export interface KeyFound {
+export interface KeyedActorSummary {
   readonly key: string;
   /** The actor's state value. */
   readonly value: unknown;
@@ -148,8 +148,8 @@ export interface KeyFound {
   readonly atMs?: number | undefined;
 }
 
-export interface KeysFound {
+export interface KeysPage {
   /** The number of matching actors on all pages. */
   readonly total: number;
-  readonly actors: readonly KeyFound[];
+  readonly actors: readonly KeyedActorSummary[];
 }

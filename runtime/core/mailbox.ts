@@ -14,7 +14,7 @@ import { inspect } from 'node:util';
 import type { AnyEventObject } from 'xstate';
 import type { Clock } from '../../timing/clock.ts';
 import type { ActorMeters } from '../observability/metrics/metricsActor.ts';
-import type { DeadReason } from '../system/deadLetters.ts';
+import type { DeadLetterReason } from '../system/deadLetters.ts';
 import type { TraceContext, Tracing } from '../world/world.ts';
 import { runUnattributed } from './attribution.ts';
 import { Fifo } from './fifo.ts';
@@ -48,7 +48,7 @@ export const resolveMailboxOptions = ({
  * The result of `send`: true if the message was handled or queued, false if it became a dead letter. It is a promise
  * when the sender has to wait, as with `backpressure`.
  */
-export type Sent = boolean | Promise<boolean>;
+export type SendResult = boolean | Promise<boolean>;
 
 /** @throws TypeError unless `event` is an object with a string `type` */
 export const checkEvent = (event: AnyEventObject): void => {
@@ -77,7 +77,7 @@ export interface MailboxHost {
   /** Called before `undelivered` when a message cannot be copied to another thread or process. */
   unsendable?(event: AnyEventObject, error: unknown): void;
   /** Called for each dead letter. */
-  undelivered(event: AnyEventObject, reason: DeadReason): void;
+  undelivered(event: AnyEventObject, reason: DeadLetterReason): void;
 }
 
 interface Envelope {
@@ -98,7 +98,7 @@ export class Mailbox {
   /** Undefined while no incarnation is up. */
   #receiver: EventHandler | undefined;
   /** The reason given to dead letters once the mailbox is closed, because its child will not restart. */
-  #closedReason: DeadReason | undefined;
+  #closedReason: DeadLetterReason | undefined;
   #handling: AnyEventObject | undefined;
   /** The queues are created lazily, because most mailboxes are always empty. */
   #queue: Fifo<Envelope> | undefined;
@@ -129,9 +129,9 @@ export class Mailbox {
     return oldest === undefined ? 0 : this.#host.clock.elapsed() - oldest.atMs;
   }
 
-  post(event: AnyEventObject): Sent {
+  post(event: AnyEventObject): SendResult {
     const { scheduler } = this.#host;
-    this.#meters?.arrived(this.depth);
+    this.#meters?.recordEnqueue(this.depth);
     if (scheduler.busy || this.#receiver === undefined || this.depth > 0 || this.#isBusy(this.#receiver))
       return this.#enqueue(event);
     scheduler.begin();
@@ -182,7 +182,7 @@ export class Mailbox {
   }
 
   /** Closes the mailbox of a child that will not restart. Queued and new messages become dead letters. */
-  shut(reason: DeadReason = 'stopped'): void {
+  shut(reason: DeadLetterReason = 'stopped'): void {
     this.#closedReason = reason;
     this.#receiver = undefined;
     for (let envelope = this.#queue?.take(); envelope !== undefined; envelope = this.#queue?.take())
@@ -212,7 +212,7 @@ export class Mailbox {
 
   // ── Queueing ──────────────────────────────────────────────────────────────
 
-  #enqueue(event: AnyEventObject): Sent {
+  #enqueue(event: AnyEventObject): SendResult {
     if (this.#closedReason !== undefined) return this.#deadLetter(event, this.#closedReason);
     const { clock, tracing } = this.#host;
     const envelope: Envelope = { event, atMs: clock.elapsed(), trace: tracing?.here() };
@@ -238,7 +238,7 @@ export class Mailbox {
     return true;
   }
 
-  #blockSender(envelope: Envelope): Sent {
+  #blockSender(envelope: Envelope): SendResult {
     if ((this.#blockedSenders?.size ?? 0) >= this.#options.capacity)
       return this.#deadLetter(envelope.event, 'overflow');
     this.#blockedSenders ??= new Fifo();
@@ -246,12 +246,12 @@ export class Mailbox {
     return new Promise((enter) => senders.put({ envelope, enter }));
   }
 
-  #rejectSender({ envelope, enter }: BlockedSender, reason: DeadReason): void {
+  #rejectSender({ envelope, enter }: BlockedSender, reason: DeadLetterReason): void {
     this.#host.undelivered(envelope.event, reason);
     enter(false);
   }
 
-  #deadLetter(event: AnyEventObject, reason: DeadReason): false {
+  #deadLetter(event: AnyEventObject, reason: DeadLetterReason): false {
     this.#host.undelivered(event, reason);
     return false;
   }
@@ -291,7 +291,7 @@ export class Mailbox {
     const { tracing } = this.#host;
     this.#handling = event;
     this.received++;
-    meters?.taken(waitedMs);
+    meters?.recordDequeue(waitedMs);
     const startMs = meters?.begin() ?? 0;
     let isDelivered = true;
     try {

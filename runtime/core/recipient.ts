@@ -3,7 +3,7 @@
 import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
 import type { FencingToken } from '../../storage/actorStorage.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
-import { checkEvent, type Sent } from './mailbox.ts';
+import { checkEvent, type SendResult } from './mailbox.ts';
 import type { Requestable, RequestOptions, RequestOutcome } from './replies.ts';
 
 /** The address of another actor. The actor may run in another thread or process, or may not be running at all. */
@@ -19,7 +19,7 @@ export interface Recipient<M extends AnyStateMachine = AnyStateMachine> {
    * dispatch.
    * @throws TypeError if `event` is not an event or, from a thread or process, is not plain data
    */
-  send(event: EventFromLogic<M>): Sent;
+  send(event: EventFromLogic<M>): SendResult;
 }
 
 /** Returns the pool that runs a job. Pass `name` if the pool runs under another name. */
@@ -31,7 +31,7 @@ export interface ActorRouter {
   idOf(name: string): string;
   /** Returns the id of an actor that runs under its own name or key. */
   idOfOwn(definition: string, nameOrKey: string): string;
-  send(id: string, event: AnyEventObject): Sent;
+  send(id: string, event: AnyEventObject): SendResult;
   /** Available to inline actors only. */
   readonly pool?: PoolFinder;
   /** Sends a request to a keyed actor. Available to inline actors only. */
@@ -42,7 +42,7 @@ export interface ActorRouter {
    * Returns the location-independent address that `bring` uses to reach an actor. Only actors that outlive their
    * process (keyed actors and singletons) have such an address.
    */
-  lastingPlace?(id: string): string | undefined;
+  outboxAddress?(id: string): string | undefined;
   /**
    * Delivers outbox events in order. Returns for each event whether it was handled, or undefined if the outcome is
    * unknown and the event must be retried.
@@ -101,7 +101,7 @@ class ActorAddress implements Recipient {
     this.#sender = sender;
   }
 
-  send(event: AnyEventObject): Sent {
+  send(event: AnyEventObject): SendResult {
     checkEvent(event);
     const { scope, reach, unit } = this.#sender;
     if (scope.open) return reach.send(this.id, event);

@@ -1,6 +1,6 @@
 /** The types of requests to keyed actors: what a definition replies, what a caller may ask for, and what it receives. */
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
-import type { DeadReason } from '../system/deadLetters.ts';
+import type { DeadLetterReason } from '../system/deadLetters.ts';
 import type { StatePathOf } from './machineNames.ts';
 import type { View } from './view.ts';
 
@@ -89,7 +89,7 @@ export type RequestOutcome<
 > =
   | Outcome<{ readonly outcome: 'handled'; readonly view: View<M>; readonly reply: Reply }>
   | Outcome<{ readonly outcome: 'refused'; readonly view?: View<M>; readonly error?: Refusal }>
-  | Outcome<{ readonly outcome: 'failed'; readonly reason: DeadReason; readonly error?: RequestError }>
+  | Outcome<{ readonly outcome: 'failed'; readonly reason: DeadLetterReason; readonly error?: RequestError }>
   | Outcome<{ readonly outcome: 'unknown'; readonly view?: View<M> }>;
 
 /** Declares the absent fields, so that every outcome can be destructured. */

@@ -15,8 +15,8 @@ import {
   type ActorRuntimeInfo,
   type HandlerBinding,
   handlerBuilder,
-  type OwnMessage,
-  type OwnVerb,
+  type MessageType,
+  type RpcMethod,
   validateBySchema,
 } from '../system/userVerbs.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
@@ -117,7 +117,7 @@ export class Subscriptions {
     else this.#subscribeToMessage(binding.message, binding.event as AnyReceiver);
   }
 
-  #subscribeToMessage(message: OwnMessage, receiver: AnyReceiver): void {
+  #subscribeToMessage(message: MessageType, receiver: AnyReceiver): void {
     const { name, subject, payload: schema } = message;
     const { bus } = this.#parts.world;
     const handler = (incoming: BusMessage): void => {
@@ -191,7 +191,7 @@ export class Subscriptions {
   }
 
   /** Serves a verb. If the handler throws, the caller gets an error reply and the actor keeps running. */
-  #serveVerb(verb: string, answer: AnyRequestHandler | AnyEventBasedHandler, verbOptions: Partial<OwnVerb> = {}): void {
+  #serveVerb(verb: string, answer: AnyRequestHandler | AnyEventBasedHandler, verbOptions: Partial<RpcMethod> = {}): void {
     const handle = (request: BusRequest): unknown => {
       if (typeof answer !== 'function') return this.#handleViaEvent(verb, answer, request);
       const stateMs = this.#subscriber.stateMs();

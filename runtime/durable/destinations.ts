@@ -4,7 +4,7 @@ import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { UnitStateError } from '../core/errors.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
-import { defaultMailbox, type Sent } from '../core/mailbox.ts';
+import { defaultMailbox, type SendResult } from '../core/mailbox.ts';
 import type { StoredEvent } from '../core/recipient.ts';
 import type { RequestError } from '../core/replies.ts';
 import type { MachineView } from '../core/view.ts';
@@ -46,7 +46,7 @@ class KeyedDestination implements Destination {
     return this.keyed.actors;
   }
 
-  send(event: AnyEventObject): Sent {
+  send(event: AnyEventObject): SendResult {
     const { actors, token, key } = this.keyed;
     return actors.send(token, key, event);
   }
@@ -90,7 +90,7 @@ class KeyedDestination implements Destination {
 class InboxDestination extends ChildDestination {
   #waitingCount = 0;
 
-  override send(event: AnyEventObject): Sent {
+  override send(event: AnyEventObject): SendResult {
     const { child } = this;
     if (!this.#mustWait) return super.send(event);
     if (this.#waitingCount >= defaultMailbox.capacity) return this.#refuse(event, 'overflow');

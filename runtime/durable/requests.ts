@@ -2,14 +2,14 @@
 
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { DeadLetterSource, EventOutcome, KeptLetter, LettersAsked, LettersPage } from '../core/deadLetterQueue.ts';
-import type { ActorsByKey, CallResult, KeyedActorTarget } from '../core/keyedActors.ts';
+import type { DeadLetterSource, EventOutcome, StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from '../core/deadLetterQueue.ts';
+import type { KeyedActors, CallResult, KeyedActorTarget } from '../core/keyedActors.ts';
 import { checkEvent } from '../core/mailbox.ts';
 import type { RequestError, RequestOptions, RequestOutcome } from '../core/replies.ts';
 import { type MachineView, publicView } from '../core/view.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import type { DeadReason } from '../system/deadLetters.ts';
+import type { DeadLetterReason } from '../system/deadLetters.ts';
 import { resendingSenderId, syntheticSenderId } from './activation/outcomes.ts';
 import { decodeView } from './keyed/remoteViews.ts';
 import { tokenOf } from './record.ts';
@@ -18,7 +18,7 @@ import { valueFromBytes } from './state/valueBytes.ts';
 /** The outcome of a resent dead letter, which has no view and no reply. See `RequestOutcome`. */
 export type ResendOutcome =
   | { readonly outcome: 'handled' | 'refused' | 'unknown'; readonly reason?: undefined }
-  | { readonly outcome: 'failed'; readonly reason: DeadReason };
+  | { readonly outcome: 'failed'; readonly reason: DeadLetterReason };
 
 const toPublicOutcome = (eventOutcome: EventOutcome): ResendOutcome => {
   if (eventOutcome === true) return { outcome: 'handled' };
@@ -115,7 +115,7 @@ export class LetterNotFoundError extends IsochronError {
   }
 }
 
-export interface ResendAllOptions extends Pick<LettersAsked, 'key'> {
+export interface ResendAllOptions extends Pick<DeadLettersQuery, 'key'> {
   /** Returns the event to send in place of the stored one. By default, the stored event is sent. */
   readonly mend?: Mend;
 }
@@ -127,11 +127,11 @@ const identityTransform: Mend = (event) => event;
  * The stored dead letters of a keyed actor definition, a singleton or a pool of durable jobs. Up to 10,000 dead letters
  * or 64 MB are retained, and at most 1,000 for one actor. Beyond that, the oldest are discarded.
  */
-export class KeptLetters {
+export class DeadLetterQueue {
   readonly #getSource: () => DeadLetterSource;
 
   /** @internal Use `system.deadLettersOf`. */
-  constructor(find: () => ActorsByKey);
+  constructor(find: () => KeyedActors);
   /** @internal The form for singletons. */
   constructor(find: () => DeadLetterSource);
   constructor(find: () => DeadLetterSource) {
@@ -139,7 +139,7 @@ export class KeptLetters {
   }
 
   /** Lists dead letters, oldest first. To get the next page, pass the last number as `after`. */
-  async list(query: LettersAsked = {}): Promise<LettersPage> {
+  async list(query: DeadLettersQuery = {}): Promise<DeadLettersPage> {
     checkOptions('list', query, optionTable.listDeadLetters);
     const { letters, definition } = this.#getSource();
     return letters.list(query.key === undefined ? undefined : tokenOf(definition.name, query.key), query);
@@ -158,7 +158,7 @@ export class KeptLetters {
     return this.#resend(letter, mend(letter.event));
   }
 
-  async #resend(letter: KeptLetter, event: AnyEventObject): Promise<ResendOutcome> {
+  async #resend(letter: StoredDeadLetter, event: AnyEventObject): Promise<ResendOutcome> {
     const { number, key } = letter;
     checkEvent(event);
     const actors = this.#getSource();

@@ -19,10 +19,10 @@ import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
 
 /** A cron pattern such as `0 7 * * 1`, or an ISO 8601 date. The default time zone is that of the process. */
-export type CalendarTime = string | { readonly at: string; readonly timeZone: string };
+export type ScheduleTime = string | { readonly at: string; readonly timeZone: string };
 
 /** Computes times from the state. The event for a date in the past is sent at once. */
-export type TimesIn<State> = (state: State) => CalendarTime | readonly CalendarTime[] | undefined | false;
+export type TimesIn<State> = (state: State) => ScheduleTime | readonly ScheduleTime[] | undefined | false;
 
 /** The part of a snapshot from which times are computed. */
 interface AnyState {
@@ -30,7 +30,7 @@ interface AnyState {
   readonly context: unknown;
 }
 
-export type TimesFor<State> = Readonly<Record<string, CalendarTime | TimesIn<State> | undefined>>;
+export type TimesFor<State> = Readonly<Record<string, ScheduleTime | TimesIn<State> | undefined>>;
 export type Times = TimesFor<AnyState>;
 
 /**
@@ -57,7 +57,7 @@ const schedulesPerEventMax = 100;
  */
 const clockAheadMaxMs = 600_000;
 
-const toZonedSchedule = (time: CalendarTime): ZonedSchedule => (typeof time === 'string' ? { at: time } : time);
+const toZonedSchedule = (time: ScheduleTime): ZonedSchedule => (typeof time === 'string' ? { at: time } : time);
 
 const parseCron = ({ at, timeZone }: ZonedSchedule): Cron =>
   // croner accepts a date only with a time of day, so a bare date means the start of that day.
@@ -112,7 +112,7 @@ const withDefinitionErrors = <T>(actor: string, type: string, run: () => T): T =
   }
 };
 
-const resolveSchedules = (time: CalendarTime | TimesIn<AnyState>, state: AnyState): readonly ZonedSchedule[] => {
+const resolveSchedules = (time: ScheduleTime | TimesIn<AnyState>, state: AnyState): readonly ZonedSchedule[] => {
   const times = typeof time === 'function' ? time(state) : time;
   const zonedTime = [times || []].flat().filter(Boolean).map(toZonedSchedule);
   if (zonedTime.length > schedulesPerEventMax)

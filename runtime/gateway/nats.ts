@@ -6,7 +6,7 @@
 import type { Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { getSchema, keyedMethodSummaries, sendSchema } from '../../protocol/keyed/messages.ts';
-import type { ActorsByKey } from '../core/keyedActors.ts';
+import type { KeyedActors } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
 import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
 import { storedView } from '../durable/keyed/storedActor.ts';
@@ -18,7 +18,7 @@ import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './ex
 import { type Projecting, projectView } from './projection.ts';
 
 /** Serves requests until the returned function is called. */
-export const serveKeyed = (actors: ActorsByKey, subject: string, { bus, log }: World): Unsubscribe => {
+export const serveKeyed = (actors: KeyedActors, subject: string, { bus, log }: World): Unsubscribe => {
   const { definition } = actors;
   const serve = <T extends { readonly key: string }>(
     method: 'send' | 'get',

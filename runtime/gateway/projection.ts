@@ -1,12 +1,12 @@
 /** The projection: the only way in which the state of a keyed actor reaches a caller over HTTP or NATS. */
 import type { WireView } from '../../protocol/keyed/messages.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
-import type { ActorsByKey } from '../core/keyedActors.ts';
+import type { KeyedActors } from '../core/keyedActors.ts';
 import { type MachineView, publicView } from '../core/view.ts';
 import { withoutExcepted } from '../durable/keyed/remoteViews.ts';
 import { toWire } from './json.ts';
 
-export type Projecting = Pick<ActorsByKey, 'definition' | 'project'>;
+export type Projecting = Pick<KeyedActors, 'definition' | 'project'>;
 
 /** @throws if the application's projection fails */
 export const projectView = (

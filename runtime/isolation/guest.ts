@@ -17,7 +17,7 @@ import { isStorable } from '../durable/state/values.ts';
 import { StepCopier } from '../observability/inspect/flightRecorder.ts';
 import { toPlainData } from '../observability/plain.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import type { UnitHooks } from '../supervisor/tree.ts';
+import type { ChildHooks } from '../supervisor/tree.ts';
 import { installCrashHandlers } from '../system/strayErrors.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
 import { guestArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
@@ -130,7 +130,7 @@ class Guest {
     else this.#port.send({ type: 'send', call, id, event });
   }
 
-  #createHooks(): UnitHooks {
+  #createHooks(): ChildHooks {
     const port = this.#port;
     const copier = new StepCopier();
     return {
@@ -234,7 +234,7 @@ class Guest {
     const inspect = () => {
       if (this.#instance === undefined) throw new UnitStateError(this.#spec.id, 'is still being started');
       return preview === undefined
-        ? { ...serializeView(this.#instance.look()), rests: this.#instance.rests() }
+        ? { ...serializeView(this.#instance.look()), rests: this.#instance.isQuiescent() }
         : this.#instance.preview(preview);
     };
     this.#port.send({ type: 'inspected', call, outcome: captureResult(inspect) });

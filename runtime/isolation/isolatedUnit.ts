@@ -29,7 +29,7 @@ import { applyCompletionPolicy } from '../durable/state/finished.ts';
 import { decodeValue } from '../durable/state/values.ts';
 import type { EventPreview } from '../observability/preview.ts';
 import { type ExitReason, type Isolation, isAbnormal } from '../supervisor/model.ts';
-import type { ProgramContext, Unit, UnitHooks, UnitView } from '../supervisor/tree.ts';
+import type { ProgramContext, ChildHandle, ChildHooks, ChildView } from '../supervisor/tree.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import { guestArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from './builtModule.ts';
@@ -64,7 +64,7 @@ export interface IsolatedUnitOptions extends Pick<StartOptions, 'isTransactional
   readonly incarnation: number;
   readonly isolation: 'thread' | 'process';
   readonly world: RuntimeWorld;
-  readonly hooks: UnitHooks;
+  readonly hooks: ChildHooks;
   /** The heap limit in MB. Exceeding it exits with `outOfMemory`. Default: the main process's limit. */
   readonly heap?: number | undefined;
   /** How long the guest's event loop may be blocked before it counts as hung. Default: 10 000. */
@@ -120,7 +120,7 @@ export interface CreateUnitOptions
  * Creates one incarnation of an actor with any isolation.
  * @throws the errors of `createIsolatedUnit`; any error thrown by the definition's code
  */
-export const createUnit = (definition: AnyDefinition, options: CreateUnitOptions): Unit => {
+export const createUnit = (definition: AnyDefinition, options: CreateUnitOptions): ChildHandle => {
   const { id, isolation, site, hooks, heapMb: heap, input, restore, keep = false, inbox, isTransactional } = options;
   const { world, reach, completion = 'repeat' } = site;
   const finishedUnit = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
@@ -178,7 +178,7 @@ const isPlainData = (value: unknown): boolean =>
  */
 type GuestPhase = 'running' | 'stopping' | 'leaving' | 'reaping' | 'killed' | 'over';
 
-export class IsolatedUnit implements Unit {
+export class IsolatedUnit implements ChildHandle {
   readonly id: string;
   readonly definition: AnyDefinition;
   readonly #options: IsolatedUnitOptions;
@@ -280,7 +280,7 @@ export class IsolatedUnit implements Unit {
     return this.#inFlight.size;
   }
 
-  view(): UnitView {
+  view(): ChildView {
     const { isolation } = this.#options;
     return { state: this.#state, mailbox: this.#inFlight.size, isolation, pid: this.#link.pid };
   }

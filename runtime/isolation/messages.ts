@@ -106,9 +106,9 @@ export type ToHost =
   | { readonly type: 'leaves'; readonly began: boolean }
   /** Acknowledges the oldest delivered event. */
   | { readonly type: 'handled' }
-  /** See `UnitHooks.applied`. */
+  /** See `ChildHooks.applied`. */
   | { readonly type: 'applied' }
-  /** See `UnitHooks.unhandled`. */
+  /** See `ChildHooks.unhandled`. */
   | { readonly type: 'unhandled' }
   /** The events that were still deferred when the actor exited. */
   | { readonly type: 'returned'; readonly events: readonly AnyEventObject[] }

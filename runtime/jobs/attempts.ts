@@ -14,7 +14,7 @@ import type { Liveness } from '../../storage/actorStorage.ts';
 import { deferred } from '../../timing/promises.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { ActorWorld } from '../core/define.ts';
-import type { ActorsByKey } from '../core/keyedActors.ts';
+import type { KeyedActors } from '../core/keyedActors.ts';
 import { isAbortedByActorExit } from '../core/scope.ts';
 import { crashesMax } from '../durable/activation/quarantine.ts';
 import { tokenOf, triedByKey } from '../durable/record.ts';
@@ -64,7 +64,7 @@ export class RunningJobs {
 interface JobAttemptsOptions extends Pick<ActorWorld, 'clock' | 'store'> {
   /** The id of the job. */
   readonly key: string;
-  readonly actors: () => ActorsByKey | undefined;
+  readonly actors: () => KeyedActors | undefined;
   readonly running: RunningJobs;
 }
 

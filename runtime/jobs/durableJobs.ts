@@ -9,7 +9,7 @@ import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { DeadlineError, deadline } from '../../timing/waiting.ts';
 import { anyDefinition, defineActor } from '../core/define.ts';
-import type { ActorsByKey } from '../core/keyedActors.ts';
+import type { KeyedActors } from '../core/keyedActors.ts';
 import { action, task } from '../core/placeholder.ts';
 import type { View } from '../core/view.ts';
 import { assign, setup } from '../core/xstate.ts';
@@ -90,7 +90,7 @@ interface OwningPool {
   readonly run: (input: unknown, options: TaskOptions) => Promise<unknown>;
   readonly running: RunningJobs;
   /** Returns the keyed actors of the pool's jobs, once they are available. */
-  readonly actors: () => ActorsByKey | undefined;
+  readonly actors: () => KeyedActors | undefined;
 }
 
 /** Returns the supervised child that runs the actors of a pool's durable jobs. */

@@ -11,8 +11,8 @@ import {
   type ChildOptions,
   type ProgramContext,
   program,
-  type Unit,
-  type UnitHooks,
+  type ChildHandle,
+  type ChildHooks,
 } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import { workerDefinition } from './defineJob.ts';
@@ -72,7 +72,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     keepMs,
     shards,
   };
-  const start = (hooks: UnitHooks, _incarnation: number, site?: ProgramContext): Unit =>
+  const start = (hooks: ChildHooks, _incarnation: number, site?: ProgramContext): ChildHandle =>
     new JobPool(poolOptions, site as ProgramContext, hooks);
   return program(
     { name: job.name, start, hasKeys: keepMs !== undefined },
@@ -83,7 +83,7 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
 /** @param durableJob returns the actor of the durable job with that id */
 export const createPoolHandle = <Input, Output>(
   id: string,
-  findUnit: () => Unit | undefined,
+  findUnit: () => ChildHandle | undefined,
   durableJob: (job: string) => ActorRef<DurableJobMachine>,
 ): Pool<Input, Output> => {
   const runningPool = (): JobPool => {

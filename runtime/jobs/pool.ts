@@ -8,12 +8,12 @@
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import { runUnattributed } from '../core/attribution.ts';
-import type { ActorsByKey } from '../core/keyedActors.ts';
+import type { KeyedActors } from '../core/keyedActors.ts';
 import type { MailboxOptions } from '../core/mailbox.ts';
 import { isInWatchedDispatch } from '../core/watchedDispatch.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs, type ExitReason } from '../supervisor/model.ts';
-import { type ProgramContext, startProgram, type Unit, type UnitHooks, type UnitView } from '../supervisor/tree.ts';
+import { type ProgramContext, startProgram, type ChildHandle, type ChildHooks, type ChildView } from '../supervisor/tree.ts';
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';
@@ -50,17 +50,17 @@ type PoolState =
   | { readonly phase: 'starting' | 'running'; readonly exit?: undefined }
   | { readonly phase: 'ending' | 'over'; readonly exit: ExitReason };
 
-export class JobPool implements Unit, WorkerHooks {
+export class JobPool implements ChildHandle, WorkerHooks {
   readonly id: string;
   readonly #options: PoolOptions;
   readonly #context: ProgramContext;
-  readonly #hooks: UnitHooks;
+  readonly #hooks: ChildHooks;
   readonly #queue: TaskQueue;
   readonly #workers: readonly Worker[];
   readonly #meters: JobMeters;
   readonly #abortListeners = new AbortListeners();
   /** The child that runs the actors of durable jobs. */
-  readonly #durableJobs: Unit | undefined;
+  readonly #durableJobs: ChildHandle | undefined;
   readonly runningDurable = new RunningJobs();
   #areDurableJobsUp = false;
   /** The backoff timers, each with the task to retry, or undefined if it restarts a worker. */
@@ -68,7 +68,7 @@ export class JobPool implements Unit, WorkerHooks {
   #state: PoolState = { phase: 'starting' };
   #callCount = 0;
 
-  constructor(options: PoolOptions, site: ProgramContext, hooks: UnitHooks) {
+  constructor(options: PoolOptions, site: ProgramContext, hooks: ChildHooks) {
     this.id = site.id;
     this.#options = options;
     this.#context = site;
@@ -84,14 +84,14 @@ export class JobPool implements Unit, WorkerHooks {
     return this.#context.world.clock;
   }
 
-  get byKey(): ActorsByKey | undefined {
+  get byKey(): KeyedActors | undefined {
     return this.#durableJobs?.byKey;
   }
 
-  #createDurableJobs(keepMs: number): Unit {
+  #createDurableJobs(keepMs: number): ChildHandle {
     const run = (input: unknown, options: TaskOptions) => this.run(input, { ...options, isDurable: true });
     const actors = () => (this.#isOpen ? this.byKey : undefined);
-    const hooks: UnitHooks = {
+    const hooks: ChildHooks = {
       started: () => {
         this.#areDurableJobsUp = true;
         this.up();
@@ -120,7 +120,7 @@ export class JobPool implements Unit, WorkerHooks {
     return this.#state.exit === undefined;
   }
 
-  view(): UnitView {
+  view(): ChildView {
     const { waiting, running } = this.status();
     const { isolation, workers } = this.#options;
     return { state: `${running} of ${workers} busy`, mailbox: waiting, isolation, pid: null };

@@ -7,7 +7,7 @@ import type { ActorRouter } from '../core/recipient.ts';
 import { createUnit } from '../isolation/isolatedUnit.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import { describeExit, type ExitReason, type Isolation } from '../supervisor/model.ts';
-import type { ProgramContext, Unit, UnitHooks } from '../supervisor/tree.ts';
+import type { ProgramContext, ChildHandle, ChildHooks } from '../supervisor/tree.ts';
 import { type JobCommand, type JobReport, workerDefinition } from './defineJob.ts';
 import type { JobDefinition } from './job.ts';
 import type { Task } from './task.ts';
@@ -28,12 +28,12 @@ export interface WorkerHooks {
   ended(worker: Worker, reason: ExitReason, task: Task | undefined): void;
 }
 
-export class Worker implements UnitHooks {
+export class Worker implements ChildHooks {
   readonly id: string;
   readonly #options: WorkerOptions;
   readonly #hooks: WorkerHooks;
   readonly #router: ActorRouter;
-  #unit: Unit | undefined;
+  #unit: ChildHandle | undefined;
   #isUp = false;
   /** The span of the current attempt, if there is tracing. */
   #span: { readonly traceparent: string | undefined; readonly end: (error: string | undefined) => void } | undefined;
@@ -90,7 +90,7 @@ export class Worker implements UnitHooks {
     }
   }
 
-  #createUnit(): Unit {
+  #createUnit(): ChildHandle {
     const { job, site, ...limits } = this.#options;
     const { id, incarnation } = this;
     return createUnit(workerDefinition(job), {

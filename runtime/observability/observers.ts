@@ -9,7 +9,7 @@ import { Timeout } from '../../timing/timeout.ts';
 import { idPartOf } from '../durable/record.ts';
 import type { Destination } from '../supervisor/destination.ts';
 import type { Directory } from '../supervisor/directory.ts';
-import type { Unit } from '../supervisor/tree.ts';
+import type { ChildHandle } from '../supervisor/tree.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
 import { LivePublisher } from './livePublisher.ts';
@@ -148,7 +148,7 @@ export class Observers {
     this.#directory.resolve(id)?.watch(this.observerOf(id), wantsEmitted);
   }
 
-  #runningUnit(id: string): Unit | undefined {
+  #runningUnit(id: string): ChildHandle | undefined {
     return this.#directory.children.get(id)?.current?.unit;
   }
 }

@@ -41,8 +41,8 @@ import {
   fromTemplate,
   nameOf,
   type SupervisorDefinition,
-  type Unit,
-  type UnitHooks,
+  type ChildHandle,
+  type ChildHooks,
 } from './tree.ts';
 
 type StartAction = Extract<SupervisorAction, { type: 'start' }>;
@@ -67,7 +67,7 @@ export type ChildCommand = 'command.start' | 'command.stop' | 'command.restart' 
 export type ChildExitInput = Extract<SupervisorInput, { type: 'child.exited' | 'child.ignored' }>;
 
 /** A supervisor as its children see it. `SupervisorUnit` implements it and documents the methods. */
-export interface ParentSupervisor extends Unit {
+export interface ParentSupervisor extends ChildHandle {
   readonly world: RuntimeWorld;
   readonly directory: Directory<Child>;
   readonly definition: SupervisorDefinition;
@@ -76,7 +76,7 @@ export interface ParentSupervisor extends Unit {
   input(input: SupervisorInput): void;
   childEnded(child: Child, end: ChildExitInput): void;
   command(type: ChildCommand, name: string, onSettled?: (outcome: ChildOutcome) => void): void;
-  nest(definition: SupervisorDefinition, id: string, hooks: UnitHooks): Unit;
+  nest(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle;
   childState(name: string): ChildState | undefined;
   childSpec(name: string): ChildDefinition | undefined;
   explain(name: string, reason?: ExitReason): ExitPrediction | undefined;
@@ -177,7 +177,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     }
   }
 
-  #createUnit(incarnation: Incarnation, { isolation, resume }: StartAction): Unit {
+  #createUnit(incarnation: Incarnation, { isolation, resume }: StartAction): ChildHandle {
     const { definition, directory, id } = this;
     const world = this.#world;
     const { number } = incarnation;
@@ -220,7 +220,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   }
 
   /** Records that the child's machine has reached a final state. */
-  finished(unit: Unit | undefined): void {
+  finished(unit: ChildHandle | undefined): void {
     const { options } = this.base;
     const actor = this.destination.definition;
     if (actor?.durable === undefined) return;
@@ -245,7 +245,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     if (unit === undefined || this.current?.unit !== unit) return;
     // A child without `deliver` would never consume its messages, so close its mailbox.
     if (unit.deliver === undefined) this.mailbox.shut('unsendable');
-    else if (this.supervisor.childState(this.name)?.status === 'up') this.mailbox.attach(unit as Required<Unit>);
+    else if (this.supervisor.childState(this.name)?.status === 'up') this.mailbox.attach(unit as Required<ChildHandle>);
   }
 
   // ── Stopping ──────────────────────────────────────────────────────────────
@@ -375,11 +375,11 @@ export class Child implements MailboxHost, DirectoryEntry {
  * One incarnation of a child, from the start attempt to the exit. Stray errors are attributed to it. Once a newer
  * incarnation has replaced it, its reports are ignored.
  */
-export class Incarnation implements UnitHooks, AttributionTarget {
+export class Incarnation implements ChildHooks, AttributionTarget {
   readonly child: Child;
   readonly number: number;
   /** Undefined while the incarnation is being created. */
-  unit: Unit | undefined;
+  unit: ChildHandle | undefined;
   /** Why the incarnation is being killed. This is reported as its exit reason. */
   killReason: ExitReason | undefined;
   /** The user who requested the kill, if the incarnation is being killed manually. */

@@ -7,13 +7,13 @@ import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../core/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
 import type { KeyedActorTarget } from '../core/keyedActors.ts';
-import type { Mailbox, Sent } from '../core/mailbox.ts';
+import type { Mailbox, SendResult } from '../core/mailbox.ts';
 import type { StoredEvent } from '../core/recipient.ts';
 import type { MachineView } from '../core/view.ts';
 import { warnOnce } from '../options/warnings.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import { describeExit, type ExitReason } from './model.ts';
-import { type ChildDefinition, noMachineMessage, type Unit } from './tree.ts';
+import { type ChildDefinition, noMachineMessage, type ChildHandle } from './tree.ts';
 
 export interface Destination {
   /** The definition of the actor, or of the keyed actors that a child hosts. */
@@ -21,7 +21,7 @@ export interface Destination {
   readonly deadLetters: DeadLetterSource | undefined;
   /** The target for requests, which only keyed actors accept. */
   readonly keyed?: KeyedActorTarget;
-  send(event: AnyEventObject): Sent;
+  send(event: AnyEventObject): SendResult;
   /**
    * Sends an event and resolves with the state that it produced, if that is known. Only destinations whose observers
    * see stored states without their events have this method.
@@ -43,7 +43,7 @@ export interface AddressedChild {
   readonly base: ChildDefinition;
   readonly hasKeys: boolean;
   readonly mailbox: Mailbox;
-  readonly current: { readonly unit: Unit | undefined } | undefined;
+  readonly current: { readonly unit: ChildHandle | undefined } | undefined;
   readonly lastExit: ExitReason | undefined;
   readonly finalView: MachineView | undefined;
   readonly startsInMs: number | undefined;
@@ -63,7 +63,7 @@ export interface DurableExtension {
   finalViewOf(id: string, definition: AnyDefinition): MachineView | undefined;
 }
 
-/** Adapts a supervised child, and the optional members of its `Unit`, to a destination. */
+/** Adapts a supervised child, and the optional members of its `ChildHandle`, to a destination. */
 export class ChildDestination implements Destination {
   protected readonly child: AddressedChild;
 
@@ -71,7 +71,7 @@ export class ChildDestination implements Destination {
     this.child = child;
   }
 
-  protected get unit(): Unit | undefined {
+  protected get unit(): ChildHandle | undefined {
     return this.child.current?.unit;
   }
 
@@ -85,7 +85,7 @@ export class ChildDestination implements Destination {
     return this.unit?.deadLetters ?? this.unit?.byKey;
   }
 
-  send(event: AnyEventObject): Sent {
+  send(event: AnyEventObject): SendResult {
     const { child } = this;
     if (child.hasKeys)
       warnOnce(

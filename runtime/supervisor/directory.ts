@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { UnitNotFoundError } from '../core/errors.ts';
-import { Scheduler, type Sent } from '../core/mailbox.ts';
+import { Scheduler, type SendResult } from '../core/mailbox.ts';
 import { type ActorRouter, type PoolFinder, type StoredEvent, throwRequestUnavailable } from '../core/recipient.ts';
 import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
@@ -87,7 +87,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return child?.hasKeys === true ? child : undefined;
   }
 
-  lastingPlace(id: string): string | undefined {
+  outboxAddress(id: string): string | undefined {
     const { name, key } = parseActorId(id);
     if (key === undefined) return this.#durableKinds.get(id) === 'singleton' ? name : undefined;
     return this.#durableKinds.get(this.idOf(name)) === 'keyed' ? `${name}/${key}` : undefined;
@@ -101,7 +101,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   }
 
   /** Sends an event to a child or keyed actor. If there is no such actor, the event becomes a dead letter. */
-  send(id: string, event: AnyEventObject): Sent {
+  send(id: string, event: AnyEventObject): SendResult {
     const destination = this.resolve(id);
     if (destination !== undefined) return destination.send(event);
     this.undelivered({ id, actor: 'none', incarnation: 0 }, event, 'stopped');

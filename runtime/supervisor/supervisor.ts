@@ -42,9 +42,9 @@ import {
   type SupervisorDefinition,
   subtreeNamesOf,
   supervisorRulesOf,
-  type Unit,
-  type UnitHooks,
-  type UnitView,
+  type ChildHandle,
+  type ChildHooks,
+  type ChildView,
 } from './tree.ts';
 import { toTreeNode, transitionsBetween, viewOf } from './views.ts';
 
@@ -53,7 +53,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   readonly world: RuntimeWorld;
   readonly directory: Directory<Child>;
   readonly #log: Log;
-  readonly #hooks: UnitHooks;
+  readonly #hooks: ChildHooks;
   readonly #children = new Map<string, Child>();
   /** Only `decide` changes the state. */
   readonly state: SupervisorState;
@@ -70,7 +70,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     definition: SupervisorDefinition,
     id: string,
     world: RuntimeWorld,
-    hooks: UnitHooks,
+    hooks: ChildHooks,
     directory: Directory<Child>,
   ) {
     this.id = id;
@@ -111,7 +111,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   }
 
   /** Creates a supervisor below this one. */
-  nest(definition: SupervisorDefinition, id: string, hooks: UnitHooks): Unit {
+  nest(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle {
     return new SupervisorUnit(definition, id, this.world, hooks, this.directory);
   }
 
@@ -394,7 +394,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
 
   // ── Inspection ────────────────────────────────────────────────────────────
 
-  view(): UnitView {
+  view(): ChildView {
     return { state: this.state.phase, mailbox: 0, isolation: 'inline', pid: null };
   }
 
@@ -419,7 +419,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     return this.hasExited ? undefined : this.state.children.get(name);
   }
 
-  childUnit(name: string): Unit | undefined {
+  childUnit(name: string): ChildHandle | undefined {
     return this.#children.get(name)?.current?.unit;
   }
 

@@ -6,7 +6,7 @@
 import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
 import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../core/define.ts';
-import type { ActorsByKey } from '../core/keyedActors.ts';
+import type { KeyedActors } from '../core/keyedActors.ts';
 import type { MailboxOptions } from '../core/mailbox.ts';
 import type { CompletionPolicy, PersistedState } from '../core/persistedState.ts';
 import type { ActorRouter, StoredEvent } from '../core/recipient.ts';
@@ -95,7 +95,7 @@ export interface ProgramContext {
 export interface ProgramDefinition {
   readonly name: string;
   /** Starts an incarnation. The supervisor calls this, and passes the child's context in `site`. */
-  start(hooks: UnitHooks, incarnation: number, site?: ProgramContext): Unit;
+  start(hooks: ChildHooks, incarnation: number, site?: ProgramContext): ChildHandle;
   /** Whether the child hosts keyed actors (`Unit.byKey`). */
   readonly hasKeys?: boolean;
   /** Whether the child is a singleton, which receives outbox events exactly once. */
@@ -138,7 +138,7 @@ export const program = (definition: ProgramDefinition, options: ChildOptions = {
 });
 
 /** Starts a `program` child without a supervisor, as a part of another child. */
-export const startProgram = (child: ChildDefinition, hooks: UnitHooks, site: ProgramContext): Unit => {
+export const startProgram = (child: ChildDefinition, hooks: ChildHooks, site: ProgramContext): ChildHandle => {
   if (child.kind !== 'program') throw new TypeError('only a program child can be started without a supervisor');
   return child.definition.start(hooks, 1, site);
 };
@@ -235,7 +235,7 @@ export const supervisorRulesOf = (definition: SupervisorDefinition): SupervisorR
 // ── A running child ────────────────────────────────────────────────────────────
 
 /** The status that a running child reports for `isochron tree` and the metrics. */
-export interface UnitView {
+export interface ChildView {
   readonly state: string;
   readonly mailbox: number;
   readonly isolation: 'inline' | 'thread' | 'process';
@@ -248,9 +248,9 @@ export interface UnitView {
 export const noMachineMessage = 'has no statechart: it is a process with its own actors, or a job pool';
 
 /** One incarnation of a supervised child, as its supervisor controls it. */
-export interface Unit {
+export interface ChildHandle {
   readonly id: string;
-  view(): UnitView;
+  view(): ChildView;
   /**
    * Starts the incarnation once the tree can find it. Without this method, it is considered to start when it is
    * created.
@@ -258,13 +258,13 @@ export interface Unit {
   start?(): void;
   /**
    * Delivers one event. A child without this method accepts no events. Report events that cannot be handled to
-   * `UnitHooks.undelivered`. If the child crashes during this call, the mailbox records the dead letter itself.
+   * `ChildHooks.undelivered`. If the child crashes during this call, the mailbox records the dead letter itself.
    */
   deliver?(event: AnyEventObject): unknown;
   /** @internal Like `deliver`, for the resent dead letter of a task or a timer. */
   redeliver?(event: AnyEventObject): unknown;
   /**
-   * The number of events that were passed to another thread or process and not handled yet. See `UnitHooks.handled`.
+   * The number of events that were passed to another thread or process and not handled yet. See `ChildHooks.handled`.
    */
   readonly inFlight?: number;
   /** Queues an event in external storage instead of the mailbox, and resolves with true once it is stored. */
@@ -276,7 +276,7 @@ export interface Unit {
   /** @internal Like `entrust`, but resolves with the state after the event. */
   sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView>;
   /** @internal The inner child that runs the machine, if this child is only a wrapper. */
-  readonly machine?: Unit | undefined;
+  readonly machine?: ChildHandle | undefined;
   /** @internal The stored dead letters of a singleton. */
   readonly deadLetters?: DeadLetterSource | undefined;
   /** Returns the current state of the child's machine, if it has one. */
@@ -288,10 +288,10 @@ export interface Unit {
   /** Sets the observer of the machine's transitions. */
   watch?(observer: Observer | undefined): void;
   /** The keyed actors that the child hosts. */
-  readonly byKey?: ActorsByKey | undefined;
-  /** Requests a graceful stop. The child must then call `UnitHooks.exited`. This is called at most once. */
+  readonly byKey?: KeyedActors | undefined;
+  /** Requests a graceful stop. The child must then call `ChildHooks.exited`. This is called at most once. */
   stop(): void;
-  /** Terminates the child immediately. The child must then call `UnitHooks.exited`. */
+  /** Terminates the child immediately. The child must then call `ChildHooks.exited`. */
   kill(): void;
 }
 
@@ -299,13 +299,13 @@ export interface Unit {
  * The callbacks with which a child reports to its supervisor. It calls `started` when it is up, and `exited` when all
  * its resources are released. Reports after that are ignored.
  */
-export interface UnitHooks {
+export interface ChildHooks {
   started(): void;
   exited(reason: ExitReason): void;
   /** Reports that the child declined to start (OTP `ignore`) and holds no resources. */
   ignored?(): void;
   /**
-   * Reports a delivered event that was not handled. `reason` is a `DeadReason` or a string of your own. `cause` is the
+   * Reports a delivered event that was not handled. `reason` is a `DeadLetterReason` or a string of your own. `cause` is the
    * error text if the event represents a failed task.
    */
   undelivered?(event: AnyEventObject, reason: string, cause?: string): void;

@@ -13,7 +13,7 @@ import {
   type SupervisorPhase,
 } from './model.ts';
 import type { SupervisorState } from './state.ts';
-import { type ChildDefinition, nameOf, subtreeNamesOf, type Unit } from './tree.ts';
+import { type ChildDefinition, nameOf, subtreeNamesOf, type ChildHandle } from './tree.ts';
 
 // ── Phase ───────────────────────────────────────────────────────────────────
 
@@ -97,8 +97,8 @@ export const transitionsBetween = (before: SupervisorPhase, after: SupervisorPha
 // ── Children ────────────────────────────────────────────────────────────────
 
 /** A running child that has children of its own. */
-type GroupUnit = Unit & { children(): TreeNode[] };
-const isGroup = (unit: Unit | undefined): unit is GroupUnit => unit !== undefined && 'children' in unit;
+type GroupUnit = ChildHandle & { children(): TreeNode[] };
+const isGroup = (unit: ChildHandle | undefined): unit is GroupUnit => unit !== undefined && 'children' in unit;
 
 /** Describes a child as a tree node. `nowMs` is monotonic time. */
 export const toTreeNode = (state: ChildState, child: Child, nowMs: number): TreeNode => {

@@ -3,18 +3,18 @@
  * cluster, and returns an `ActorSystem` whose methods follow OTP's `supervisor`.
  */
 import type { AnyStateMachine, ContextFrom, InputFrom } from 'xstate';
-import type { PastStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
+import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { createClock } from '../clock/clock.ts';
 import { runDueWork } from '../clock/virtualClock.ts';
 import type { ActorDefinition, ActorWorld, SendingBus } from '../core/define.ts';
 import { ChildStartError, DefinitionError, UnitNotFoundError } from '../core/errors.ts';
-import type { HistoryWanted, KeysFound, KeysWanted } from '../core/keyedActors.ts';
+import type { HistoryQuery, KeysPage, KeysQuery } from '../core/keyedActors.ts';
 import type { AnyNameIfGeneric, CheckedKeys, CheckedName, StatePathOf } from '../core/machineNames.ts';
 import type { AnyErrors, AnyReplies } from '../core/replies.ts';
 import { publicView, type View } from '../core/view.ts';
 import { createActor, createMachine, requireXStateParts } from '../core/xstate.ts';
 import { missingInternalsOf } from '../core/xstatePrivate.ts';
-import { KeptLetters } from '../durable/requests.ts';
+import { DeadLetterQueue } from '../durable/requests.ts';
 import { isModuleLoading } from '../isolation/builtModule.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
 import { checkOptions } from '../options/check.ts';
@@ -42,7 +42,7 @@ import {
 import { warnNotInspectable } from '../world/inspection.ts';
 import { type LibraryWorldOptions, type OpenWorld, openWorld } from '../world/libraryWorld.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
-import type { DeadLetterQuery, LettersFound } from './deadLetters.ts';
+import type { DeadLetterQuery, RecentDeadLetters } from './deadLetters.ts';
 import type { SystemInternals } from './internals.ts';
 import { warnIfModuleMissing } from './missingModules.ts';
 import { type StorageChoice, warnIfStoreMissing } from './missingStore.ts';
@@ -93,7 +93,7 @@ interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
 }
 
 /** Options for starting a child from a dynamic supervisor's template. */
-export interface PoolChild<M extends AnyStateMachine> {
+export interface PoolChildOptions<M extends AnyStateMachine> {
   /** The child's name. Default: the template's name followed by a number. */
   readonly name?: string;
   /** The machine's input, which overrides the template's input. */
@@ -325,8 +325,8 @@ export class ActorSystem {
   async history<M extends AnyStateMachine>(
     definition: ActorDefinition<M>,
     key: string,
-    query: HistoryWanted = {},
-  ): Promise<readonly PastStep[]> {
+    query: HistoryQuery = {},
+  ): Promise<readonly HistoryStep[]> {
     checkOptions('history', query, optionTable.history);
     const { actors, token } = this.#resolveKeyed(definition, key);
     return (await actors.reading.history(token, query)) ?? [];
@@ -339,11 +339,11 @@ export class ActorSystem {
    */
   keys<M extends AnyStateMachine, State extends string = string, Field extends string = string>(
     definition: ActorDefinition<M>,
-    query: Omit<KeysWanted, 'state' | 'where'> & {
+    query: Omit<KeysQuery, 'state' | 'where'> & {
       readonly state?: CheckedName<State, StatePathOf<NoInfer<M>>> | AnyNameIfGeneric<NoInfer<M>> | undefined;
       readonly where?: CheckedKeys<Field, keyof ContextFrom<NoInfer<M>>, unknown> | undefined;
     } = {},
-  ): Promise<KeysFound> {
+  ): Promise<KeysPage> {
     checkOptions('keys', query, optionTable.keys);
     return this.#resolveKeyed(definition, 'any').actors.reading.keys(query);
   }
@@ -369,8 +369,8 @@ export class ActorSystem {
    * correct and resend events.
    * @param name the child's name, if it differs from the definition's name
    */
-  deadLettersOf(definition: { readonly name: string }, name = definition.name): KeptLetters {
-    return new KeptLetters(() => this.#system.deadLettersOf(this.#idOf(name)));
+  deadLettersOf(definition: { readonly name: string }, name = definition.name): DeadLetterQueue {
+    return new DeadLetterQueue(() => this.#system.deadLettersOf(this.#idOf(name)));
   }
 
   /** The bus, for sending requests (`ask`) and messages (`say`) to other processes. */
@@ -396,7 +396,7 @@ export class ActorSystem {
    * Starts a new child of a dynamic supervisor from its template (OTP `start_child`).
    * @throws DefinitionError, CommandRefusedError, ChildStartError
    */
-  startChild<M extends AnyStateMachine>(pool: PoolDefinition<M>, child?: PoolChild<NoInfer<M>>): Promise<ActorRef<M>>;
+  startChild<M extends AnyStateMachine>(pool: PoolDefinition<M>, child?: PoolChildOptions<NoInfer<M>>): Promise<ActorRef<M>>;
   /**
    * Appends a child to a supervisor and starts it (OTP `start_child`). If the start fails, the child is removed.
    * @throws DefinitionError, CommandRefusedError (`ALREADY_STARTED`, `ALREADY_PRESENT`, `NOT_ALLOWED`, `STOPPING`),
@@ -406,7 +406,7 @@ export class ActorSystem {
   startChild(parent: SupervisorSelector, child: ChildDefinition): Promise<ActorRef>;
   async startChild(
     parent: SupervisorSelector,
-    child: ChildDefinition | PoolChild<AnyStateMachine> = {},
+    child: ChildDefinition | PoolChildOptions<AnyStateMachine> = {},
   ): Promise<ActorRef> {
     const supervisor = this.#supervisor(parent);
     if ('kind' in child) {
@@ -493,7 +493,7 @@ export class ActorSystem {
   }
 
   /** Lists the most recent dead letters: messages that were not handled, and why. */
-  deadLetters(query: DeadLetterQuery = {}): LettersFound {
+  deadLetters(query: DeadLetterQuery = {}): RecentDeadLetters {
     checkOptions('deadLetters', query, optionTable.deadLetters);
     const { id, limit } = query;
     return this.#system.deadLetters({ limit, id: id === undefined ? undefined : this.#idOf(id) });

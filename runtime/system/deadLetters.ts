@@ -29,7 +29,7 @@ import type { Metrics } from '../world/world.ts';
  * - `away`: the message was not acknowledged in time, but may still be handled.
  * - `malformed`: the stored message is corrupt.
  */
-export type DeadReason =
+export type DeadLetterReason =
   | 'stopped'
   | 'overflow'
   | 'crashed'
@@ -56,7 +56,7 @@ export interface DeadLetterQuery {
   readonly id?: string | undefined;
 }
 
-export interface LettersFound {
+export interface RecentDeadLetters {
   /** The number of dead letters since the system started, including those no longer retained. */
   readonly total: number;
   /** The number of dead letters that are no longer retained. */
@@ -95,7 +95,7 @@ export class DeadLetters {
     this.#metrics.count('dead_letters_total', { actor, reason });
   }
 
-  list({ limit = defaultLimit, id }: DeadLetterQuery = {}): LettersFound {
+  list({ limit = defaultLimit, id }: DeadLetterQuery = {}): RecentDeadLetters {
     const oldestIndex = this.#total % deadLettersMax;
     const lettersByAge = [...this.#retained.slice(oldestIndex), ...this.#retained.slice(0, oldestIndex)];
     const retainedLetters = this.#total <= deadLettersMax ? this.#retained : lettersByAge;

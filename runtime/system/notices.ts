@@ -30,7 +30,7 @@ export interface DeadLetterNotice<E extends AnyEventObject = AnyEventObject> {
   readonly id: string;
   readonly incarnation: number;
   readonly event: E;
-  /** A `DeadReason`, or a custom reason from a `program` child. */
+  /** A `DeadLetterReason`, or a custom reason from a `program` child. */
   readonly reason: string;
 }
 

@@ -1,7 +1,7 @@
 /** Actor references: typed handles with which an application reaches an actor, in any isolation and across restarts. */
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic } from 'xstate';
 import { UnitStateError } from '../core/errors.ts';
-import type { Sent } from '../core/mailbox.ts';
+import type { SendResult } from '../core/mailbox.ts';
 import type { Recipient } from '../core/recipient.ts';
 import type { AnyErrors, AnyReplies, Requestable } from '../core/replies.ts';
 import { type MachineView, publicView, type View } from '../core/view.ts';
@@ -23,7 +23,7 @@ export interface ActorRef<M extends AnyStateMachine = AnyStateMachine, out Repli
    * actor's pace.
    * @throws TypeError if `event` is not an event
    */
-  send(event: EventFromLogic<M>): Sent;
+  send(event: EventFromLogic<M>): SendResult;
   /**
    * Resolves with the actor's current state.
    * @throws UnitNotFoundError if there is no such actor; UnitStateError if it is not running; an error with the code
@@ -80,7 +80,7 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
     this.id = id;
   }
 
-  send(event: EventFromLogic<M>): Sent {
+  send(event: EventFromLogic<M>): SendResult {
     return this.#tree.send(this.id, event as AnyEventObject);
   }
 

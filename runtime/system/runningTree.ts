@@ -8,8 +8,8 @@ import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
 import { UnitNotFoundError, UnitStateError, WrongNodeError } from '../core/errors.ts';
 import { FactBoard } from '../core/facts.ts';
 import { Instance } from '../core/instance.ts';
-import type { ActorsByKey, KeyedActorTarget } from '../core/keyedActors.ts';
-import { checkEvent, type Sent } from '../core/mailbox.ts';
+import type { KeyedActors, KeyedActorTarget } from '../core/keyedActors.ts';
+import { checkEvent, type SendResult } from '../core/mailbox.ts';
 import type { MachineView } from '../core/view.ts';
 import { createDurableExtension } from '../durable/destinations.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
@@ -19,12 +19,12 @@ import type { Destination } from '../supervisor/destination.ts';
 import { Directory } from '../supervisor/directory.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { SupervisorUnit } from '../supervisor/supervisor.ts';
-import type { SupervisorDefinition, UnitHooks } from '../supervisor/tree.ts';
+import type { SupervisorDefinition, ChildHooks } from '../supervisor/tree.ts';
 import { type BlastRadius, blastRadius } from '../supervisor/views.ts';
 import { MemoStore } from '../world/memory.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';
-import type { DeadLetterQuery, LettersFound } from './deadLetters.ts';
+import type { DeadLetterQuery, RecentDeadLetters } from './deadLetters.ts';
 import type { Notices } from './notices.ts';
 
 export interface TreeOptions {
@@ -49,7 +49,7 @@ export class RunningTree {
   readonly #startedAtMs: number;
   readonly #subtreeExitListeners = new Set<() => void>();
 
-  constructor({ world, tree, idOf, metered, namesHolders = false }: TreeOptions, hooks: UnitHooks) {
+  constructor({ world, tree, idOf, metered, namesHolders = false }: TreeOptions, hooks: ChildHooks) {
     const { name } = world.identity;
     this.#world = world;
     this.#startedAtMs = world.clock.elapsed();
@@ -59,7 +59,7 @@ export class RunningTree {
       memory: this.memory,
       observerOf: (id) => this.watching.observerOf(id),
       notices: { hear: (id, listener) => this.notices.hear(id, listener) },
-      holders: namesHolders ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
+      dispatchHooks: namesHolders ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
       isStopping: () => this.isStopping,
       self: undefined,
       actor: undefined,
@@ -115,7 +115,7 @@ export class RunningTree {
    * Returns the keyed actors that a child hosts.
    * @throws the errors of `child`; UnitStateError if it hosts none
    */
-  actorsOf(id: string): ActorsByKey {
+  actorsOf(id: string): KeyedActors {
     const actors = this.child(id).current?.unit?.byKey;
     if (actors === undefined) throw new UnitStateError(id, 'has no keyed actors');
     return actors;
@@ -160,7 +160,7 @@ export class RunningTree {
    * Sends an event to an actor. If there is no such actor, the event becomes a dead letter.
    * @throws TypeError if `event` is not an event, so that the sender's mistake does not crash the receiver
    */
-  send(id: string, event: AnyEventObject): Sent {
+  send(id: string, event: AnyEventObject): SendResult {
     checkEvent(event);
     return this.directory.send(id, event);
   }
@@ -219,11 +219,11 @@ export class RunningTree {
     const { mailbox, current } = this.child(id);
     if (mailbox.depth > 0 || (current?.unit?.inFlight ?? 0) > 0) return false;
     const unit = current?.unit?.machine ?? current?.unit;
-    return (unit instanceof Instance || unit instanceof IsolatedUnit) && unit.rests();
+    return (unit instanceof Instance || unit instanceof IsolatedUnit) && unit.isQuiescent();
   }
 
   /** Lists the most recent dead letters. */
-  deadLetters(query?: DeadLetterQuery): LettersFound {
+  deadLetters(query?: DeadLetterQuery): RecentDeadLetters {
     return this.directory.deadLetters.list(query);
   }
 

@@ -7,17 +7,17 @@ import { isDeepStrictEqual } from 'node:util';
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import type { BusRequest, RequestHandler } from '../../bus/bus.ts';
 import type { VerbSpec } from '../../protocol/declaration.ts';
-import type { PastStep } from '../../protocol/supervisor/verbs.ts';
+import type { HistoryStep } from '../../protocol/supervisor/verbs.ts';
 import { type GivenReply, type Verb, type VerbRequest, verbs } from '../../protocol/verbs.ts';
 import { withCaller } from '../core/caller.ts';
 import { NoStateError, NotOperableError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance.ts';
-import type { KeyFound } from '../core/keyedActors.ts';
+import type { KeyedActorSummary } from '../core/keyedActors.ts';
 import type { MachineView } from '../core/view.ts';
 import type { StateEntry } from '../durable/evolution/matchStored.ts';
 import { initialViewOf } from '../durable/keyed/initialView.ts';
 import { idPartOf, tokenOf } from '../durable/record.ts';
-import { KeptLetters, LetterNotFoundError } from '../durable/requests.ts';
+import { DeadLetterQueue, LetterNotFoundError } from '../durable/requests.ts';
 import { pendingWorkOf } from '../durable/state/pendingWork.ts';
 import { isPlainObject } from '../durable/state/values.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
@@ -76,7 +76,7 @@ export const serveSystemMethods = (
       return {
         total,
         keys,
-        actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyFound['fields'] })),
+        actors: actors.map((actor) => ({ ...actor, fields: toPlainData(actor.fields) as KeyedActorSummary['fields'] })),
         states: tree.actorsOf(id).reading.states,
         statuses: tree.actorsOf(id).reading.statuses,
       };
@@ -92,7 +92,7 @@ export const serveSystemMethods = (
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
     'actor.resend': async ({ payload: { id, letter, event = {} } }) => {
-      const queue = new KeptLetters(() => tree.deadLettersOf(id));
+      const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
       return queue.resend(letter, (original) => ({
         ...original,
         ...(withEdits(original, event) as object),
@@ -100,7 +100,7 @@ export const serveSystemMethods = (
       }));
     },
     'actor.discard': async ({ payload: { id, letter } }) => {
-      if (await new KeptLetters(() => tree.deadLettersOf(id)).remove(letter)) return { done: true };
+      if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(letter)) return { done: true };
       throw new LetterNotFoundError(id, letter);
     },
     'actor.definition': ({ payload: { id } }) => {
@@ -206,7 +206,7 @@ const pendingWorkOfChild = (tree: RunningTree, { store }: World, id: string) => 
 
 const toRedacted = <T>(value: T): T => toBoundedPlainData(value, historyBytesMax).value as T;
 
-const toRedactedStep = ({ event, snapshot, ...step }: PastStep): PastStep => ({
+const toRedactedStep = ({ event, snapshot, ...step }: HistoryStep): HistoryStep => ({
   ...step,
   event: toRedacted(event),
   snapshot: { ...snapshot, context: toRedacted(snapshot.context) },
@@ -224,7 +224,7 @@ const isContainer = (value: unknown): value is Readonly<Record<string, unknown>>
   typeof value === 'object' && value !== null && (Array.isArray(value) || isPlainObject(value));
 
 /** Returns the newest steps that fit into `bytesMax`. */
-const newestStepsThatFit = (steps: readonly PastStep[], bytesMax: number): PastStep[] => {
+const newestStepsThatFit = (steps: readonly HistoryStep[], bytesMax: number): HistoryStep[] => {
   let bytes = 0;
   const lastOmittedIndex = steps.findLastIndex((step) => {
     bytes += Buffer.byteLength(JSON.stringify(step));
@@ -237,7 +237,7 @@ const newestStepsThatFit = (steps: readonly PastStep[], bytesMax: number): PastS
 const deadLetterEventsBytesMax = 600_000;
 
 const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<'actor.letters'>) => {
-  const page = await new KeptLetters(() => tree.deadLettersOf(id)).list(query);
+  const page = await new DeadLetterQueue(() => tree.deadLettersOf(id)).list(query);
   const bytesPerEvent = deadLetterEventsBytesMax / Math.max(1, page.letters.length);
   const letters = page.letters.map(({ event, error, ...letter }) => {
     const { value, isCut } = toBoundedPlainData(event, bytesPerEvent);

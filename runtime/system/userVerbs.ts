@@ -13,7 +13,7 @@ import { optionTable } from '../options/table.ts';
  * A verb is an RPC method: a named request with a reply, declared with `defineVerb`. `Question` and `Answer` are the
  * schemas' input types, and `Request` and `Reply` are their output types.
  */
-export interface OwnVerb<Request = unknown, Reply = unknown, Question = Request, Answer = Reply> extends CustomSubject {
+export interface RpcMethod<Request = unknown, Reply = unknown, Question = Request, Answer = Reply> extends CustomSubject {
   /** The method's name, in the form `<concern>.<verb>`. */
   readonly name: string;
   readonly request?: Schema<Question, Request>;
@@ -21,7 +21,7 @@ export interface OwnVerb<Request = unknown, Reply = unknown, Question = Request,
 }
 
 /** A one-way message type, declared with `defineMessage`. */
-export interface OwnMessage<Payload = unknown, Input = Payload> extends CustomSubject {
+export interface MessageType<Payload = unknown, Input = Payload> extends CustomSubject {
   /** The message's name, in the form `<concern>.<message>`. */
   readonly name: string;
   readonly payload?: Schema<Input, Payload>;
@@ -33,8 +33,8 @@ export interface OwnMessage<Payload = unknown, Input = Payload> extends CustomSu
  */
 export const defineVerb = <Request = unknown, Reply = unknown, Question = Request, Answer = Reply>(
   name: string,
-  options: Omit<OwnVerb<Request, Reply, Question, Answer>, 'name'> = {},
-): OwnVerb<Request, Reply, Question, Answer> => {
+  options: Omit<RpcMethod<Request, Reply, Question, Answer>, 'name'> = {},
+): RpcMethod<Request, Reply, Question, Answer> => {
   checkOptions(name, options, optionTable.defineVerb);
   return { ...options, name };
 };
@@ -42,15 +42,15 @@ export const defineVerb = <Request = unknown, Reply = unknown, Question = Reques
 /** Declares a one-way message type. Actors handle it in `serves`, and senders publish it with `say`. */
 export const defineMessage = <Payload = unknown, Input = Payload>(
   name: string,
-  options: Omit<OwnMessage<Payload, Input>, 'name'> = {},
-): OwnMessage<Payload, Input> => {
+  options: Omit<MessageType<Payload, Input>, 'name'> = {},
+): MessageType<Payload, Input> => {
   checkOptions(name, options, optionTable.defineMessage);
   return { ...options, name };
 };
 
 // ── Sending ─────────────────────────────────────────────────────────────────
 
-export interface OwnAskOptions extends Omit<AskOptions, 'subject'> {
+export interface RpcCallOptions extends Omit<AskOptions, 'subject'> {
   /** The node that receives the request. Without it, any process that serves the verb's `subject` replies. */
   readonly to?: string;
 }
@@ -62,9 +62,9 @@ export interface OwnAskOptions extends Omit<AskOptions, 'subject'> {
  */
 export const ask = async <Reply, Question>(
   bus: Pick<Bus, 'ask'>,
-  verb: OwnVerb<unknown, Reply, Question, unknown>,
+  verb: RpcMethod<unknown, Reply, Question, unknown>,
   request: Question,
-  { to = '', ...options }: OwnAskOptions = {},
+  { to = '', ...options }: RpcCallOptions = {},
 ): Promise<Reply> => {
   checkOptions(verb.name, options, optionTable.ask);
   const { name, subject, reply } = verb;
@@ -77,7 +77,7 @@ export const ask = async <Reply, Question>(
   );
 };
 
-export interface OwnSayOptions extends Omit<SendOptions, 'subject'> {
+export interface PublishOptions extends Omit<SendOptions, 'subject'> {
   /** The node that receives the message. Default: all subscribers. */
   readonly to?: string;
 }
@@ -88,9 +88,9 @@ export interface OwnSayOptions extends Omit<SendOptions, 'subject'> {
  */
 export const say = <Input>(
   bus: Pick<Bus, 'say' | 'tell'>,
-  { name, subject }: OwnMessage<unknown, Input>,
+  { name, subject }: MessageType<unknown, Input>,
   payload: Input,
-  { to, ...options }: OwnSayOptions = {},
+  { to, ...options }: PublishOptions = {},
 ): void => {
   checkOptions(name, options, optionTable.say);
   if (to !== undefined) bus.tell(to, name, payload, options);
@@ -122,11 +122,11 @@ interface EventBasedMethodHandler<M extends AnyStateMachine, Request, Answer> {
 /** The first argument of `serves`. `answer` handles a verb, and `hear` maps a message to an event. */
 export interface HandlerBuilder<M extends AnyStateMachine> {
   answer<Request, Answer>(
-    verb: OwnVerb<Request, unknown, unknown, Answer>,
+    verb: RpcMethod<Request, unknown, unknown, Answer>,
     answer: MethodHandler<M, Request, Answer> | EventBasedMethodHandler<M, Request, Answer>,
   ): HandlerBinding;
   hear<Payload>(
-    message: OwnMessage<Payload, unknown>,
+    message: MessageType<Payload, unknown>,
     event: (
       message: ReceivedMessage<Payload>,
       snapshot: SnapshotFrom<M>,
@@ -137,12 +137,12 @@ export interface HandlerBuilder<M extends AnyStateMachine> {
 type ReceivedMessage<Payload> = Omit<BusMessage, 'payload'> & { readonly payload: Payload };
 
 export type HandlerBinding =
-  | { readonly verb: OwnVerb; readonly answer: unknown }
-  | { readonly message: OwnMessage; readonly event: unknown };
+  | { readonly verb: RpcMethod; readonly answer: unknown }
+  | { readonly message: MessageType; readonly event: unknown };
 
 export const handlerBuilder = {
-  answer: (verb: OwnVerb, answer: unknown): HandlerBinding => ({ verb, answer }),
-  hear: (message: OwnMessage, event: unknown): HandlerBinding => ({ message, event }),
+  answer: (verb: RpcMethod, answer: unknown): HandlerBinding => ({ verb, answer }),
+  hear: (message: MessageType, event: unknown): HandlerBinding => ({ message, event }),
 };
 
 // ── Schemas ────────────────────────────────────────────────────────────────────

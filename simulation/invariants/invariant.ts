@@ -4,7 +4,7 @@
  */
 import type { Parameters } from '../../protocol/parameters.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import type { Ear, Handled, SimulatedCluster } from '../cluster.ts';
+import type { MessageListener, HandledEvent, SimulatedCluster } from '../cluster.ts';
 import type { SimulatedOperator } from '../operator.ts';
 import type { TraceEntry } from '../trace.ts';
 
@@ -42,9 +42,9 @@ export interface RunView extends OutsideView {
 export interface Watcher {
   entry?(entry: TraceEntry): void;
   /** Called for every event that an actor handles. */
-  handled?(handled: Handled): void;
+  handled?(handled: HandledEvent): void;
   /** Called for every sent message, with the delay of each delivered copy. */
-  heard?: Ear;
+  heard?: MessageListener;
   /** Called every `lookEveryMs` of virtual time. */
   look?(): void;
   /** Called when the last fault has ended, in scenarios that set `liveness`. */

@@ -18,7 +18,7 @@ import {
   blockAt,
   createTestNetwork,
   honest,
-  type Lie,
+  type PeerMisbehaviour,
   liar,
   TestChain,
   type TestNetwork,
@@ -200,7 +200,7 @@ export class SyncTestFramework {
   }
 
   /** Syncs from three honest peers and one malicious peer of each given kind. */
-  testMaliciousPeerDetection(lies: readonly Lie[]): Promise<ScenarioResult> {
+  testMaliciousPeerDetection(lies: readonly PeerMisbehaviour[]): Promise<ScenarioResult> {
     const peers = (chain: TestChain) => ({
       ...Object.fromEntries(lies.map((lie) => [lie, liar(chain, lie)])),
       ...honestPeers(3)(chain),

@@ -4,7 +4,7 @@
  */
 
 import { BlockStore } from '../../actors/ledger/blockStore.ts';
-import type { Announced, PeerId, PeerLink } from '../../actors/ledger/chain.ts';
+import type { BlockAnnouncement, PeerId, PeerLink } from '../../actors/ledger/chain.ts';
 import { KeyValueMachine } from '../../actors/ledger/keyValue.ts';
 import { PeerLimiters } from '../../actors/ledger/sync/bandwidth.ts';
 import { Supplier } from '../../actors/ledger/sync/supplier.ts';
@@ -34,7 +34,7 @@ import {
   votedBytes,
 } from '../../protocol/ledger/certificate.ts';
 import { encodeDelta } from '../../protocol/ledger/state.ts';
-import { type Question, type Reply, replyBytesMax } from '../../protocol/ledger/verbs.ts';
+import { type SyncPeerRequest, type SyncPeerReply, replyBytesMax } from '../../protocol/ledger/verbs.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -135,7 +135,7 @@ export class TestChain {
     return { header, proof: { kind, prepared, child, childPrepared: this.certificate(child, 'prepare') } };
   }
 
-  announcement(): Announced {
+  announcement(): BlockAnnouncement {
     const { height } = this.blocks;
     const block = concatBytes(this.blocks.headers(height, height, 1), this.blocks.payloads(height, height, 0));
     return { block, proof: encodeProven(this.blocks.proven ?? this.proven()) };
@@ -205,12 +205,12 @@ const defaultPayload = (height: number): Uint8Array =>
 // ── Peers ─────────────────────────────────────────────────────────────────────
 
 /** Answers one request. A promise that never settles simulates a silent peer. */
-export type TestPeer = (request: Question, from: PeerId) => Reply | Promise<Reply>;
+export type TestPeer = (request: SyncPeerRequest, from: PeerId) => SyncPeerReply | Promise<SyncPeerReply>;
 
 export interface TestNetwork extends PeerLink {
   readonly peers: Map<PeerId, TestPeer>;
   readonly cut: Set<PeerId>;
-  readonly asked: { readonly peer: PeerId; readonly question: Question; readonly atMs: number }[];
+  readonly asked: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly atMs: number }[];
   delayMs: number;
 }
 
@@ -249,11 +249,11 @@ export const honest =
   (request, from) =>
     supplier.answer(from, request);
 
-type Misbehaviour = (reply: Reply, request: Question, chain: TestChain) => Reply | Promise<Reply>;
+type Misbehaviour = (reply: SyncPeerReply, request: SyncPeerRequest, chain: TestChain) => SyncPeerReply | Promise<SyncPeerReply>;
 
 /** Creates a misbehaviour that alters the bytes of replies to one kind of request. */
 const tamperWith =
-  (requestKind: Question['want'], change: (bytes: Uint8Array, chain: TestChain) => Uint8Array): Misbehaviour =>
+  (requestKind: SyncPeerRequest['want'], change: (bytes: Uint8Array, chain: TestChain) => Uint8Array): Misbehaviour =>
   ({ bytes, ...reply }, { want }, chain) =>
     want === requestKind ? { ...reply, bytes: change(bytes ?? new Uint8Array(1), chain) } : { ...reply, bytes };
 
@@ -264,7 +264,7 @@ const flipMiddleBit = (bytes: Uint8Array): Uint8Array => {
 
 /** The malicious behaviours, each of which transforms an honest reply. */
 export const lies = {
-  silent: () => new Promise<Reply>(() => {}),
+  silent: () => new Promise<SyncPeerReply>(() => {}),
   /** Claims to have no data. */
   empty: () => ({ bytes: new Uint8Array() }),
   corrupt: tamperWith('payloads', flipMiddleBit),
@@ -294,10 +294,10 @@ export const lies = {
     ),
   ),
 } satisfies Record<string, Misbehaviour>;
-export type Lie = keyof typeof lies;
+export type PeerMisbehaviour = keyof typeof lies;
 
 /** Creates a malicious peer that serves the chain with one kind of misbehaviour. */
-export const liar = (chain: TestChain, lie: Lie): TestPeer => {
+export const liar = (chain: TestChain, lie: PeerMisbehaviour): TestPeer => {
   const misbehave: Misbehaviour = lies[lie];
   return (request, from) => misbehave(chain.supplier.answer(from, request), request, chain);
 };

@@ -4,7 +4,7 @@ import { expect, test, vi } from 'vitest';
 import { deliveringFact } from '../../actors/facts.ts';
 import { crashAt } from '../support/cluster/crashes/crashes.ts';
 import { situations } from '../support/cluster/crashes/situations.ts';
-import { ask, running } from '../support/cluster/tokens.ts';
+import { ask, startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 test.each([
   ['holdover', 'device-1', 'epoch', 'clock.progressing'],
@@ -24,7 +24,7 @@ test('a token request is pending, and then answered, when mat crashes while sign
 
 test('a drain does not cause a crash loop if share delivery cannot be loaded', async () => {
   // This node has no storage for deliveries.
-  const cluster = await running({ validators: 1, devices: 0 }, 100);
+  const cluster = await startSimulatedCluster({ validators: 1, devices: 0 }, 100);
   await import('../../actors/delivery/service.ts');
   const node = 'validator-1';
   const id = `${node}/deliveries`;

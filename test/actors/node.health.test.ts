@@ -9,7 +9,7 @@ import { signSnapshot } from '../../protocol/membership/sign.ts';
 import { nextSnapshot, withoutMember } from '../../protocol/membership/successor.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
 import type { SimulatedCluster } from '../../simulation/cluster.ts';
-import { running } from '../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 const settledMs = 9_000;
 
@@ -22,7 +22,7 @@ const unready = (cluster: SimulatedCluster, node: string): Readonly<Record<strin
   );
 
 test('the minority side of a partition reports that it cannot issue tokens, and the majority is ready', async () => {
-  const cluster = await running({ seed: 11, validators: 3, devices: 1, threshold: 2 }, settledMs);
+  const cluster = await startSimulatedCluster({ seed: 11, validators: 3, devices: 1, threshold: 2 }, settledMs);
   for (const node of cluster.nodes) expect(unready(cluster, node), node).toEqual({});
   const heal = cluster.network.partition(['validator-1', 'device-1'], ['validator-2', 'validator-3']);
   await cluster.clock.advance(3 * settledMs);
@@ -36,7 +36,7 @@ test('the minority side of a partition reports that it cannot issue tokens, and 
 });
 
 test('a full disk is reported only by the affected node, until a write succeeds', async () => {
-  const cluster = await running({ seed: 12 }, settledMs);
+  const cluster = await startSimulatedCluster({ seed: 12 }, settledMs);
   const free = cluster.fillDisk('validator-1');
   await cluster.clock.advance(70_000);
   expect(unready(cluster, 'validator-1')).toEqual({ disk: expect.stringContaining('the disk is full') });
@@ -47,7 +47,7 @@ test('a full disk is reported only by the affected node, until a write succeeds'
 });
 
 test('a removed member reports its removal, but not the failures that follow from it', async () => {
-  const cluster = await running({ seed: 13 }, settledMs);
+  const cluster = await startSimulatedCluster({ seed: 13 }, settledMs);
   const present = currentSnapshot(cluster.world('validator-1'))?.snapshot;
   if (present === undefined) throw new Error('validator-1 holds no membership');
   const fields = nextSnapshot(present, cluster.clock.now(), withoutMember(present, 'device-1'));
@@ -61,7 +61,7 @@ test('a removed member reports its removal, but not the failures that follow fro
 });
 
 test('a validator reports that its signer is stopped', async () => {
-  const cluster = await running({ seed: 14, validators: 2, threshold: 2 }, settledMs);
+  const cluster = await startSimulatedCluster({ seed: 14, validators: 2, threshold: 2 }, settledMs);
   cluster.system('validator-2').supervisor('validator-2/identity').command('command.stop', 'signer');
   await cluster.clock.advance(1_000);
   expect(unready(cluster, 'validator-2')).toEqual({ signing: 'cannot sign tokens: validator-2/signer is stopped' });
@@ -72,7 +72,7 @@ test.each([
   ['device-1', 'device-1', 'identity', 'keys are not rotated'],
   ['device-1', 'device-1', 'membership', 'membership changes are not applied'],
 ])('%s stays ready but warns when %s has stopped %s', async (node, supervisor, actor, effect) => {
-  const cluster = await running({ seed: 15 }, settledMs);
+  const cluster = await startSimulatedCluster({ seed: 15 }, settledMs);
   const warnings = () =>
     runNodeChecks(cluster.world(node), cluster.system(node), {}).filter(({ name }) => name.startsWith('actor '));
   expect(warnings()).toEqual([]);
@@ -84,7 +84,7 @@ test.each([
 });
 
 test('a validator reports late keys but stays ready, and its advised epoch length ignores machine load', async () => {
-  const cluster = await running({ seed: 14 }, settledMs);
+  const cluster = await startSimulatedCluster({ seed: 14 }, settledMs);
   const world = cluster.world('validator-1');
   const { epochDurationMs } = world.config.parameters;
   const fleet = 10_000;

@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import { leaderFact } from '../../actors/facts.ts';
 import { runScenario } from '../../simulation/run.ts';
 import { soak } from '../../simulation/scenarios.ts';
-import { running } from '../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 20_261_121);
 
 test('three nodes that start together elect a leader and synchronise with its beacons', async () => {
-  const cluster = await running({ seed }, 3_000);
+  const cluster = await startSimulatedCluster({ seed }, 3_000);
   const heads = ['validator-1', 'validator-2'].map((node) => cluster.facts(node).get(leaderFact)?.name);
   expect(heads).toEqual(['validator-2', 'validator-2']);
   expect(cluster.nodes.filter((node) => cluster.isSynchronized(node))).toEqual(cluster.nodes);

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type Air, openUdp, parseUdpAddress } from '../../bus/udp.ts';
 import { decodeMessage } from '../../protocol/wire.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { type Cli, createCli, type Running } from '../support/cli.ts';
+import { type Cli, createCli, type RunningCommand } from '../support/cli.ts';
 import { airContract } from '../support/contracts/airContract.ts';
 import { until } from '../support/until.ts';
 
@@ -50,7 +50,7 @@ describe('nodes without a server', () => {
   });
   afterEach(() => listener?.close());
   const nodeDir = (name: string): string => join(cli.root, 'lab', 'nodes', name);
-  const logged = (running: Running, action: string) =>
+  const logged = (running: RunningCommand, action: string) =>
     until(`${action} in the log`, () => running.lines().find((line) => line.action === action));
   const isReady = async (url: unknown): Promise<true | undefined> =>
     (await fetch(`${url}/readyz`)).status === 200 ? true : undefined;

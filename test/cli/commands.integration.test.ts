@@ -7,12 +7,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { top } from '../../cli/commands/actors/top.ts';
-import { lastingCli, linesOf } from '../support/cli.ts';
+import { createSharedCli, linesOf } from '../support/cli.ts';
 import { messageInterface } from '../support/cluster/interface.ts';
 import { commandContext, initCluster } from '../support/commandContext.ts';
 import { until } from '../support/until.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const dir = join(cli.root, 'lab');
 
 beforeAll(async () => {

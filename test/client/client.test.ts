@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
-import { Client, type ClientLogin, connectClient, readLogin } from '../../client/index.ts';
+import { Client, type ClientCredentials, connectClient, readLogin } from '../../client/index.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { pseudonymOf } from '../../protocol/identity/featureKeys.ts';
 import { generateKexKey } from '../../protocol/identity/identity.ts';
@@ -14,14 +14,14 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import type { SimulatedCluster } from '../../simulation/cluster.ts';
 import { deferred } from '../../timing/promises.ts';
-import { running, settled } from '../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../support/cluster/tokens.ts';
 import { featureConfig } from '../support/protocol/messages.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const clock = createClock();
 const random = createSeededRandom(7);
 const kex = generateKexKey((length) => random.bytes(length));
-const login: ClientLogin = {
+const login: ClientCredentials = {
   cluster: 'lab',
   name: 'device-1',
   role: 'device',
@@ -99,7 +99,7 @@ describe('time requests', () => {
 describe('a client of a simulated cluster', () => {
   let cluster: SimulatedCluster;
   let epoch: number;
-  const loginOf = (name: string): ClientLogin => {
+  const loginOf = (name: string): ClientCredentials => {
     const { kex: own, mac, role } = cluster.material.nodes.find((node) => node.name === name) as NodeMaterial;
     return { ...login, cluster: 'sim', name, role, mac, kexSecret: own.secret };
   };
@@ -107,7 +107,7 @@ describe('a client of a simulated cluster', () => {
   /** Advances virtual time until the work settles. */
   const inTime = <T>(work: Promise<T>): Promise<T> => settled(cluster, work);
   beforeAll(async () => {
-    cluster = await running({ seed: 3, devices: 2 });
+    cluster = await startSimulatedCluster({ seed: 3, devices: 2 });
     epoch = cluster.epochNow('validator-2');
   });
 
@@ -138,7 +138,7 @@ describe('a client of a simulated cluster', () => {
   });
 
   it('gets a threshold-signed token for any device when it connects as a validator', { tags: 'slow' }, async () => {
-    const three = await running({ seed: 3, validators: 3 });
+    const three = await startSimulatedCluster({ seed: 3, validators: 3 });
     const { mac } = three.material.nodes.find(({ name }) => name === 'device-1') as NodeMaterial;
     const { kex: own } = three.material.nodes.find(({ name }) => name === 'validator-1') as NodeMaterial;
     const validatorAsClient = new Client(three.connect('validator-1'), {

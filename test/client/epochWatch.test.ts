@@ -1,10 +1,10 @@
 import { expect, test } from 'vitest';
 import { askVerb } from '../../bus/requester.ts';
 import { watchEpoch } from '../../client/epochWatch.ts';
-import { running, settled } from '../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../support/cluster/tokens.ts';
 
 test('a subscriber learns of epochs, a failover and an outage, until it unsubscribes', { tags: 'slow' }, async () => {
-  const cluster = await running({ devices: 0 }, 6_000);
+  const cluster = await startSimulatedCluster({ devices: 0 }, 6_000);
   const { clock } = cluster;
   const bus = cluster.connect('operator', 'operator');
   const updates: string[] = [];

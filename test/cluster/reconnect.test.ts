@@ -8,7 +8,7 @@ import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import { silentLog } from '../../runtime/observability/log/log.ts';
 import type { SimulatedCluster } from '../../simulation/cluster.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { running } from '../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 const device = 'device-1';
 const validators = ['validator-1', 'validator-2'];
@@ -38,7 +38,7 @@ const monitorDevice = (cluster: SimulatedCluster, onReconnect = () => {}, clock:
 };
 
 test('an unreachable node reconnects to another server once, if that helps', { tags: 'slow' }, async () => {
-  const cluster = await running({ preset: 'field' }, 9_000);
+  const cluster = await startSimulatedCluster({ preset: 'field' }, 9_000);
   const seen = monitorDevice(cluster, () => cluster.start(device));
   await cluster.clock.advance(30_000);
   expect(seen).toEqual([]);
@@ -50,7 +50,7 @@ test('an unreachable node reconnects to another server once, if that helps', { t
 });
 
 test('reconnects back off if they do not help', { tags: 'slow' }, async () => {
-  const cluster = await running({ preset: 'field' }, 9_000);
+  const cluster = await startSimulatedCluster({ preset: 'field' }, 9_000);
   const seen = monitorDevice(cluster);
   cluster.network.cut(validators, [device]);
   await cluster.clock.advance(300_000);
@@ -109,7 +109,7 @@ test.each([
 });
 
 test('a blocked event loop does not trigger a reconnect', { tags: 'slow' }, async () => {
-  const cluster = await running({ preset: 'field' }, 9_000);
+  const cluster = await startSimulatedCluster({ preset: 'field' }, 9_000);
   const seen = monitorDevice(cluster, undefined, cluster.clockOf(device));
   for (let at = 0; at < 20; at++) {
     cluster.clockOf(device)?.stall(2_500);

@@ -8,16 +8,16 @@ import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { createCli, linesOf } from '../support/cli.ts';
-import { folderOf, listingsOf, runListing } from '../support/pages.ts';
+import { writeListings, listingsOf, runListing } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
-import { lastingDirectory } from '../support/temporary.ts';
+import { sharedDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
 
-const project = lastingDirectory();
+const project = sharedDirectory();
 const actorsFile = join(project, 'device-auth/dist/actors.mjs');
 
 beforeAll(async () => {
-  folderOf([], project);
+  writeListings([], project);
   for (const build of listingsOf('docs/device-authentication.md').slice(0, 1)) await runListing(project, build);
 }, 120_000);
 

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { http } from '../../client/inspectHttp.ts';
 import type { ProgramUpdate } from '../../protocol/programs/reports.ts';
-import { endClusters, folderOf, runListing } from '../support/pages.ts';
+import { stopClusters, writeListings, runListing } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
@@ -131,7 +131,7 @@ test('killing an isolated actor over NATS restarts it and leaves its sibling run
 });
 
 test('the examples of docs/api.md and the device keys example run against a real cluster', async () => {
-  const folder = folderOf([], join(temporaryDirectory(), 'api'));
+  const folder = writeListings([], join(temporaryDirectory(), 'api'));
   const sh = (code: string): Promise<string> => runListing(folder, { name: 'sh', code, prints: undefined });
   try {
     await sh('isochron init lab && isochron up lab -d --wait');
@@ -139,6 +139,6 @@ test('the examples of docs/api.md and the device keys example run against a real
       expect(await sh(`node ${join(root, 'examples/api', name)} lab`), name).toBe('');
     expect(await sh(`node ${join(root, 'examples/device-keys.mjs')} lab`)).toMatch(/device-1.*[0-9a-f]{24}/s);
   } finally {
-    await endClusters(folder);
+    await stopClusters(folder);
   }
 });

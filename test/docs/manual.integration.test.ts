@@ -5,9 +5,9 @@
 // @module-tag slow
 import { test } from 'vitest';
 import { isQuick, pagesToRun, runPage } from '../support/runPage.ts';
-import { lastingDirectory } from '../support/temporary.ts';
+import { sharedDirectory } from '../support/temporary.ts';
 
 /** Concurrent tests cannot use per-test temporary directories, so they share this one. */
-const directory = lastingDirectory();
+const directory = sharedDirectory();
 
 test.concurrent.each(pagesToRun().filter(isQuick))('%s', (page) => runPage(page, directory));

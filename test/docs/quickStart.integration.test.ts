@@ -1,7 +1,7 @@
 /** Runs the README's quick start, which is the end-to-end check of a cluster failover. */
 // @module-tag nats
 import { expect, test } from 'vitest';
-import { createCli, epochOf, operatorOf, unitOf } from '../support/cli.ts';
+import { createCli, epochOf, connectAsOperator, unitOf } from '../support/cli.ts';
 import { blocksOf } from '../support/pages.ts';
 import { until } from '../support/until.ts';
 
@@ -19,7 +19,7 @@ test('the device follows a new leader after the leader is killed, and the killed
   expect(withoutNumbers(ready)).toBe(withoutNumbers(documented?.code));
 
   const [{ dir, nats }] = JSON.parse((await cli.call('ls', '--json')).stdout).clusters;
-  const operator = await operatorOf(dir, nats);
+  const operator = await connectAsOperator(dir, nats);
   const termOf = (leader: string) =>
     until(`the device to follow ${leader}`, async () => {
       const { clusterHead, term } = await epochOf(operator, 'device-1');

@@ -8,13 +8,13 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { hasFileOpen } from '../support/alive.ts';
-import { lastingCli, mainFile, type Running } from '../support/cli.ts';
+import { createSharedCli, mainFile, type RunningCommand } from '../support/cli.ts';
 import { until } from '../support/until.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const dir = join(cli.root, 'lab');
 
-let up: Running;
+let up: RunningCommand;
 beforeAll(async () => {
   expect((await cli.call('init', 'lab', '--validators', '1')).code).toBe(0);
   const file = join(cli.root, 'lab', 'isochron.json');

@@ -13,7 +13,7 @@ import { overRest } from '../../client/delivery/ports.ts';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { shareToText } from '../../protocol/delivery/share.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { type Cli, createCli, type Running } from '../support/cli.ts';
+import { type Cli, createCli, type RunningCommand } from '../support/cli.ts';
 import { startRelayedServers } from '../support/servers/relayedServers.ts';
 import { until } from '../support/until.ts';
 
@@ -52,7 +52,7 @@ const startSite = async (validators: readonly string[], backups: number, startSe
   up.signal('SIGTERM');
   await up.ended;
   const servers = await startServers?.(validators.map(nodeDirOf));
-  const start = (validator: string): Running => {
+  const start = (validator: string): RunningCommand => {
     const urls = servers?.urlsFrom(validators.indexOf(validator));
     return cli.start(['node', nodeDirOf(validator), ...(urls === undefined ? [] : ['--nats', urls])]);
   };

@@ -20,7 +20,7 @@ import { createRandom } from '../../runtime/world/random.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import { delay } from '../../timing/waiting.ts';
 import { killBelow } from '../support/alive.ts';
-import { type Cli, createCli, operatorOf } from '../support/cli.ts';
+import { type Cli, createCli, connectAsOperator } from '../support/cli.ts';
 import { snapshotFolder } from '../support/faults/disks.ts';
 import { freeze } from '../support/faults/processes.ts';
 import { until } from '../support/until.ts';
@@ -108,7 +108,7 @@ test('acknowledged deliveries survive power cuts of all machines', async () => {
     const up = cli.start(['up', dir, '--json']);
     const { nats } = await up.line('ready');
     // The connection is reused because it reconnects after each cut, as an application's would.
-    bus ??= await operatorOf(dir, String(nats));
+    bus ??= await connectAsOperator(dir, String(nats));
     if (cut === 0)
       for (const name of names) await cli.run('--dir', dir, 'delivery', 'register', name, '-o', `${name}.key`);
     const before = answered.size;

@@ -3,7 +3,7 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { expect, it } from 'vitest';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { createWithRetry, deleteMessages } from '../../storage/jetstream/jetStream.ts';
-import { leasesOf, openArena, writersOf } from '../support/cluster/contests.ts';
+import { createLeaseRace, openArena, createWriteRace } from '../support/cluster/contests.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';
@@ -13,8 +13,8 @@ const rounds = Number(process.env.ROUNDS ?? 30);
 it('exactly one competing writer and one lease contender win, even while servers and processes fail', async () => {
   const arena = await openArena();
   try {
-    const write = await writersOf(arena);
-    const { join, areHeld, faults } = leasesOf(arena, 'contested', 30);
+    const write = await createWriteRace(arena);
+    const { join, areHeld, faults } = createLeaseRace(arena, 'contested', 30);
     const programs = await Promise.all([0, 1, 2].map((i) => join(`program-${i}`, i)));
     for (let round = 0; round < rounds; round++) {
       await areHeld();
@@ -45,7 +45,7 @@ it('exactly one competing writer and one lease contender win, even while servers
 it('a restarted server has the same messages as the others', async () => {
   const arena = await openArena();
   try {
-    const write = await writersOf(arena);
+    const write = await createWriteRace(arena);
     const connection = await arena.connect(0);
     const manager = await jetstreamManager(connection);
     const state = async () => {

@@ -11,9 +11,9 @@ import { forMs } from '../support/faults/lift.ts';
 import { type Relay, relayTo } from '../support/faults/relay.ts';
 import { realWorld } from '../support/replication/realWorld.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../support/temporary.ts';
+import { sharedDirectory } from '../support/temporary.ts';
 
-const folder = lastingDirectory();
+const folder = sharedDirectory();
 let server: PlainServer;
 let relay: Relay;
 beforeAll(async () => {

@@ -4,8 +4,8 @@
  */
 import { test } from 'vitest';
 import { isQuick, pagesToRun, runPage } from '../support/runPage.ts';
-import { lastingDirectory } from '../support/temporary.ts';
+import { sharedDirectory } from '../support/temporary.ts';
 
-const directory = lastingDirectory();
+const directory = sharedDirectory();
 
 test.each(pagesToRun().filter((page) => !isQuick(page)))('%s', (page) => runPage(page, directory));

@@ -7,7 +7,7 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { expect, onTestFinished, test } from 'vitest';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { createCli, mainFile } from '../support/cli.ts';
-import { built } from '../support/release.ts';
+import { buildRelease } from '../support/release.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 
 const program = fileURLToPath(new URL('../support/durable/releasedProgram.mjs', import.meta.url));
@@ -34,7 +34,7 @@ const setUp = async () => {
 
 test('a namespace of 0.5 works in both versions, until a killed change of its shard count', async () => {
   const { cli, server, connection, run, backup } = await setUp();
-  const old = built('8415c66b');
+  const old = buildRelease('8415c66b');
   expect(await run(old)).toContain('sums 1\n');
   expect(await run(mainFile)).toContain('sums 2\n');
   expect(await run(old)).toContain('sums 3\n');
@@ -56,7 +56,7 @@ test('a namespace of 0.5 works in both versions, until a killed change of its sh
 
 test.each(['9d92149d', 'd92f3cd'])('a namespace of %s survives a killed migration', async (commit) => {
   const { cli, server, connection, streams, run, backup } = await setUp();
-  const old = built(commit);
+  const old = buildRelease(commit);
   expect(await run(old)).toContain('sums 1\n');
   expect(await run(mainFile)).toContain('sums 2\n');
   expect(await run(old)).toContain('sums 3\n');

@@ -4,12 +4,12 @@ import { expect, onTestFinished, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import type * as Remote from '../../client/remote/index.ts';
 import type * as Isochron from '../../index.ts';
-import { built } from '../support/release.ts';
+import { buildRelease } from '../support/release.ts';
 import { root } from '../support/repository.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
-const folders = { old: join(built('8415c66b'), '../..'), new: join(root, 'dist') };
+const folders = { old: join(buildRelease('8415c66b'), '../..'), new: join(root, 'dist') };
 type Version = keyof typeof folders;
 const mixed = [
   ['old', 'new'],

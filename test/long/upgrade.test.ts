@@ -12,7 +12,7 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
 import { type Cli, createCli, mainFile } from '../support/cli.ts';
-import { built } from '../support/release.ts';
+import { buildRelease } from '../support/release.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
 import { until } from '../support/until.ts';
 
@@ -123,7 +123,7 @@ test.each([
   'version %s with %s survives a rolling upgrade, a rollback and a second upgrade',
   { timeout: 1_800_000 },
   async (commit, layout) => {
-    const old = built(commit);
+    const old = buildRelease(commit);
     const url = `nats://127.0.0.1:${await findFreeServerPort(createRandom())}`;
     const isSingle = layout === 'one server for all';
     const size = ['--validators', '3', '--devices', '1', ...(isSingle ? ['--nats', url] : [])];

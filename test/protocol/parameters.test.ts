@@ -12,7 +12,7 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import { SimulatedCluster } from '../../simulation/cluster.ts';
 import { Watch } from '../../simulation/watch.ts';
-import { ask, grant, running, verdict } from '../support/cluster/tokens.ts';
+import { ask, grant, startSimulatedCluster, verdict } from '../support/cluster/tokens.ts';
 
 const node = 'validator-2';
 
@@ -90,7 +90,7 @@ test('a cluster with 10 s epochs and a tolerance of 2 satisfies its invariants f
 });
 
 test('keys stored with another tolerance survive a restart', async () => {
-  const cluster = await running({ seed: 4 }, 12_500);
+  const cluster = await startSimulatedCluster({ seed: 4 }, 12_500);
   const { store } = cluster.world(node);
   const before = keyring.of(cluster.world(node));
   const mac = toHex(cluster.material.nodes.find(({ role }) => role === 'device')?.mac ?? new Uint8Array());

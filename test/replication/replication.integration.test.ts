@@ -14,7 +14,7 @@ import {
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { encodeInvitation } from '../../replication/process/invitation.ts';
-import { type Ended, linesOf, type Running } from '../support/cli.ts';
+import { type CommandResult, linesOf, type RunningCommand } from '../support/cli.ts';
 import { disturb } from '../support/replication/disturbedFolders.ts';
 import { replicatedFolders } from '../support/replication/replicatedFolders.ts';
 import { treeOf } from '../support/trees.ts';
@@ -38,9 +38,9 @@ const argsOf = (name: string, args: readonly string[]): readonly string[] => [
   server.url,
   ...args,
 ];
-const start = (name: string, ...args: readonly string[]): Running => cli.start(argsOf(name, args));
+const start = (name: string, ...args: readonly string[]): RunningCommand => cli.start(argsOf(name, args));
 /** Syncs once, in the test's own process. */
-const exchange = (name: string, ...args: readonly string[]): Promise<Ended> =>
+const exchange = (name: string, ...args: readonly string[]): Promise<CommandResult> =>
   cli.call(...argsOf(name, ['--once', ...args]));
 
 const equal = (...names: readonly string[]): Promise<Readonly<Record<string, string>>> =>

@@ -18,23 +18,23 @@ import { epochReplySchema } from '../../protocol/time/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { killBelow } from './alive.ts';
-import { lastingDirectory, temporaryDirectory } from './temporary.ts';
+import { sharedDirectory, temporaryDirectory } from './temporary.ts';
 import { until } from './until.ts';
 
 /** The `bin` entry of package.json. */
 export const mainFile = fileURLToPath(new URL('../../dist/cli/main.js', import.meta.url));
 
-export interface Ended {
+export interface CommandResult {
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
   readonly stdout: string;
   readonly stderr: string;
 }
 
-export interface Running {
+export interface RunningCommand {
   readonly pid: number;
   readonly child: ChildProcess;
-  readonly ended: Promise<Ended>;
+  readonly ended: Promise<CommandResult>;
   /** Resolves with the first JSON line on stdout that has this field. */
   line(field: string): Promise<Record<string, unknown>>;
   /** Returns the JSON lines written to stdout so far. */
@@ -43,21 +43,21 @@ export interface Running {
 }
 
 /** Parses a command's output as NDJSON. */
-export const linesOf = <T = Record<string, unknown>>({ stdout }: Pick<Ended, 'stdout'>): T[] =>
+export const linesOf = <T = Record<string, unknown>>({ stdout }: Pick<CommandResult, 'stdout'>): T[] =>
   stdout.split('\n').flatMap((line) => (line === '' ? [] : [JSON.parse(line) as T]));
 
 export interface Cli {
   /** The directory that serves as home and working directory, and contains the temporary directory. */
   readonly root: string;
   /** Runs a command to completion. */
-  run(...args: readonly string[]): Promise<Ended>;
+  run(...args: readonly string[]): Promise<CommandResult>;
   /**
    * Runs a command in this process, which avoids the cost of starting one. Use it only for commands that exit by
    * themselves.
    */
-  call(...args: readonly string[]): Promise<Ended>;
+  call(...args: readonly string[]): Promise<CommandResult>;
   /** Starts a long-running command. */
-  start(args: readonly string[], env?: Readonly<Record<string, string>>): Running;
+  start(args: readonly string[], env?: Readonly<Record<string, string>>): RunningCommand;
   /** Returns a CLI with a different working directory or environment. */
   with(options: { readonly cwd?: string; readonly env?: Readonly<Record<string, string>> }): Cli;
   /** Kills all started processes and their children. It is called when the test ends. */
@@ -72,8 +72,8 @@ export const createCli = (): Cli => {
 };
 
 /** Creates a CLI that all tests in a file share. Call it outside the tests. */
-export const lastingCli = (): Cli => {
-  const cli = createCliAt(lastingDirectory());
+export const createSharedCli = (): Cli => {
+  const cli = createCliAt(sharedDirectory());
   afterAll(cli.close);
   return cli;
 };
@@ -85,8 +85,8 @@ const createCliAt = (root: string): Cli => {
 
 type Options = { readonly cwd: string; readonly env: Readonly<Record<string, string>> };
 
-const buildCli = (root: string, options: Options, started: Running[]): Cli => {
-  const start = (args: readonly string[], env: Readonly<Record<string, string>> = {}): Running => {
+const buildCli = (root: string, options: Options, started: RunningCommand[]): Cli => {
+  const start = (args: readonly string[], env: Readonly<Record<string, string>> = {}): RunningCommand => {
     const running = launch(args, { cwd: options.cwd, env: { ...environment(root), ...options.env, ...env } });
     started.push(running);
     return running;
@@ -126,7 +126,7 @@ const environment = (root: string): Record<string, string> => ({
   ...inherited('NODE_COMPILE_CACHE'),
 });
 
-const call = async (args: readonly string[], { cwd, env }: Options): Promise<Ended> => {
+const call = async (args: readonly string[], { cwd, env }: Options): Promise<CommandResult> => {
   const text = { stdout: '', stderr: '' };
   const createSink = (name: keyof typeof text) => ({
     write: (chunk: string, written?: () => void) => {
@@ -141,7 +141,7 @@ const call = async (args: readonly string[], { cwd, env }: Options): Promise<End
   return { code, signal: null, ...text };
 };
 
-const launch = (args: readonly string[], { cwd, env }: Options): Running => {
+const launch = (args: readonly string[], { cwd, env }: Options): RunningCommand => {
   const child = spawn(process.execPath, [mainFile, ...args], { cwd, env, stdio: ['ignore', 'pipe', 'pipe'] });
   const text = { stdout: '', stderr: '' };
   child.stdout.on('data', (chunk: Buffer) => {
@@ -156,7 +156,7 @@ const launch = (args: readonly string[], { cwd, env }: Options): Running => {
     lines.push(line);
     for (const watcher of watchers) watcher();
   });
-  const ended = new Promise<Ended>((resolve) => {
+  const ended = new Promise<CommandResult>((resolve) => {
     child.once('close', (code, signal) => resolve({ code, signal, ...text }));
   });
   return {
@@ -191,7 +191,7 @@ const parse = (line: string): Record<string, unknown> | undefined => {
 };
 
 /** Connects as the operator of a cluster directory. Close the connection with `drain`. */
-export const operatorOf = (dir: string, nats: string, cluster = 'lab'): Promise<Bus> =>
+export const connectAsOperator = (dir: string, nats: string, cluster = 'lab'): Promise<Bus> =>
   connectNats({
     servers: nats,
     seed: readFileSync(join(dir, 'keys', 'operator.nk'), 'utf8').trim(),
@@ -222,5 +222,5 @@ export const pidsOf = async (operator: Bus): Promise<readonly number[]> =>
   (await treeOf(operator)).children.flatMap(({ pid }) => pid ?? []);
 
 /** Resolves when all of the processes have exited. */
-export const allGone = (pids: readonly number[]): Promise<true> =>
+export const waitForExits = (pids: readonly number[]): Promise<true> =>
   until(`processes ${pids.join(', ')} to end`, () => (pids.some(isAlive) ? undefined : true));

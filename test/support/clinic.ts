@@ -8,7 +8,7 @@ import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { folderOf } from './pages.ts';
+import { writeListings } from './pages.ts';
 import { root } from './repository.ts';
 import { startJetStream } from './servers/jetStreamServer.ts';
 import { temporaryDirectory } from './temporary.ts';
@@ -25,7 +25,7 @@ export const startClinic = async () => {
     recursive: true,
     filter: (path) => !/clinic\/.*(node_modules|dist)$/.test(path),
   });
-  folderOf([], cwd);
+  writeListings([], cwd);
   for (const [name, target] of Object.entries(links))
     symlinkSync(join(root, 'node_modules', target), join(cwd, 'node_modules', name));
   await promisify(execFile)('npm', ['run', 'build'], { cwd }).catch(({ stdout, stderr }) => {

@@ -84,7 +84,7 @@ export const listingsOf = (page: string): readonly Listing[] =>
   });
 
 /** Writes the listings to a directory in which `isochron` and the other packages resolve as if installed. */
-export const folderOf = (listings: readonly Listing[], folder = temporaryDirectory()): string => {
+export const writeListings = (listings: readonly Listing[], folder = temporaryDirectory()): string => {
   mkdirSync(join(folder, 'node_modules', '.bin'), { recursive: true });
   symlinkSync(root, join(folder, 'node_modules', 'isochron'));
   symlinkSync(join(root, 'dist/cli/main.js'), join(folder, 'node_modules', '.bin', 'isochron'));
@@ -136,7 +136,7 @@ export const runListing = async (
 };
 
 /** Stops any clusters that a page's commands left running. */
-export const endClusters = (folder: string): Promise<string> => {
+export const stopClusters = (folder: string): Promise<string> => {
   const code = `isochron ls --json | node -e '
     const { clusters } = JSON.parse(require("fs").readFileSync(0, "utf8"));
     for (const { dir } of clusters) require("child_process").execFileSync("isochron", ["down", dir]);'`;
@@ -144,7 +144,7 @@ export const endClusters = (folder: string): Promise<string> => {
 };
 
 /** Converts expected output to a pattern in which `…` matches anything. */
-export const expectedOf = (prints: string): RegExp =>
+export const outputPattern = (prints: string): RegExp =>
   new RegExp(
     `^${prints
       .split('…')

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 const repository = new URL('../..', import.meta.url).pathname;
 
 /** Builds a commit and returns the path of its CLI. The build is cached in the temporary directory. */
-export const built = (commit: string): string => {
+export const buildRelease = (commit: string): string => {
   const folder = join(tmpdir(), `isochron-released-${commit}`);
   const main = join(folder, 'dist/cli/main.js');
   if (existsSync(main)) return main;

@@ -1,7 +1,7 @@
 /** Runs the listings of a manual page. */
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { endClusters, expectedOf, folderOf, listingsOf, pageText, runListing, writtenPages } from './pages.ts';
+import { stopClusters, outputPattern, writeListings, listingsOf, pageText, runListing, writtenPages } from './pages.ts';
 import { startJetStream } from './servers/jetStreamServer.ts';
 
 /** Returns the pages that have runnable listings. */
@@ -16,17 +16,17 @@ export const isQuick = (page: string): boolean => page === 'docs/first-cluster.m
 /** Runs a page's listings in order, in a subdirectory of `directory`, and checks their output. */
 export const runPage = async (page: string, directory: string): Promise<void> => {
   const listings = listingsOf(page);
-  const folder = folderOf(listings, join(directory, page));
+  const folder = writeListings(listings, join(directory, page));
   const server = pageText(page).includes('NATS_URL')
     ? await startJetStream(join(directory, `${page}.nats`))
     : undefined;
   try {
     for (const listing of listings) {
       const printed = await runListing(folder, listing, server === undefined ? {} : { NATS_URL: server.url });
-      if (listing.prints !== undefined) expect(printed, listing.code).toMatch(expectedOf(listing.prints));
+      if (listing.prints !== undefined) expect(printed, listing.code).toMatch(outputPattern(listing.prints));
     }
   } finally {
-    if (runsCluster(page)) await endClusters(folder);
+    if (runsCluster(page)) await stopClusters(folder);
     await server?.down();
   }
 };

@@ -15,4 +15,4 @@ export const temporaryDirectory = (whenOver: CleanupHook = onTestFinished): stri
 };
 
 /** Creates a directory that all tests in a file share. Call it outside the tests. */
-export const lastingDirectory = (): string => temporaryDirectory(afterAll);
+export const sharedDirectory = (): string => temporaryDirectory(afterAll);

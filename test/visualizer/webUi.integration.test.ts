@@ -5,13 +5,13 @@ import { get } from 'node:http';
 import { join } from 'node:path';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { lastingCli } from '../support/cli.ts';
+import { createSharedCli } from '../support/cli.ts';
 import { requireNatsServer } from '../support/servers/natsServer.ts';
 import { until } from '../support/until.ts';
 import { openBrowser } from '../support/web/browser.ts';
 import { browserTimeoutMs, expectAccessible, visit } from '../support/web/visitor.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 let browser: Browser;
 /** The URLs with the viewer key and the operator key. */
 let viewer: string;

@@ -18,14 +18,14 @@ import { keyed } from '../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { lastingCli } from '../support/cli.ts';
+import { createSharedCli } from '../support/cli.ts';
 import { root } from '../support/repository.ts';
 import { type PlainServer, startJetStream } from '../support/servers/jetStreamServer.ts';
 import { until } from '../support/until.ts';
 import { openBrowser } from '../support/web/browser.ts';
 import { expectAccessible, visit } from '../support/web/visitor.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 let browser: Browser;
 let server: PlainServer;
 /** The URL of the web UI for inspected programs. */

@@ -14,7 +14,7 @@ import {
   noStateRoot,
 } from '../../../protocol/ledger/block.ts';
 import { decodeProven, findProofFault, type ProvenHeader } from '../../../protocol/ledger/certificate.ts';
-import type { Announced, ChainTip } from '../chain.ts';
+import type { BlockAnnouncement, ChainTip } from '../chain.ts';
 import { LocalFaultError, PeerFaultError } from '../errors.ts';
 import type { SyncContext } from './context.ts';
 import { type BlockSegment, blocksAbove } from './segment.ts';
@@ -27,7 +27,7 @@ import { type BlockSegment, blocksAbove } from './segment.ts';
  */
 export const applyAnnounced = (
   context: SyncContext,
-  { block: bytes, proof }: Announced,
+  { block: bytes, proof }: BlockAnnouncement,
   onVerified: (proven: ProvenHeader, payload: Uint8Array) => void = () => {},
 ): 'applied' | 'known' | 'ahead' => {
   const { chain, blocks, sets } = context;

@@ -11,7 +11,7 @@ import {
   findProofFault,
   type ProvenHeader,
 } from '../../../protocol/ledger/certificate.ts';
-import type { Question } from '../../../protocol/ledger/verbs.ts';
+import type { SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import type { ChainTip, PeerId } from '../chain.ts';
 import { ConflictError, PeerFaultError, PeerUnavailableError } from '../errors.ts';
 import type { SyncContext } from './context.ts';
@@ -64,7 +64,7 @@ export const findTarget = async (context: SyncContext, read: ReadTip, signal: Ab
 /** Requests a proven block from a peer. Returns `none` if it has none, or undefined if its reply is unusable. */
 export const requestProvenBlock = async <T extends ChainTip>(
   context: SyncContext,
-  { peer, question, read }: { readonly peer: PeerId; readonly question: Question; readonly read: ReadTip<T> },
+  { peer, question, read }: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly read: ReadTip<T> },
   signal: AbortSignal,
 ): Promise<T | 'none' | undefined> => {
   const { peers, clock, monitor } = context;

@@ -2,7 +2,7 @@
  * Sends a request to the best peer, and fails over to the next one. Every reply is verified, and a bad reply counts
  * against its sender.
  */
-import { type Question, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
+import { type SyncPeerRequest, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
 import { WireError } from '../../../protocol/tlv.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import { deadline, delay } from '../../../timing/waiting.ts';
@@ -12,7 +12,7 @@ import type { SyncContext } from './context.ts';
 import { noPeerError } from './failure.ts';
 
 export interface FetchRequest<T> {
-  readonly question: Question;
+  readonly question: SyncPeerRequest;
   readonly range: BlockRange;
   /** The expected size of the reply, if known. It is charged against the bandwidth limit in advance. */
   readonly bytes?: number;
@@ -160,7 +160,7 @@ export const verifyReply = <T extends object>(context: SyncContext, reply: PeerR
  * Returns the maximum reply size for a request. A single block may slightly exceed the normal size, and a chunk from
  * version 0.2 may fill a whole message.
  */
-const replySizeLimit = ({ want }: Question): number => (want === 'chunk' ? 1_048_576 : replyBytesMax + 131_072);
+const replySizeLimit = ({ want }: SyncPeerRequest): number => (want === 'chunk' ? 1_048_576 : replyBytesMax + 131_072);
 
 /**
  * Sends one request to a peer.
@@ -169,19 +169,19 @@ const replySizeLimit = ({ want }: Question): number => (want === 'chunk' ? 1_048
 export const requestFromPeer = (
   context: SyncContext,
   peer: PeerId,
-  question: Question,
+  question: SyncPeerRequest,
   signal: AbortSignal,
 ): Promise<Uint8Array> => sendRequest(context, peer, question, deriveSignal(signal));
 
 const sendRequest = async (
   { link, peers, config, clock, inflate }: SyncContext,
   peer: PeerId,
-  question: Question,
+  question: SyncPeerRequest,
   signal: AbortSignal,
 ): Promise<Uint8Array> => {
   const timeoutMs = question.want === 'head' ? config.connectionTimeoutMs : config.peerTimeoutMs;
   const canBeDeflated = inflate !== undefined && ['headers', 'payloads', 'blocks', 'chunk'].includes(question.want);
-  const outgoing = canBeDeflated ? ({ ...question, deflate: true } as Question) : question;
+  const outgoing = canBeDeflated ? ({ ...question, deflate: true } as SyncPeerRequest) : question;
   const ask = (requestSignal: AbortSignal) => link.ask(peer, outgoing, { timeoutMs, signal: requestSignal });
   const reply = await deadline(clock, timeoutMs, ask, { what: `a reply from ${peer}`, signal });
   if (reply.refused === 'busy') peers.noteBusy(peer, Math.min(Math.max(reply.afterMs ?? 0, 1), config.peerTimeoutMs));

@@ -6,7 +6,7 @@ import { encodeBlocks } from '../../../protocol/ledger/block.ts';
 import { encodeProven, type ProvenHeader } from '../../../protocol/ledger/certificate.ts';
 import { snapshotIntervalDefault } from '../../../protocol/ledger/config.ts';
 import { chunkBytesMax, encodeChunk, encodePart } from '../../../protocol/ledger/state.ts';
-import { headersMax, type Question, type Reply, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
+import { headersMax, type SyncPeerRequest, type SyncPeerReply, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { BlockStore } from '../blockStore.ts';
 import type { FrozenState, PeerId, StateMachine } from '../chain.ts';
@@ -54,7 +54,7 @@ export class Supplier {
   }
 
   /** Handles a request. One reply may exceed the peer's budget, after which the peer is told to wait. */
-  answer(from: PeerId, question: Question): Reply {
+  answer(from: PeerId, question: SyncPeerRequest): SyncPeerReply {
     const limiter = this.#limiters.of(from);
     const afterMs = limiter.waitMs();
     if (afterMs > 0) return { refused: 'busy', afterMs: Math.ceil(afterMs) };
@@ -85,7 +85,7 @@ export class Supplier {
     this.#snapshots = retainedSnapshots;
   }
 
-  #reply(question: Question): Reply {
+  #reply(question: SyncPeerRequest): SyncPeerReply {
     const { blocks, sets } = this.#options;
     switch (question.want) {
       case 'head':
@@ -125,7 +125,7 @@ export class Supplier {
     }
   }
 
-  #compress(question: Question, reply: Reply): Reply {
+  #compress(question: SyncPeerRequest, reply: SyncPeerReply): SyncPeerReply {
     const { deflate } = this.#options;
     const isAccepted = 'deflate' in question && question.deflate === true;
     if (!isAccepted || deflate === undefined || reply.bytes === undefined || reply.bytes.length < deflatedBytesMin)
@@ -134,7 +134,7 @@ export class Supplier {
     return bytes.length < reply.bytes.length ? { ...reply, bytes, deflated: true } : reply;
   }
 
-  #replyWithRange({ from, to }: { readonly from: number; readonly to: number }, read: () => Uint8Array): Reply {
+  #replyWithRange({ from, to }: { readonly from: number; readonly to: number }, read: () => Uint8Array): SyncPeerReply {
     const { blocks } = this.#options;
     const { first } = blocks;
     if (from < first) return { refused: 'pruned', first };
@@ -150,7 +150,7 @@ export class Supplier {
 }
 
 /** Encodes a chunk. Returns undefined if it is too large for one reply and the peer cannot reassemble parts. */
-const encodeChunkReply = (state: FrozenState, { bucket, buckets, at }: Extract<Question, { want: 'chunk' }>) => {
+const encodeChunkReply = (state: FrozenState, { bucket, buckets, at }: Extract<SyncPeerRequest, { want: 'chunk' }>) => {
   const bytes = encodeChunk(state.chunk(bucket, replyBytesMax, buckets));
   if (bytes.length <= chunkBytesMax && (at ?? 0) === 0) return bytes;
   return at === undefined ? undefined : encodePart(bytes, at);

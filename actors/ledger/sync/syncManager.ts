@@ -6,7 +6,7 @@ import type { syncMachine } from '../../../machines/sync.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { Block } from '../../../protocol/ledger/block.ts';
 import { type StrategyName, strategies } from '../../../protocol/ledger/config.ts';
-import { type Question, questionSchema, type Reply } from '../../../protocol/ledger/verbs.ts';
+import { type SyncPeerRequest, questionSchema, type SyncPeerReply } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
 import type { View } from '../../../runtime/core/view.ts';
@@ -18,7 +18,7 @@ import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
 import { DeadlineError } from '../../../timing/waiting.ts';
-import type { Announced, PeerId, StateMachine } from '../chain.ts';
+import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
 import { blockBytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnounced } from './apply.ts';
@@ -106,7 +106,7 @@ const retryMs = 500;
 
 type ManagerContext = SyncContext & { readonly downloads: DownloadCoordinator };
 /** An announced block. A block that carries its own signatures needs no proof. */
-type NewBlock = Pick<Announced, 'block'> & Partial<Announced> & { readonly from: PeerId };
+type NewBlock = Pick<BlockAnnouncement, 'block'> & Partial<BlockAnnouncement> & { readonly from: PeerId };
 
 export class SyncManager {
   readonly context: ManagerContext;
@@ -365,7 +365,7 @@ export class SyncManager {
    * Handles a request from another node, exactly as it was received.
    * @throws SyncArgumentError if it is malformed
    */
-  answer(from: PeerId, question: Question): Reply {
+  answer(from: PeerId, question: SyncPeerRequest): SyncPeerReply {
     const parsed = questionSchema.safeParse(question);
     if (parsed.success) return this.context.supplier.answer(from, parsed.data);
     const [issue] = parsed.error.issues;

@@ -15,7 +15,7 @@ import {
   unknownIdError,
 } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
-import type { PastStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
+import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
@@ -167,7 +167,7 @@ const fetchHistory = async (
   connection: Connection,
   address: ActorAddress,
   key: string | undefined,
-): Promise<readonly PastStep[]> => {
+): Promise<readonly HistoryStep[]> => {
   try {
     const history = await requestForActor(
       connection,
@@ -186,7 +186,7 @@ const fetchHistory = async (
 /** Maximum number of history steps in text output. */
 const stepsMax = 20;
 
-const stepLine = ({ atMs, event, snapshot }: PastStep, withPayload: boolean): string => {
+const stepLine = ({ atMs, event, snapshot }: HistoryStep, withPayload: boolean): string => {
   const { type, ...data } = event ?? { type: 'started' };
   const eventText = !withPayload || Object.keys(data).length === 0 ? type : `${type} ${JSON.stringify(data)}`;
   const outcome = snapshot.error === undefined ? stateText(snapshot.value) : `failed: ${snapshot.error}`;

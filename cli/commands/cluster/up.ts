@@ -118,7 +118,7 @@ const reportStartup = async (
   const agreement = await waitForAgreement(cluster.bus, cluster.nodes, clock, signal).finally(() =>
     clock.cancel(slowStartTimer),
   );
-  health.agreed();
+  health.markAgreed();
   cluster.log.info('ready', { ...agreement, health: health.url });
   const line = readyLine(cluster, page);
   notifyParent(env, { type: 'ready', line });

@@ -54,7 +54,7 @@ export const openCluster = async (
   records.live();
   const dir = 'dir' in source ? requireDirectory(source.dir) : await createTemporaryDir(context, source);
   const files = await loadCluster(dir);
-  for (const file of files.updated) output.message(`${file}: updated to match the cluster's isochron.json`);
+  for (const file of files.updatedFiles) output.message(`${file}: updated to match the cluster's isochron.json`);
   warnAboutLongSocketPaths(context, files);
   const owner = { pid: process.pid, processStart: readProcessIdentity(process.pid)?.start };
   const record = { dir, nats: null, console: null, health: null, ...owner, temporary: 'preset' in source };

@@ -17,7 +17,7 @@ import { connectLocalApplications } from '../../../cluster/localApplications.ts'
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
 import { simulateMachine } from '../../../cluster/webUi/play.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
-import { createRunStore, serveClusterWebUi, serveConsole } from '../../../cluster/webUi/server.ts';
+import { createRunStore, serveClusterWebUi, serveWebUi } from '../../../cluster/webUi/server.ts';
 import { openFolderHub } from '../../../replication/index.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../command.ts';
@@ -89,7 +89,7 @@ const serveBeforeApplications = async (context: Context, port: number | undefine
   const { clock, env, onExit, output } = context;
   let hub: MemoryHub | undefined;
   const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveConsole({ clock, cluster: undefined, getLocalHub: () => hub, programs, port });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, getLocalHub: () => hub, programs, port });
   onExit(close);
   connectLocalApplications(context, { waitForFirst: true }).then(
     (applications) => {
@@ -145,7 +145,7 @@ const serveApplications = async (context: Context, { file, name, input, port }: 
   const play =
     file === undefined ? undefined : await simulateMachine(programs, { clock, random }, { file, name, input });
   if (play !== undefined) onExit(play.end);
-  const { url, close } = await serveConsole({ clock, cluster: undefined, programs, port });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs, port });
   onExit(close);
   return play === undefined ? `${url}/` : `${url}/#view=programs&actor=${play.actor}`;
 };
@@ -157,7 +157,7 @@ const serveStandalone = async (
   { as, port }: AccessOptions,
 ): Promise<string> => {
   const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveConsole({ clock, cluster: undefined, ...source, programs, port });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, ...source, programs, port });
   onExit(close);
   return `${url}/#${as}=`;
 };
@@ -174,7 +174,7 @@ const serveFolders = async (context: Context, { as, paths, port }: FolderOptions
   const { clock, cwd, env, onExit, random } = context;
   const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), as, clock, random });
   const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveConsole({ clock, cluster: undefined, programs, folders, port });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs, folders, port });
   onExit(close);
   return `${url}/#${folders.login}`;
 };

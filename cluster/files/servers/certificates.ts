@@ -195,7 +195,7 @@ const curve = 'prime256v1';
 const spkiPrefix = Buffer.from('3059301306072a8648ce3d020106082a8648ce3d030107034200', 'hex');
 
 /** Returns a CA's public key in compressed form (33 bytes), for `buildTrustAnchor`. */
-export const compressedPublicKeyOf = (cert: string): Uint8Array => {
+export const extractCompressedPublicKey = (cert: string): Uint8Array => {
   const bytes = new X509Certificate(cert).publicKey.export({ format: 'der', type: 'spki' });
   return Buffer.from(
     ECDH.convertKey(bytes.subarray(spkiPrefix.length), curve, undefined, undefined, 'compressed') as Buffer,

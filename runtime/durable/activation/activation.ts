@@ -15,7 +15,7 @@ import type { AnyDefinition } from '../../core/define.ts';
 import { crashFields, UnitStateError } from '../../core/errors.ts';
 import type { EventResult } from '../../core/keyedActors.ts';
 import type { ActorRouter, EventOrigin } from '../../core/recipient.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { lostEventResult } from '../evolution/eventHandlers.ts';
 import { type RecordSnapshot, RecordTooLargeError } from '../record.ts';
@@ -64,7 +64,7 @@ export interface ActivationHost {
   /** It is undefined for a singleton, which is only one actor. */
   readonly slices?: TimeSlices;
   /** Reports an event that was not handled to the supervisor. */
-  readonly undelivered: (event: AnyEventObject, reason: DeadReason) => void;
+  readonly undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
 }
 
 export interface CommitDetails {

@@ -17,14 +17,14 @@ import { isBrokerFailure } from '../../../storage/broker.ts';
 import { retry } from '../../../storage/retry.ts';
 import type {
   FailedEvent,
-  KeptLetter,
-  LettersAsked,
-  LettersPage,
+  StoredDeadLetter,
+  DeadLettersQuery,
+  DeadLettersPage,
   StoredDeadLetters,
 } from '../../core/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
 import { recordLimitOf } from '../record.ts';
 import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
@@ -32,7 +32,7 @@ import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
 /** Tags a final state from which a resent dead letter restarts the actor, as it does for a failed job. */
 export const restartableTag = 'mayBeginAnew';
 
-const storedReasons: ReadonlySet<DeadReason> = new Set(['crashed', 'hung', 'deadly', 'invalid', 'failed', 'overflow']);
+const storedReasons: ReadonlySet<DeadLetterReason> = new Set(['crashed', 'hung', 'deadly', 'invalid', 'failed', 'overflow']);
 const internalTypePattern = /^(?:xstate|invoke)\./;
 const defaultLimit = 100;
 /** A page must fit into one message. */
@@ -115,8 +115,8 @@ export class DeadLetterStore implements StoredDeadLetters {
     }
   }
 
-  async list(token?: string, { after = 0, limit = defaultLimit }: LettersAsked = {}): Promise<LettersPage> {
-    const letters: KeptLetter[] = [];
+  async list(token?: string, { after = 0, limit = defaultLimit }: DeadLettersQuery = {}): Promise<DeadLettersPage> {
+    const letters: StoredDeadLetter[] = [];
     const total = await this.#storage.count(token);
     let bytes = 0;
     for (let number = after; letters.length < Math.min(limit, total); ) {
@@ -130,7 +130,7 @@ export class DeadLetterStore implements StoredDeadLetters {
     return { total, letters };
   }
 
-  async find(number: number): Promise<KeptLetter | undefined> {
+  async find(number: number): Promise<StoredDeadLetter | undefined> {
     const storedLetter = await this.#storage.next(number - 1);
     return storedLetter?.number === number ? decodeDeadLetter(storedLetter) : undefined;
   }
@@ -157,12 +157,12 @@ const encodeEvent = (event: AnyEventObject, limit: number): unknown => {
   return { ...(toBoundedPlainData(event, summaryBytesMax).value as object), type: event.type };
 };
 
-const decodeDeadLetter = ({ number, data }: { readonly number: number; readonly data: Uint8Array }): KeptLetter => {
+const decodeDeadLetter = ({ number, data }: { readonly number: number; readonly data: Uint8Array }): StoredDeadLetter => {
   const {
     event,
     isInternal: isMarked,
     ...letter
-  } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<KeptLetter, 'number'>;
+  } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<StoredDeadLetter, 'number'>;
   // Releases up to 0.5 stored no mark. An event that `accepts` has rejected came from outside, whatever its type.
   const isInternal = isMarked ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   return { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };

@@ -16,7 +16,7 @@ import { z } from 'zod';
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import { concatBytes } from '../../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal } from '../../../protocol/crypto.ts';
-import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
+import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog } from '../../../storage/actorStorage.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -57,7 +57,7 @@ const contextBytesMax = 65_536;
 type Fields = Readonly<Record<string, unknown>>;
 
 /** The stored form of a step. */
-interface Step extends Omit<PastStep, 'snapshot' | 'type' | 'taken'> {
+interface Step extends Omit<HistoryStep, 'snapshot' | 'type' | 'taken'> {
   readonly taken: readonly TakenTransition[];
   /** It is undefined for an event that failed, which leaves the state unchanged. */
   readonly state?: { readonly value: unknown; readonly tags: readonly string[]; readonly status: string };
@@ -281,7 +281,7 @@ const totalBytes = (steps: readonly Uint8Array[]): number => steps.reduce((sum, 
  * Returns all retained steps, oldest first.
  * @param stored the history entry of the record
  */
-export const decodeSteps = (stored: StoreValue | undefined, segments: readonly Uint8Array[]): readonly PastStep[] => {
+export const decodeSteps = (stored: StoreValue | undefined, segments: readonly Uint8Array[]): readonly HistoryStep[] => {
   const { data } = serializedHistorySchema.safeParse(stored);
   if (data === undefined) return [];
   const segmentSteps = segments.flatMap((part) => decrypt(data.key, part));
@@ -289,7 +289,7 @@ export const decodeSteps = (stored: StoreValue | undefined, segments: readonly U
   const steps = new Map(
     [...segmentSteps, ...data.steps].map((bytes) => decodeCbor(bytes) as Step).map((step) => [step.number, step]),
   );
-  let previous: PastStep | undefined;
+  let previous: HistoryStep | undefined;
   return [...steps.values()]
     .sort((a, b) => a.number - b.number)
     .map((step) => {
@@ -307,7 +307,7 @@ const decrypt = (key: Uint8Array, part: Uint8Array): readonly Uint8Array[] => {
   }
 };
 
-const expandStep = (previous: PastStep | undefined, step: Step): PastStep => {
+const expandStep = (previous: HistoryStep | undefined, step: Step): HistoryStep => {
   const event = step.event && withExactFields(step.event, step.exactEvent);
   const fields = withExactFields(step.fields ?? {}, step.exactFields);
   const { number, atMs, taken, state, gone: removedFields = [], isWhole = false, isCut = false, error } = step;

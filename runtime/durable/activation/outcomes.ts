@@ -1,6 +1,6 @@
 import { sha256Hex } from '../../../protocol/crypto.ts';
-import type { EventOutcome, KeptLetter } from '../../core/deadLetterQueue.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { EventOutcome, StoredDeadLetter } from '../../core/deadLetterQueue.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { decodeValue, isRefinement } from '../state/values.ts';
 import { tagOf } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
@@ -18,7 +18,7 @@ export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcom
 };
 
 export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): readonly EventOutcome[] =>
-  reasons === undefined ? answer : answer.map((isHandled, i) => (reasons[i] as DeadReason | undefined) ?? isHandled);
+  reasons === undefined ? answer : answer.map((isHandled, i) => (reasons[i] as DeadLetterReason | undefined) ?? isHandled);
 
 /** The first character of the sender id. */
 const senderPrefixes = { request: '#', letter: '!' } as const;
@@ -35,8 +35,8 @@ export const isResentDeadLetter = (sender: string): boolean => sender[0] === sen
 /** Follows the hash in the sender id. It is no hex digit, so releases up to 0.5 ignore it. */
 const internalMark = '!!';
 
-/** The sender id is the one part of a resent event that no caller can choose, so it carries `KeptLetter.isInternal`. */
-export const resendingSenderId = ({ number, atMs, isInternal }: KeptLetter): string =>
+/** The sender id is the one part of a resent event that no caller can choose, so it carries `StoredDeadLetter.isInternal`. */
+export const resendingSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
   syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalMark : '');
 
 /** @param eventId an id that begins with the sender id */

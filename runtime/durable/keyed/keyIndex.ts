@@ -10,7 +10,7 @@ import type { RecordVisitor } from '../../../storage/actorStorage.ts';
 import { isPageToken } from '../../../storage/tokens.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
-import type { KeyFound, KeyStatus, KeysFound, KeysWanted } from '../../core/keyedActors.ts';
+import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../core/keyedActors.ts';
 import { matchesState } from '../../core/xstate.ts';
 import { createListReader } from './storedActor.ts';
 
@@ -19,11 +19,11 @@ const defaultLimit = 1_000;
 export class KeyIndex implements RecordVisitor {
   readonly #definition: AnyDefinition;
   readonly #readListed: ReturnType<typeof createListReader>;
-  readonly #byToken = new Map<string, KeyFound>();
+  readonly #byToken = new Map<string, KeyedActorSummary>();
   /** Removed actors that are still in the sorted list. */
-  readonly #removed = new Set<KeyFound>();
+  readonly #removed = new Set<KeyedActorSummary>();
   /** The actors in key order. The list is sorted lazily. */
-  #sorted: KeyFound[] = [];
+  #sorted: KeyedActorSummary[] = [];
   #isSorted = true;
 
   constructor(definition: AnyDefinition) {
@@ -56,7 +56,7 @@ export class KeyIndex implements RecordVisitor {
     this.#isSorted = false;
   }
 
-  #read(token: string, data: Uint8Array): KeyFound | undefined {
+  #read(token: string, data: Uint8Array): KeyedActorSummary | undefined {
     try {
       return this.#readListed(token, data);
     } catch {
@@ -66,12 +66,12 @@ export class KeyIndex implements RecordVisitor {
   }
 
   /** @throws DefinitionError if a field is not indexed, or if neither the machine nor any stored actor has the state */
-  find({ state, status, where = {}, search, order, after, limit = defaultLimit }: KeysWanted): KeysFound {
+  find({ state, status, where = {}, search, order, after, limit = defaultLimit }: KeysQuery): KeysPage {
     this.#checkIndexedFields(where);
     this.#sort();
     const text = search?.toLowerCase();
     const fields = Object.entries(where);
-    const matches = ({ key, value, fields: actorFields, status: actorStatus }: KeyFound): boolean =>
+    const matches = ({ key, value, fields: actorFields, status: actorStatus }: KeyedActorSummary): boolean =>
       (status === undefined || actorStatus === status) &&
       (text === undefined || key.toLowerCase().includes(text)) &&
       (state === undefined || isInState(state, value)) &&
@@ -163,15 +163,15 @@ const topLevelStates = (value: unknown): readonly string[] => {
   return regions.flatMap(([region, childValue]) => topLevelStates(childValue).map((state) => `${region}.${state}`));
 };
 
-const sortByLastEvent = (actors: readonly KeyFound[], order: 'oldest' | 'newest'): readonly KeyFound[] => {
+const sortByLastEvent = (actors: readonly KeyedActorSummary[], order: 'oldest' | 'newest'): readonly KeyedActorSummary[] => {
   const sign = order === 'oldest' ? 1 : -1;
   return actors.toSorted((a, b) => sign * ((a.atMs ?? 0) - (b.atMs ?? 0)));
 };
 
-const linearSearchAfter = (actors: readonly KeyFound[], key: string): number =>
+const linearSearchAfter = (actors: readonly KeyedActorSummary[], key: string): number =>
   actors.findIndex((actor) => actor.key === key) + 1;
 
-const binarySearchAfter = (sorted: readonly KeyFound[], key: string): number => {
+const binarySearchAfter = (sorted: readonly KeyedActorSummary[], key: string): number => {
   let low = 0;
   let high = sorted.length;
   while (low < high) {

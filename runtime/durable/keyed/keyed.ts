@@ -20,8 +20,8 @@ import {
   type ProgramContext,
   program,
   rulesOf,
-  type Unit,
-  type UnitHooks,
+  type ChildHandle,
+  type ChildHooks,
 } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { tasksMsOf } from './draining.ts';
@@ -135,7 +135,7 @@ export const keyed = <M extends AnyStateMachine>(
     shards: options.shards,
     backoff: withBackoffDefaults(backoff),
   };
-  const start = (hooks: UnitHooks, _incarnation: number, context?: ProgramContext): Unit => {
+  const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle => {
     const shutdownMs = rulesOf(child).shutdown;
     const tasksMs = tasksMsOf(shutdownMs);
     const drainMs = typeof shutdownMs === 'number' ? tasksMs : undefined;

@@ -12,8 +12,8 @@ import { Instance } from '../../core/instance.ts';
 import type { MachineView, VisibleState } from '../../core/view.ts';
 import { countRestart } from '../../observability/metrics/metricsActor.ts';
 import { type Backoff, backoffDelayMs, describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
-import type { UnitHooks } from '../../supervisor/tree.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { ChildHooks } from '../../supervisor/tree.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Activation, ActivationHost, DispatchResult, Runner } from '../activation/activation.ts';
 import type { ActorRecord } from '../activation/actorRecord.ts';
@@ -62,7 +62,7 @@ export interface KeyedMachineOptions {
 /** The code of the error with which a machine refuses its stored state (state/durable.ts). */
 const unreadableCode = 'STATE_UNREADABLE';
 
-export class KeyedMachine implements Runner, UnitHooks {
+export class KeyedMachine implements Runner, ChildHooks {
   record: ActorRecord;
   stored: StoredMachine;
   readonly #options: KeyedMachineOptions;
@@ -74,7 +74,7 @@ export class KeyedMachine implements Runner, UnitHooks {
   #consecutiveFailures = 0;
   #lastExit: ExitReason | undefined;
   /** Why the instance did not accept the current event. */
-  #refusal: DeadReason | undefined;
+  #refusal: DeadLetterReason | undefined;
   /** The event being dispatched, and how many idempotency keys its actions have requested. */
   #currentDispatch: { readonly id: string; readonly event: AnyEventObject; keys: number } | undefined;
   /** It exists while the event of a request is being dispatched. */
@@ -98,7 +98,7 @@ export class KeyedMachine implements Runner, UnitHooks {
   get isIdle(): boolean {
     return (
       this.#recovery === undefined &&
-      (this.#instance === undefined || (this.#instance.idles() && !this.stored.hasTasks))
+      (this.#instance === undefined || (this.#instance.canPassivate() && !this.stored.hasTasks))
     );
   }
 
@@ -194,7 +194,7 @@ export class KeyedMachine implements Runner, UnitHooks {
     return this.#handleFailure(event, record.done === undefined || instance !== undefined ? 'crashed' : 'stopped');
   }
 
-  #handleFailure(event: AnyEventObject, reason: DeadReason): DispatchResult {
+  #handleFailure(event: AnyEventObject, reason: DeadLetterReason): DispatchResult {
     // After a crash, `exited` has already added a history step with the error.
     if (reason !== 'crashed') this.record.history?.recordFailure(event, reason);
     return { outcome: reason, error: this.#lastExit?.type === 'error' ? this.#lastExit.message : undefined };
@@ -248,7 +248,7 @@ export class KeyedMachine implements Runner, UnitHooks {
       clock: partition.clock,
       store: this.stored.store,
       observerOf: () => record.history?.observe,
-      holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
+      dispatchHooks: host.hangWatch.createDispatchHooks(host.world.dispatchHooks, token, () => this.#currentDispatch),
     };
     try {
       const input = this.#input ?? this.stored.input;
@@ -285,7 +285,7 @@ export class KeyedMachine implements Runner, UnitHooks {
   }
 
   resume(): void {
-    this.#instance?.goOn();
+    this.#instance?.resume();
   }
 
   stop(): void {
@@ -302,7 +302,7 @@ export class KeyedMachine implements Runner, UnitHooks {
   started(): void {}
 
   /** `crashed` concerns a task or a timer that failed. The other reasons concern the event being dispatched. */
-  undelivered(event: AnyEventObject, reason: DeadReason, cause?: string): void {
+  undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (reason === 'crashed') this.#addDeadLetter(event, cause);
     else this.#refusal = reason;
   }

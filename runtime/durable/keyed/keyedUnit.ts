@@ -9,7 +9,7 @@ import { whenStalled } from '../../clock/virtualClock.ts';
 import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
-import type { ActorsByKey, CallOptions, CallResult } from '../../core/keyedActors.ts';
+import type { KeyedActors, CallOptions, CallResult } from '../../core/keyedActors.ts';
 import type { StoredEvent } from '../../core/recipient.ts';
 import type { MachineView, Projection } from '../../core/view.ts';
 import { isInWatchedDispatch } from '../../core/watchedDispatch.ts';
@@ -17,8 +17,8 @@ import { createChangePublisher, serveKeyed } from '../../gateway/nats.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { Backoff, ExitReason } from '../../supervisor/model.ts';
-import type { ProgramContext, Unit, UnitHooks, UnitView } from '../../supervisor/tree.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { ProgramContext, ChildHandle, ChildHooks, ChildView } from '../../supervisor/tree.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
 import { missedReason } from '../activation/emittedEvents.ts';
@@ -74,14 +74,14 @@ interface OpenResources {
 
 const failureBurstMs = 60_000;
 
-export class KeyedUnit implements Unit, ActorsByKey {
+export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly id: string;
-  readonly byKey: ActorsByKey = this;
+  readonly byKey: KeyedActors = this;
   readonly definition: AnyDefinition;
   readonly project: Projection | undefined;
   readonly #settings: KeyedSettings;
   readonly #context: ProgramContext;
-  readonly #hooks: UnitHooks;
+  readonly #hooks: ChildHooks;
   readonly #monitor: StorageMonitor;
   readonly #failureLog: BurstLog;
   readonly #hangWatch: HangWatchdog;
@@ -99,7 +99,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
   #exitReason: ExitReason | undefined;
   #hasExited = false;
 
-  constructor(settings: KeyedSettings, context: ProgramContext, hooks: UnitHooks) {
+  constructor(settings: KeyedSettings, context: ProgramContext, hooks: ChildHooks) {
     const { clock, random, log } = context.world;
     this.id = context.id;
     this.definition = settings.definition;
@@ -116,7 +116,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
       onMissed: (token, count) =>
         this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedReason }),
     });
-    const undelivered = (event: AnyEventObject, reason: DeadReason) =>
+    const undelivered = (event: AnyEventObject, reason: DeadLetterReason) =>
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
     const deliver: DeliverBatch = (batch, queueing) => this.#route(batch, queueing) as Promise<BatchResult>;
     this.#router = new KeyedRouter(randomId(random), clock, deliver, undelivered, settings.capacity);
@@ -212,7 +212,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     return this.#openResources;
   }
 
-  get lives(): ActorsByKey['lives'] {
+  get lives(): KeyedActors['lives'] {
     const placement = this.#openResources?.placement;
     if (placement === undefined) return undefined;
     const { processId } = placement;
@@ -228,7 +228,7 @@ export class KeyedUnit implements Unit, ActorsByKey {
     return this.#resources.deadLetters;
   }
 
-  view(): UnitView {
+  view(): ChildView {
     const active = this.#openResources?.actors.active ?? [];
     const unreadableReasons = active.flatMap(({ unreadable }) => unreadable ?? []);
     const text = `${active.length} awake`;

@@ -14,7 +14,7 @@ import type { EventOutcome } from '../../core/deadLetterQueue.ts';
 import { MachineStartError } from '../../core/errors.ts';
 import { Fifo } from '../../core/fifo.ts';
 import type { EventOrigin, StoredEvent } from '../../core/recipient.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { RecordTooLargeError, UnreadableRecordError } from '../record.ts';
@@ -116,7 +116,7 @@ export class KeyedRouter {
   readonly #clock: Clock;
   readonly #deliver: DeliverBatch;
   /** Called for an event that got no outcome, or that did not fit into the queue. */
-  readonly #onUndelivered: (event: AnyEventObject, reason: DeadReason) => void;
+  readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
   /** The tokens of the actors that count towards `startingMax`. */
@@ -137,7 +137,7 @@ export class KeyedRouter {
     id: string,
     clock: Clock,
     deliver: DeliverBatch,
-    undelivered: (event: AnyEventObject, reason: DeadReason) => void,
+    undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void,
     capacity?: number,
   ) {
     this.#admission = new Admission(clock, capacity);

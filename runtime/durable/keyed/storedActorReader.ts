@@ -1,10 +1,10 @@
 /** Reads the stored states and histories of keyed actors, without activating them or contacting their owners. */
 
-import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
+import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../storage/actorStorage.ts';
 import { coalesced } from '../../../timing/promises.ts';
 import type { AnyDefinition } from '../../core/define.ts';
-import type { HistoryWanted, InspectedActor, KeysFound, KeysWanted, StoredActors } from '../../core/keyedActors.ts';
+import type { HistoryQuery, InspectedActor, KeysPage, KeysQuery, StoredActors } from '../../core/keyedActors.ts';
 import type { MachineView } from '../../core/view.ts';
 import { decodeSteps, historySuffix } from '../activation/history.ts';
 import { findBlocker } from '../evolution/findings.ts';
@@ -48,8 +48,8 @@ export class StoredActorReader implements StoredActors {
   /** Returns the actor's history, oldest step first, or undefined if it has none. */
   async history(
     token: string,
-    { before = Number.POSITIVE_INFINITY, limit = defaultLimit }: HistoryWanted,
-  ): Promise<readonly PastStep[] | undefined> {
+    { before = Number.POSITIVE_INFINITY, limit = defaultLimit }: HistoryQuery,
+  ): Promise<readonly HistoryStep[] | undefined> {
     const data = await this.#records.get(token);
     const stored = data && entryOf(this.#definition, token, decodeRecord(data), historySuffix);
     if (stored === undefined) return undefined;
@@ -66,7 +66,7 @@ export class StoredActorReader implements StoredActors {
     return this.#index.statuses();
   }
 
-  async keys(query: KeysWanted): Promise<KeysFound> {
+  async keys(query: KeysQuery): Promise<KeysPage> {
     await this.#scan();
     return this.#index.find(query);
   }

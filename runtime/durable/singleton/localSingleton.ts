@@ -14,7 +14,7 @@ import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.
 import { UnitStateError } from '../../core/errors.ts';
 import type { StoredEvent } from '../../core/recipient.ts';
 import type { MachineView } from '../../core/view.ts';
-import type { Unit, UnitView } from '../../supervisor/tree.ts';
+import type { ChildHandle, ChildView } from '../../supervisor/tree.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';
 import { type Awaitable, andThen } from '../activation/awaitable.ts';
@@ -28,7 +28,7 @@ import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 /** A restart by the supervisor is no crash of the process, so all incarnations on one store share a process id. */
 const processIds = new WeakMap<Store, string>();
 
-export class LocalSingleton implements Unit {
+export class LocalSingleton implements ChildHandle {
   readonly id: string;
   readonly deadLetters: DeadLetterSource;
   readonly #settings: SingletonSettings;
@@ -92,11 +92,11 @@ export class LocalSingleton implements Unit {
     this.#actor.start();
   }
 
-  get machine(): Unit | undefined {
+  get machine(): ChildHandle | undefined {
     return this.#actor.unit;
   }
 
-  view(): UnitView {
+  view(): ChildView {
     return (
       this.machine?.view() ?? { state: 'starting', mailbox: 0, isolation: this.#settings.limits.isolation, pid: null }
     );

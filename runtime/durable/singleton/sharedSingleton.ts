@@ -19,8 +19,8 @@ import type { StoredEvent } from '../../core/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/view.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
-import type { ProgramContext, Unit, UnitView } from '../../supervisor/tree.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { ProgramContext, ChildHandle, ChildView } from '../../supervisor/tree.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
@@ -59,7 +59,7 @@ interface OpenedStorage {
   readonly eventBytesMax: number;
 }
 
-export class SharedSingleton implements Unit {
+export class SharedSingleton implements ChildHandle {
   readonly id: string;
   finalView: MachineView | undefined;
   storedState: PersistedState | undefined;
@@ -159,7 +159,7 @@ export class SharedSingleton implements Unit {
     this.#hangWatch.start(hungAfterMs, standIn.settings, this.#context.world.log);
   }
 
-  view(): UnitView {
+  view(): ChildView {
     const holderText = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
     const state = this.#isRunning ? (this.#actor?.unit?.view().state ?? 'starting') : holderText;
     return { state, mailbox: 0, isolation: this.#settings.limits.isolation, pid: null };
@@ -281,7 +281,7 @@ export class SharedSingleton implements Unit {
 
   entrust(event: AnyEventObject): Promise<boolean>;
   entrust(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
-  /** The runtime calls `receive` for outbox events, but the second form is part of the public `Unit` interface. */
+  /** The runtime calls `receive` for outbox events, but the second form is part of the public `ChildHandle` interface. */
   async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
     if (stored !== undefined) return this.receive(stored);
     return this.#report(event, await this.#enqueue(event));
@@ -343,7 +343,7 @@ export class SharedSingleton implements Unit {
     id?: string,
     traceparent = currentCarrier(this.#context.world.tracing),
     settled?: readonly string[],
-  ): Promise<number | DeadReason> {
+  ): Promise<number | DeadLetterReason> {
     // This process notices that the actor has finished elsewhere only when it gets the lease.
     if (this.#committedView?.status === 'done' && this.#settings.site.completion === 'keep') return 'stopped';
     // An event may be sent while the supervisor is restarting this child.

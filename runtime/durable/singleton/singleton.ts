@@ -15,8 +15,8 @@ import {
   type ProgramContext,
   program,
   rulesOf,
-  type Unit,
-  type UnitHooks,
+  type ChildHandle,
+  type ChildHooks,
 } from '../../supervisor/tree.ts';
 import { tasksMsOf } from '../keyed/draining.ts';
 import { hasBroker } from '../openStorage.ts';
@@ -57,7 +57,7 @@ export const singleton = <M extends AnyStateMachine>(
   if (isolation !== 'inline' && module === undefined)
     throw new DefinitionError(name, 'module', 'is missing: a thread or process needs it to load the actor');
   const actor = anyDefinition(definition);
-  const start = (hooks: UnitHooks, incarnation: number, context?: ProgramContext): Unit => {
+  const start = (hooks: ChildHooks, incarnation: number, context?: ProgramContext): ChildHandle => {
     const site = context as ProgramContext;
     const limits = { isolation, heapMb, hungAfterMs, input };
     const tasksMs = tasksMsOf(rulesOf(child).shutdown);

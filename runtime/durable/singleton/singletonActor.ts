@@ -18,8 +18,8 @@ import { StartDeclinedError, toExitReason, UnitStateError } from '../../core/err
 import { Instance } from '../../core/instance.ts';
 import { type CreateUnitOptions, createUnit, IsolatedUnit } from '../../isolation/isolatedUnit.ts';
 import { type ExitReason, isAbnormal } from '../../supervisor/model.ts';
-import type { ProgramContext, Unit, UnitHooks } from '../../supervisor/tree.ts';
-import type { DeadReason } from '../../system/deadLetters.ts';
+import type { ProgramContext, ChildHandle, ChildHooks } from '../../supervisor/tree.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import { Activation, type DispatchResult, type Runner } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord, type RecordOptions } from '../activation/actorRecord.ts';
@@ -39,7 +39,7 @@ export interface SingletonSettings {
   readonly incarnation: number;
   readonly site: ProgramContext;
   /** The hooks of the supervisor. */
-  readonly hooks: UnitHooks;
+  readonly hooks: ChildHooks;
   /** How long a graceful stop waits for running tasks. */
   readonly tasksMs: number;
 }
@@ -63,7 +63,7 @@ export interface SingletonActorOptions
 interface CurrentDispatch {
   readonly id: string;
   readonly event: AnyEventObject;
-  refusal?: DeadReason;
+  refusal?: DeadLetterReason;
   /** It is set once the event has been handed to another thread or process. */
   finish?: () => void;
   /** Whether that thread or process ended before it began the event. */
@@ -75,14 +75,14 @@ interface CurrentDispatch {
 
 const outboxPollMs = 50;
 
-export class SingletonActor implements Runner, UnitHooks {
+export class SingletonActor implements Runner, ChildHooks {
   readonly record: ActorRecord;
   /** The machine is always running, so nothing has to wake it. */
   readonly dueMs = undefined;
   /** It resolves with the machine's exit, or with undefined if the activation lost its ownership. */
   readonly ended: Promise<ExitReason | undefined>;
   /** The machine, once it has been created. */
-  unit: Unit | undefined;
+  unit: ChildHandle | undefined;
   /** The outcome of the most recent dispatch. */
   lastOutcome: EventOutcome | undefined;
   /** Whether the machine has declined to start. */
@@ -103,7 +103,7 @@ export class SingletonActor implements Runner, UnitHooks {
     const { site, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
       options;
     const { id, world, reach } = site;
-    const undelivered = (event: AnyEventObject, reason: DeadReason): void => hooks.undelivered?.(event, reason);
+    const undelivered = (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason);
     const host = {
       world,
       reach,
@@ -141,10 +141,10 @@ export class SingletonActor implements Runner, UnitHooks {
   start(): void {
     const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
     const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
-    const { holders: outerHooks } = site.world;
-    const holders =
+    const { dispatchHooks: outerHooks } = site.world;
+    const dispatchHooks =
       hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
-    const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
+    const world = { ...site.world, bus, dispatchHooks, ...worldFor(this.record.store) };
     const reach = this.record.outbox.reach(() => this.#runningEffect);
     const create = (): void => {
       try {
@@ -278,11 +278,11 @@ export class SingletonActor implements Runner, UnitHooks {
     this.#options.hooks.changed?.(state);
   }
 
-  transitioned(...step: Parameters<Required<UnitHooks>['transitioned']>): void {
+  transitioned(...step: Parameters<Required<ChildHooks>['transitioned']>): void {
     this.#options.hooks.transitioned?.(...step);
   }
 
-  recorded(...step: Parameters<Required<UnitHooks>['recorded']>): void {
+  recorded(...step: Parameters<Required<ChildHooks>['recorded']>): void {
     this.#options.hooks.recorded?.(...step);
   }
 
@@ -328,7 +328,7 @@ export class SingletonActor implements Runner, UnitHooks {
   }
 
   /** A failed task or timer comes with a cause. Anything else concerns the event being dispatched, if there is one. */
-  undelivered(event: AnyEventObject, reason: DeadReason, cause?: string): void {
+  undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (cause === undefined && this.#currentDispatch !== undefined) this.#currentDispatch.refusal = reason;
     else {
       const id = randomId(this.#options.site.world.random);

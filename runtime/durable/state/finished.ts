@@ -9,7 +9,7 @@ import type { Store } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/define.ts';
 import type { CompletionPolicy } from '../../core/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
-import type { Unit, UnitHooks } from '../../supervisor/tree.ts';
+import type { ChildHandle, ChildHooks } from '../../supervisor/tree.ts';
 import { fieldsSignatureOf } from '../evolution/contextFields.ts';
 import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';
 import { withoutLiveRefs } from './actorRefs.ts';
@@ -70,8 +70,8 @@ export const readFinalView = (store: Store, id: string, definition: AnyDefinitio
 export const applyCompletionPolicy = (
   definition: AnyDefinition,
   { id, store, completion }: { readonly id: string; readonly store: Store; readonly completion: CompletionPolicy },
-  hooks: UnitHooks,
-): Unit | undefined => {
+  hooks: ChildHooks,
+): ChildHandle | undefined => {
   const view = readFinalView(store, id, definition);
   if (view === undefined) return undefined;
   if (completion !== 'keep') {

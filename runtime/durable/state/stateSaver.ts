@@ -52,7 +52,7 @@ export class StateSaver {
   }
 
   /** Returns the state to start from: `restore`, or else the stored state. */
-  first(restore: PersistedState | undefined): StateToRestore | undefined {
+  loadInitialState(restore: PersistedState | undefined): StateToRestore | undefined {
     const state = restore ?? this.durable?.load();
     return (
       state && {
@@ -94,7 +94,7 @@ export class StateSaver {
    * Amends the last good state after a crash, so that the next incarnation does not simply repeat what caused it. It returns
    * undefined if there is nothing to amend.
    */
-  crashed(engine: Engine, error: unknown, handling: AnyEventObject | undefined): CrashVerdict | undefined {
+  onCrashed(engine: Engine, error: unknown, handling: AnyEventObject | undefined): CrashVerdict | undefined {
     const { cause } = engine;
     if (cause === undefined || this.#lastGoodState === undefined) return undefined;
     const isUnstorable = error !== undefined && error === this.#unstorableError;
@@ -107,7 +107,7 @@ export class StateSaver {
   }
 
   /** Saves the current remainder of each delay before the actor stops. */
-  ending(engine: Engine): void {
+  onStopping(engine: Engine): void {
     if (this.#lastGoodState === undefined || !usesRemainingPolicy(this.#definition.restore?.delays ?? {})) return;
     this.#save(engine, this.#lastGoodState);
   }

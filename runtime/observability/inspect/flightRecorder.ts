@@ -10,7 +10,7 @@
  * copying is rate limited, so the steps of a very busy actor have only their event type and state.
  */
 import type { AnyEventObject } from 'xstate';
-import type { PastStep } from '../../../protocol/supervisor/verbs.ts';
+import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
 import type { MachineView } from '../../core/view.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import { withoutSecrets } from '../log/redact.ts';
@@ -135,7 +135,7 @@ export class FlightRecorder {
   }
 
   /** Returns the recorded steps, oldest first, in the format of `actor.history`. Their numbers can have gaps. */
-  history({ before = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY }: HistoryRange = {}): PastStep[] {
+  history({ before = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY }: HistoryRange = {}): HistoryStep[] {
     return [...(this.#rareEntries ?? []), ...this.#ring]
       .filter(({ number }) => number < before)
       .sort((a, b) => a.number - b.number)
@@ -149,7 +149,7 @@ interface HistoryRange {
   readonly limit?: number | undefined;
 }
 
-const toPastStep = ({ number, step: { atMs, type, value, details, exit } }: Entry): PastStep => ({
+const toPastStep = ({ number, step: { atMs, type, value, details, exit } }: Entry): HistoryStep => ({
   type: type === undefined ? '@xstate.actor' : '@xstate.snapshot',
   number,
   atMs,

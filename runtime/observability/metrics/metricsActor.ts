@@ -46,12 +46,12 @@ export class ActorMeters {
   }
 
   /** Records that a message arrived at a mailbox that already held `queueLength` messages. */
-  arrived(queueLength: number): void {
+  recordEnqueue(queueLength: number): void {
     this.#mailboxDepth.observe(queueLength);
   }
 
   /** Records that a message was dequeued after `waitedMs`, which is 0 if the actor was idle. */
-  taken(waitedMs: number): void {
+  recordDequeue(waitedMs: number): void {
     this.#messageAge.observe(waitedMs * secondsPerMs);
   }
 }

@@ -12,7 +12,7 @@ import { defineVerb } from '../../../runtime/system/userVerbs.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { runScenario } from '../../../simulation/run.ts';
 import { parseScenario } from '../../../simulation/scenario.ts';
-import { ask, grant, running, settled } from '../../support/cluster/tokens.ts';
+import { ask, grant, startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 
 const recorder = defineActor({
   name: 'recorder',
@@ -40,7 +40,7 @@ const failsSoon = defineActor({ name: 'failsSoon', machine: createMachine({ afte
 const actorBus = (cluster: SimulatedCluster, node: string) => cluster.system(node).supervisor(node).world.bus;
 
 test("a device's actor gets its own keys, but can neither get another device's keys nor revoke a token", async () => {
-  const cluster = await running({ actors, validators: 1, devices: 2 }, 4_000);
+  const cluster = await startSimulatedCluster({ actors, validators: 1, devices: 2 }, 4_000);
   const bus = actorBus(cluster, 'device-1');
   const pseudonymOf = (node: string) => cluster.facts(node).get(nodeFacts.keys)?.pseudonym;
   const otherDevice = { epoch: 0, deviceMac: toHex(cluster.member('device-2').mac) };
@@ -70,7 +70,7 @@ test("a device's actor gets its own keys, but can neither get another device's k
 test('actors call other nodes and their own in the same way, but only under the application prefix', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({ actors, validators: 1 }, 3_000);
+  const cluster = await startSimulatedCluster({ actors, validators: 1 }, 3_000);
   const bus = actorBus(cluster, 'device-1');
   for (const to of ['validator-1', 'device-1', 'any'])
     expect(await settled(cluster, bus.ask(to, 'app.echo', { bytes: new Uint8Array([1]) }))).toEqual({
@@ -86,7 +86,7 @@ test('actors call other nodes and their own in the same way, but only under the 
 });
 
 test('every node reports the leader, its keys and revocations, even after an outage', { tags: 'slow' }, async () => {
-  const cluster = await running({ actors }, 6_000);
+  const cluster = await startSimulatedCluster({ actors }, 6_000);
   const { matId } = (await grant(cluster, 'validator-1')).mat;
   const reconnect = cluster.disconnect('device-1');
   await ask(cluster, 'validator-1', 'mat.revoke', { matId });
@@ -107,7 +107,7 @@ test('every node reports the leader, its keys and revocations, even after an out
 });
 
 test('durable state survives a crash of the node', { tags: 'slow' }, async () => {
-  const cluster = await running({ actors, validators: 1 }, 6_000);
+  const cluster = await startSimulatedCluster({ actors, validators: 1 }, 6_000);
   cluster.crash('device-1');
   cluster.start('device-1');
   await cluster.clock.advance(5_000);
@@ -116,7 +116,7 @@ test('durable state survives a crash of the node', { tags: 'slow' }, async () =>
 
 test('a crash loop restarts neither a built-in actor nor a sibling', async () => {
   const children = [actor(failsToStart), actor(failsSoon), actor(recorder)];
-  const cluster = await running({ actors: () => children, validators: 1, devices: 0 }, 4_000);
+  const cluster = await startSimulatedCluster({ actors: () => children, validators: 1, devices: 0 }, 4_000);
   const tree = flattenTree(cluster.system('validator-1').tree());
   const restartedChildren = tree.filter(({ incarnation }) => incarnation !== 1);
   expect(restartedChildren.map(({ actor }) => actor)).toEqual(['failsToStart', 'failsSoon']);
@@ -130,7 +130,7 @@ test('hanging handlers do not block the built-in RPC methods', { tags: 'slow' },
     machine: createMachine({}),
     serves: ({ answer }) => [answer(defineVerb('app.hang'), () => new Promise(() => {}))],
   });
-  const cluster = await running({ actors: () => [actor(hangs)], validators: 1 }, 3_000);
+  const cluster = await startSimulatedCluster({ actors: () => [actor(hangs)], validators: 1 }, 3_000);
   const bus = actorBus(cluster, 'device-1');
   const callHandler = () => bus.ask('validator-1', 'app.hang', {}, { timeoutMs: 100 }).catch(({ code }) => code);
   await settled(cluster, Promise.all(Array.from({ length: requestsInFlightMax }, callHandler)));
@@ -140,13 +140,13 @@ test('hanging handlers do not block the built-in RPC methods', { tags: 'slow' },
 
 test('an escalation stops only the application', async () => {
   const children = [actor(failsToStart, { failures: [{ remedy: 'escalate' }] })];
-  const cluster = await running({ actors: () => children, validators: 1, devices: 0 }, 3_000);
+  const cluster = await startSimulatedCluster({ actors: () => children, validators: 1, devices: 0 }, 3_000);
   expect(cluster.system('validator-1').downFor('validator-1/app')).toMatchObject({ type: 'error' });
   expect(cluster.isSynchronized('validator-1')).toBe(true);
 });
 
 test('the name of every built-in actor is reserved', { tags: 'slow' }, async () => {
-  const cluster = await running({ actors, validators: 3, ledger: true, air: true, radio: () => 'sim:' }, 0);
+  const cluster = await startSimulatedCluster({ actors, validators: 3, ledger: true, air: true, radio: () => 'sim:' }, 0);
   const names = cluster
     .system('validator-1')
     .tree()

@@ -26,7 +26,7 @@ import { combineShares } from '../../../protocol/delivery/share.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { lastingCli, mainFile, operatorOf } from '../../support/cli.ts';
+import { createSharedCli, mainFile, connectAsOperator } from '../../support/cli.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';
@@ -38,7 +38,7 @@ const limits = { timeoutMs: 10_000 };
 const random = createRandom();
 const curve = openCurve();
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const dir = join(cli.root, 'lab');
 let url: string;
 let grpcHost: string;
@@ -63,7 +63,7 @@ beforeAll(async () => {
   const file = join(dir, 'nodes', 'validator-1', 'isochron.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), delivery: { port, grpcPort } }));
   const { nats } = await cli.start(['up', dir, '--json']).line('ready');
-  operator = await operatorOf(dir, String(nats));
+  operator = await connectAsOperator(dir, String(nats));
   url = `http://127.0.0.1:${port}`;
   grpcHost = `127.0.0.1:${grpcPort}`;
   transports = {

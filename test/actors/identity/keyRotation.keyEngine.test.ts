@@ -11,14 +11,14 @@ import { x25519Agree } from '../../../protocol/crypto.ts';
 import { deriveFeatureKeys } from '../../../protocol/identity/featureKeys.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { quantiseVector } from '../../../protocol/radio/quantise.ts';
-import { running, settled } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const example = fileURLToPath(new URL('../../../examples/key-engine.mjs', import.meta.url));
 
 test('a key engine loaded from a file derives the keys at both ends of a link', async () => {
   const deriveKeys = await loadKeyEngine('/isochron.json', example);
-  const cluster = await running({ deriveKeys }, 12_500);
+  const cluster = await startSimulatedCluster({ deriveKeys }, 12_500);
   const [device, validator] = [cluster.member('device-1'), cluster.member('validator-2')];
   const epoch = cluster.epochNow('device-1');
   const request = { deviceMac: toHex(device.mac), epoch };
@@ -79,7 +79,7 @@ test('a raw feature vector is quantised with alpha, and an invalid one is reject
   expect(line([1, 2, Number.NaN, 4, 5])).toThrow('feature vector: expected a number at index 2, got NaN');
   expect(line([3, 3, 3, 3, 3])).toThrow('feature vector: expected values more than 0.8 σ from their mean, found none');
 
-  const cluster = await running({}, 12_500);
+  const cluster = await startSimulatedCluster({}, 12_500);
   const deviceMac = toHex(cluster.member('device-1').mac);
   const derive = (featureVector: readonly unknown[]) =>
     settled(

@@ -13,12 +13,12 @@ import type { Verb } from '../../../protocol/verbs.ts';
 import type { SimulatedCluster, SimulationOptions } from '../../../simulation/cluster.ts';
 import { drawScenario } from '../../../simulation/fuzz.ts';
 import { runScenario } from '../../../simulation/run.ts';
-import { running } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;
 const info = utf8('isochron/keys/v1');
 
-const started = (options: Partial<SimulationOptions> = {}) => running(options, 2 * epochMs + 2_500);
+const started = (options: Partial<SimulationOptions> = {}) => startSimulatedCluster(options, 2 * epochMs + 2_500);
 
 const macOf = (cluster: SimulatedCluster, name: string): string => toHex(cluster.member(name).mac);
 

@@ -5,7 +5,7 @@ import { Client } from '../../../client/client.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
-import { running, settled } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 
 const wanted = { deviceMac: '020100000001', epoch: 2 };
 const featureVector = Array.from({ length: 64 }, (_, at) => Math.sin(at));
@@ -33,7 +33,7 @@ const sessionKeysOf = async (cluster: SimulatedCluster, request: object): Promis
 };
 
 test('all nodes return the keys that an application has replaced through the client library', async () => {
-  const cluster = await running({}, 10_500);
+  const cluster = await startSimulatedCluster({}, 10_500);
   expect(await sessionKeysOf(cluster, wanted)).toHaveLength(1);
   const features = { count: 8, packed: Uint8Array.of(0x5a) };
   const keys = await settled(cluster, clientOf(cluster, 'device-1').deriveKeys({ epoch: 2, features }));
@@ -42,7 +42,7 @@ test('all nodes return the keys that an application has replaced through the cli
 });
 
 test('after a failover, all nodes agree on new keys and still find the old ones by pseudonym', async () => {
-  const cluster = await running({ validators: 3, threshold: 1 }, 10_500);
+  const cluster = await startSimulatedCluster({ validators: 3, threshold: 1 }, 10_500);
   const old = await settled(
     cluster,
     localApiOf(cluster, 'validator-3').generate_or_get_key_material({ ...wanted, featureVector }),
@@ -57,14 +57,14 @@ test('after a failover, all nodes agree on new keys and still find the old ones 
 });
 
 test.each([2, 3])('a follower waits for a busy leader instead of returning other keys for epoch %i', async (epoch) => {
-  const cluster = await running({}, 10_500);
+  const cluster = await startSimulatedCluster({}, 10_500);
   cluster.clockOf('validator-2')?.stall(700);
   const keys = localApiOf(cluster, 'validator-1').generate_or_get_key_material({ ...wanted, epoch, featureVector });
   expect(await settled(cluster, keys)).toMatchObject({ validator: 'validator-2', measurement: 'used' });
 });
 
 test('cached keys report that a measurement was ignored', async () => {
-  const cluster = await running({}, 10_500);
+  const cluster = await startSimulatedCluster({}, 10_500);
   cluster.stopServer();
   for (const node of ['device-1', 'validator-1']) {
     const keys = localApiOf(cluster, node).generate_or_get_key_material({ ...wanted, featureVector });

@@ -14,7 +14,7 @@ import { anyDefinition } from '../../../runtime/core/define.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { SimulatedCluster, SimulationOptions } from '../../../simulation/cluster.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import { grant, running, settled, verdict } from '../../support/cluster/tokens.ts';
+import { grant, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
 
 const deviceMac = '060000000001';
 const keyOf = (fill: number): string => toHex(x25519Public(new Uint8Array(32).fill(fill)));
@@ -45,7 +45,7 @@ const own = (validator: string) => ({ validator, digest: expect.any(String) });
 test('a validator with a new disk copies the fleet from the others, and then works without them', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({ validators: 3 });
+  const cluster = await startSimulatedCluster({ validators: 3 });
   await enrol(cluster, ['validator-1', 'validator-2', 'validator-3']);
   await restart(cluster, 'validator-3');
   await cluster.clock.advance(2_000);
@@ -57,7 +57,7 @@ test('a validator with a new disk copies the fleet from the others, and then wor
 });
 
 test("a validator that was down adopts the key that replaced a device's old one", { tags: 'slow' }, async () => {
-  const cluster = await running({ validators: 3 });
+  const cluster = await startSimulatedCluster({ validators: 3 });
   await enrol(cluster, ['validator-1', 'validator-2', 'validator-3']);
   cluster.crash('validator-3');
   await enrol(cluster, ['validator-1', 'validator-2'], keyOf(5));
@@ -86,7 +86,7 @@ const withoutComparison: SimulationOptions['replace'] = (definition) => {
 test('a validator that cannot copy the fleet forwards requests to those that know the device', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({ validators: 3, replace: withoutComparison });
+  const cluster = await startSimulatedCluster({ validators: 3, replace: withoutComparison });
   await enrol(cluster, ['validator-1']);
   await restart(cluster, 'validator-3');
   expect(await keysBy(cluster, 'validator-3')).toEqual(own('validator-1'));
@@ -98,7 +98,7 @@ test('a validator that cannot copy the fleet forwards requests to those that kno
 });
 
 test('devices enrolled by version 0.1 are replicated too', { tags: 'slow' }, async () => {
-  const cluster = await running();
+  const cluster = await startSimulatedCluster();
   await enrol(cluster, ['validator-1']);
   cluster.store('validator-1').delete('fleetKeys.0');
   await restart(cluster, 'validator-1', false);
@@ -109,7 +109,7 @@ test('devices enrolled by version 0.1 are replicated too', { tags: 'slow' }, asy
 });
 
 test('a validator with a new disk accepts tokens signed with the previous key as long as the others do', async () => {
-  const cluster = await running({ threshold: 1 });
+  const cluster = await startSimulatedCluster({ threshold: 1 });
   const former = createSigner(new Uint8Array(32).fill(4));
   const { token } = await grant(cluster, 'validator-1');
   const store = cluster.store('validator-1');

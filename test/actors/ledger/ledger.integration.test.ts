@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { askVerb } from '../../../bus/requester.ts';
 import type { LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { createCli, operatorOf } from '../../support/cli.ts';
+import { createCli, connectAsOperator } from '../../support/cli.ts';
 import { killOften } from '../../support/cluster/ledgerKills.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
@@ -23,7 +23,7 @@ it('a validator that was down catches up from the others and votes again', async
   const quick = ['--epoch-duration', '2s', '--set', 'configRotationEpochs=1'];
   await cli.call('init', dir, '--validators', '4', '--devices', '0', ...quick);
   const { stdout } = await cli.run('up', dir, '-d', '--wait', '--json');
-  const operator = await operatorOf(dir, String(JSON.parse(stdout.trim().split('\n').at(-1) ?? '').nats));
+  const operator = await connectAsOperator(dir, String(JSON.parse(stdout.trim().split('\n').at(-1) ?? '').nats));
   const status = (node: string): Promise<LedgerStatus | undefined> =>
     askVerb(operator, node, 'ledger.status', {}, { timeoutMs: 1_000 }).catch(() => undefined);
   try {

@@ -3,10 +3,10 @@
 import { expect, test } from 'vitest';
 import { leaderFact } from '../../../actors/facts.ts';
 import { type RoundReply, viewsPerTerm } from '../../../protocol/ledger/verbs.ts';
-import { running, settled } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 
 test('a validator makes promises only to the elected leader, for a view of its term', async () => {
-  const cluster = await running({ ledger: true, devices: 0 }, 3_000);
+  const cluster = await startSimulatedCluster({ ledger: true, devices: 0 }, 3_000);
   const { name, term } = cluster.facts('validator-1').get(leaderFact)!;
   const refusalOf = async (from: string, to: string, viewTerm: number) => {
     const request = { step: 'lock', view: viewTerm * viewsPerTerm + 100 };

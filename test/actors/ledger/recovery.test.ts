@@ -15,13 +15,13 @@ import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { runScenario } from '../../../simulation/run.ts';
 import { parseScenario } from '../../../simulation/scenario.ts';
 import { roundSteps } from '../../../simulation/steps.ts';
-import { ask, running, settled } from '../../support/cluster/tokens.ts';
+import { ask, startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 
 const survivor = 'validator-1';
 const lost = 'validator-2';
 
 const start = async (options: Partial<SimulationOptions> = {}, forMs = 7_000) => {
-  const cluster = await running({ ledger: true, devices: 0, threshold: 1, ...options }, forMs);
+  const cluster = await startSimulatedCluster({ ledger: true, devices: 0, threshold: 1, ...options }, forMs);
   const operator = new SimulatedOperator(cluster);
   const status = (node = survivor) => ask<LedgerStatus>(cluster, node, 'ledger.status', {});
   const restart = async (node: string, whileDown = (): void => {}): Promise<void> => {

@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { duplicateDetector, whyStopped } from '../../../actors/membership/duplicateNodes.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { ask, running } from '../../support/cluster/tokens.ts';
+import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const soonMs = 8_000;
 const copy = 'copied card';
@@ -17,7 +17,7 @@ const machinesSeenBy = (cluster: SimulatedCluster, node: string, name = 'device-
 test('every node detects a cloned disk, the clone stops, and the original keeps running', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({ validators: 3, devices: 3 }, 20_000);
+  const cluster = await startSimulatedCluster({ validators: 3, devices: 3 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(soonMs);
   for (const node of cluster.nodes.filter((name) => name !== 'device-1'))
@@ -42,7 +42,7 @@ test('every node detects a cloned disk, the clone stops, and the original keeps 
 test('a stopped duplicate waits for an operator even after the other machine has gone, and then resumes', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({ validators: 3, devices: 3 }, 20_000);
+  const cluster = await startSimulatedCluster({ validators: 3, devices: 3 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(40_000);
   cluster.crash('device-1');
@@ -57,7 +57,7 @@ test('a stopped duplicate waits for an operator even after the other machine has
 });
 
 test('a machine that starts shortly before the old one stops takes over automatically', { tags: 'slow' }, async () => {
-  const cluster = await running({ validators: 2, devices: 1 }, 20_000);
+  const cluster = await startSimulatedCluster({ validators: 2, devices: 1 }, 20_000);
   cluster.startCopy('device-1', copy);
   await cluster.clock.advance(soonMs);
   expect(whyStopped(cluster.world(copy))).toContain('it connected first');
@@ -67,7 +67,7 @@ test('a machine that starts shortly before the old one stops takes over automati
 });
 
 test('a laptop that resumes from sleep stops, and its replacement keeps running', { tags: 'slow' }, async () => {
-  const cluster = await running({ validators: 2, devices: 1 }, 20_000);
+  const cluster = await startSimulatedCluster({ validators: 2, devices: 1 }, 20_000);
   const wake = cluster.disconnect('device-1');
   await cluster.clock.advance(soonMs);
   cluster.startCopy('device-1', copy);
@@ -79,7 +79,7 @@ test('a laptop that resumes from sleep stops, and its replacement keeps running'
 });
 
 test('duplicates from an older version, which have no start ID, cause no extra pings', { tags: 'slow' }, async () => {
-  const cluster = await running({ validators: 2, devices: 1 }, 20_000);
+  const cluster = await startSimulatedCluster({ validators: 2, devices: 1 }, 20_000);
   cluster.crash('device-1');
   let asked = 0;
   const answer = () => {
@@ -94,7 +94,7 @@ test('duplicates from an older version, which have no start ID, cause no extra p
 });
 
 test('a device that reports a fake duplicate cannot stop a node', async () => {
-  const cluster = await running({ validators: 3, devices: 2 }, 20_000);
+  const cluster = await startSimulatedCluster({ validators: 3, devices: 2 }, 20_000);
   const [place, start] = ['made up', 'f'.repeat(16)];
   const liar = cluster.connect('device-2');
   const machines = [{ start, place, upMs: 1e9, isMeant: true, isStopped: false }];
@@ -109,7 +109,7 @@ test('restarts, stalls, wrong clocks and late messages are never mistaken for a 
   tags: 'slow',
 }, async () => {
   const network = { loss: 0.05, delayMs: 1, jitterMs: 900, duplication: 0.2 };
-  const cluster = await running({ validators: 3, devices: 3, network }, 20_000);
+  const cluster = await startSimulatedCluster({ validators: 3, devices: 3, network }, 20_000);
   const names = ['device-1', 'validator-2', 'device-3'];
   for (let round = 0; round < 30; round++) {
     const name = names[round % names.length] ?? '';

@@ -13,7 +13,7 @@ import type { Snapshot, SnapshotFields } from '../../../protocol/membership/type
 import { verifySnapshot } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { running } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 let cluster: SimulatedCluster;
 afterEach(() => expect(cluster.failures).toEqual([]));
@@ -38,7 +38,7 @@ const push = async (node: string, change: (present: Snapshot) => Partial<Snapsho
 };
 
 test('after a partition all nodes converge within one pull, none regresses, and none trusts a revoked key', async () => {
-  cluster = await running({ seed: 7, validators: 3, devices: 4 }, 5_000);
+  cluster = await startSimulatedCluster({ seed: 7, validators: 3, devices: 4 }, 5_000);
   const heal = cluster.network.partition(
     ['validator-1', 'device-1', 'device-2'],
     ['validator-2', 'validator-3', 'device-3', 'device-4'],
@@ -61,7 +61,7 @@ test('after a partition all nodes converge within one pull, none regresses, and 
 test('a node that is stalled or has a full disk during a change adopts the new membership afterwards', {
   tags: 'slow',
 }, async () => {
-  cluster = await running({ seed: 9, validators: 3, devices: 2 });
+  cluster = await startSimulatedCluster({ seed: 9, validators: 3, devices: 2 });
   cluster.clockOf('validator-2')?.stall(20_000);
   const makeRoom = cluster.fillDisk('device-1');
   const next = await push('validator-1', (present) => withRevokedMember(present, 'device-2'));

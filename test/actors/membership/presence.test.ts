@@ -8,7 +8,7 @@ import type { PresenceStatus } from '../../../protocol/membership/verbs.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
 import { signMessage } from '../../../protocol/wire.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { ask, running } from '../../support/cluster/tokens.ts';
+import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const [first, second, device] = ['validator-1', 'validator-2', 'device-1'] as const;
 /** Long enough for a few ping rounds. */
@@ -28,7 +28,7 @@ const counted = (cluster: SimulatedCluster, node: string, metric: string, reason
 test('members detect each other at startup, a crash within seconds, and a restart immediately', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({}, soonMs);
+  const cluster = await startSimulatedCluster({}, soonMs);
   expect(connected(cluster, first)).toEqual([device, second]);
   expect(connected(cluster, device)).toEqual([first, second]);
   cluster.crash(second);
@@ -47,7 +47,7 @@ test('members detect each other at startup, a crash within seconds, and a restar
 test('a disconnected node sees no members, and sees all of them again after it reconnects', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({}, soonMs);
+  const cluster = await startSimulatedCluster({}, soonMs);
   const back = cluster.disconnect(first);
   await cluster.clock.advance(soonMs);
   expect([connected(cluster, first), connected(cluster, second)]).toEqual([[], [device]]);
@@ -60,7 +60,7 @@ test('a disconnected node sees no members, and sees all of them again after it r
 });
 
 test('a lagging member is busy, an unresponsive one is hung, and a killed one is gone', { tags: 'slow' }, async () => {
-  const cluster = await running({}, soonMs);
+  const cluster = await startSimulatedCluster({}, soonMs);
   cluster.clockOf(second)?.stall(2_500);
   await cluster.clock.advance(soonMs);
   expect(await stateOf(cluster, first, second)).toBe('busy');
@@ -93,7 +93,7 @@ const heartbeatOf = (
 };
 
 test('replayed, misdated or forged heartbeats do not make a dead member appear alive', async () => {
-  const cluster = await running({}, soonMs);
+  const cluster = await startSimulatedCluster({}, soonMs);
   const recorded = heartbeatOf(cluster, second, {});
   cluster.inject(second, 'presence.here', recorded);
   cluster.crash(second);
@@ -115,7 +115,7 @@ test('replayed, misdated or forged heartbeats do not make a dead member appear a
 });
 
 test('heartbeats from non-members are counted and silently ignored', async () => {
-  const cluster = await running({}, soonMs);
+  const cluster = await startSimulatedCluster({}, soonMs);
   const stranger = cluster.connect('client-7', 'client');
   stranger.say('presence.here', heartbeatOf(cluster, second, {}));
   await cluster.clock.advance(100);
@@ -124,7 +124,7 @@ test('heartbeats from non-members are counted and silently ignored', async () =>
 });
 
 test('a restarted node remembers when a member went down, using one small store entry', { tags: 'slow' }, async () => {
-  const cluster = await running({}, soonMs);
+  const cluster = await startSimulatedCluster({}, soonMs);
   cluster.crash(second);
   await cluster.clock.advance(70_000);
   const seen = () => ask<PresenceStatus>(cluster, first, 'presence.status', {});

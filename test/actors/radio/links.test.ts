@@ -17,14 +17,14 @@ import { LinkHistory } from '../../../protocol/radio/history.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
-import { running, settled } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;
 const walking = 'sim:?seed=5';
 
 /** After three epochs there are enough windows to estimate the channel's entropy. */
 const started = (radio: (node: string) => string | undefined, devices = 1) =>
-  running({ devices, radio }, 4 * epochMs + 2_500);
+  startSimulatedCluster({ devices, radio }, 4 * epochMs + 2_500);
 
 const macOf = (cluster: SimulatedCluster, name: string): string => toHex(cluster.member(name).mac);
 
@@ -78,7 +78,7 @@ test('an application that asks as each epoch begins gets measured keys that do n
 }, async () => {
   const network = { loss: 0, delayMs: 20, jitterMs: 10, duplication: 0 };
   // The run includes the first epochs, which have too few windows, and a change of the feature configuration.
-  const cluster = await running(
+  const cluster = await startSimulatedCluster(
     { radio: () => walking, network, parameters: { configRotationEpochs: 6 } },
     epochMs - 1,
   );

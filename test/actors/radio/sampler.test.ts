@@ -12,7 +12,7 @@ import type { Verb } from '../../../protocol/verbs.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
 import { anyDefinition } from '../../../runtime/core/define.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { running } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 import { type Fault, TestRadio } from '../../support/hardware/radio.ts';
 
 const epochMs = 5_000;
@@ -30,7 +30,7 @@ const statusOf = (cluster: SimulatedCluster) => ask<HardwareStatus>(cluster, 'ha
 // ── Simulated radios ────────────────────────────────────────────────────────
 
 test('both ends of a link measure the same channel in the same window', async () => {
-  const cluster = await running({ radio: () => 'sim:?seed=5&snr=40' }, settledMs);
+  const cluster = await startSimulatedCluster({ radio: () => 'sim:?seed=5&snr=40' }, settledMs);
   const device = cluster.facts('device-1').get(featuresFact)?.[macOf(cluster, 'validator-2')];
   const validator = cluster.facts('validator-2').get(featuresFact)?.[macOf(cluster, 'device-1')];
   expect(device).toMatchObject({ receivers: 1, transmitters: 2, snrDb: 40 });
@@ -44,7 +44,7 @@ test('both ends of a link measure the same channel in the same window', async ()
 });
 
 test('a node without a configured radio has no sampler and does not serve the hardware methods', async () => {
-  const cluster = await running({}, settledMs);
+  const cluster = await startSimulatedCluster({}, settledMs);
   expect(cluster.system('validator-2').has('validator-2/sampler')).toBe(false);
   const refusal = cluster.ask('validator-2', 'hardware.status').catch((error: { code: string }) => error.code);
   await cluster.clock.advance(5_000);

@@ -16,13 +16,13 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { LogFields } from '../../../runtime/world/world.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { running, settled } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const epochMs = 5_000;
 
 const started = async (): Promise<SimulatedCluster> => {
-  const cluster = await running({}, 2 * epochMs + 500);
+  const cluster = await startSimulatedCluster({}, 2 * epochMs + 500);
   return cluster;
 };
 

@@ -13,13 +13,13 @@ import type { FeatureConfigReply } from '../../../protocol/time/verbs.ts';
 import { encodeFeatureConfig } from '../../../protocol/wire.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { beaconWith, damaged } from '../../support/cluster/beacons.ts';
-import { running } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const [Head, Node] = ['validator-3', 'device-1'] as const;
 
 /** A settled lab cluster with three validators and a device. */
 const settledCluster = async () => {
-  const cluster = await running({ seed: 5, validators: 3 });
+  const cluster = await startSimulatedCluster({ seed: 5, validators: 3 });
   expect(cluster.facts(Node).get(leaderFact)).toBeUndefined();
   expect(cluster.facts(Head).get(leaderFact)).toMatchObject({ self: true });
   return cluster;
@@ -141,7 +141,7 @@ test('config.get returns the current configuration', async () => {
 });
 
 test('a device has the new configuration at the start of its epoch, in time for the first key agreement', async () => {
-  const cluster = await running({ parameters: { beaconIntervalMs: 930 } });
+  const cluster = await startSimulatedCluster({ parameters: { beaconIntervalMs: 930 } });
   const rotationMs = Date.UTC(2026, 0, 1) + 10 * cluster.parameters.epochDurationMs;
   await cluster.clock.advance(rotationMs + 20 - cluster.clock.now());
   expect(configOf(cluster, Node).version).toBe(2);

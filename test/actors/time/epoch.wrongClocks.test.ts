@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { termOf } from '../../../protocol/messages.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { running } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const hourMs = 3_600_000;
 
@@ -77,7 +77,7 @@ test('a leader that meets a newer leader with a different time adopts it without
 test('stopping the election actor stops beacons, and stopping the epoch actor stops serving requests', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({ seed: 14 });
+  const cluster = await startSimulatedCluster({ seed: 14 });
   const head = cluster.facts('device-1').get(clockFact)?.head ?? '';
   const other = head === 'validator-1' ? 'validator-2' : 'validator-1';
   await ask(cluster, head, 'supervisor.stop', { id: `${head}/election` });
@@ -89,7 +89,7 @@ test('stopping the election actor stops beacons, and stopping the epoch actor st
 });
 
 test('after a partition, a leader claims a term above any that the other side has seen', async () => {
-  const cluster = await running({ seed: 15 });
+  const cluster = await startSimulatedCluster({ seed: 15 });
   const head = cluster.facts('device-1').get(clockFact)?.head ?? '';
   const other = head === 'validator-1' ? 'validator-2' : 'validator-1';
   cluster.network.partition([head], [other, 'device-1']);
@@ -104,7 +104,7 @@ test('after a partition, a leader claims a term above any that the other side ha
 test('a node that returns after many elections with its clock a month behind soon synchronises', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({ seed: 16 });
+  const cluster = await startSimulatedCluster({ seed: 16 });
   cluster.crash('device-1');
   for (let elections = 0; elections < 20; elections++) {
     const head = ['validator-1', 'validator-2'].find((node) => cluster.facts(node).get(leaderFact)?.self) ?? '';
@@ -118,7 +118,7 @@ test('a node that returns after many elections with its clock a month behind soo
 });
 
 test('a device that lost its epoch record but not its term accepts the leader after a large term jump', async () => {
-  const cluster = await running({ seed: 16 });
+  const cluster = await startSimulatedCluster({ seed: 16 });
   for (const node of ['validator-1', 'validator-2']) {
     cluster.store(node).put('election.term', { term: termOf(60, 1), atMs: cluster.clock.now(), credit: 0 });
     cluster.crash(node);

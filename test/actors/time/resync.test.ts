@@ -10,12 +10,12 @@ import { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { refusedReplays, soonResynchronized } from '../../../simulation/invariants/all.ts';
 import { runScenario } from '../../../simulation/run.ts';
 import { scenarioNamed } from '../../../simulation/scenarios.ts';
-import { running } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const nodeName = 'device-1';
 /** A lab cluster whose device has been cut off for a while. */
 const cutOff = async (forMs: (epochMs: number) => number) => {
-  const cluster = await running({ seed: 11, validators: 3 });
+  const cluster = await startSimulatedCluster({ seed: 11, validators: 3 });
   const heal = cluster.network.partition([nodeName], ['validator-1', 'validator-2', 'validator-3']);
   await cluster.clock.advance(cluster.parameters.beaconTimeoutMs + forMs(cluster.parameters.epochDurationMs));
   return { cluster, heal, facts: cluster.facts(nodeName) };
@@ -44,7 +44,7 @@ describe('a device in holdover', () => {
   });
 
   test('asks each of many validators in turn, even while waiting for another', async () => {
-    const cluster = await running({ seed: 11, validators: 5 });
+    const cluster = await startSimulatedCluster({ seed: 11, validators: 5 });
     const validators = cluster.nodes.filter((name) => name !== nodeName);
     cluster.network.partition([nodeName], validators);
     const asked: string[] = [];
@@ -117,7 +117,7 @@ const skewMs = (cluster: SimulatedCluster): number => {
 test('after 150 s of holdover with up to 100 ppm of drift, clocks are within 20 ms', async () => {
   const skews: number[] = [];
   for (let seed = 1; seed <= 4; seed += 1) {
-    const cluster = await running(
+    const cluster = await startSimulatedCluster(
       {
         seed,
         preset: 'field',

@@ -13,10 +13,10 @@ import { silentLog } from '../../../runtime/observability/log/log.ts';
 import type { Log, LogFields } from '../../../runtime/world/world.ts';
 import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import { ask, claimOf, giveKeys, grant, keysOf, running, settled, verdict } from '../../support/cluster/tokens.ts';
+import { ask, claimOf, installKeys, grant, keysOf, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
 
 const [first, second, third] = ['validator-1', 'validator-2', 'validator-3'] as const;
-const validators = (options: Partial<SimulationOptions> = {}) => running({ devices: 0, ...options });
+const validators = (options: Partial<SimulationOptions> = {}) => startSimulatedCluster({ devices: 0, ...options });
 
 const revoke = (cluster: SimulatedCluster, node: string, matId: string) =>
   ask<{ readonly revoked: boolean }>(cluster, node, 'mat.revoke', { matId });
@@ -116,7 +116,7 @@ describe('issued tokens', () => {
   const issuedTo = async (cluster: SimulatedCluster, node: string, fill: number) => {
     const { mac } = cluster.member('device-1');
     const keys = { ...keysOf(cluster.epochNow(node), fill), deviceMac: mac };
-    giveKeys(keys, cluster.world(node));
+    installKeys(keys, cluster.world(node));
     return settled<MatReply>(cluster, cluster.connect('device-1').ask(node, 'mat.issue', claimOf(keys)));
   };
 

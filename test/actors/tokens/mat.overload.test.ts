@@ -1,13 +1,13 @@
 /** Tests bursts of token requests. A slow network stands in for the signing time, which takes no virtual time. */
 // @module-tag slow
 import { expect, test } from 'vitest';
-import { claimOf, giveKeys, keysOf, running } from '../../support/cluster/tokens.ts';
+import { claimOf, installKeys, keysOf, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const burst = async (to: string, length: number, timeoutMs: number) => {
-  const cluster = await running({ validators: 3 }, 10_500);
+  const cluster = await startSimulatedCluster({ validators: 3 }, 10_500);
   cluster.network.worsen({ loss: 0, delayMs: 60, jitterMs: 0, duplication: 0 });
   const keys = keysOf(2);
-  giveKeys(keys, ...cluster.nodes.map((node) => cluster.world(node)));
+  installKeys(keys, ...cluster.nodes.map((node) => cluster.world(node)));
   let rounds = 0;
   cluster.listen(({ subject }) => {
     if (subject.endsWith('.signer.sign')) rounds++;

@@ -10,13 +10,13 @@ import type { MatReply } from '../../../protocol/tokens/verbs.ts';
 import type { AnyDefinition } from '../../../runtime/core/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { ask, claimOf, giveKeys, grant, keysOf, running, settled, verdict } from '../../support/cluster/tokens.ts';
+import { ask, claimOf, installKeys, grant, keysOf, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
 
 const [first, second, third, device] = ['validator-1', 'validator-2', 'validator-3', 'device-1'] as const;
 const clusters = new Map<number, Promise<SimulatedCluster>>();
 /** One cluster that is shared by the tests that do not modify it. */
 const shared = (validators = 2): Promise<SimulatedCluster> => {
-  const cluster = clusters.get(validators) ?? running({ validators });
+  const cluster = clusters.get(validators) ?? startSimulatedCluster({ validators });
   clusters.set(validators, cluster);
   return cluster;
 };
@@ -51,7 +51,7 @@ describe('a device', () => {
   test('that proves its keys gets a token that every validator accepts', { tags: 'slow' }, async () => {
     const cluster = await shared();
     const keys = keysOf(cluster.epochNow(first));
-    giveKeys(keys, cluster.world(first));
+    installKeys(keys, cluster.world(first));
     const { mat, token } = await askAsDevice(cluster, claimOf(keys));
     expect(mat).toMatchObject({ issuers: [first], devicePseudonym: toHex(keys.pseudonym), epoch: keys.epoch });
     for (const node of [first, second]) expect(await verdict(cluster, node, token)).toBe('ok');
@@ -61,7 +61,7 @@ describe('a device', () => {
     const cluster = await shared();
     const epoch = cluster.epochNow(first);
     const keys = keysOf(epoch);
-    giveKeys(keys, cluster.world(first));
+    installKeys(keys, cluster.world(first));
     const claim = claimOf(keys);
     await expect(askAsDevice(cluster, { ...claim, proof: '00'.repeat(32) })).rejects.toMatchObject({
       code: 'BAD_PROOF',
@@ -81,7 +81,7 @@ describe('a device', () => {
   });
 
   test('leaves no expired keys on a validator that receives them too late', async () => {
-    const cluster = await running({ network: { loss: 0, delayMs: 50, jitterMs: 0, duplication: 0 } });
+    const cluster = await startSimulatedCluster({ network: { loss: 0, delayMs: 50, jitterMs: 0, duplication: 0 } });
     const claim = await derivedWith(cluster, second);
     // The request is sent in the epoch after that of the keys, and the reply arrives one epoch later.
     const endsMs = Date.UTC(2026, 0, 1) + (claim.epoch + 2) * cluster.parameters.epochDurationMs;
@@ -94,7 +94,7 @@ describe('a device', () => {
 
 describe('a token', () => {
   test('expires after its TTL, even if it was issued for the next epoch', async () => {
-    const cluster = await running();
+    const cluster = await startSimulatedCluster();
     const { token } = await grant(cluster, first);
     const next = await grant(cluster, first, cluster.epochNow(first) + 1);
     await cluster.clock.advance(cluster.parameters.matTtlMs - 1_000);
@@ -106,7 +106,7 @@ describe('a token', () => {
   });
 
   test('from the previous epoch is rejected when the next epoch begins, however new it is', async () => {
-    const cluster = await running();
+    const cluster = await startSimulatedCluster();
     await cluster.clock.advance(cluster.parameters.epochDurationMs / 2);
     const { token } = await grant(cluster, first, cluster.epochNow(first) - 1);
     expect(await verdict(cluster, second, token)).toBe('ok');
@@ -117,7 +117,7 @@ describe('a token', () => {
   test('can be granted and revoked by operators, whom the audit log records', async () => {
     const lines: object[] = [];
     const info = (action: string, fields?: object) => void (action === 'audit' && lines.push({ ...fields }));
-    const cluster = await running({ log: () => ({ ...silentLog, info, child: () => ({ ...silentLog, info }) }) });
+    const cluster = await startSimulatedCluster({ log: () => ({ ...silentLog, info, child: () => ({ ...silentLog, info }) }) });
     const { mat } = await grant(cluster, first);
     await ask(cluster, second, 'mat.revoke', { matId: mat.matId, by: 'eve@desk/7' });
     expect(lines).toMatchObject([
@@ -137,7 +137,7 @@ describe('a token', () => {
 test('a validator that signs alone takes one transition for a burst, and then returns to idle', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running();
+  const cluster = await startSimulatedCluster();
   const steps: string[] = [];
   cluster.system(first).watch(`${first}/mat`, ({ type }, { value }) => void steps.push(`${type} ${value}`));
   for (let count = 0; count < 3; count++) await grant(cluster, first);
@@ -161,22 +161,22 @@ describe('validators with threshold signing', () => {
   test("each verify the device's proof", { tags: 'slow' }, async () => {
     const cluster = await shared(3);
     const keys = keysOf(cluster.epochNow(first));
-    giveKeys(keys, cluster.world(first));
+    installKeys(keys, cluster.world(first));
     // No other validator has the keys or can fetch them.
     await expect(askAsDevice(cluster, claimOf(keys))).rejects.toMatchObject({ code: 'MAT_NOT_SIGNED' });
-    giveKeys(keys, cluster.world(third));
+    installKeys(keys, cluster.world(third));
     expect((await askAsDevice(cluster, claimOf(keys))).mat.issuers).toEqual([first, third]);
   });
 
   test('reject only the bad token, not those queued behind it', { tags: 'slow' }, async () => {
-    const cluster = await running({
+    const cluster = await startSimulatedCluster({
       validators: 3,
       network: { loss: 0, delayMs: 5, jitterMs: 0, duplication: 0 },
     });
     const epoch = cluster.epochNow(first);
     const keys = keysOf(epoch);
     // No other validator has the keys, as when a device claims a pseudonym that is not its own.
-    giveKeys(keys, cluster.world(first));
+    installKeys(keys, cluster.world(first));
     const refused = cluster.connect(device).ask(first, 'mat.issue', claimOf(keys));
     const outcomes = [refused.catch(({ code }: { readonly code: string }) => code)];
     for (let n = 0; n < 6; n++) {
@@ -189,7 +189,7 @@ describe('validators with threshold signing', () => {
   });
 
   test('continue without an unresponsive signer, and report it', async () => {
-    const cluster = await running({ validators: 3 });
+    const cluster = await startSimulatedCluster({ validators: 3 });
     const { issuers } = (await grant(cluster, first)).mat;
     // The validator with the most unused commitments is chosen next.
     const next = [second, third].find((name) => !issuers.includes(name)) ?? '';
@@ -199,21 +199,21 @@ describe('validators with threshold signing', () => {
   });
 
   test('continue without a signer that sends invalid shares, and report it', async () => {
-    const cluster = await running({ validators: 3, replace: cheating(second) });
+    const cluster = await startSimulatedCluster({ validators: 3, replace: cheating(second) });
     for (let tokens = 0; tokens < 3; tokens++)
       expect((await grant(cluster, first)).mat.issuers).toEqual([first, third]);
     expect(exclusions(cluster, first)).toEqual([{ reason: 'cheated', signer: second, value: 1 }]);
   });
 
   test('report when too few signers are left', async () => {
-    const cluster = await running({ validators: 3 });
+    const cluster = await startSimulatedCluster({ validators: 3 });
     cluster.crash(second);
     cluster.crash(third);
     await expect(grant(cluster, first)).rejects.toMatchObject({ code: 'MAT_NOT_SIGNED' });
   });
 
   test('sign again after their prepared nonces were lost', async () => {
-    const cluster = await running({ validators: 3 });
+    const cluster = await startSimulatedCluster({ validators: 3 });
     await grant(cluster, first);
     for (const node of [first, second, third]) await settled(cluster, cluster.killActor(node, 'signer'));
     await cluster.clock.advance(1_000);
@@ -222,7 +222,7 @@ describe('validators with threshold signing', () => {
 
   test('report a restarted signer as lacking nonces rather than as faulty', async () => {
     const warn = vi.fn();
-    const cluster = await running({
+    const cluster = await startSimulatedCluster({
       validators: 3,
       log: () => ({ ...silentLog, warn, child: () => ({ ...silentLog, warn }) }),
     });

@@ -11,7 +11,7 @@ import { localApiOf } from '../../../simulation/invariants/keys.ts';
 import { treeOf } from '../../support/cluster/clusterViews.ts';
 import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
-import { ask, running, settled, verdict } from '../../support/cluster/tokens.ts';
+import { ask, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
 
 const peers = ['validator-1', 'validator-3'];
 const emptyList = { tokens: [], last: 0, more: false };
@@ -111,7 +111,7 @@ test('the latest cutoff of a pseudonym applies until it expires', () => {
 test('a token is revoked while its issuer is down, and the issuer rejects it after its return', {
   tags: 'slow',
 }, async () => {
-  const cluster = await running({}, 10_500);
+  const cluster = await startSimulatedCluster({}, 10_500);
   const issuer = localApiOf(cluster, 'validator-2');
   const wanted = { deviceMac: toHex(cluster.member('device-1').mac), epoch: 3 };
   const { token } = await issuer.issue_mat_token(await settled(cluster, issuer.generate_or_get_key_material(wanted)));
@@ -131,7 +131,7 @@ test('without the mat actor, an incomplete revocation is still reported', async 
 });
 
 test.each(['mat', 'identity'])('an operator who has stopped %s can still revoke', { tags: 'slow' }, async (name) => {
-  const cluster = await running({}, 10_500);
+  const cluster = await startSimulatedCluster({}, 10_500);
   const reply = await ask<MatReply>(cluster, 'validator-1', 'mat.grant', {
     devicePseudonym: '01'.repeat(12),
     epoch: 3,

@@ -6,9 +6,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
 import { chainsToAuthority, splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
-import { lastingDirectory } from '../../support/temporary.ts';
+import { sharedDirectory } from '../../support/temporary.ts';
 
-const dir = lastingDirectory();
+const dir = sharedDirectory();
 const write = (file: string, content: string | Buffer): void => writeFileSync(join(dir, file), content);
 const openssl = (args: string): string =>
   execFileSync('openssl', args.split(' '), { cwd: dir, encoding: 'utf8', stdio: 'pipe' });

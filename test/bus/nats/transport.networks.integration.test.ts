@@ -9,7 +9,7 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream, type JetStreamOptions } from '../../../storage/jetstream/connection.ts';
 import { writeCertificate } from '../../support/cluster/certificate.ts';
-import { statusOf } from '../../support/contracts/busContractSupport.ts';
+import { waitForStatus } from '../../support/contracts/busContractSupport.ts';
 import { relayTo } from '../../support/faults/relay.ts';
 import { startTestServer, type TestServer } from '../../support/servers/natsServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -82,7 +82,7 @@ describe('a clock that is years behind the server certificate', () => {
     const store = await connectStore(server, login);
     await expect(connectAlone(login)).rejects.toThrow('not yet valid');
     await server.down();
-    await statusOf(bus, 'reconnecting');
+    await waitForStatus(bus, 'reconnecting');
     await server.up();
     await areBack(bus, store);
   });
@@ -105,7 +105,7 @@ it.each([-3_600_000, 3_600_000])('a wall clock step of %s ms does not prevent a 
   // Step the clock once while connected and once between two attempts.
   shiftMs += stepMs;
   await server.down();
-  await statusOf(bus, 'reconnecting');
+  await waitForStatus(bus, 'reconnecting');
   shiftMs += stepMs;
   await server.up();
   await areBack(bus, store);
@@ -139,7 +139,7 @@ it('requests bypass a validator that silently lost its network, and it notices t
   link.hold();
   const answers = Array.from({ length: 20 }, () => client.ask('any', 'epoch.valid', { epoch: 1 }));
   expect(await Promise.all(answers)).toEqual(answers.map(() => ({ valid: true, by: 'validator-2' })));
-  await statusOf(lost, 'reconnecting');
+  await waitForStatus(lost, 'reconnecting');
 });
 
 it('the ping settings detect a silent connection within 10 s', async () => {

@@ -7,7 +7,7 @@ import { checkServers } from '../../../bus/nats/servers.ts';
 import { connectNats, type NatsOptions } from '../../../bus/nats/transport.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { contractVerbs, inbox, statusOf } from '../../support/contracts/busContract.ts';
+import { contractVerbs, inbox, waitForStatus } from '../../support/contracts/busContract.ts';
 import { startClosingServer } from '../../support/servers/closingServer.ts';
 import { clusterLogins, startTestServer, type TestServer } from '../../support/servers/natsServer.ts';
 
@@ -74,13 +74,13 @@ describe('a NATS bus and its server', () => {
     other.setReady(true);
     await other.flush();
     for (let restart = 0; restart < 2; restart++) {
-      const away = [one, other, person].map((bus) => statusOf(bus, 'reconnecting'));
+      const away = [one, other, person].map((bus) => waitForStatus(bus, 'reconnecting'));
       await server.down();
       await Promise.all(away);
       one.say('test.news', { lost: true });
       // A subscription made during the outage must be restored too.
       if (restart === 0) other.answer('test.other', () => ({ late: true }));
-      const back = [one, other, person].map((bus) => statusOf(bus, 'connected'));
+      const back = [one, other, person].map((bus) => waitForStatus(bus, 'connected'));
       await server.up();
       await Promise.all(back);
       await other.flush();
@@ -98,10 +98,10 @@ describe('a NATS bus and its server', () => {
     await own.down();
     const node = await start(other, 'validator-1', { servers: `${own.url},${other.url}` });
     await own.up();
-    const away = statusOf(node, 'reconnecting');
+    const away = waitForStatus(node, 'reconnecting');
     await other.down();
     await away;
-    expect(await statusOf(node, 'connected')).toEqual({ type: 'connected', server: own.url.replace('nats://', '') });
+    expect(await waitForStatus(node, 'connected')).toEqual({ type: 'connected', server: own.url.replace('nats://', '') });
   });
 
   it('a node that switches servers serves requests only on the new one', async () => {
@@ -118,7 +118,7 @@ describe('a NATS bus and its server', () => {
     // The last call wins.
     node.reconnect([before.url]);
     node.reconnect([after.url]);
-    expect(await statusOf(node, 'connected')).toEqual({ type: 'connected', server: after.url.replace('nats://', '') });
+    expect(await waitForStatus(node, 'connected')).toEqual({ type: 'connected', server: after.url.replace('nats://', '') });
     await node.flush();
     expect(await there.ask('validator-1', 'test.echo', { n: 1 })).toEqual({ n: 1 });
     await expect(here.ask('validator-1', 'test.echo')).rejects.toMatchObject({ code: 'NO_RESPONDERS' });
@@ -132,7 +132,7 @@ describe('a NATS bus and its server', () => {
     expect(node.status()).toEqual({ type: 'reconnecting', reason: expect.stringContaining('connection refused') });
     await expect(node.ask('operator', 'test.echo')).rejects.toMatchObject({ code: 'BUS_UNAVAILABLE' });
     node.answer('test.echo', ({ payload }) => payload);
-    const back = [statusOf(node, 'connected'), statusOf(person, 'connected')];
+    const back = [waitForStatus(node, 'connected'), waitForStatus(person, 'connected')];
     await server.up();
     expect(await Promise.all(back)).toContainEqual({ type: 'connected', server: server.url.replace('nats://', '') });
     await node.flush();
@@ -166,7 +166,7 @@ describe('a NATS bus and its server', () => {
     const reason = expect.stringContaining('does not accept this key');
     expect(refused.status()).toEqual({ type: 'reconnecting', reason });
     await server.down();
-    const known = statusOf(refused, 'connected');
+    const known = waitForStatus(refused, 'connected');
     await server.up({ users: stranger.logins });
     await known;
   });

@@ -3,10 +3,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { lastingCli } from '../../support/cli.ts';
+import { createSharedCli } from '../../support/cli.ts';
 import { until } from '../../support/until.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const pseudonym = '9f3c51d07a2be84466d1c0aa';
 
 /** Long `field` epochs give a busy machine enough time, while `lab` election timeouts elect a leader quickly. */

@@ -7,7 +7,7 @@ import { runMonitors } from '../../../cluster/checks/monitor.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { summarizeChecks } from '../../../cluster/status/health.ts';
 import { type AnyDefinition, anyDefinition } from '../../../runtime/core/define.ts';
-import { running } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const unplugged = defineSampler(() => Promise.reject(Object.assign(new Error('no such device'), { code: 'ENOENT' })));
 const replace = (definition: AnyDefinition) => (definition.name === 'sampler' ? anyDefinition(unplugged) : definition);
@@ -17,7 +17,7 @@ test.each([
   ['sim:?snr=0', 'warning'],
   ['/dev/radio', 'failed'],
 ])('the radio %s is reported as %s, also while the sampler retries', async (source, status) => {
-  const cluster = await running({ validators: 1, radio: () => source, replace }, 1);
+  const cluster = await startSimulatedCluster({ validators: 1, radio: () => source, replace }, 1);
   const world = cluster.world('device-1');
   const bus = world.bus as BusCore;
   const monitor = new RadioMonitor({ world, system: cluster.system('device-1'), askOwn: bus.askOwn.bind(bus) });

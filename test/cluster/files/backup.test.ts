@@ -23,10 +23,10 @@ import { saveNewestMembership } from '../../../cluster/membership/members.ts';
 import { withRevokedMember } from '../../../protocol/membership/successor.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const template = lastingCluster();
+const template = sharedCluster();
 const random = createRandom();
 const nowMs = createClock().now();
 const none = () => Promise.reject(new Error('no passphrase was expected'));

@@ -16,7 +16,7 @@ import { readLogin } from '../../../client/client.ts';
 import { FileError, TargetNotEmptyError } from '../../../cluster/errors.ts';
 import { clusterPaths, defaultWebsocketPort, hostAndPort } from '../../../cluster/files/clusterFiles.ts';
 import { listKeyFiles } from '../../../cluster/files/keyFiles.ts';
-import { clusterNameOf } from '../../../cluster/files/makeCluster.ts';
+import { toClusterName } from '../../../cluster/files/makeCluster.ts';
 import { readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { makeDirectory } from '../../../cluster/files/write.ts';
@@ -25,11 +25,11 @@ import { decodeAdminBundle } from '../../../protocol/membership/sign.ts';
 import { verifyAdminProof } from '../../../protocol/membership/verify.ts';
 import { parseGroupShare } from '../../../protocol/tokens/groupKey.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { lastingCluster, writeCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster, writeCluster } from '../../support/cluster/clusterFiles.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const natsUrl = 'nats://127.0.0.1:4222';
-const made = lastingCluster();
+const made = sharedCluster();
 const madeMs = createClock().now();
 
 let root: string;
@@ -98,7 +98,7 @@ describe('a new cluster directory', () => {
   it('can be read back completely', async () => {
     const whole = await loadCluster(dir);
     expect(whole.nodes.map(({ config }) => config.name)).toEqual(['validator-1', 'validator-2', 'device-1']);
-    expect(whole.updated).toEqual([]);
+    expect(whole.updatedFiles).toEqual([]);
     expect(whole.users.map(({ name, role }) => `${name} ${role}`)).toEqual([
       'validator-1 validator',
       'validator-2 validator',
@@ -271,9 +271,9 @@ describe('cluster parameters', () => {
     const json = JSON.parse(readFileSync(config, 'utf8')) as Record<string, unknown>;
     writeFileSync(config, JSON.stringify({ ...json, parameters: { gossipFanout: 2 } }));
     const whole = await loadCluster(dir);
-    expect(whole.updated).toHaveLength(3);
+    expect(whole.updatedFiles).toHaveLength(3);
     expect(whole.nodes.map(({ parameters }) => parameters.gossipFanout)).toEqual([2, 2, 2]);
-    expect((await loadCluster(dir)).updated).toEqual([]);
+    expect((await loadCluster(dir)).updatedFiles).toEqual([]);
   });
 
   it('are not written to any node while a cluster file is invalid', async () => {
@@ -352,7 +352,7 @@ describe('sizes, names and ports', () => {
     ['x'.repeat(40), 'x'.repeat(32)],
     [`${'x'.repeat(31)}-y`, 'x'.repeat(31)],
   ])('the directory name %j gives the cluster name %j', (name, cluster) => {
-    expect(clusterNameOf(name)).toBe(cluster);
+    expect(toClusterName(name)).toBe(cluster);
   });
 
   it('a URL without a port uses 4222', () => {

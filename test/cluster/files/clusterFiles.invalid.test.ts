@@ -13,7 +13,7 @@ import { nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { loadCluster } from '../../../cluster/files/readCluster.ts';
 import { openMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
@@ -28,10 +28,10 @@ const fileErrorOf = async (work: () => unknown = () => loadCluster(dir)): Promis
   throw new Error('not refused');
 };
 
-const made = lastingCluster();
+const made = sharedCluster();
 /** A different cluster with the same name. */
-const other = lastingCluster({ seed: 8 });
-const madeField = lastingCluster({ preset: 'field' });
+const other = sharedCluster({ seed: 8 });
+const madeField = sharedCluster({ preset: 'field' });
 
 let root: string;
 let dir: string;

@@ -10,9 +10,9 @@ import {
 } from '../../../cluster/files/clusterFiles.ts';
 import { recoverSystemKey } from '../../../cluster/files/deputies.ts';
 import { type Cli, createCli } from '../../support/cli.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 
-const template = lastingCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
+const template = sharedCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
 
 let cli: Cli;
 let dir: string;

@@ -8,10 +8,10 @@ import { createServerFiles } from '../../../cluster/files/servers/serverPlan.ts'
 import { toHex } from '../../../protocol/bytes.ts';
 import { verifySnapshot } from '../../../protocol/membership/verify.ts';
 import { createCli } from '../../support/cli.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { counter } from '../../support/cluster/membership.ts';
 
-const template = lastingCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
+const template = sharedCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
 
 test('removed nodes are listed separately from the members', async () => {
   const cli = createCli();

@@ -8,9 +8,9 @@ import {
 } from '../../../cluster/files/clusterFiles.ts';
 import { extractAdminProof, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 
-const dir = lastingCluster({ validators: 1, devices: 0 });
+const dir = sharedCluster({ validators: 1, devices: 0 });
 const newKey = (byte: number) => nkeyOf(new Uint8Array(32).fill(byte));
 const storedKey = (name: 'admin' | 'operator' | 'viewer') => readNkey(clusterPaths(dir).key(name));
 

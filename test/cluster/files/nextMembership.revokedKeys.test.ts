@@ -16,9 +16,9 @@ import { encodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createCli } from '../../support/cli.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 
-const template = lastingCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
+const template = sharedCluster({ nats: { url: 'nats://127.0.0.1:1', websocketPort: 2 } });
 
 test('doctor warns well before the revocation list is full, and a hand-over frees up space', async () => {
   const [cli, clock, random] = [createCli(), createClock(), createRandom()];

@@ -16,11 +16,11 @@ import { snapshotSummaryOf, withoutMember } from '../../../protocol/membership/s
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
-import { keptLog, type Line } from '../../support/runtime/runtime.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
+import { recordingLog, type Line } from '../../support/runtime/runtime.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
-const made = lastingCluster();
+const made = sharedCluster();
 
 /** Starts `host` and two validators that hold a newer membership without the device. */
 const setUp = () => {
@@ -56,7 +56,7 @@ const setUp = () => {
   const [lines, changes]: [Line[], number[]] = [[], []];
   const loadedCluster = { ...files, snapshot: current.snapshot };
   const onChange = ({ seq }: { readonly seq: number }) => void changes.push(seq);
-  followMembership({ loadedCluster, bus: connect('host', 'host'), clock, log: keptLog(lines), onChange });
+  followMembership({ loadedCluster, bus: connect('host', 'host'), clock, log: recordingLog(lines), onChange });
   return {
     asked,
     changes,
@@ -85,7 +85,7 @@ test('a snapshot that failed with an unexpected error is fetched again when it i
   const take = () => {
     throw new TypeError('a mistake in this program');
   };
-  const follower = { bus: { ask }, log: keptLog([]), present: () => undefined, take, holders: new Map() };
+  const follower = { bus: { ask }, log: recordingLog([]), present: () => undefined, take, holders: new Map() };
   for (const count of [1, 2]) {
     const fetched = fetchFrom(follower as never, 'validator-1', { hash: 'a' } as never);
     await expect(fetched).rejects.toThrow('a mistake');

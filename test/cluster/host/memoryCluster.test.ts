@@ -6,7 +6,7 @@ import { type MemoryCluster, startMemoryCluster } from '../../../cluster/host/me
 import { type Agreement, waitForAgreement } from '../../../cluster/host/runningCluster.ts';
 import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 
 const seed = Number(process.env.ISOCHRON_SEED ?? 3);
 const startMs = Date.UTC(2026, 0, 1);
@@ -18,7 +18,7 @@ interface Lab {
   readonly cluster: MemoryCluster;
 }
 
-const dir = lastingCluster({ clock: createVirtualClock({ startMs }) });
+const dir = sharedCluster({ clock: createVirtualClock({ startMs }) });
 
 const startLab = async (): Promise<Lab> => {
   const clock = createVirtualClock({ startMs });

@@ -21,7 +21,7 @@ import { defineNatsProcess } from '../../../cluster/host/serverUnit.ts';
 import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { UnitHooks } from '../../../runtime/supervisor/tree.ts';
+import type { ChildHooks } from '../../../runtime/supervisor/tree.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { relayTo } from '../../support/faults/relay.ts';
@@ -380,7 +380,7 @@ it.each([
   const common = { cluster: 'test', node: 'host', role: 'host', clock, random: createRandom() } as const;
   const bus = new MemoryHub({ clock }).connect(common);
   const exits: unknown[] = [];
-  const hooks = { started: () => undefined, exited: (one: unknown) => void exits.push(one) } as unknown as UnitHooks;
+  const hooks = { started: () => undefined, exited: (one: unknown) => void exits.push(one) } as unknown as ChildHooks;
   const more = { isLastServer: () => false, onHung: () => undefined, restart: () => start() };
   defineNatsProcess({ id: 'nats-server', firstIncarnation: start(), bus, clock, ...more })
     .start(hooks, 1)

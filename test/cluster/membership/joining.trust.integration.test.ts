@@ -9,7 +9,7 @@ import { joinCluster } from '../../../cluster/membership/joining.ts';
 import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { firstSnapshot, material, nextMembership } from '../../support/cluster/testNode.ts';
 import { login, startTestServer } from '../../support/servers/natsServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -17,7 +17,7 @@ import { temporaryDirectory } from '../../support/temporary.ts';
 const clock = createClock();
 const random = createRandom();
 const device = login('device-1', 'device');
-const template = nodePaths(join(lastingCluster({ validators: 1 }), 'nodes/device-1'));
+const template = nodePaths(join(sharedCluster({ validators: 1 }), 'nodes/device-1'));
 let url: string;
 let offered: unknown;
 

@@ -8,7 +8,7 @@ import { add } from '../../../cli/commands/membership/membershipChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { type Cli, createCli, operatorOf, pidsOf, unitOf } from '../../support/cli.ts';
+import { type Cli, createCli, connectAsOperator, pidsOf, unitOf } from '../../support/cli.ts';
 import { argumentsOf, commandContext, initCluster } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
@@ -40,7 +40,7 @@ test('members can be added, joined, removed and revoked while the cluster is run
     const { code, stdout, stderr } = await cli.call('--dir', dir, '--json', '--yes', 'membership', ...args);
     return { code, stderr, result: JSON.parse(stdout || 'null') };
   };
-  const operator = await operatorOf(dir, stayingServer(dir));
+  const operator = await connectAsOperator(dir, stayingServer(dir));
   const healthy = (...names: readonly string[]) =>
     until(`${names} to be healthy`, async () => {
       const asked = names.map((name) => askVerb(operator, name, 'membership.status', {}).catch(() => undefined));
@@ -131,7 +131,7 @@ test('rejected changes leave no files behind, and a replaced operator key no lon
   for (const action of ['remove', 'revoke'])
     expect((await run('membership', action, 'validator-2')).stderr).toContain('validator-2 is the last validator');
 
-  const operator = await operatorOf(dir, stayingServer(dir));
+  const operator = await connectAsOperator(dir, stayingServer(dir));
   const former = readFileSync(join(dir, 'keys/operator.nk'), 'utf8');
   // A lost key is replaced like the others.
   rmSync(join(dir, 'keys/viewer.nk'));

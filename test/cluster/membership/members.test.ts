@@ -6,11 +6,11 @@ import { readClusterFiles, readClusterMembership } from '../../../cluster/files/
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { replaceMembership } from '../../../cluster/membership/members.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { lastingCluster } from '../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
 import { commandContext } from '../../support/commandContext.ts';
 import { treeOf } from '../../support/trees.ts';
 
-const dir = lastingCluster({ validators: 1, devices: 0 });
+const dir = sharedCluster({ validators: 1, devices: 0 });
 
 /** Signs a change that also adds a file, and pushes it to nodes that reply with `ask`. */
 const replace = (ask: () => Promise<unknown>) => {

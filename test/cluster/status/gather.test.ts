@@ -23,7 +23,7 @@ import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/vi
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { childOf, epochOf, nowMs, treeOf } from '../../support/cluster/clusterViews.ts';
 import { envelopeOf } from '../../support/cluster/membership.ts';
-import { running, settled } from '../../support/cluster/tokens.ts';
+import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
 
 type Answers = Readonly<Record<string, unknown>>;
 
@@ -382,7 +382,7 @@ test('the majority state wins, unknown states are ignored, and each observer is 
 });
 
 test('a running cluster reports a crashed member as gone', { tags: 'slow' }, async () => {
-  const cluster = await running({ devices: 1 }, 5_000);
+  const cluster = await startSimulatedCluster({ devices: 1 }, 5_000);
   cluster.crash('device-1');
   await cluster.clock.advance(9_000);
   const view = await settled(

@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CheckResult } from '../../../cli/doctor/checkResult.ts';
 import { readServerFile, serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
 import type { ComponentName, HealthReport } from '../../../protocol/health.ts';
-import { lastingCli, type Running } from '../../support/cli.ts';
+import { createSharedCli, type RunningCommand } from '../../support/cli.ts';
 import { firingAlerts } from '../../support/cluster/alerts.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { type ExpositionSample, parseExposition } from '../../support/exposition.ts';
@@ -17,10 +17,10 @@ import { type Relay, relayTo } from '../../support/faults/relay.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const names = ['validator-1', 'validator-2'];
 const relays: Relay[] = [];
-const nodes = new Map<string, Running>();
+const nodes = new Map<string, RunningCommand>();
 afterAll(() => Promise.all(relays.map((relay) => relay.close())));
 
 const status = async (dir: string) => {

@@ -11,7 +11,7 @@ import type { ComponentName, HealthCheck } from '../../../protocol/health.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import { childOf, nodeOf, silentNode, viewOf } from '../../support/cluster/clusterViews.ts';
-import { ask, running } from '../../support/cluster/tokens.ts';
+import { ask, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const fine = ['signing', 'ledger', 'deliveries', 'routes'].map((name): HealthCheck => ({ name, ready: true }));
 const validator = (number: number, ...checks: readonly HealthCheck[]): NodeView => {
@@ -69,7 +69,7 @@ const monitored = (cluster: SimulatedCluster, name: string): MonitoredNode => {
 
 describe('the ledger check', () => {
   const start = async (validators: number) => {
-    const cluster = await running({ seed: 21, validators, devices: 0, ledger: true });
+    const cluster = await startSimulatedCluster({ seed: 21, validators, devices: 0, ledger: true });
     const leader = `validator-${validators}`;
     const { checks } = runMonitors([new LedgerMonitor(monitored(cluster, leader))], cluster.world(leader).clock);
     const checkIn = async (ms: number) => {
@@ -118,7 +118,7 @@ describe('the ledger check', () => {
 });
 
 it('the deliveries check reports a lost database once a failover would have ended', { tags: 'slow' }, async () => {
-  const cluster = await running({ seed: 22 });
+  const cluster = await startSimulatedCluster({ seed: 22 });
   const node = monitored(cluster, 'validator-1');
   const tree = childOf('validator-1', { children: [childOf('validator-1/deliveries', { state: 'serving.ready' })] });
   const monitor = new DeliveriesMonitor({

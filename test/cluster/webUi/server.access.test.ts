@@ -1,7 +1,7 @@
 /** Each access check of the web UI's server, on a loopback port. */
 import { expect, onTestFinished, test } from 'vitest';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
-import { serveConsole } from '../../../cluster/webUi/server.ts';
+import { serveWebUi } from '../../../cluster/webUi/server.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { httpVerdict } from '../../support/web/requests.ts';
 
@@ -9,7 +9,7 @@ const serve = async (): Promise<string> => {
   const clock = createVirtualClock({ startMs: 0 });
   const past = { isValidProof: (proof: string) => proof === 'proof', timeline: () => ({}), logs: () => [] };
   const cluster = { name: 'lab', systemKey: '', websockets: () => [], past };
-  const { url, close } = await serveConsole({ clock, cluster, programs: createProgramHub({ clock }), port: 0 });
+  const { url, close } = await serveWebUi({ clock, cluster, programs: createProgramHub({ clock }), port: 0 });
   onTestFinished(close);
   return url;
 };

@@ -6,7 +6,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { type AddressInfo, createServer } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
-import { serveConsole } from '../../../cluster/webUi/server.ts';
+import { serveWebUi } from '../../../cluster/webUi/server.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { httpVerdict } from '../../support/web/requests.ts';
 
@@ -30,7 +30,7 @@ const serve = async (): Promise<string> => {
   onTestFinished(() => void upstream.close());
   const server = { servers: `nats://127.0.0.1:${(upstream.address() as AddressInfo).port}` };
   const clock = createVirtualClock({ startMs: 0 });
-  const { url, close } = await serveConsole({
+  const { url, close } = await serveWebUi({
     clock,
     cluster: undefined,
     server,

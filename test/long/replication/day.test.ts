@@ -10,7 +10,7 @@ import { originalPathOf } from '../../../replication/messages/versions.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom, integerBelow, type SeededRandom } from '../../../runtime/world/random.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { type Cli, createCli, type Running } from '../../support/cli.ts';
+import { type Cli, createCli, type RunningCommand } from '../../support/cli.ts';
 import { forMs } from '../../support/faults/lift.ts';
 import { freeze } from '../../support/faults/processes.ts';
 import { type Relay, relayTo } from '../../support/faults/relay.ts';
@@ -40,7 +40,7 @@ class Computer {
   readonly folder: string;
   readonly #cli: Cli;
   readonly #url: string;
-  #process: Running;
+  #process: RunningCommand;
   #awake: Promise<unknown> = Promise.resolve();
   /** Whether the repository has ever been complete here. */
   hasCode = false;
@@ -54,7 +54,7 @@ class Computer {
     this.#process = this.#launch();
   }
 
-  #launch(): Running {
+  #launch(): RunningCommand {
     const names = ['--region', this.name, '--nats', this.#url, '--strategy', strategy];
     return this.#cli.start(['replicate', this.folder, ...names, '--quiet']);
   }

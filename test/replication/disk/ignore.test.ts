@@ -11,7 +11,7 @@ import {
 } from '../../../replication/disk/ignore.ts';
 import { scanChanged } from '../../../replication/replica/scanning.ts';
 import { createSeededRandom, integerBelow } from '../../../runtime/world/random.ts';
-import { clock, createMemoryServer, memberOf, pairOf } from '../../support/replication/members.ts';
+import { clock, createMemoryServer, createMember, createPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Returns the paths that are ignored. A trailing `/` marks a directory. */
@@ -96,7 +96,7 @@ it.each([
 it('an invalid line is reported until it is corrected', async () => {
   const root = temporaryDirectory();
   mkdirSync(join(root, '.isochron'));
-  const { site, world } = memberOf('eu', createMemoryServer(), root);
+  const { site, world } = createMember('eu', createMemoryServer(), root);
   const { disk, replica, dirtyPaths: touched } = site;
   const look = async (text: string) => {
     writeFileSync(join(root, '.isochronignore'), text);
@@ -120,7 +120,7 @@ describe('ignored files are not synced while an editor saves the ignore file', (
     const rules = join(root, '.isochronignore');
     writeFileSync(rules, '*.log\n*.key\n');
     writeFileSync(join(root, 'bank.key'), 'secret');
-    const { site, world } = memberOf('eu', createMemoryServer(), root);
+    const { site, world } = createMember('eu', createMemoryServer(), root);
     const isSent = async (afterMs: number): Promise<boolean> => {
       await clock.advance(afterMs);
       await scanChanged(world, { ...site, disk: site.disk! }, new AbortController().signal);
@@ -136,7 +136,7 @@ describe('ignored files are not synced while an editor saves the ignore file', (
 });
 
 it('a new file that becomes ignored before it is sent stays local, even if the rule comes from another replica', async () => {
-  const { eu, exchangeAll, here, there, us } = pairOf();
+  const { eu, exchangeAll, here, there, us } = createPair();
   writeFileSync(join(here, '.isochronignore'), '*.key\n');
   for (const name of ['bank.key', 'plan.txt']) writeFileSync(join(there, name), name);
   await exchangeAll();

@@ -3,7 +3,7 @@ import fs, { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:f
 import { syncBuiltinESMExports } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createMemoryServer, exchange, memberOf } from '../../support/replication/members.ts';
+import { createMemoryServer, exchange, createMember } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Resolves a path as a case-insensitive file system would. */
@@ -58,7 +58,7 @@ it('a case-only rename is synced, and two names that differ only in case are rep
   const meeting = createMemoryServer();
   const [linux, mac] = [temporaryDirectory(), temporaryDirectory()];
   foldCase(mac);
-  const [eu, us] = [memberOf('eu', meeting, linux), memberOf('us', meeting, mac)];
+  const [eu, us] = [createMember('eu', meeting, linux), createMember('us', meeting, mac)];
   const both = () => exchange(eu, us, us, eu);
   writeFileSync(join(linux, 'readme'), 'text');
   await both();

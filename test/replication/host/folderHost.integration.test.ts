@@ -12,22 +12,22 @@ import { createJetStreamAccess } from '../../../replication/process/credentials.
 import { readRegionFile } from '../../../replication/process/regionFile.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { lastingCli, linesOf, type Running } from '../../support/cli.ts';
+import { createSharedCli, linesOf, type RunningCommand } from '../../support/cli.ts';
 import { forMs } from '../../support/faults/lift.ts';
 import { relayTo } from '../../support/faults/relay.ts';
 import { reportFreeBlocks } from '../../support/replication/freeSpace.ts';
 import { treeOf } from '../../support/trees.ts';
 import { until } from '../../support/until.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const pathOf = (name: string): string => join(cli.root, name);
 
-const serve = async (name: string, ...options: readonly string[]): Promise<{ server: Running; line: string }> => {
+const serve = async (name: string, ...options: readonly string[]): Promise<{ server: RunningCommand; line: string }> => {
   const args = ['replicate', 'serve', pathOf(name), '--address', '127.0.0.1', '--json', ...options];
   const server = cli.start(args);
   return { server, line: String((await server.line('line')).line) };
 };
-const joinAs = (name: string, line: string): Running =>
+const joinAs = (name: string, line: string): RunningCommand =>
   cli.start(['replicate', 'join', pathOf(name), '--region', name, line]);
 const arrives = (...path: readonly string[]): Promise<string> =>
   until(path.join('/'), () =>
@@ -170,7 +170,7 @@ const hostOf = async (name: string, roomMb: number) => {
     clock: createClock(),
     capacityCheckIntervalMs: 100,
     addresses: () => [`127.0.0.1:${file.port}`],
-    tell: (text) => void reports.push(text),
+    report: (text) => void reports.push(text),
   });
   onTestFinished(() => host.stop());
   return { host, line, reports };
@@ -251,7 +251,7 @@ test('a server at its storage limit reports it, and resumes when the limit is ra
   await until('the same at the server', () =>
     reports.at(-1)?.includes('free some space on the disk') ? true : undefined,
   );
-  host.change({ ...host.file, roomMb: 100 });
+  host.reconfigure({ ...host.file, roomMb: 100 });
   await until('all files', () => (Object.keys(treeOf(pathOf('to'))).length === 3 ? true : undefined));
   await until('good news', () => (reports.at(-1)?.includes('the server has free space again') ? true : undefined));
   to.signal('SIGTERM');

@@ -17,11 +17,11 @@ const startHost = () => {
   const host: Host = {
     clock,
     addresses: () => [],
-    left: { freeBytes: 1, isNearlyFull: false },
+    freeSpace: { freeBytes: 1, isNearlyFull: false },
     get file() {
       return file;
     },
-    change: (next) => {
+    reconfigure: (next) => {
       file = next;
     },
   };

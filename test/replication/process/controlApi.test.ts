@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
-import { serveConsole } from '../../../cluster/webUi/server.ts';
+import { serveWebUi } from '../../../cluster/webUi/server.ts';
 import { callReplica, serveControlApi } from '../../../replication/process/controlApi.ts';
 import { databasePathIn, ensureRegionFile } from '../../../replication/process/regionFile.ts';
 import { createFolderHub } from '../../../replication/process/webBackend.ts';
@@ -87,7 +87,7 @@ it.each(['viewer', 'operator'] as const)(
     await startControlApi(folder).answering;
     const folders = createFolderHub({ folders: [folder], as, clock, random: createSeededRandom(2) });
     const about = { clock, cluster: undefined, programs: createProgramHub({ clock }), folders, port: 0 };
-    const { close, url } = await serveConsole(about);
+    const { close, url } = await serveWebUi(about);
     onTestFinished(close);
     const key = { authorization: `Bearer ${folders.login.split('=')[1]}` };
     const statusOf = (question: object, headers: Readonly<Record<string, string>> = key, at = 0): Promise<number> =>

@@ -16,7 +16,7 @@ import { checkFolder } from '../../../replication/process/region.ts';
 import { type RegionFile, resolveHostedServers } from '../../../replication/process/regionFile.ts';
 import { createIdentity } from '../../../runtime/world/identity.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { clock, createMemoryServer, exchange, type Member, memberOf } from '../../support/replication/members.ts';
+import { clock, createMemoryServer, exchange, type Member, createMember } from '../../support/replication/members.ts';
 import type { MemoryServer } from '../../support/replication/memoryServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
@@ -39,7 +39,7 @@ const personOf = (
   const folder = temporaryDirectory();
   const seed = sha256(utf8(region));
   const about = { region, share: 'files', key: toHex(seed), ...keys };
-  const { site, world } = memberOf(region, meeting, folder);
+  const { site, world } = createMember(region, meeting, folder);
   const identity = createIdentity({
     name: region,
     cluster: 'files',
@@ -115,7 +115,7 @@ it('a member removed from an encrypted share cannot read new data, and its messa
         random,
       ),
   });
-  const carl = personOf(meeting, 'carl', { shareKey: joining.about.shareKey, oldKeys: joining.about.oldKeys });
+  const carl = personOf(meeting, 'carl', { shareKey: joining.regionFile.shareKey, oldKeys: joining.regionFile.oldKeys });
   await exchange(carl, anna, carl);
   expect(treeOf(carl.folder)).toEqual(treeOf(anna.folder));
 });

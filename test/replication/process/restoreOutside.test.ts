@@ -6,7 +6,7 @@ import { pieceBytes } from '../../../replication/messages/content.ts';
 import { previewOutside, restoreOutside } from '../../../replication/process/restoreOutside.ts';
 import { restoreVersions } from '../../../replication/replica/history/restoring.ts';
 import type { FolderContext } from '../../../replication/replica/site.ts';
-import { clock, pairOf } from '../../support/replication/members.ts';
+import { clock, createPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
 
@@ -14,7 +14,7 @@ const context = { clock, signal: new AbortController().signal };
 
 /** `eu` has replaced two files, so only the server has the large one's old content. */
 const edited = async () => {
-  const pair = pairOf();
+  const pair = createPair();
   const write = (name: string, text: string): void => {
     writeFileSync(join(pair.here, name), text, { mode: 0o700 });
     utimesSync(join(pair.here, name), clock.now() / 1_000, clock.now() / 1_000);

@@ -6,7 +6,7 @@ import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { replicationTree } from '../../../replication/replica/actors.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
-import { clock, createMemoryServer, exchange, memberOf } from '../../support/replication/members.ts';
+import { clock, createMemoryServer, exchange, createMember } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 it.each(['replication', 'folder', 'conflictResolver'])(
@@ -14,7 +14,7 @@ it.each(['replication', 'folder', 'conflictResolver'])(
   async (name) => {
     const server = createMemoryServer();
     const [here, there] = [temporaryDirectory(), temporaryDirectory()];
-    const [eu, us] = [memberOf('eu', server, here, clock), memberOf('us', server, there)];
+    const [eu, us] = [createMember('eu', server, here, clock), createMember('us', server, there)];
     // Skip fsync, because time is virtual. A large folder is scanned only every ten minutes.
     const disk = new NodeDisk(here, { clock, history: eu.site.replica.history, sync: async () => undefined });
     Object.assign(eu.site, { disk, rescanMinMs: 600_000 });

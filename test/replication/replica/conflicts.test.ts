@@ -2,13 +2,13 @@
 import { expect, it, vi } from 'vitest';
 import { contentlessMetadata } from '../../../replication/messages/change.ts';
 import { createConflictEffects, resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
-import { createMemoryServer, exchange, memberOf, write } from '../../support/replication/members.ts';
+import { createMemoryServer, exchange, createMember, write } from '../../support/replication/members.ts';
 
 /** Returns a replica that has edited these files, and then received later deletions of them. */
 const replicaWithConflicts = async (...paths: readonly string[]) => {
   const server = createMemoryServer();
-  const eu = memberOf('eu', server);
-  const us = memberOf('us', server);
+  const eu = createMember('eu', server);
+  const us = createMember('us', server);
   const { replica } = us.site;
   for (const path of paths) await write(eu, path);
   await exchange(eu);

@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { DiskLockFiles } from '../../../replication/disk/lockFiles.ts';
 import { isLockOf, parseLockOwner } from '../../../replication/messages/lockFiles.ts';
 import { buildRegionStatus } from '../../../replication/replica/status.ts';
-import { clock, exchange, type Member, pairOf } from '../../support/replication/members.ts';
+import { clock, exchange, type Member, createPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const libreOffice = (host: string): string =>
@@ -53,7 +53,7 @@ const openIn = ({ site }: Member) =>
   buildRegionStatus(site, clock.now()).open.map(({ by, region, state }) => [region, by, state]);
 
 it('an open document is shown on the other replica, which also gets its lock file', { tags: 'slow' }, async () => {
-  const { here, there, eu, us, exchangeAll } = pairOf();
+  const { here, there, eu, us, exchangeAll } = createPair();
   const lock = '.~lock.plan.odt#';
   writeFileSync(join(here, 'plan.odt'), 'plan');
   await exchangeAll();
@@ -81,7 +81,7 @@ it('an open document is shown on the other replica, which also gets its lock fil
 });
 
 it('a lock from a computer that has been offline for a day is removed', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   writeFileSync(join(here, 'plan.docx'), 'plan');
   writeFileSync(join(here, '~$plan.docx'), microsoft('Zoë', 54, 0));
   await exchangeAll();

@@ -27,8 +27,8 @@ import {
   createMemoryServer,
   exchange,
   type Member,
-  memberOf,
-  pairOf,
+  createMember,
+  createPair,
   resolvingPair,
   write,
 } from '../../support/replication/members.ts';
@@ -39,7 +39,7 @@ const pathsOf = ({ site }: Member): readonly string[] => site.replica.records.fi
 
 it('a server restored from a backup is repopulated, and no replica misses later changes', async () => {
   const meeting = createMemoryServer();
-  const [eu, us] = [memberOf('eu', meeting), memberOf('us', meeting)];
+  const [eu, us] = [createMember('eu', meeting), createMember('us', meeting)];
   await write(eu, 'before');
   await exchange(eu, us);
   const restore = meeting.backup();
@@ -49,14 +49,14 @@ it('a server restored from a backup is repopulated, and no replica misses later 
   let warnings = 0;
   Object.assign(eu.site, { onDataLost: () => warnings++ });
   await write(us, 'after');
-  const newcomer = memberOf('new', meeting);
+  const newcomer = createMember('new', meeting);
   await exchange(us, eu, us, newcomer);
   for (const one of [eu, us, newcomer]) expect(pathsOf(one)).toEqual(['after', 'before', 'lost']);
   expect(warnings).toBe(1);
 });
 
 it('content that the server has lost is uploaded again by a replica that has it', async () => {
-  const { meeting, here, there, eu, us } = pairOf();
+  const { meeting, here, there, eu, us } = createPair();
   writeFileSync(pathOf(here, 'small'), 'small '.repeat(1_000));
   writeFileSync(pathOf(here, 'large'), 'large '.repeat(pieceBytes / 4));
   await exchange(eu);
@@ -68,7 +68,7 @@ it('content that the server has lost is uploaded again by a replica that has it'
 
 it('a copied folder cannot publish under the same region name', async () => {
   const meeting = createMemoryServer();
-  const [eu, copied] = [memberOf('eu', meeting), memberOf('eu', meeting)];
+  const [eu, copied] = [createMember('eu', meeting), createMember('eu', meeting)];
   const copy = { site: copied.site, world: eu.world };
   await write(eu, 'one');
   await exchange(eu);
@@ -79,7 +79,7 @@ it('a copied folder cannot publish under the same region name', async () => {
 });
 
 it('archived content is not reused if an application kept writing to the file', async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   const first = 'first '.repeat(1_000);
   writeFileSync(pathOf(here, 'a'), first);
   await exchange(eu, us);
@@ -112,7 +112,7 @@ it('a file that is edited on one replica and later deleted on another keeps the 
 
 it('the error for an unsyncable file is cleared once the file is gone', async () => {
   const folder = temporaryDirectory();
-  const eu = memberOf('eu', createMemoryServer(), folder);
+  const eu = createMember('eu', createMemoryServer(), folder);
   const name = Buffer.concat([Buffer.from(`${folder}/caf`), Buffer.from([0xe9])]);
   writeFileSync(name, 'x');
   const restoreDisk = failDisk(eu.site.replica.records.rejections, 'add');
@@ -127,7 +127,7 @@ it('the error for an unsyncable file is cleared once the file is gone', async ()
 });
 
 it('setting the clock back does not delay queued changes', async () => {
-  const eu = memberOf('eu', createMemoryServer());
+  const eu = createMember('eu', createMemoryServer());
   const { records, tables } = eu.site.replica;
   await write(eu, 'a');
   const ready = (): readonly QueuedChange[] => records.queue.ready(clock.now(), 1, false);
@@ -179,7 +179,7 @@ it('a staged file that was already linked into the folder is never written again
 
 it('malformed entries and messages from another client do not stop syncing', async () => {
   const meeting = createMemoryServer();
-  const [eu, us] = [memberOf('eu', meeting), memberOf('us', meeting)];
+  const [eu, us] = [createMember('eu', meeting), createMember('us', meeting)];
   await write(eu, 'a');
   await exchange(eu);
   const { coordinator } = eu.site;
@@ -226,7 +226,7 @@ it('a file written while the clock was hours ahead syncs once it is corrected, a
 });
 
 it('a clock that jumps hours ahead while connected is detected before anything is sent', async () => {
-  const eu = memberOf('eu', createMemoryServer());
+  const eu = createMember('eu', createMemoryServer());
   await write(eu, 'a');
   await exchange(eu);
   await write(eu, 'b');
@@ -240,10 +240,10 @@ it('a clock that jumps hours ahead while connected is detected before anything i
 it('a new replica gets the files of departed members, even after the server was replaced', {
   tags: 'slow',
 }, async () => {
-  const { meeting, here, eu, us } = pairOf();
+  const { meeting, here, eu, us } = createPair();
   const wipeServer = meeting.backup();
   const away = temporaryDirectory();
-  const left = memberOf('asia', meeting, away);
+  const left = createMember('asia', meeting, away);
   const folder = temporaryDirectory();
   writeFileSync(pathOf(away, 'letter'), 'by somebody who has left');
   writeFileSync(pathOf(away, 'film'), 'film '.repeat(2_000));
@@ -252,7 +252,7 @@ it('a new replica gets the files of departed members, even after the server was 
   await exchange(eu, us);
   wipeServer();
   for (let i = 0; i < 3; i++) await exchange(eu, us);
-  const late = memberOf('new', meeting, folder);
+  const late = createMember('new', meeting, folder);
   await exchange(late);
   expect(treeOf(folder)).toEqual(treeOf(here));
   expect(Object.keys(treeOf(folder))).toEqual(['film', 'letter']);

@@ -23,7 +23,7 @@ import type { FolderContext } from '../../../replication/replica/site.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { diskError } from '../../support/faults/disks.ts';
-import { clock, exchange, type Member, pairOf, resolvingPair } from '../../support/replication/members.ts';
+import { clock, exchange, type Member, createPair, resolvingPair } from '../../support/replication/members.ts';
 import { treeOf } from '../../support/trees.ts';
 
 const write = (folder: string, path: string, text = path): void => {
@@ -64,7 +64,7 @@ it('after a mass deletion, new files still sync and the deletions wait for confi
 });
 
 it('a large deletion in small steps is held, but repeated rebuilds are not', { tags: 'slow' }, async () => {
-  const { here, there, eu, exchangeAll } = pairOf();
+  const { here, there, eu, exchangeAll } = createPair();
   const years = ['2011', '2012', '2013', '2014', '2015'];
   const fill = (year: string): void => {
     for (let i = 0; i < 40; i++) write(here, `${year}/${i}.txt`, `${year} ${i}`);
@@ -234,7 +234,7 @@ it('a connection lost during writing causes no conflict with later changes', asy
 });
 
 it('a branch is written before HEAD points to it', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, '.git/HEAD', 'ref: refs/heads/main');
   write(here, '.git/refs/heads/main');
   await exchangeAll();
@@ -256,7 +256,7 @@ it('a branch is written before HEAD points to it', async () => {
 });
 
 it('a commit made during a scan is synced together with its objects', { tags: 'slow' }, async () => {
-  const { here, there, eu, exchangeAll } = pairOf();
+  const { here, there, eu, exchangeAll } = createPair();
   write(here, '.git/refs/heads/main', 'first');
   write(here, '.git/objects/11/first');
   await exchangeAll();
@@ -280,7 +280,7 @@ it('a commit made during a scan is synced together with its objects', { tags: 's
 });
 
 it('branches packed during a scan are never missing on other replicas', async () => {
-  const { here, there, eu, us, exchangeAll } = pairOf();
+  const { here, there, eu, us, exchangeAll } = createPair();
   write(here, '.git/packed-refs', 'none');
   write(here, '.git/refs/heads/main', 'main');
   await exchangeAll();
@@ -346,7 +346,7 @@ const loseConnection = ({ site: { coordinator } }: Member): (() => void) => {
 it.each([1, 2, 3])(
   'commits packed after listing number %i of the pack directory are never missing on other replicas',
   async (times) => {
-    const { here, there, eu, us, exchangeAll } = pairOf();
+    const { here, there, eu, us, exchangeAll } = createPair();
     write(here, '.git/packed-refs', 'first');
     write(here, '.git/objects/pack/first.pack');
     await exchangeAll();
@@ -369,7 +369,7 @@ it.each([1, 2, 3])(
 );
 
 it('reftables are written before tables.list names them', { tags: 'slow' }, async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   const list = '.git/reftable/tables.list';
   const listed = (): string => `.git/reftable/${read(there, list)}`;
   const tables = ['0x01-0x01-aa.ref', '0x01-0x02-bb.ref'];
@@ -390,7 +390,7 @@ it('reftables are written before tables.list names them', { tags: 'slow' }, asyn
 });
 
 it('a new branch that advances during a scan exists when HEAD points to it', { tags: 'slow' }, async () => {
-  const { here, there, eu, us, exchangeAll } = pairOf();
+  const { here, there, eu, us, exchangeAll } = createPair();
   write(here, '.git/HEAD', 'main');
   write(here, '.git/refs/heads/main');
   await exchangeAll();
@@ -407,7 +407,7 @@ it('a new branch that advances during a scan exists when HEAD points to it', { t
 it('a branch deleted while offline remains on other replicas until HEAD has moved off it', {
   tags: 'slow',
 }, async () => {
-  const { here, there, eu, us, exchangeAll } = pairOf();
+  const { here, there, eu, us, exchangeAll } = createPair();
   write(here, '.git/HEAD', 'next');
   write(here, '.git/refs/heads/main');
   write(here, '.git/refs/heads/next');
@@ -428,7 +428,7 @@ it('a branch deleted while offline remains on other replicas until HEAD has move
 });
 
 it('a slow pack arrives before the objects that it replaces are deleted, and before its refs', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, '.git/packed-refs', 'first');
   write(here, '.git/objects/11/first');
   write(here, '.git/refs/heads/old');
@@ -461,7 +461,7 @@ it('a slow pack arrives before the objects that it replaces are deleted, and bef
 });
 
 it('a repository that is repacked twice before sending stays complete on other replicas', async () => {
-  const { here, there, eu, us, exchangeAll } = pairOf();
+  const { here, there, eu, us, exchangeAll } = createPair();
   const packs = ['first', 'next', 'last'].map((name) => `.git/objects/pack/${name}.pack`);
   const pack = (from: number): void => {
     write(here, packs[from + 1] ?? '', `${from}`.repeat(5_000));
@@ -484,7 +484,7 @@ it('a repository that is repacked twice before sending stays complete on other r
 });
 
 it('a moved repository stays at its old path on other replicas while commits continue', async () => {
-  const { here, there, eu, exchangeAll } = pairOf();
+  const { here, there, eu, exchangeAll } = createPair();
   write(here, 'old/.git/refs/heads/main');
   await exchangeAll();
   await exchangeAll();
@@ -505,7 +505,7 @@ it('a moved repository stays at its old path on other replicas while commits con
 });
 
 it('a branch can replace a directory of branches', async () => {
-  const { here, there, exchangeAll } = pairOf();
+  const { here, there, exchangeAll } = createPair();
   write(here, '.git/HEAD', 'next/one');
   write(here, '.git/refs/heads/next/one');
   await exchangeAll();
@@ -518,7 +518,7 @@ it('a branch can replace a directory of branches', async () => {
 });
 
 it('while the server is unreachable, no ref points to missing objects', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, '.git/HEAD', 'first');
   write(here, '.git/objects/11/first');
   await exchangeAll();

@@ -7,12 +7,12 @@ import { type FileMetadata, toWire } from '../../../replication/messages/change.
 import type { FolderContext } from '../../../replication/replica/site.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { changeOf, fileOf } from '../../support/replication/changes.ts';
-import { createMemoryServer, memberOf } from '../../support/replication/members.ts';
+import { createMemoryServer, createMember } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const setUp = () => {
   const folder = temporaryDirectory();
-  const { site, world } = memberOf('eu', createMemoryServer(), folder);
+  const { site, world } = createMember('eu', createMemoryServer(), folder);
   /** Receives and writes a file that another replica has detected at the given time. */
   const apply = async (file: FileMetadata, detectedMs = 1): Promise<void> => {
     const changes = [toWire(changeOf('us', detectedMs, file, { us: detectedMs }))];

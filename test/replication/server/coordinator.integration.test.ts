@@ -15,7 +15,7 @@ import { natsCoordinator } from '../../../replication/server/natsCoordinator.ts'
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
-import { lastingCli, type Running } from '../../support/cli.ts';
+import { createSharedCli, type RunningCommand } from '../../support/cli.ts';
 import { realWorld } from '../../support/replication/realWorld.ts';
 import { foldersIn } from '../../support/replication/replicatedFolders.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
@@ -26,7 +26,7 @@ const storeMb = 12;
 const fileBytes = 3_000_000;
 const partBytes = 100_000;
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const folderOf = foldersIn(cli.root);
 let server: PlainServer;
 // A hook starts the server, so that this file can be skipped on a machine without one.
@@ -35,7 +35,7 @@ beforeAll(async () => {
 });
 afterAll(() => server.down());
 
-const start = (region: string, share: string): Running =>
+const start = (region: string, share: string): RunningCommand =>
   cli.start(['replicate', folderOf(`${share}/${region}`), '--region', region, '--share', share, '--nats', server.url]);
 
 const access = () => ({ replicas: 1, open: () => connectJetStream({ servers: server.url, node: 'test' }) });

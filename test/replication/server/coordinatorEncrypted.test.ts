@@ -23,8 +23,8 @@ import {
   createMemoryServer,
   exchange,
   type Member,
-  memberOf,
-  pairOf,
+  createMember,
+  createPair,
 } from '../../support/replication/members.ts';
 import type { MemoryServer } from '../../support/replication/memoryServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -44,7 +44,7 @@ const withShareKey = (key: string | undefined, { site, world }: Member): Member 
   world,
 });
 const encryptedPair = () => {
-  const pair = pairOf();
+  const pair = createPair();
   return { ...pair, eu: withShareKey(shareKey, pair.eu), us: withShareKey(shareKey, pair.us) };
 };
 
@@ -154,14 +154,14 @@ it.each([
   ['a folder with a key', 'an open share', undefined, shareKey, 'is not encrypted'],
 ])('%s cannot join %s, and gets advice', async (_who, _what, ours, theirs, reason) => {
   const meeting = createMemoryServer();
-  const [eu, us] = [memberOf('eu', meeting), memberOf('us', meeting)];
+  const [eu, us] = [createMember('eu', meeting), createMember('us', meeting)];
   await exchange(withShareKey(ours, eu));
   const sent = meeting.sent;
   const refusal = { code: 'KEY_DIFFERS', message: expect.stringContaining(reason) };
   await expect(exchange(withShareKey(theirs, us))).rejects.toMatchObject(refusal);
   expect(meeting.sent).toBe(sent);
   // The failed attempt has not claimed the region name.
-  await exchange(withShareKey(ours, memberOf('us', meeting)));
+  await exchange(withShareKey(ours, createMember('us', meeting)));
 });
 
 it('a folder from version 0.1 is opened unchanged', () => {
@@ -203,7 +203,7 @@ describe('an invitation', () => {
     const meeting = createMemoryServer();
     const { line } = await invited(meeting, shareKey);
     const both = await Promise.all([joining(meeting, line), joining(meeting, line)]);
-    expect(both.map(({ about }) => about)).toMatchObject([{ region: 'us', shareKey }, { nats }]);
+    expect(both.map(({ regionFile: about }) => about)).toMatchObject([{ region: 'us', shareKey }, { nats }]);
     const joined = await Promise.allSettled(both.map(({ join }) => join()));
     expect(joined.map(({ status }) => status)).toEqual(['fulfilled', 'rejected']);
     await expect(joining(meeting, line)).rejects.toMatchObject(expired);
@@ -214,7 +214,7 @@ describe('an invitation', () => {
     const { line, untilMs } = await invited(meeting, shareKey);
     expect(untilMs).toBe(clock.now() + 86_400_000);
     await clock.advance(86_400_000);
-    expect((await joining(meeting, line)).about).toMatchObject({ shareKey });
+    expect((await joining(meeting, line)).regionFile).toMatchObject({ shareKey });
     await clock.advance(1);
     await expect(joining(meeting, line)).rejects.toMatchObject(expired);
     const left = () => coordinatorOf(meeting).keys('invitation.');
@@ -222,7 +222,7 @@ describe('an invitation', () => {
     expect(await left()).toHaveLength(1);
     await clock.advance(86_400_001);
     // A running replica also deletes expired invitations every hour.
-    const asia = withShareKey(shareKey, memberOf('asia', meeting));
+    const asia = withShareKey(shareKey, createMember('asia', meeting));
     await collectGarbage(asia.world, asia.site, new AbortController().signal);
     expect(await left()).toHaveLength(0);
   });
@@ -234,7 +234,7 @@ describe('an invitation', () => {
     const folder = temporaryDirectory();
     await (await joining(meeting, line, 'asia', folder)).join();
     // The process was killed at this point, and the same command is run again.
-    expect((await joining(meeting, line, 'asia', folder)).about).toMatchObject({ region: 'asia', shareKey });
+    expect((await joining(meeting, line, 'asia', folder)).regionFile).toMatchObject({ region: 'asia', shareKey });
   });
 
   it('to an unencrypted share never expires and has no secret', async () => {

@@ -9,7 +9,7 @@ import type { Instance } from '../../../runtime/core/instance.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { breakFact, type Place, troubled } from '../../support/cluster/troubled.ts';
 import { expectNothingLeft, nothing, runInstance, type TestWorld, testWorld } from '../../support/runtime/runtime.ts';
-import { happen, type UserMachine, userMachines } from '../../support/runtime/userMachines.ts';
+import { triggerEvent, type UserMachine, userMachines } from '../../support/runtime/userMachines.ts';
 import { atOnce, supervise } from '../../support/web/programs.ts';
 
 const whole = 'held.waiting | fragile.whole';
@@ -192,7 +192,7 @@ const follow = async (user: UserMachine, path: Path, crashAt?: string) => {
   const running = new Map();
   const run = runInstance(world, user.definition({ reached }, running));
   run.instance.start();
-  for (const event of path) await happen(event, world, running, (one) => run.instance.deliver(one));
+  for (const event of path) await triggerEvent(event, world, running, (one) => run.instance.deliver(one));
   return { ...run, world, passed };
 };
 

@@ -68,7 +68,7 @@ describe('the lifecycle of an instance', () => {
     instance.pause();
     for (const type of ['note', 'fail', 'note']) instance.deliver({ type });
     expect(done).toEqual([]);
-    instance.goOn();
+    instance.resume();
     expect([done, exits]).toEqual([['noted'], [boom]]);
   });
 

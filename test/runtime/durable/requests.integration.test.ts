@@ -15,7 +15,7 @@ import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.t
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { createCli } from '../../support/cli.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../../support/temporary.ts';
+import { sharedDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
 type Booking = { readonly type: 'book'; readonly seats: number; readonly note?: string };
@@ -66,7 +66,7 @@ const tree = defineSupervisor({
   children: [singleton(gate), keyed(flight), jobs(mail, { workers: 1, isolation: 'inline', keepMs: 600_000 })],
 });
 
-const folder = lastingDirectory();
+const folder = sharedDirectory();
 let server: PlainServer;
 beforeAll(async () => {
   server = await startJetStream(folder);

@@ -19,9 +19,9 @@ import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { testWorld } from '../../support/runtime/runtime.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../../support/temporary.ts';
+import { sharedDirectory } from '../../support/temporary.ts';
 
-const folder = lastingDirectory();
+const folder = sharedDirectory();
 let server: PlainServer;
 beforeAll(async () => {
   server = await startJetStream(folder);

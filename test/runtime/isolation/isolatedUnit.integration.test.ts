@@ -9,14 +9,14 @@ import { fact } from '../../../runtime/core/facts.ts';
 import type { PersistedState } from '../../../runtime/core/persistedState.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { definitions, type Isolated, isAlive, isolations, realWorld, start } from '../../support/runtime/isolated.ts';
-import { lastingDirectory, temporaryDirectory } from '../../support/temporary.ts';
+import { sharedDirectory, temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';
 
 /** The hang timeout, which is far longer than any delay that a busy machine causes. */
 const hungAfterMs = 2_000;
 const heap = 48;
 /** Concurrent tests cannot use per-test temporary directories. */
-const directory = lastingDirectory();
+const directory = sharedDirectory();
 
 const boom = { type: 'error', code: 'CRASH', message: 'boom' };
 const at = { state: 'idle', event: 'do' };

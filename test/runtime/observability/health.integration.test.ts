@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { type Cli, createCli, lastingCli, operatorOf, type Running, unitOf } from '../../support/cli.ts';
+import { type Cli, createCli, createSharedCli, connectAsOperator, type RunningCommand, unitOf } from '../../support/cli.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { type ExpositionFamily, parseExposition } from '../../support/exposition.ts';
 import { until } from '../../support/until.ts';
@@ -41,7 +41,7 @@ const configure = async (file: string): Promise<string> => {
   return `http://127.0.0.1:${port}`;
 };
 
-const healthServed = async (node: Running): Promise<string> => {
+const healthServed = async (node: RunningCommand): Promise<string> => {
   const found = await until('the node to serve health', () =>
     node.lines().find(({ action }) => action === 'health_served'),
   );
@@ -49,7 +49,7 @@ const healthServed = async (node: Running): Promise<string> => {
 };
 
 describe('up', () => {
-  const cli = lastingCli();
+  const cli = createSharedCli();
   const dir = join(cli.root, 'lab');
   let url: string;
   let nodeUrl: string;
@@ -87,7 +87,7 @@ describe('up', () => {
   });
 
   it('is not ready while a node is down, and names it', async () => {
-    await using operator = Object.assign(await operatorOf(dir, nats), {
+    await using operator = Object.assign(await connectAsOperator(dir, nats), {
       [Symbol.asyncDispose]: () => operator.drain(),
     });
     expect((await becomes(nodeUrl, 200)).node).toBe('device-1');

@@ -11,7 +11,7 @@ import {
   type ChildOptions,
   program,
   supervisor,
-  type UnitHooks,
+  type ChildHooks,
 } from '../../../runtime/supervisor/tree.ts';
 import { crash, type GroupOptions, group, killed, shutdown, supervise } from '../../support/web/programs.ts';
 
@@ -58,7 +58,7 @@ const step = fc.record({
 
 /** Tracks the fake processes of all incarnations, and which of them are still running. */
 class Processes {
-  readonly #alive = new Map<string, UnitHooks>();
+  readonly #alive = new Map<string, ChildHooks>();
   /** The processes that ignored a stop or kill request. */
   readonly #pendingExits = new Set<string>();
   readonly manners = new Map<string, Manner>();
@@ -87,7 +87,7 @@ class Processes {
     hooks?.exited(reason);
   }
 
-  #start(name: string, hooks: UnitHooks) {
+  #start(name: string, hooks: ChildHooks) {
     const how = (): Manner => this.manners.get(name) as Manner;
     const { start } = how();
     this.#pendingExits.delete(name);

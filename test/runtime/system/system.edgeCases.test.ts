@@ -9,7 +9,7 @@ import { action } from '../../../runtime/core/placeholder.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { actorMeters } from '../../../runtime/observability/metrics/metricsActor.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition, program, supervisor, type UnitHooks } from '../../../runtime/supervisor/tree.ts';
+import { actor, type ChildDefinition, program, supervisor, type ChildHooks } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { ProcessLifetime } from '../../../runtime/system/processExit.ts';
 import { createActorRef } from '../../../runtime/system/ref.ts';
@@ -59,7 +59,7 @@ describe('a sender', () => {
 
 describe('a `program` child', () => {
   const rude = (name: string, how: 'stop' | 'kill'): ChildDefinition => {
-    const begin = (hooks: UnitHooks) => {
+    const begin = (hooks: ChildHooks) => {
       hooks.started();
       const end = (asked: string) => () => {
         if (asked === how) throw new Error(`no ${asked}`);

@@ -9,9 +9,9 @@ import { actor } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { ask, defineVerb } from '../../../runtime/system/userVerbs.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../../support/temporary.ts';
+import { sharedDirectory } from '../../support/temporary.ts';
 
-const directory = lastingDirectory();
+const directory = sharedDirectory();
 let server: PlainServer;
 beforeAll(async () => {
   server = await startJetStream(directory);

@@ -16,7 +16,7 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { lastingCli } from '../../support/cli.ts';
+import { createSharedCli } from '../../support/cli.ts';
 import { freeze } from '../../support/faults/processes.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -71,7 +71,7 @@ describe('a node whose event loop hangs', () => {
 });
 
 describe('a cluster in which a node and the nats-server were frozen', () => {
-  const cli = lastingCli();
+  const cli = createSharedCli();
   let cluster: RunningCluster;
   const frozen = ['device-1', 'nats-server'];
   let before: readonly (TreeNode | undefined)[];

@@ -10,7 +10,7 @@ import { Lease, type LeaseOptions } from '../../../storage/distributed/lease.ts'
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { leasesOf, openArena, writersOf } from '../../support/cluster/contests.ts';
+import { createLeaseRace, openArena, createWriteRace } from '../../support/cluster/contests.ts';
 import { startTestServer, type TestServer } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';
 
@@ -154,9 +154,9 @@ describe('with three servers', () => {
   it('only one of two conflicting writes succeeds, and only one of two candidates takes a lease', async () => {
     const arena = await openArena();
     try {
-      const write = await writersOf(arena);
+      const write = await createWriteRace(arena);
       expect(new Set(await write(200))).toEqual(new Set(['overtaken and stored']));
-      const { join, areHeld, faults } = leasesOf(arena, 'contested', 20);
+      const { join, areHeld, faults } = createLeaseRace(arena, 'contested', 20);
       const first = await join('first', 0);
       await areHeld();
       const others = [await join('second', 1), await join('third', 2)];

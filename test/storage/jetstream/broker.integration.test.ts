@@ -12,10 +12,10 @@ import { brokerContract } from '../../support/contracts/brokerContract.ts';
 import { layouts, selectLayout } from '../../support/durable/layouts.ts';
 import { unobserved } from '../../support/durable/memoryBroker.ts';
 import { type PlainServer, startJetStream } from '../../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../../support/temporary.ts';
+import { sharedDirectory } from '../../support/temporary.ts';
 
 const clock = createClock();
-const directory = lastingDirectory();
+const directory = sharedDirectory();
 const connections: NatsConnection[] = [];
 let server: PlainServer;
 

@@ -5,7 +5,7 @@ import { type CreatedCluster, makeCluster, type NewCluster } from '../../../clus
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { lastingDirectory } from '../temporary.ts';
+import { sharedDirectory } from '../temporary.ts';
 
 type Plan = Partial<NewCluster> & { readonly clock?: Clock; readonly seed?: number };
 
@@ -20,8 +20,8 @@ export const writeCluster = (dir: string, { clock, seed = 7, ...plan }: Plan = {
  * Creates one cluster for all tests in a file, because key generation is slow. Tests that change files must copy it
  * first.
  */
-export const lastingCluster = (plan: Plan = {}): string => {
-  const dir = join(lastingDirectory(), 'lab');
+export const sharedCluster = (plan: Plan = {}): string => {
+  const dir = join(sharedDirectory(), 'lab');
   beforeAll(() => writeCluster(dir, plan));
   return dir;
 };

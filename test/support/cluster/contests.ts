@@ -54,7 +54,7 @@ export const openArena = async (): Promise<Arena> => {
 };
 
 /** Returns a function that repeatedly races two compare-and-set writes to a stream and reports each outcome. */
-export const writersOf = async ({ connect }: Arena) => {
+export const createWriteRace = async ({ connect }: Arena) => {
   const writers: readonly JetStreamClient[] = (await Promise.all([connect(0), connect(1)])).map((connection) =>
     jetstream(connection),
   );
@@ -83,7 +83,7 @@ export const writersOf = async ({ connect }: Arena) => {
 };
 
 /** Creates contested leases and records their holders and any safety violations. */
-export const leasesOf = (arena: Arena, bucket: string, count: number) => {
+export const createLeaseRace = (arena: Arena, bucket: string, count: number) => {
   const holders = Array.from({ length: count }, () => new Set<string>());
   const fences = Array.from({ length: count }, () => 0);
   const faults: string[] = [];

@@ -8,7 +8,7 @@ import { BlockStore } from '../../../actors/ledger/blockStore.ts';
 import { KeyValueMachine } from '../../../actors/ledger/keyValue.ts';
 import { findPayloadFault, HeaderBatch, originOf } from '../../../protocol/ledger/block.ts';
 import { encodeDelta } from '../../../protocol/ledger/state.ts';
-import type { Question } from '../../../protocol/ledger/verbs.ts';
+import type { SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { TestChain } from '../../../simulation/ledger/testChain.ts';
 import { openStore } from '../../../storage/sqlite/store.ts';
 
@@ -58,7 +58,7 @@ export const killOften = async (directory: string, kills: number, random: () => 
     const child = fork('test/support/cluster/ledgerSyncer.mjs', [file, chain.chain], { serialization: 'advanced' });
     const ended = once(child, 'exit');
     let reportedHeight = 0;
-    child.on('message', (message: { id: number; peer: string; question: Question } | { height: number }) => {
+    child.on('message', (message: { id: number; peer: string; question: SyncPeerRequest } | { height: number }) => {
       if ('height' in message) {
         reportedHeight = message.height;
         child.kill('SIGKILL');

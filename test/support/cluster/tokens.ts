@@ -12,7 +12,7 @@ import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cl
 import { watchThreadPool } from '../threadPool.ts';
 
 /** Starts a cluster and runs it, by default until it has a leader and all nodes are synchronised. */
-export const running = async (options: Partial<SimulationOptions> = {}, forMs = 20_000): Promise<SimulatedCluster> => {
+export const startSimulatedCluster = async (options: Partial<SimulationOptions> = {}, forMs = 20_000): Promise<SimulatedCluster> => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'lab', ...options });
   cluster.startAll();
   await cluster.clock.advance(forMs);
@@ -78,7 +78,7 @@ export const keysOf = (epoch: number, fill = 7): KeyMaterial => {
 };
 
 /** Installs keys in the keyrings of nodes. */
-export const giveKeys = (keys: KeyMaterial, ...worlds: readonly ReturnType<SimulatedCluster['world']>[]): void => {
+export const installKeys = (keys: KeyMaterial, ...worlds: readonly ReturnType<SimulatedCluster['world']>[]): void => {
   for (const world of worlds) keyring.of(world).put(keys);
 };
 

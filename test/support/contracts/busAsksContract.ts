@@ -4,7 +4,7 @@ import type { BusRefusal, BusRequest, Frame, HeaderList } from '../../../bus/bus
 import type { BusOptions } from '../../../bus/core.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { Role } from '../../../protocol/roles.ts';
-import { type BusUnderTest, code, held, inbox, prefix, text } from './busContractSupport.ts';
+import { type BusUnderTest, code, createHeldHandler, inbox, prefix, text } from './busContractSupport.ts';
 
 export const busAsksContract = (fixture: () => BusUnderTest): void => {
   const connect = (node: string, role: Role, options?: Partial<BusOptions>) => fixture().connect(node, role, options);
@@ -87,7 +87,7 @@ export const busAsksContract = (fixture: () => BusUnderTest): void => {
     const [hanging, responder] = await connectValidators();
     const idle = await connect('device-1', 'device');
     const client = await connect('client-1', 'client', { validators: ['device-1', 'validator-1', 'validator-2'] });
-    const heldHandler = held();
+    const heldHandler = createHeldHandler();
     idle.answer('test.read', () => ({ isReady: false }));
     hanging.answer('test.read', heldHandler.wait);
     responder.answer('test.read', ({ any }) => ({ any }));
@@ -103,7 +103,7 @@ export const busAsksContract = (fixture: () => BusUnderTest): void => {
   it('a request fails immediately if there is no responder, and times out if the reply is late', async () => {
     const [caller, responder] = await connectValidators();
     await expect(caller.ask('validator-2', 'test.echo')).rejects.toEqual(code('NO_RESPONDERS'));
-    const heldHandler = held();
+    const heldHandler = createHeldHandler();
     responder.answer('test.late', heldHandler.wait);
     await responder.flush();
     await expect(caller.ask('validator-2', 'test.late', {}, { timeoutMs: 20 })).rejects.toMatchObject({
@@ -121,7 +121,7 @@ export const busAsksContract = (fixture: () => BusUnderTest): void => {
 
   it('an aborted request rejects with the reason of its signal', async () => {
     const [caller, responder] = await connectValidators();
-    const heldHandler = held();
+    const heldHandler = createHeldHandler();
     responder.answer('test.late', heldHandler.wait);
     await responder.flush();
     const controller = new AbortController();

@@ -77,7 +77,7 @@ export const spin = (ms: number): void => {
 };
 
 /** Creates a handler that replies only after the test calls `release`. */
-export const held = () => {
+export const createHeldHandler = () => {
   let release = (): void => undefined;
   let arrived = (): void => undefined;
   const released = new Promise<void>((resolve) => {
@@ -97,7 +97,7 @@ export const held = () => {
   };
 };
 
-export const statusOf = (bus: Bus, type: BusStatus['type']): Promise<BusStatus> =>
+export const waitForStatus = (bus: Bus, type: BusStatus['type']): Promise<BusStatus> =>
   new Promise((resolve) => {
     if (bus.status().type === type) return resolve(bus.status());
     const stop = bus.onStatus((status) => {

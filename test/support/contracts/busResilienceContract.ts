@@ -7,7 +7,7 @@ import type { BusMessage, BusRefusal, BusStatus, Frame } from '../../../bus/bus.
 import { type BusOptions, outboxMessagesMax } from '../../../bus/core.ts';
 import { timerLagMaxMs } from '../../../bus/inbound.ts';
 import type { Role } from '../../../protocol/roles.ts';
-import { type BusUnderTest, code, held, inbox, prefix, spin, statusOf, text } from './busContractSupport.ts';
+import { type BusUnderTest, code, createHeldHandler, inbox, prefix, spin, waitForStatus, text } from './busContractSupport.ts';
 
 export const busResilienceContract = (fixture: () => BusUnderTest): void => {
   const connect = (node: string, role: Role, options?: Partial<BusOptions>) => fixture().connect(node, role, options);
@@ -88,14 +88,14 @@ export const busResilienceContract = (fixture: () => BusUnderTest): void => {
     const receiver = await connect('validator-2', 'validator');
     const messages = inbox<BusMessage>();
     const news = inbox<BusMessage>();
-    const heldHandler = held();
+    const heldHandler = createHeldHandler();
     receiver.receive('test.note', messages.push);
     sender.hear('test.news', news.push);
     receiver.answer('test.late', heldHandler.wait);
     await Promise.all([sender.flush(), receiver.flush()]);
     const lost = expect(sender.ask('validator-2', 'test.late')).rejects.toEqual(code('BUS_UNAVAILABLE'));
     await heldHandler.waiting;
-    const disconnected = statusOf(sender, 'reconnecting');
+    const disconnected = waitForStatus(sender, 'reconnecting');
     await cut();
     await disconnected;
     await lost;
@@ -107,7 +107,7 @@ export const busResilienceContract = (fixture: () => BusUnderTest): void => {
     const bytes = Uint8Array.of(1);
     sender.tell('validator-2', 'test.note', bytes, { offline: 'keep' });
     bytes[0] = 9;
-    const reconnected = statusOf(sender, 'connected');
+    const reconnected = waitForStatus(sender, 'connected');
     await restore();
     await reconnected;
     sender.tell('validator-2', 'test.note', { n: 4 });
@@ -122,7 +122,7 @@ export const busResilienceContract = (fixture: () => BusUnderTest): void => {
   it('the reconnect buffer is bounded and rejects the newest message when full', async () => {
     const refusals = inbox<BusRefusal>();
     const { bus, cut } = await fixture().connectCuttable('validator-1', 'validator', { onRefused: refusals.push });
-    const disconnected = statusOf(bus, 'reconnecting');
+    const disconnected = waitForStatus(bus, 'reconnecting');
     await cut();
     await disconnected;
     for (let n = 0; n < outboxMessagesMax; n++) bus.say('test.news', { n }, { offline: 'keep' });
@@ -159,7 +159,7 @@ export const busResilienceContract = (fixture: () => BusUnderTest): void => {
     const refusals = inbox<BusRefusal>();
     const sender = await connect('validator-1', 'validator');
     const receiver = await connect('validator-2', 'validator', { onRefused: refusals.push });
-    const heldHandler = held();
+    const heldHandler = createHeldHandler();
     receiver.answer('test.late', heldHandler.wait);
     await receiver.flush();
     const reply = sender.ask('validator-2', 'test.late');

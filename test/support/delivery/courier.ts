@@ -133,7 +133,7 @@ export const courier = (runs: Run[] = [], durable: CourierDurable = courierDurab
 };
 
 /** Starts a new incarnation in the given World. */
-export const nextOf = (world: TestWorld, definition: AnyDefinition) => {
+export const startIncarnation = (world: TestWorld, definition: AnyDefinition) => {
   const run = runInstance(world, definition);
   run.instance.start();
   const send = (...types: string[]) => {

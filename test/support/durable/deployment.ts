@@ -13,7 +13,7 @@ import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 import '../../../storage/distributed/actorStorage.ts';
 import '../../../storage/distributed/namespaces.ts';
 import '../../../storage/distributed/singletonStore.ts';
-import { keptLog, type Line } from '../runtime/runtime.ts';
+import { recordingLog, type Line } from '../runtime/runtime.ts';
 
 export const storageKinds = ['a local store', 'a broker'] as const;
 export type StorageKind = (typeof storageKinds)[number];
@@ -53,7 +53,7 @@ export const createDeployment = (kind: StorageKind = 'a broker') => {
   const launch = (children: readonly ChildDefinition[], options: ProcessOptions = {}) => {
     const { name = 'one', tree: treeName = 'app', namespace, clockErrorMs = 0, tracing } = options;
     const lines: Line[] = [];
-    const { world, hub } = createVirtualWorld({ name, clock, seed: ++seed, log: keptLog(lines) });
+    const { world, hub } = createVirtualWorld({ name, clock, seed: ++seed, log: recordingLog(lines) });
     const ownClock = world.clock as NodeClock;
     ownClock.step(clockErrorMs);
     const store = createMemoryStore(kind === 'a broker' ? {} : { image });

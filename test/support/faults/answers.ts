@@ -1,12 +1,12 @@
 /** Records what the processes in offices.ts acknowledged, and checks the final state against it. */
-export type News =
+export type OfficeReport =
   | { readonly isUp: true }
   | { readonly letter: number; readonly result: string; readonly atMs: number }
   | { readonly letter: number; readonly error: string }
   | { readonly into: 'book' | 'page'; readonly number: number; readonly isStored: boolean }
   | { readonly book: readonly number[] };
 
-export class Answers {
+export class Acknowledgements {
   readonly letters = new Map<number, { readonly result: string; readonly atMs: number }>();
   /** The most recent result of each letter. */
   readonly lettersNow = new Map<number, string>();
@@ -20,7 +20,7 @@ export class Answers {
   }
 
   /** Records a report from a process. Returns the number of a letter that must be retried, if any. */
-  hear(report: News): number | undefined {
+  hear(report: OfficeReport): number | undefined {
     if ('book' in report) this.book = report.book;
     if ('into' in report && report.isStored) this.stored[report.into].add(report.number);
     if ('result' in report) {

@@ -9,15 +9,15 @@
  * test/docs/faultCoverage.test.ts checks.
  */
 import { createClock } from '../../../runtime/clock/clock.ts';
-import type { Lift } from '../../../simulation/network.ts';
+import type { EndFault } from '../../../simulation/network.ts';
 import { delay } from '../../../timing/waiting.ts';
 
-export type { Lift };
+export type { EndFault };
 
 const clock = createClock();
 
 /** Lets a fault last for `ms`, as in `await forMs(700, relay.loseAnswers())`. */
-export const forMs = async (ms: number, fault: Lift | Promise<Lift>): Promise<void> => {
+export const forMs = async (ms: number, fault: EndFault | Promise<EndFault>): Promise<void> => {
   const lift = await fault;
   await delay(clock, ms);
   await lift();

@@ -15,7 +15,7 @@ import { page } from '../durable/officeActors.mjs';
 import { startJetStream } from '../servers/jetStreamServer.ts';
 import { type CleanupHook, temporaryDirectory } from '../temporary.ts';
 import { until } from '../until.ts';
-import { Answers, type News } from './answers.ts';
+import { Acknowledgements, type OfficeReport } from './answers.ts';
 import type { Lift } from './lift.ts';
 import { freeze } from './processes.ts';
 import { relayTo } from './relay.ts';
@@ -33,7 +33,7 @@ const poisonThreshold = 3;
 const pageOf = (number: number): string => `page ${number % pageCount}`;
 
 /** Runs processes and restarts them whenever they exit, as a service manager would. */
-const runPrograms = async (count: number, args: readonly string[], onReport: (report: News) => void) => {
+const runPrograms = async (count: number, args: readonly string[], onReport: (report: OfficeReport) => void) => {
   const running: ChildProcess[] = [];
   let deaths = 0;
   let isOver = false;
@@ -77,9 +77,9 @@ export const openOffices = async (count: number, whenOver: CleanupHook = onTestF
   const relay = await relayTo(server.url);
   const file = join(directory, 'begun');
   writeFileSync(file, '');
-  const answers = new Answers();
+  const answers = new Acknowledgements();
   let sent = 0;
-  const onReport = (report: News): void => {
+  const onReport = (report: OfficeReport): void => {
     const letter = answers.hear(report);
     if (letter !== undefined) void delay(clock, retryMs).then(() => tell(sent, { letter: { number: letter } }));
   };

@@ -16,7 +16,7 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { createSeededRandom, integerBelow, type SeededRandom } from '../../../runtime/world/random.ts';
 import { NodeTables } from '../../../storage/sqlite/tables.ts';
 import { delay } from '../../../timing/waiting.ts';
-import type { Running } from '../cli.ts';
+import type { RunningCommand } from '../cli.ts';
 import { treeOf } from '../trees.ts';
 import { until } from '../until.ts';
 import type { replicatedFolders } from './replicatedFolders.ts';
@@ -44,7 +44,7 @@ export const disturb = async (
   const random = createSeededRandom(1);
   const work = new UserActions(random);
   const rootOf = (region: string): string => folderOf(`disturbed/${region}`);
-  const running = new Map<string, Running>();
+  const running = new Map<string, RunningCommand>();
   const begin = (region: string): void => {
     const args = ['--region', region, '--nats', server.url, '--share', 'disturbed', '--quiet'];
     running.set(region, cli.start(['replicate', rootOf(region), ...args]));

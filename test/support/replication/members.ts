@@ -53,7 +53,7 @@ export const tablesIn =
  * Creates a replica. Without a folder it stores only metadata. If its actors run, `tablesClock` must be their virtual
  * clock.
  */
-export const memberOf = (name: string, server: MemoryServer, folder?: string, tablesClock = createClock()): Member => {
+export const createMember = (name: string, server: MemoryServer, folder?: string, tablesClock = createClock()): Member => {
   const busOptions = { cluster: 'files', node: name, role: 'validator', clock, random } as const;
   const bus = new MemoryHub({ clock }).connect(busOptions);
   const replica = openReplica(name, tablesIn(tablesClock), clock, folder !== undefined);
@@ -108,18 +108,18 @@ const exchangeOne = async ({ site, world }: Member): Promise<void> => {
 };
 
 /** Creates two replicas with folders that are in sync after `exchangeAll`. */
-export const pairOf = () => {
+export const createPair = () => {
   const server = createMemoryServer();
   const euFolder = temporaryDirectory();
   const usFolder = temporaryDirectory();
-  const eu = memberOf('eu', server, euFolder);
-  const us = memberOf('us', server, usFolder);
+  const eu = createMember('eu', server, euFolder);
+  const us = createMember('us', server, usFolder);
   return { meeting: server, here: euFolder, there: usFolder, eu, us, exchangeAll: () => exchange(eu, us, eu) };
 };
 
-/** Like `pairOf`, but the replicas also resolve their conflicts. */
+/** Like `createPair`, but the replicas also resolve their conflicts. */
 export const resolvingPair = (strategy: ConflictStrategy = 'lww') => {
-  const pair = pairOf();
+  const pair = createPair();
   const turn = async (member: Member): Promise<void> => {
     Object.assign(member.site, { strategy });
     await exchange(member);

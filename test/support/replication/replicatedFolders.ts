@@ -2,7 +2,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll } from 'vitest';
-import { lastingCli } from '../cli.ts';
+import { createSharedCli } from '../cli.ts';
 import { startJetStream } from '../servers/jetStreamServer.ts';
 
 /** Returns a function that gives the path of a folder below `root`, creating it if necessary. */
@@ -16,7 +16,7 @@ export const foldersIn =
 
 /** @param storeMb the server's storage limit */
 export const replicatedFolders = async (storeMb?: number) => {
-  const cli = lastingCli();
+  const cli = createSharedCli();
   const server = await startJetStream(join(cli.root, 'nats'), storeMb);
   afterAll(() => server.down());
   return { cli, server, folderOf: foldersIn(cli.root) };

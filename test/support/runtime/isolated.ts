@@ -20,7 +20,7 @@ import type { Observer, RuntimeWorld } from '../../../runtime/world/runtimeWorld
 import type { World } from '../../../runtime/world/world.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { until } from '../until.ts';
-import { keptLog, type Line } from './runtime.ts';
+import { recordingLog, type Line } from './runtime.ts';
 
 export { isAlive } from '../alive.ts';
 
@@ -54,7 +54,7 @@ export const realWorld = () => {
       agree: () => new Uint8Array(32).fill(9),
       peerKey: () => new Uint8Array(32).fill(9),
     },
-    log: keptLog(lines),
+    log: recordingLog(lines),
     metrics: createMetrics(),
   };
   const logged = (action: string) => lines.filter((line) => line.action === action);

@@ -26,7 +26,7 @@ export interface Line {
   readonly fields: LogFields;
 }
 
-export const keptLog = (lines: Line[], bound: LogFields = {}): Log => {
+export const recordingLog = (lines: Line[], bound: LogFields = {}): Log => {
   const write =
     (level: Line['level']) =>
     (line: string, fields: LogFields = {}) =>
@@ -36,7 +36,7 @@ export const keptLog = (lines: Line[], bound: LogFields = {}): Log => {
     info: write('info'),
     warn: write('warn'),
     error: write('error'),
-    child: (fields) => keptLog(lines, { ...bound, ...fields }),
+    child: (fields) => recordingLog(lines, { ...bound, ...fields }),
   };
 };
 
@@ -80,7 +80,7 @@ export const testWorld = (node = 'node-1'): TestWorld => {
       agree: () => new Uint8Array(32),
       peerKey: () => new Uint8Array(32),
     },
-    log: keptLog(lines),
+    log: recordingLog(lines),
     metrics,
   };
   return {

@@ -87,11 +87,11 @@ export class SupervisorModel {
     } else if (remedy !== 'stop' && restart === 'permanent') this.restart(child, reason, startFailed, remedy);
     else if (remedy !== 'stop' && restart === 'transient' && (abnormal(reason) || startFailed))
       this.restart(child, reason, startFailed, remedy);
-    else this.endForGood(child, reason);
+    else this.endPermanently(child, reason);
   }
 
   /** `del_child`, then `do_auto_shutdown`. */
-  private endForGood(child: Child, reason: ExitReason): void {
+  private endPermanently(child: Child, reason: ExitReason): void {
     child.pid = 'undefined';
     const significantSiblings = this.children.filter(
       (sibling) => sibling !== child && sibling.rules.significant && sibling.pid !== 'undefined',
@@ -230,7 +230,7 @@ export class SupervisorModel {
         return;
       case 'init':
         if (remedyFor(child, reason) === 'stop') {
-          this.endForGood(child, reason);
+          this.endPermanently(child, reason);
           return;
         }
         this.report(child, reason, 'give up');
@@ -294,14 +294,14 @@ export class SupervisorModel {
   }
 
   private handleStartChild(rules: ChildRules): CommandRejection | undefined {
-    if (!this.sound(rules, this.rules)) return 'notAllowed';
+    if (!this.isValidSpec(rules, this.rules)) return 'notAllowed';
     const existing = this.find(rules.id);
     if (existing !== undefined) return typeof existing.pid === 'number' ? 'alreadyStarted' : 'alreadyPresent';
     this.children.push(newChild(rules, 'queued', 'start_child'));
     return undefined;
   }
 
-  private sound(child: ChildRules, rules: SupervisorRules): boolean {
+  private isValidSpec(child: ChildRules, rules: SupervisorRules): boolean {
     if (!child.significant) return true;
     return child.restart !== 'permanent' && rules.autoShutdown !== 'never' && rules.strategy !== 'dynamic';
   }
@@ -313,7 +313,7 @@ export class SupervisorModel {
     if (typeof child.pid === 'number') return 'running';
     if (child.pid !== 'undefined') return 'restarting';
     child.attempt = 'restart_child';
-    this.startAnew(child);
+    this.resetAndQueue(child);
     return undefined;
   }
 
@@ -346,11 +346,11 @@ export class SupervisorModel {
     if (child === undefined) return 'notFound';
     if (child.pid === 'undefined') child.attempt = 'restart_child';
     if (typeof child.pid === 'number') this.shutDown(child, 'restart');
-    this.startAnew(child);
+    this.resetAndQueue(child);
     return undefined;
   }
 
-  private startAnew(child: Child): void {
+  private resetAndQueue(child: Child): void {
     child.pid = 'queued';
     child.failures = 0;
     child.isolation = child.rules.isolation;
@@ -361,7 +361,7 @@ export class SupervisorModel {
   private codeChange(rules: SupervisorRules): CommandRejection | undefined {
     const isDynamic = rules.strategy === 'dynamic';
     if (isDynamic !== (this.rules.strategy === 'dynamic')) return 'notAllowed';
-    if (!rules.children.every((child) => this.sound(child, rules))) return 'notAllowed';
+    if (!rules.children.every((child) => this.isValidSpec(child, rules))) return 'notAllowed';
     if (isDynamic && rules.children.some(({ id }) => this.find(id) === undefined)) return 'notAllowed';
     const changed = rules.children.map((next) => this.changedChild(next));
     const unchanged = this.children.filter((child) => !changed.includes(child));

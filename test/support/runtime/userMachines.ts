@@ -238,7 +238,7 @@ const delays: Readonly<Record<string, number>> = {
 };
 
 /** Triggers an event of the graph by finishing its task, advancing the clock, or delivering it. */
-export const happen = async (
+export const triggerEvent = async (
   event: AnyEventObject,
   { clock }: TestWorld,
   running: Running,

@@ -9,8 +9,8 @@ import {
   type ChildDefinition,
   type ChildOptions,
   program,
-  type Unit,
-  type UnitHooks,
+  type ChildHandle,
+  type ChildHooks,
 } from '../../../runtime/supervisor/tree.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { type TestWorld, testWorld } from '../runtime/runtime.ts';
@@ -24,7 +24,7 @@ export const atOnce = { minMs: 0, maxMs: 0, jitter: 0, resetAfterMs: 10_000 };
 /** The behaviour of a child. By default it starts immediately and exits when asked to. */
 export interface ChildBehaviour {
   /** With `later`, the child does not report its start until the test triggers it. */
-  readonly start?: 'at once' | 'later' | ((hooks: UnitHooks, incarnation: number) => void);
+  readonly start?: 'at once' | 'later' | ((hooks: ChildHooks, incarnation: number) => void);
   readonly stop?: 'at once' | 'deaf';
   readonly kill?: 'at once' | 'later';
   readonly refuseStop?: () => Error;
@@ -33,12 +33,12 @@ export interface ChildBehaviour {
 /** Creates scripted children, and records their lifecycle events in order. */
 export class Stage {
   readonly events: string[] = [];
-  readonly #hooks = new Map<string, UnitHooks>();
+  readonly #hooks = new Map<string, ChildHooks>();
   readonly manners = new Map<string, ChildBehaviour>();
 
   program(name: string, behaviour: ChildBehaviour = {}, options: ChildOptions = {}): ChildDefinition {
     this.manners.set(name, behaviour);
-    const start = (hooks: UnitHooks, incarnation: number) => this.#start(name, hooks, incarnation);
+    const start = (hooks: ChildHooks, incarnation: number) => this.#start(name, hooks, incarnation);
     return program(
       { name, start, ...(behaviour.refuseStop && { refuseStop: behaviour.refuseStop }) },
       { backoff: atOnce, ...options },
@@ -46,7 +46,7 @@ export class Stage {
   }
 
   /** Returns the hooks through which the current incarnation reports to its supervisor. */
-  hooks(name: string): UnitHooks {
+  hooks(name: string): ChildHooks {
     const hooks = this.#hooks.get(name);
     if (hooks === undefined) throw new Error(`${name} never started`);
     return hooks;
@@ -61,7 +61,7 @@ export class Stage {
     return this.events.splice(0);
   }
 
-  #start(name: string, hooks: UnitHooks, incarnation: number): Unit {
+  #start(name: string, hooks: ChildHooks, incarnation: number): ChildHandle {
     const behaviour = this.manners.get(name) ?? {};
     this.events.push(`start ${name}`);
     this.#hooks.set(name, hooks);
@@ -97,7 +97,7 @@ export const supervise = (
   const exits: ExitReason[] = [];
   const reports = { started: 0 };
   const runtime = { ...world.world, facts: world.facts, memory: new MemoStore(), observerOf: () => undefined };
-  const hooks: UnitHooks = {
+  const hooks: ChildHooks = {
     started: () => {
       reports.started++;
     },

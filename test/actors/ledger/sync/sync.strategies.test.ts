@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { strategies } from '../../../../protocol/ledger/config.ts';
 import { KeyValueState } from '../../../../protocol/ledger/state.ts';
-import type { Reply } from '../../../../protocol/ledger/verbs.ts';
+import type { SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';
 import { createTestSyncManager } from '../../../../simulation/ledger/scenarios.ts';
 import { honest, liar, TestChain, type TestPeer } from '../../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
@@ -10,7 +10,7 @@ import { createMemoryStore } from '../../../../storage/memory/store.ts';
 const height = 6;
 /** Its only snapshot is at block 2, so fast sync has to fetch blocks too. */
 const chain = new TestChain({ validators: 1 }).extend(2).extend(height - 2);
-const silent: TestPeer = () => new Promise<Reply>(() => {});
+const silent: TestPeer = () => new Promise<SyncPeerReply>(() => {});
 
 describe.each(strategies)('%s sync', (defaultStrategy) => {
   /** Starts a sync whose first requests for block 5 go to the faulty handlers, whichever peers receive them. */

@@ -16,7 +16,7 @@ import {
   blockAt,
   createTestNetwork,
   honest,
-  type Lie,
+  type PeerMisbehaviour,
   liar,
   TestChain,
   type TestPeer,
@@ -79,7 +79,7 @@ test.each([
   expect([context.blocks.height, context.state!.root]).toEqual([0, root]);
 });
 
-test.each<Lie>(['fewVotes', 'highHead'])(
+test.each<PeerMisbehaviour>(['fewVotes', 'highHead'])(
   'an unproven tip (%s) is rejected every time, even after a valid one',
   async (lie) => {
     const { context } = createSync();

@@ -5,7 +5,7 @@ import type { PeerId } from '../../../../actors/ledger/chain.ts';
 import { PendingHeaders } from '../../../../actors/ledger/sync/pendingHeaders.ts';
 import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, KeyValueState } from '../../../../protocol/ledger/state.ts';
-import { type Reply, replyBytesMax } from '../../../../protocol/ledger/verbs.ts';
+import { type SyncPeerReply, replyBytesMax } from '../../../../protocol/ledger/verbs.ts';
 import { rawDeflate } from '../../../../runtime/rawDeflate.ts';
 import {
   createTestSyncManager,
@@ -14,7 +14,7 @@ import {
 } from '../../../../simulation/ledger/scenarios.ts';
 import { honest, liar, TestChain, type TestPeer } from '../../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
-import { keptLog, type Line } from '../../../support/runtime/runtime.ts';
+import { recordingLog, type Line } from '../../../support/runtime/runtime.ts';
 
 const small = { strategySwitchThreshold: 0, blockBatchSize: 20 } as const;
 const honestPeers = (chain: TestChain, ...names: readonly PeerId[]) =>
@@ -147,7 +147,7 @@ describe('downloads', () => {
   test('an unresponsive peer with the lowest blocks delays the sync only until its timeout', async () => {
     const chain = new TestChain().extend(400);
     const sync = await start(chain, {
-      peers: { silent: () => new Promise<Reply>(() => {}), ...honestPeers(chain) },
+      peers: { silent: () => new Promise<SyncPeerReply>(() => {}), ...honestPeers(chain) },
       config: { ...small, peerTimeoutMs: 500 },
     });
     expect(await sync.settle(400)).toBeLessThan(5_000);
@@ -238,7 +238,7 @@ describe('downloads', () => {
     const chain = new TestChain().extend(50);
     const other = new TestChain({ seed: 2 }).extend(50);
     const lines: Line[] = [];
-    const sync = await start(chain, { peers: honestPeers(other), log: keptLog(lines) });
+    const sync = await start(chain, { peers: honestPeers(other), log: recordingLog(lines) });
     await sync.clock.advance(20_000);
     expect(lines.some(({ action }) => action === 'sync_suspects_itself')).toBe(true);
     for (const name of ['a', 'b', 'c']) sync.network.peers.set(name, honest(chain));
@@ -453,7 +453,7 @@ describe('snapshots that are not delivered', () => {
       question.want === 'chunk' || question.want === 'leaves' ? part(question, from) : honest(chain)(question, from);
 
   test.each<readonly [string, TestPeer]>([
-    ['silence', () => new Promise<Reply>(() => {})],
+    ['silence', () => new Promise<SyncPeerReply>(() => {})],
     ['a refusal', () => ({ refused: 'pruned' })],
     ['half of it', (question, from) => ({ bytes: newer.supplier.answer(from, question).bytes?.subarray(0, 90) })],
   ])('peers that offer a newer snapshot but reply with %s do not block the sync', async (_, part) => {

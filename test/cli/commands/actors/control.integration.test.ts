@@ -6,12 +6,12 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { kill } from '../../../../cli/commands/actors/control.ts';
 import { run as send } from '../../../../cli/commands/actors/send.ts';
 import { isAlive } from '../../../support/alive.ts';
-import { lastingCli, linesOf, operatorOf } from '../../../support/cli.ts';
+import { createSharedCli, linesOf, connectAsOperator } from '../../../support/cli.ts';
 import { argumentsOf, commandContext, initCluster } from '../../../support/commandContext.ts';
 import { freeze } from '../../../support/faults/processes.ts';
 import { until } from '../../../support/until.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const dir = join(cli.root, 'lab');
 
 beforeAll(async () => {
@@ -263,7 +263,7 @@ describe('an invalid control command', () => {
     expect([code, stdout]).toEqual([7, '']);
     expect(stderr).toMatch(/^isochron: 'nats-server' cannot be stopped on its own, .*use isochron down\n$/);
     const { nats } = JSON.parse(readFileSync(join(dir, 'isochron.json'), 'utf8')) as { nats: { url: string } };
-    const operator = await operatorOf(dir, nats.url);
+    const operator = await connectAsOperator(dir, nats.url);
     const stopping = operator.ask('host', 'supervisor.stop', { id: 'nats-server' });
     await expect(stopping).rejects.toMatchObject({ code: 'SERVER_NEEDED', status: 403 });
     await operator.drain();

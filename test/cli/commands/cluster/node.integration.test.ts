@@ -15,7 +15,7 @@ import { findFreePorts } from '../../../../cluster/host/ports.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { openStore } from '../../../../storage/sqlite/store.ts';
-import { type Cli, createCli, epochOf, mainFile, operatorOf, type Running } from '../../../support/cli.ts';
+import { type Cli, createCli, epochOf, mainFile, connectAsOperator, type RunningCommand } from '../../../support/cli.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { requireNatsServer } from '../../../support/servers/natsServer.ts';
 import { until } from '../../../support/until.ts';
@@ -36,9 +36,9 @@ afterEach(async () => {
 });
 
 const nodeDir = (name: string): string => join(dir, 'nodes', name);
-const start = (name: string): Running => cli.start(['node', nodeDir(name)]);
+const start = (name: string): RunningCommand => cli.start(['node', nodeDir(name)]);
 /** Resolves with the first log line that has this action. */
-const logged = (running: Running, action: string) =>
+const logged = (running: RunningCommand, action: string) =>
   until(`${action} in the log`, () => running.lines().find((line) => line.action === action));
 
 /** Starts the cluster's server separately, with the generated configuration. */
@@ -70,7 +70,7 @@ test('a node counts epochs without its server, connects when the server starts, 
   await logged(first, 'epoch_began');
   const url = await startServer();
   await logged(first, 'bus_connected');
-  const operator = await operatorOf(dir, url);
+  const operator = await connectAsOperator(dir, url);
   const before = await until('a head', async () => {
     const epoch = await epochOf(operator, 'validator-2');
     return epoch.clusterHead === null ? undefined : epoch;
@@ -92,7 +92,7 @@ test('a node gives a Python program the epoch, keys and a token, with or without
 }, async () => {
   const url = await startServer();
   for (const name of ['validator-1', 'validator-2', 'device-1']) start(name);
-  const operator = await operatorOf(dir, url);
+  const operator = await connectAsOperator(dir, url);
   await until('a head', async () => (await epochOf(operator, 'validator-1')).clusterHead ?? undefined);
   await operator.drain();
   const expected =

@@ -9,12 +9,12 @@ import { readLogin } from '../../../../client/login.ts';
 import { askService } from '../../../../client/service.ts';
 import { hostStoreKey } from '../../../../cluster/files/servers/serverFile.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
-import { lastingCli } from '../../../support/cli.ts';
+import { createSharedCli } from '../../../support/cli.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { parseExposition } from '../../../support/exposition.ts';
 import { until } from '../../../support/until.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const dir = join(cli.root, 'lab');
 const nodeDir = join(dir, 'nodes', 'validator-1');
 

@@ -8,7 +8,7 @@ import type { Bus } from '../../../../bus/bus.ts';
 import type { ClusterRecord } from '../../../../cluster/findCluster.ts';
 import { findFreePorts } from '../../../../cluster/host/ports.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
-import { allGone, type Cli, createCli, epochOf, operatorOf, pidsOf, unitOf } from '../../../support/cli.ts';
+import { waitForExits, type Cli, createCli, epochOf, connectAsOperator, pidsOf, unitOf } from '../../../support/cli.ts';
 import { writeCertificate } from '../../../support/cluster/certificate.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { requireNatsServer } from '../../../support/servers/natsServer.ts';
@@ -101,12 +101,12 @@ test('a cluster survives its terminal under nohup, is found from any folder, is 
   // `down` for a directory that is not running lists the clusters that are.
   expect((await cli.call('down', cli.root)).stdout).toContain(a.dir);
 
-  operator = await operatorOf(b.dir, b.nats);
+  operator = await connectAsOperator(b.dir, b.nats);
   const pids = await pidsOf(operator);
   expect(pids).toHaveLength(2);
   b.up.signal('SIGKILL');
   await b.up.ended;
-  await allGone(pids);
+  await waitForExits(pids);
   expect(existsSync(b.dir)).toBe(true);
   // This command runs in a separate process, because the temporary folder is a property of the process.
   expect(await cli.run('ps')).toMatchObject({ code: 0 });
@@ -124,7 +124,7 @@ test('only one up can run a directory, and a later up in the background keeps it
   const refused = await cli.call('up', dir);
   expect(refused).toMatchObject({ code: 1, stdout: '', stderr: expect.stringMatching(oneLine) });
   expect(refused.stderr).toContain(`process ${first.up.pid})`);
-  operator = await operatorOf(dir, url);
+  operator = await connectAsOperator(dir, url);
   const before = await epochOf(operator, 'device-1');
   await operator.drain();
   first.up.signal('SIGTERM');
@@ -139,7 +139,7 @@ test('only one up can run a directory, and a later up in the background keeps it
   const second = await cli.run('up', 'lab', '-d', '--wait', '--json');
   expect(second).toMatchObject({ code: 0, stderr: '' });
   expect(JSON.parse(second.stdout)).toMatchObject({ ready: true, nats: url });
-  operator = await operatorOf(dir, url);
+  operator = await connectAsOperator(dir, url);
   const after = await epochOf(operator, 'device-1');
   expect(after.epoch).toBeGreaterThanOrEqual(before.epoch);
   expect(after.term).toBeGreaterThan(before.term);
@@ -149,7 +149,7 @@ test('only one up can run a directory, and a later up in the background keeps it
   await operator.drain();
   const down = await cli.call('down', 'lab', '--json');
   expect(down).toMatchObject({ code: 0, stderr: '' });
-  await allGone([...pids, (JSON.parse(down.stdout) as { pid: number }).pid]);
+  await waitForExits([...pids, (JSON.parse(down.stdout) as { pid: number }).pid]);
   expect((await cli.call('down', 'lab', '--json')).stdout).toBe('{"stopped":false,"dir":null,"pid":null}\n');
 });
 
@@ -224,7 +224,7 @@ test.each(['SIGTERM', 'SIGKILL'] as const)(
     }`;
     writeFileSync(join(cli.root, 'signal.mjs'), preload);
     const { nats } = await startUp([dir], { NODE_OPTIONS: `--import ${join(cli.root, 'signal.mjs')}` });
-    operator = await operatorOf(dir, nats);
+    operator = await connectAsOperator(dir, nats);
     expect((await unitOf(operator, 'validator-1')).restarts).toBe(1);
   },
 );
@@ -242,7 +242,7 @@ test('the temporary cluster has sockets and simulated radios, and syncs two fold
   mkdirSync(TMPDIR);
   const { up, dir: made, nats } = await startUp([], { TMPDIR });
   expect(existsSync(join(made, 'nodes', 'validator-1', 'service.sock'))).toBe(true);
-  const bus = await operatorOf(made, nats);
+  const bus = await connectAsOperator(made, nats);
   operator = bus;
   const [first, second] = ['validator-1', 'validator-2'].map((name) => join(made, 'folders', name));
   const arrival = (name: string) => until(`${name} to be synced`, () => readFileSync(join(second!, name), 'utf8'));

@@ -2,9 +2,9 @@
 // @module-tag slow
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { lastingCli } from '../../../support/cli.ts';
+import { createSharedCli } from '../../../support/cli.ts';
 
-const cli = lastingCli();
+const cli = createSharedCli();
 const withoutServer = { NATS_SERVER_BIN: join(cli.root, 'absent') };
 const upArguments = ['up', '--json', '--validators', '1', '--devices', '0'];
 

@@ -20,11 +20,11 @@ import { dealShares } from '../../../../cluster/files/tokenKey.ts';
 import { writeFilesAtomic } from '../../../../cluster/files/write.ts';
 import { withCurrentServerName } from '../../../../cluster/host/jetStreamPlan.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
-import { lastingCluster } from '../../../support/cluster/clusterFiles.ts';
+import { sharedCluster } from '../../../support/cluster/clusterFiles.ts';
 
 const hosts = ['v1.example.com', '192.0.2.2', '[2001:db8::3]'];
 const servers = hosts.map((host) => ({ url: `tls://${host}:4222`, websocketPort: 5222, routePort: 6222 }));
-const dir = lastingCluster({ validators: 3, nats: { url: servers[0]?.url ?? '', websocketPort: 5222, servers } });
+const dir = sharedCluster({ validators: 3, nats: { url: servers[0]?.url ?? '', websocketPort: 5222, servers } });
 
 const read = (): ClusterFiles & Pick<ReturnType<typeof readMembership>, 'snapshot'> => {
   const files = readClusterFiles(dir);

@@ -4,12 +4,12 @@ import { mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import { recentActivity } from '../../../../replication/replica/history/activity.ts';
-import { clock, pairOf } from '../../../support/replication/members.ts';
+import { clock, createPair } from '../../../support/replication/members.ts';
 
 const hourMs = 3_600_000;
 
 it('additions, changes, deletions and commits are grouped by author and time', async () => {
-  const { here, there, eu, us, exchangeAll } = pairOf();
+  const { here, there, eu, us, exchangeAll } = createPair();
   const write = async (folder: string, text: string, ...paths: readonly string[]): Promise<void> => {
     await clock.advance(hourMs);
     for (const path of paths) {

@@ -33,8 +33,8 @@ import {
   createMemoryServer,
   exchange,
   type Member,
-  memberOf,
-  pairOf,
+  createMember,
+  createPair,
 } from '../../../support/replication/members.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { treeOf } from '../../../support/trees.ts';
@@ -61,7 +61,7 @@ const archivedIn = (folder: string): readonly string[] =>
 it('restoring a directory brings back deleted and replaced files, and archives the current ones', {
   tags: 'slow',
 }, async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, 'letters/plan.txt', 'one');
   write(here, 'letters/run.sh', '#!/bin/sh');
   chmodSync(join(here, 'letters/run.sh'), 0o755);
@@ -92,7 +92,7 @@ it('restoring a directory brings back deleted and replaced files, and archives t
 });
 
 it('restoring to a time before the history gives the oldest known version, and reports that', async () => {
-  const { here, eu, exchangeAll } = pairOf();
+  const { here, eu, exchangeAll } = createPair();
   const atMs = clock.now();
   await clock.advance(hourMs);
   write(here, 'plan', 'one');
@@ -107,7 +107,7 @@ it('restoring to a time before the history gives the oldest known version, and r
 });
 
 it('locally changed or deleted files are restored: small ones immediately, large ones from the server', async () => {
-  const { here, eu, exchangeAll } = pairOf();
+  const { here, eu, exchangeAll } = createPair();
   write(here, 'small', 'small');
   write(here, 'large', 'large '.repeat(2_000));
   await exchangeAll();
@@ -128,7 +128,7 @@ it('locally changed or deleted files are restored: small ones immediately, large
 });
 
 it('locally available content is restored while the server is unreachable', async () => {
-  const { here, eu, exchangeAll } = pairOf();
+  const { here, eu, exchangeAll } = createPair();
   write(here, 'small', 'small');
   write(here, 'large', 'large '.repeat(2_000));
   await exchangeAll();
@@ -142,7 +142,7 @@ it('locally available content is restored while the server is unreachable', asyn
 });
 
 it('content that only another replica has is requested from it', async () => {
-  const { meeting, here, eu, us } = pairOf();
+  const { meeting, here, eu, us } = createPair();
   write(here, 'large', 'large '.repeat(2_000));
   await exchange(eu, us, eu);
   const [before, atMs] = [treeOf(here), clock.now()];
@@ -163,7 +163,7 @@ it('a large version that another replica needs is uploaded continuously, each pi
 }, async () => {
   const meeting = createMemoryServer();
   const here = temporaryDirectory();
-  const { site, world } = memberOf('eu', meeting, here, clock);
+  const { site, world } = createMember('eu', meeting, here, clock);
   writeFileSync(join(here, 'film'), Buffer.concat([1, 2, 3, 4, 5, 6, 7, 8].map((n) => Buffer.alloc(pieceBytes, n))));
   const tree = replicationTree(site, () => undefined);
   const system = await createSystem({ tree, world: world as unknown as ProgramWorld, attributeErrors: false });
@@ -190,7 +190,7 @@ it('a large version that another replica needs is uploaded continuously, each pi
 it('a restore waits while another replica is making progress, then withdraws its request', async () => {
   const meeting = createMemoryServer();
   const here = temporaryDirectory();
-  const eu = memberOf('eu', meeting, here);
+  const eu = createMember('eu', meeting, here);
   const [atMs, hash] = [clock.now(), hashOf(utf8('film'))];
   const about = { untilMs: atMs + 1, region: 'us', type: 'DELETE', name: undefined, stamp: undefined } as const;
   const file = { path: 'film', kind: 'file', size: 3 * pieceBytes, hash, modifiedMs: 1, isExecutable: false } as const;
@@ -216,7 +216,7 @@ it('a restore waits while another replica is making progress, then withdraws its
 it('a directory can be previewed and rewound, archiving later files and leaving git repositories untouched', {
   tags: 'slow',
 }, async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   const both = async (): Promise<void> => {
     for (let i = 0; i < 2; i++) await exchangeAll();
   };
@@ -259,7 +259,7 @@ it('a directory can be previewed and rewound, archiving later files and leaving 
 });
 
 it('a concurrent edit during a restore is archived', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, 'plan', 'one');
   await exchangeAll();
   const atMs = clock.now();
@@ -278,7 +278,7 @@ it('a concurrent edit during a restore is archived', async () => {
 });
 
 it.each(['../out', '.isochron/region.json', 'link/out'])('a version is never restored to %s', async (to) => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, 'plan', 'one');
   symlinkSync(temporaryDirectory(), join(here, 'link'));
   await exchangeAll();
@@ -290,7 +290,7 @@ it.each(['../out', '.isochron/region.json', 'link/out'])('a version is never res
 });
 
 it('a private file is restored as private', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, 'key', 'secret');
   chmodSync(join(here, 'key'), 0o600);
   await exchangeAll();
@@ -304,12 +304,12 @@ it('a private file is restored as private', async () => {
 it('the archive is accessible only to its owner', () => {
   const folder = temporaryDirectory();
   mkdirSync(join(folder, '.isochron', 'versions'), { recursive: true, mode: 0o755 });
-  memberOf('eu', createMemoryServer(), folder);
+  createMember('eu', createMemoryServer(), folder);
   expect(statSync(join(folder, '.isochron', 'versions')).mode & 0o077).toBe(0);
 });
 
 it('archived files without a history row are reindexed, after a power cut or an upgrade', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   const long = `${'ü'.repeat(120)}.longer-text`;
   for (const name of ['letters/plan.txt', 'no-ending', long]) write(here, name, name);
   await exchangeAll();
@@ -340,7 +340,7 @@ it('archived files without a history row are reindexed, after a power cut or an 
 it('a version is kept for the configured period, which for a conflict starts when it is resolved', {
   tags: 'slow',
 }, async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   const days = async (count: number): Promise<void> => {
     // A real replica scans at least this often.
     for (let hour = 0; hour < count * 24; hour += 12) {
@@ -371,7 +371,7 @@ it('a version is kept for the configured period, which for a conflict starts whe
 it('by default, versions are kept for a month, thinned to hourly after a day, and evicted at the size limit', {
   tags: 'slow',
 }, async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   const look = async (): Promise<readonly string[]> => {
     await clock.advance(hourMs);
     await exchange(us);
@@ -408,7 +408,7 @@ it('by default, versions are kept for a month, thinned to hourly after a day, an
 });
 
 it('a clock that is a year ahead does not expire old versions', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   write(here, 'plan', 'one');
   await exchangeAll();
   write(here, 'plan', 'two');
@@ -421,7 +421,7 @@ it('a clock that is a year ahead does not expire old versions', async () => {
 });
 
 it('old versions of git-internal files are listed only for the git directory', async () => {
-  const { here, us, exchangeAll } = pairOf();
+  const { here, us, exchangeAll } = createPair();
   for (const text of ['one', 'two']) {
     for (const path of ['site/.git/index', 'site/page']) write(here, path, text);
     for (let i = 0; i < 2; i++) await exchangeAll();

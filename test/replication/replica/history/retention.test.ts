@@ -22,7 +22,7 @@ import { scanChanged } from '../../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../../replication/replica/site.ts';
 import { listOldVersions, loadConflict, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { diskError } from '../../../support/faults/disks.ts';
-import { exchange, pairOf } from '../../../support/replication/members.ts';
+import { exchange, createPair } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 /** Opens a file once, as an application would, and returns a function that appends to it. */
@@ -36,7 +36,7 @@ it.each([
   ['replaced', (folder: string) => ['log', 'twin'].forEach((name) => void writeFileSync(join(folder, name), 'new'))],
   ['deleted with its folder', (folder: string) => rmSync(folder, { recursive: true })],
 ])('late writes to a file that was %s elsewhere reach every replica as one conflict copy', async (_how, change) => {
-  const { here, there, exchangeAll } = pairOf();
+  const { here, there, exchangeAll } = createPair();
   mkdirSync(join(here, 'logs'));
   for (const name of ['log', 'twin']) writeFileSync(join(here, 'logs', name), 'first');
   await exchangeAll();
@@ -58,7 +58,7 @@ it.each([
 });
 
 it('a write just after a file was replaced is recovered by the next incremental scan', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   writeFileSync(join(here, 'log'), 'first');
   await exchangeAll();
   const writeLog = openAppender(join(there, 'log'));
@@ -70,7 +70,7 @@ it('a write just after a file was replaced is recovered by the next incremental 
 });
 
 it('content archived by an older release without its path is reused', async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   const text = 'a'.repeat(10_000);
   const kept = join(there, '.isochron', 'versions', hashOf(utf8(text)));
   writeFileSync(kept, text);
@@ -105,7 +105,7 @@ class SmallDisk extends NodeDisk {
 }
 
 it('a full disk evicts the oldest archived files, except those that a conflict needs', { tags: 'slow' }, async () => {
-  const { here, there, us, exchangeAll } = pairOf();
+  const { here, there, us, exchangeAll } = createPair();
   const disk = new SmallDisk(there, us.site.replica, 55_000);
   Object.assign(us.site, { disk });
   const write = (folder: string, name: string): void => writeFileSync(join(folder, name), name.repeat(10_000));
@@ -143,7 +143,7 @@ it('a full disk evicts the oldest archived files, except those that a conflict n
 });
 
 it('every replica can read both versions of a conflict, and the loser becomes a conflict copy', async () => {
-  const { here, there, eu, us, exchangeAll } = pairOf();
+  const { here, there, eu, us, exchangeAll } = createPair();
   // The texts are too long to be inlined.
   const [ours, theirs] = ['eu', 'us'].map((region) => `${region}\n`.repeat(2_000)) as [string, string];
   writeFileSync(join(here, 'Plan.txt'), ours);

@@ -3,11 +3,11 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
-import { exchange, pairOf } from '../../../support/replication/members.ts';
+import { exchange, createPair } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 test('content that was damaged on the server is not written to the folder', async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   writeFileSync(join(here, 'file'), 'a'.repeat(5_000));
   const load = vi.spyOn(us.site.coordinator, 'load').mockResolvedValue(utf8('b'.repeat(5_000)));
   await exchange(eu, us);

@@ -19,14 +19,14 @@ import type { Coordinator } from '../../../../replication/server/coordinator.ts'
 import { peerRequestHandler, requestFromPeer } from '../../../../replication/server/peerProtocol.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { reportFreeBlocks } from '../../../support/replication/freeSpace.ts';
-import { clock, createMemoryServer, exchange, memberOf, pairOf } from '../../../support/replication/members.ts';
+import { clock, createMemoryServer, exchange, createMember, createPair } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 /** A clock with real elapsed time, but with the virtual date that the replicas and the server share. */
 const realTime = Object.assign(createClock(), { now: () => clock.now() });
 
 it('a large file is sent in time slices, and no piece is read or looked up twice', async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   const { signal } = new AbortController();
   const disk = new NodeDisk(here);
   const site = { ...eu.site, disk };
@@ -51,7 +51,7 @@ const piecesOf = (...bytes: readonly number[]): Buffer =>
   Buffer.concat(bytes.map((one) => Buffer.alloc(pieceBytes, one)));
 
 it('only the changed piece of a file is transferred, as a delta against the old piece', { tags: 'slow' }, async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   writeFileSync(pathOf(here, 'disk'), piecesOf(1, 2, 3));
   await exchange(eu, us);
   const [store, has, load] = [
@@ -75,7 +75,7 @@ it('only the changed piece of a file is transferred, as a delta against the old 
 });
 
 it('a replica prefetches a large file during its upload, and small files overtake it', { tags: 'slow' }, async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   const { signal } = new AbortController();
   const site = { ...us.site, disk: new NodeDisk(there) };
   await exchange(eu, us);
@@ -111,7 +111,7 @@ it('a replica prefetches a large file during its upload, and small files overtak
 });
 
 it('a partial download is resumed only up to the first corrupt piece', { tags: 'slow' }, async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   writeFileSync(pathOf(here, 'disk'), piecesOf(1, 2, 3));
   await exchange(eu);
   const { file } = eu.site.replica.records.filesBelow('')[0]!.versions[0];
@@ -123,7 +123,7 @@ it('a partial download is resumed only up to the first corrupt piece', { tags: '
 });
 
 it('a local duplicate that disappears while being copied does not corrupt the download', { tags: 'slow' }, async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   writeFileSync(pathOf(there, 'copy'), piecesOf(1, 2, 3));
   await exchange(us);
   writeFileSync(pathOf(here, 'disk'), piecesOf(1, 2, 3));
@@ -146,7 +146,7 @@ it('a local duplicate that disappears while being copied does not corrupt the do
 });
 
 it('a sparse file stays sparse on other replicas', async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   const large = pathOf(here, 'sparse');
   writeFileSync(large, 'begin');
   truncateSync(large, 2 * pieceBytes);
@@ -156,7 +156,7 @@ it('a sparse file stays sparse on other replicas', async () => {
 });
 
 it.each([10_000, 2 * pieceBytes])('a file of %i bytes is not downloaded until the disk has space', async (size) => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   const setFree = reportFreeBlocks();
   writeFileSync(pathOf(here, 'film'), Buffer.alloc(size, 1));
   const load = vi.spyOn(us.site.coordinator, 'load');
@@ -173,7 +173,7 @@ it.each([10_000, 2 * pieceBytes])('a file of %i bytes is not downloaded until th
 it.each([10_000, pieceBytes, pieceBytes + 1, 2 * pieceBytes])(
   'a file of %d bytes is fsynced before it is moved into place',
   async (size) => {
-    const { here, there, eu, us } = pairOf();
+    const { here, there, eu, us } = createPair();
     writeFileSync(pathOf(here, 'film'), new Uint8Array(size).fill(1));
     await exchange(eu);
     const steps: string[] = [];
@@ -195,7 +195,7 @@ it.each([10_000, pieceBytes, pieceBytes + 1, 2 * pieceBytes])(
 );
 
 it('a named pipe at the path of an incoming file does not block the replica', async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   writeFileSync(pathOf(here, 'disk'), piecesOf(1, 2));
   execFileSync('mkfifo', [pathOf(there, 'disk')]);
   await exchange(eu, us);
@@ -204,7 +204,7 @@ it('a named pipe at the path of an incoming file does not block the replica', as
 
 it('collection plans from replicas that do not know about shared parts are not acknowledged', async () => {
   const meeting = createMemoryServer();
-  const eu = memberOf('eu', meeting);
+  const eu = createMember('eu', meeting);
   await exchange(eu);
   const about = { atMs: 0, files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0, mark: 7 };
   const publishState = (region: string, more: object) =>
@@ -238,7 +238,7 @@ it.each([
   'after a restart, when the peer reports %s for a large file, %s',
   { tags: 'slow' },
   async (outcome, _what, count) => {
-    const { eu, here } = pairOf();
+    const { eu, here } = createPair();
     const { site, world } = eu;
     const { signal } = new AbortController();
     writeFileSync(pathOf(here, 'film.mov'), piecesOf(1, 2, 3, 4, 5, 6, 7, 8, 9));
@@ -267,7 +267,7 @@ it.each([
 it('the sender keeps waiting for a peer that reports progress without requesting pieces', {
   tags: 'slow',
 }, async () => {
-  const { here, eu } = pairOf();
+  const { here, eu } = createPair();
   const { coordinator } = eu.site;
   const { signal } = new AbortController();
   const site = { ...eu.site, disk: new NodeDisk(here) };

@@ -12,7 +12,7 @@ import { pushQueued } from '../../../../replication/replica/transfer/sending.ts'
 import { handleAnnouncement, prefetch } from '../../../../replication/replica/transfer/streamingDownload.ts';
 import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
-import { exchange, type Member, pairOf, clock as virtual } from '../../../support/replication/members.ts';
+import { exchange, type Member, createPair, clock as virtual } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 const count = 12;
@@ -24,7 +24,7 @@ const content = (): Uint8Array => {
 
 /** Creates two replicas that transfer peer to peer. `asked` counts the pieces that the second one has requested. */
 const peerPair = async () => {
-  const { here, there, eu, us } = pairOf();
+  const { here, there, eu, us } = createPair();
   await exchange(eu, us);
   // A clock with real elapsed time, but with the virtual date that the replicas and the server share.
   const clock = Object.assign(createClock(), { now: () => virtual.now() });

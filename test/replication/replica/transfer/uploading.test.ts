@@ -16,7 +16,7 @@ import { fetchMessages, mergeFetchedChanges } from '../../../../replication/repl
 import { pushQueued } from '../../../../replication/replica/transfer/sending.ts';
 import { processPendingUploads } from '../../../../replication/replica/transfer/uploading.ts';
 import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
-import { clock, exchange, type Member, memberOf, pairOf } from '../../../support/replication/members.ts';
+import { clock, exchange, type Member, createMember, createPair } from '../../../support/replication/members.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { unpainted } from '../../../support/terminal.ts';
 import { treeOf } from '../../../support/trees.ts';
@@ -40,7 +40,7 @@ const statusOf = ({ site }: Member) => buildRegionStatus(site, clock.now());
 
 /** Creates a pair in which `eu` has sent the film to `us` peer to peer, so the server has only its piece list. */
 const transferredPair = async () => {
-  const pair = pairOf();
+  const pair = createPair();
   const { eu, here, us } = pair;
   await pair.exchangeAll();
   for (const one of [eu, us]) await upload(one);
@@ -73,7 +73,7 @@ const transferredPair = async () => {
   /** Returns the tree that a new replica gets from the server alone. */
   const fromServer = async () => {
     const folder = temporaryDirectory();
-    await exchange(memberOf('new', pair.meeting, folder));
+    await exchange(createMember('new', pair.meeting, folder));
     return treeOf(folder);
   };
   return { ...pair, handOver, fromServer };
@@ -170,7 +170,7 @@ it('an upload that does not fit frees its space, names the cause, and is retried
 });
 
 it('a replica reports content as missing until it has all of it', { tags: 'slow' }, async () => {
-  const { eu, us, here } = pairOf();
+  const { eu, us, here } = createPair();
   writeFileSync(join(here, 'film.mov'), film());
   await exchange(eu);
   const { file } = eu.site.replica.records.file('film.mov')!.versions[0];

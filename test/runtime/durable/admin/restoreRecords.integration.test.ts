@@ -9,13 +9,13 @@ import { defineSupervisor } from '../../../../runtime/supervisor/defineSuperviso
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { encodeEntry } from '../../../../storage/entries.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
-import { lastingCli } from '../../../support/cli.ts';
+import { createSharedCli } from '../../../support/cli.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../../../support/temporary.ts';
+import { sharedDirectory } from '../../../support/temporary.ts';
 
-const cli = lastingCli();
-const server = await startJetStream(join(lastingDirectory(), 'server'));
+const cli = createSharedCli();
+const server = await startJetStream(join(sharedDirectory(), 'server'));
 afterAll(() => server.down('SIGKILL'));
 
 const clerk = defineActor({

@@ -8,12 +8,12 @@ import { defineActor } from '../../../../runtime/core/define.ts';
 import { type KeyedOptions, keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
-import { lastingCli } from '../../../support/cli.ts';
+import { createSharedCli } from '../../../support/cli.ts';
 import { startJetStream } from '../../../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../../../support/temporary.ts';
+import { sharedDirectory } from '../../../support/temporary.ts';
 
-const cli = lastingCli();
-const server = await startJetStream(join(lastingDirectory(), 'server'));
+const cli = createSharedCli();
+const server = await startJetStream(join(sharedDirectory(), 'server'));
 afterAll(() => server.down('SIGKILL'));
 
 interface Context {
@@ -52,7 +52,7 @@ const storages = {
   'a database': () => ({ store: join(databaseFolder, `${number}.db`) }),
   'a NATS server': () => ({ nats: { servers: server.url } }),
 };
-const databaseFolder = lastingDirectory();
+const databaseFolder = sharedDirectory();
 let number = 0;
 
 describe.each(Object.entries(storages))('in %s', (_, storage) => {

@@ -14,7 +14,7 @@ import { type ActorSystem, createSystem } from '../../../../runtime/system/creat
 import { delay } from '../../../../timing/waiting.ts';
 import { createCli } from '../../../support/cli.ts';
 import { type PlainServer, startJetStream, startRouted } from '../../../support/servers/jetStreamServer.ts';
-import { lastingDirectory, temporaryDirectory } from '../../../support/temporary.ts';
+import { sharedDirectory, temporaryDirectory } from '../../../support/temporary.ts';
 import { until } from '../../../support/until.ts';
 
 const clock = createClock();
@@ -43,7 +43,7 @@ const counter = defineActor({
   effects: () => ({ work: () => delay(clock, 1_000) }),
 });
 
-const folder = lastingDirectory();
+const folder = sharedDirectory();
 let server: PlainServer;
 let system: ActorSystem;
 const open = (name: string, servers: string | string[] = server.url, runsHere = true, definition = counter) =>

@@ -11,7 +11,7 @@ import {
   type CourierRestore,
   courier,
   courierDurable,
-  nextOf,
+  startIncarnation,
   onStore,
 } from '../../../support/delivery/courier.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
@@ -77,7 +77,7 @@ describe('an unusable state is logged, counted and set aside, and the actor star
     const world = testWorld();
     const { store } = world.world;
     store.put(stateKey, entry);
-    const { exits, starts, state } = nextOf(world, courier([], options));
+    const { exits, starts, state } = startIncarnation(world, courier([], options));
     expect([state(), starts(), exits]).toEqual(['awake.idle', 1, []]);
     expect(world.logged('restore_failed')).toMatchObject([{ level: 'warn', fields: { key: `${stateKey}.rejected` } }]);
     expect(world.logged('restore_failed')[0]?.fields.why).toContain(why);
@@ -89,9 +89,9 @@ describe('an unusable state is logged, counted and set aside, and the actor star
   test('an entry that a torn write has damaged', () => {
     const first = testWorld();
     const torn = createMemoryStore();
-    nextOf(onStore(first, torn), courier()).send('send');
+    startIncarnation(onStore(first, torn), courier()).send('send');
     const world = testWorld();
-    const { state } = nextOf(onStore(world, createMemoryStore({ image: torn.crash('tear') })), courier());
+    const { state } = startIncarnation(onStore(world, createMemoryStore({ image: torn.crash('tear') })), courier());
     expect(state()).toBe('awake.idle');
     expect(world.logged('restore_failed')[0]?.fields.why).toBe('the stored state is damaged');
   });
@@ -104,7 +104,7 @@ describe('an unusable state is logged, counted and set aside, and the actor star
       value: { awake: 'sending' },
       context: { from },
     });
-    const { context, state } = nextOf(world, courier([], durable({ version: 2, migrate })));
+    const { context, state } = startIncarnation(world, courier([], durable({ version: 2, migrate })));
     expect(state()).toBe('awake.sending');
     expect(context()).toEqual({ from: 1, parcels: [], notes: [] });
     expect(world.world.store.get(stateKey)).toMatchObject({ version: 2 });
@@ -118,19 +118,19 @@ describe('a state that cannot be stored', () => {
     ['a symbol in a set', new Set([Symbol('a')]), 'context.parcels[0].x[0] is a symbol'],
   ])('%s in the context crashes the actor, and the error names its path', (_name, x, message) => {
     const world = testWorld();
-    const { exits, instance, send } = nextOf(world, courier());
+    const { exits, instance, send } = startIncarnation(world, courier());
     send('send');
     instance.deliver({ type: 'take', parcel: { x } });
     expect(exits).toMatchObject([
       { type: 'error', code: 'DEFINITION_INVALID', message: expect.stringContaining(message), at: { event: 'take' } },
     ]);
-    expect(nextOf(world, courier()).state()).toBe('awake.sending');
+    expect(startIncarnation(world, courier()).state()).toBe('awake.sending');
   });
 
   test('a cycle in the context crashes the actor', () => {
     const cycle: { self?: object } = {};
     cycle.self = cycle;
-    const { exits, instance } = nextOf(testWorld(), courier());
+    const { exits, instance } = startIncarnation(testWorld(), courier());
     instance.deliver({ type: 'take', parcel: cycle });
     expect(exits).toMatchObject([{ code: 'DEFINITION_INVALID', message: expect.stringContaining('deep') }]);
   });
@@ -142,7 +142,7 @@ describe('a state that cannot be stored', () => {
     const definition = anyDefinition(
       defineActor({ name: 'a', machine, input: () => undefined, effects: () => ({}), durable: { version: 1 } }),
     );
-    const { exits, starts } = nextOf(testWorld(), definition);
+    const { exits, starts } = startIncarnation(testWorld(), definition);
     expect(starts()).toBe(0);
     expect(exits).toMatchObject([
       { message: 'a: durable state cannot be stored: context.peers is an instance of WeakSet' },
@@ -152,7 +152,7 @@ describe('a state that cannot be stored', () => {
   test('a full disk is logged once and does not stop the actor, which retries with each change', () => {
     const world = testWorld();
     const store = createMemoryStore({ bytesMax: 450 });
-    const { exits, instance, send } = nextOf(onStore(world, store), courier());
+    const { exits, instance, send } = startIncarnation(onStore(world, store), courier());
     const take = (parcel: unknown) => instance.deliver({ type: 'take', parcel });
     take('x'.repeat(1_000));
     take('y');

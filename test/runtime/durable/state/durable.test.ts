@@ -8,19 +8,19 @@ import { fact } from '../../../../runtime/core/facts.ts';
 import { Instance } from '../../../../runtime/core/instance.ts';
 import { restoredDelayMs } from '../../../../runtime/durable/state/restore.ts';
 import { MemoStore } from '../../../../runtime/world/memory.ts';
-import { courier, nextOf, type Run } from '../../../support/delivery/courier.ts';
+import { courier, startIncarnation, type Run } from '../../../support/delivery/courier.ts';
 import { runInstance, testWorld } from '../../../support/runtime/runtime.ts';
 
 describe('a durable actor resumes', () => {
   test('with its state and context after a crash, a kill and a stop', async () => {
     for (const end of ['crash', 'kill', 'stop'] as const) {
       const world = testWorld();
-      const before = nextOf(world, courier());
+      const before = startIncarnation(world, courier());
       before.instance.deliver({ type: 'take', parcel: { to: 'a', bytes: new Uint8Array([1, 2]), at: 3n } });
       before.send('send');
       before.instance[end](new Error('boom'));
       await world.clock.settle();
-      const after = nextOf(world, courier());
+      const after = startIncarnation(world, courier());
       expect(after.state()).toBe('awake.sending');
       expect(after.context()).toEqual({ parcels: [{ to: 'a', bytes: new Uint8Array([1, 2]), at: 3n }], notes: [] });
       expect(after.starts()).toBe(1);
@@ -30,18 +30,18 @@ describe('a durable actor resumes', () => {
 
   test('with the state from before the event that crashed it', () => {
     const world = testWorld();
-    const before = nextOf(world, courier());
+    const before = startIncarnation(world, courier());
     before.send('send', 'fail');
     expect(before.exits).toMatchObject([{ type: 'error', at: { state: 'awake.sending', event: 'fail' } }]);
-    expect(nextOf(world, courier()).state()).toBe('awake.sending');
+    expect(startIncarnation(world, courier()).state()).toBe('awake.sending');
   });
 
   test('with its history states', () => {
     const world = testWorld();
-    const before = nextOf(world, courier());
+    const before = startIncarnation(world, courier());
     before.send('send', 'rest');
     before.instance.kill();
-    const after = nextOf(world, courier());
+    const after = startIncarnation(world, courier());
     expect(after.state()).toBe('resting');
     after.send('wake');
     expect(after.state()).toBe('awake.sending');
@@ -49,11 +49,11 @@ describe('a durable actor resumes', () => {
 
   test('from the initial state after it has finished, unless its result is stored', () => {
     const world = testWorld();
-    const before = nextOf(world, courier());
+    const before = startIncarnation(world, courier());
     before.send('send', 'finish');
     expect(before.exits).toEqual([{ type: 'normal' }]);
     expect(world.world.store.keys('actor.')).toEqual([]);
-    expect(nextOf(world, courier()).state()).toBe('awake.idle');
+    expect(startIncarnation(world, courier()).state()).toBe('awake.idle');
   });
 
   test('with the result of a promise actor', async () => {
@@ -66,16 +66,16 @@ describe('a durable actor resumes', () => {
     const definition = anyDefinition(
       defineActor({ name: 'order', machine, effects: () => ({}), durable: { version: 1 } }),
     );
-    const before = nextOf(world, definition);
+    const before = startIncarnation(world, definition);
     await vi.waitFor(() => expect(before.state()).toBe('paid'));
     before.instance.kill();
-    expect(nextOf(world, definition).state()).toBe('paid');
+    expect(startIncarnation(world, definition).state()).toBe('paid');
   });
 
   test('from one write for each dispatch that changed its state', () => {
     const world = testWorld();
     const put = vi.spyOn(world.world.store, 'put');
-    const { send } = nextOf(world, courier());
+    const { send } = startIncarnation(world, courier());
     expect(put).toHaveBeenCalledTimes(1);
     send('nothing', 'wake', 'nothing');
     expect(put).toHaveBeenCalledTimes(1);
@@ -93,12 +93,12 @@ describe('a timer after a restore', () => {
    */
   const afterDown = async (downMs: number) => {
     const world = testWorld();
-    const before = nextOf(world, courier());
+    const before = startIncarnation(world, courier());
     before.send('wait');
     await world.clock.advance(400);
     before.instance.kill();
     await world.clock.advance(downMs);
-    const after = nextOf(world, courier());
+    const after = startIncarnation(world, courier());
     const seen: Record<number, string[]> = {};
     for (const ms of [0, 100, 300, 599, 600, 999, 1_000]) {
       await world.clock.advance(ms - (Object.keys(seen).map(Number).at(-1) ?? 0));
@@ -125,14 +125,14 @@ describe('a timer after a restore', () => {
 
   test('keeps its deadline and its full delay across repeated restores', async () => {
     const world = testWorld();
-    nextOf(world, courier()).send('wait');
+    startIncarnation(world, courier()).send('wait');
     for (const _ of [1, 2, 3]) {
       await world.clock.advance(200);
-      const { instance } = nextOf(world, courier());
+      const { instance } = startIncarnation(world, courier());
       await world.clock.advance(100);
       instance.kill();
     }
-    const after = nextOf(world, courier());
+    const after = startIncarnation(world, courier());
     await world.clock.advance(99);
     expect(after.tags()).toEqual([]);
     await world.clock.advance(1);
@@ -143,11 +143,11 @@ describe('a timer after a restore', () => {
 
   test('is cancelled when its state is exited, and restarts when the state is entered again', async () => {
     const world = testWorld();
-    const before = nextOf(world, courier());
+    const before = startIncarnation(world, courier());
     before.send('wait');
     await world.clock.advance(900);
     before.instance.kill();
-    const after = nextOf(world, courier());
+    const after = startIncarnation(world, courier());
     after.send('wait');
     await world.clock.advance(999);
     expect(after.tags()).toEqual([]);
@@ -170,11 +170,11 @@ describe('an interrupted task', () => {
   test('runs again with the same input if it is idempotent, and delivers its result as usual', async () => {
     const world = testWorld();
     const runs: Run[] = [];
-    const before = nextOf(world, courier(runs));
+    const before = startIncarnation(world, courier(runs));
     before.instance.deliver({ type: 'take', parcel: 1 });
     before.send('look');
     before.instance.kill();
-    const after = nextOf(world, courier(runs));
+    const after = startIncarnation(world, courier(runs));
     expect(runs.map(({ effect, input }) => [effect, input])).toEqual([
       ['look', { parcels: 1 }],
       ['look', { parcels: 1 }],
@@ -190,10 +190,10 @@ describe('an interrupted task', () => {
   test('does not run again if it is not idempotent, and its machine receives an error', () => {
     const world = testWorld();
     const runs: Run[] = [];
-    const before = nextOf(world, courier(runs));
+    const before = startIncarnation(world, courier(runs));
     before.send('pay');
     before.instance.kill();
-    const after = nextOf(world, courier(runs));
+    const after = startIncarnation(world, courier(runs));
     expect(runs).toHaveLength(1);
     expect(after.state()).toBe('awake.unsure');
     expect(after.context().notes).toEqual(["InterruptedError: 'pay' was interrupted when its actor ended"]);
@@ -328,14 +328,14 @@ test('a state from which a fact cannot be computed is set aside unchanged, and t
 describe('a start that fails for another reason', () => {
   test('leaves the stored state for the next start', () => {
     const world = testWorld();
-    const before = nextOf(world, courier());
+    const before = startIncarnation(world, courier());
     before.send('send');
     before.instance.kill();
     const failing = (): never => {
       throw new Error('no radio');
     };
-    expect(() => nextOf(world, { ...courier(), effects: failing })).toThrow('no radio');
+    expect(() => startIncarnation(world, { ...courier(), effects: failing })).toThrow('no radio');
     expect(world.logged('restore_failed')).toEqual([]);
-    expect(nextOf(world, courier()).state()).toBe('awake.sending');
+    expect(startIncarnation(world, courier()).state()).toBe('awake.sending');
   });
 });

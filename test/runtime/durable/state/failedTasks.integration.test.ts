@@ -11,12 +11,12 @@ import { defineSupervisor } from '../../../../runtime/supervisor/defineSuperviso
 import type { ChildDefinition } from '../../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createCli } from '../../../support/cli.ts';
-import { keptLog } from '../../../support/runtime/runtime.ts';
+import { recordingLog } from '../../../support/runtime/runtime.ts';
 import { type PlainServer, startJetStream } from '../../../support/servers/jetStreamServer.ts';
-import { lastingDirectory } from '../../../support/temporary.ts';
+import { sharedDirectory } from '../../../support/temporary.ts';
 import { until } from '../../../support/until.ts';
 
-const folder = lastingDirectory();
+const folder = sharedDirectory();
 let server: PlainServer;
 beforeAll(async () => {
   server = await startJetStream(folder);
@@ -26,7 +26,7 @@ afterAll(() => server.down());
 const open = async (children: readonly ChildDefinition[], hasNats = true) => {
   const tree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children });
   const storage = hasNats ? { nats: { servers: server.url } } : { store: ':memory:' };
-  const system = await createSystem({ tree, name: 'shop', log: keptLog([]), ...storage });
+  const system = await createSystem({ tree, name: 'shop', log: recordingLog([]), ...storage });
   const cli = createCli();
   onTestFinished(async () => {
     await cli.close();

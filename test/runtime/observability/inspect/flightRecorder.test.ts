@@ -1,7 +1,7 @@
 /** The flight recorder, as operators see it through `actor.history`. */
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import type { PastStep } from '../../../../protocol/supervisor/verbs.ts';
+import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
 import { defineActor } from '../../../../runtime/core/define.ts';
 import { FlightRecorder, recordedStepsMax } from '../../../../runtime/observability/inspect/flightRecorder.ts';
 import { actor } from '../../../../runtime/supervisor/tree.ts';
@@ -36,7 +36,7 @@ const start = async () => {
     await running.clock.settle();
   };
   const history = async (range = {}) =>
-    ((await running.ask('actor.history', { id, ...range })) as { steps: PastStep[] }).steps;
+    ((await running.ask('actor.history', { id, ...range })) as { steps: HistoryStep[] }).steps;
   return { ...running, send, history };
 };
 

@@ -137,10 +137,10 @@ describe('the meters of an actor', () => {
   it('record the mailbox depth and the waiting time', () => {
     const metrics = createMetrics();
     const meters = actorMeters(metrics, createVirtualClock(), 'counter');
-    meters.arrived(0);
-    meters.arrived(3);
-    meters.taken(0);
-    meters.taken(250);
+    meters.recordEnqueue(0);
+    meters.recordEnqueue(3);
+    meters.recordDequeue(0);
+    meters.recordDequeue(250);
     expect(spread(metrics, 'mailbox_depth')).toMatchObject({ count: 2, sum: 3 });
     expect(spread(metrics, 'mailbox_age_seconds')).toMatchObject({ count: 2, sum: 0.25 });
   });

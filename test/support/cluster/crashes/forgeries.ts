@@ -5,7 +5,7 @@ import { type Certificate, decodeProven, encodeProven, votedBytes } from '../../
 import type { Beacon } from '../../../../protocol/messages.ts';
 import { nkeySigner } from '../../../../protocol/nkeys.ts';
 import { signMessage } from '../../../../protocol/wire.ts';
-import type { Lift } from '../../../../simulation/network.ts';
+import type { EndFault } from '../../../../simulation/network.ts';
 import { follower, leader, type Stage } from './stage.ts';
 
 /** Broadcasts the leader's next beacon with a configuration that does not match its digest. */
@@ -18,7 +18,7 @@ export const sendCorruptConfig = ({ cluster }: Stage): void => {
 };
 
 /** Restarts the leader with a proof of another block at its last height, signed by both validators. */
-export const forgeConflictingTip = ({ cluster, watch }: Stage): Lift => {
+export const forgeConflictingTip = ({ cluster, watch }: Stage): EndFault => {
   const restartWith = (proven: Uint8Array): void => {
     cluster.store(leader).put('ledger.proven', proven);
     cluster.crash(leader);

@@ -7,7 +7,7 @@ import { toHex } from '../../../../protocol/bytes.ts';
 import { ignoreIsochronError } from '../../../../protocol/errors.ts';
 import { ledgerParametersSchema, strategies } from '../../../../protocol/ledger/config.ts';
 import type { SimulationOptions } from '../../../../simulation/cluster.ts';
-import type { Lift } from '../../../../simulation/network.ts';
+import type { EndFault } from '../../../../simulation/network.ts';
 import { forgeConflictingTip, sendCorruptConfig } from './forgeries.ts';
 import { device, follower, leader, type Stage } from './stage.ts';
 
@@ -48,7 +48,7 @@ const crashNow = async (stage: Stage): Promise<void> => {
 };
 
 /** Fills the follower's disk. Its stored term is deleted too, because overwriting it would need no space. */
-const preventLeadership = ({ cluster }: Stage): Lift => {
+const preventLeadership = ({ cluster }: Stage): EndFault => {
   const store = cluster.store(follower);
   for (const key of store.keys('election')) store.delete(key);
   return cluster.fillDisk(follower);

@@ -1,0 +1,22 @@
+/** The names under which `isochron/ledger` exported types up to version 0.5. */
+
+export type {
+  /** @deprecated Use `SyncPeerRequest`. */
+  SyncPeerRequest as Question,
+} from '../../protocol/ledger/verbs.ts';
+export type {
+  /** @deprecated Use `BlockAnnouncement`. */
+  BlockAnnouncement as Announced,
+} from './chain.ts';
+export type {
+  /** @deprecated Use `BlockMetadata`. */
+  BlockMetadata as BlockFacts,
+} from './chain.ts';
+export type {
+  /** @deprecated Use `PeerMisbehaviour`. */
+  PeerMisbehaviour as Lie,
+} from '../../simulation/ledger/testChain.ts';
+export type {
+  /** @deprecated Use `SyncPeerReply`. */
+  SyncPeerReply as Reply,
+} from '../../protocol/ledger/verbs.ts';

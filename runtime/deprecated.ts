@@ -1,0 +1,78 @@
+/** The names under which `isochron` exported types up to version 0.5. */
+
+export type {
+  /** @deprecated Use `DeadLetterQueue`. */
+  DeadLetterQueue as KeptLetters,
+} from './durable/requests.ts';
+export type {
+  /** @deprecated Use `StoredDeadLetter`. */
+  StoredDeadLetter as KeptLetter,
+} from './core/deadLetterQueue.ts';
+export type {
+  /** @deprecated Use `DeadLettersQuery`. */
+  DeadLettersQuery as LettersAsked,
+} from './core/deadLetterQueue.ts';
+export type {
+  /** @deprecated Use `KeysQuery`. */
+  KeysQuery as KeysWanted,
+} from './core/keyedActors.ts';
+export type {
+  /** @deprecated Use `HistoryQuery`. */
+  HistoryQuery as HistoryWanted,
+} from './core/keyedActors.ts';
+export type {
+  /** @deprecated Use `KeysPage`. */
+  KeysPage as KeysFound,
+} from './core/keyedActors.ts';
+export type {
+  /** @deprecated Use `KeyedActorSummary`. */
+  KeyedActorSummary as KeyFound,
+} from './core/keyedActors.ts';
+export type {
+  /** @deprecated Use `ChildHandle`. */
+  ChildHandle as Unit,
+} from './supervisor/tree.ts';
+export type {
+  /** @deprecated Use `ChildHooks`. */
+  ChildHooks as UnitHooks,
+} from './supervisor/tree.ts';
+export type {
+  /** @deprecated Use `SendResult`. */
+  SendResult as Sent,
+} from './core/mailbox.ts';
+export type {
+  /** @deprecated Use `RpcMethod`. */
+  RpcMethod as OwnVerb,
+} from './system/userVerbs.ts';
+export type {
+  /** @deprecated Use `MessageType`. */
+  MessageType as OwnMessage,
+} from './system/userVerbs.ts';
+export type {
+  /** @deprecated Use `RpcCallOptions`. */
+  RpcCallOptions as OwnAskOptions,
+} from './system/userVerbs.ts';
+export type {
+  /** @deprecated Use `PublishOptions`. */
+  PublishOptions as OwnSayOptions,
+} from './system/userVerbs.ts';
+export type {
+  /** @deprecated Use `RecentDeadLetters`. */
+  RecentDeadLetters as LettersFound,
+} from './system/deadLetters.ts';
+export type {
+  /** @deprecated Use `PoolChildOptions`. */
+  PoolChildOptions as PoolChild,
+} from './system/createSystem.ts';
+export type {
+  /** @deprecated Use `DeadLettersPage`. */
+  DeadLettersPage as LettersPage,
+} from './core/deadLetterQueue.ts';
+export type {
+  /** @deprecated Use `DeadLetterReason`. */
+  DeadLetterReason as DeadReason,
+} from './system/deadLetters.ts';
+export type {
+  /** @deprecated Use `ChildView`. */
+  ChildView as UnitView,
+} from './supervisor/tree.ts';
