@@ -13,9 +13,9 @@
 export { IsochronError } from './protocol/errors.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
 export { createClock } from './runtime/clock/clock.ts';
-export { now } from './runtime/core/attribution.ts';
-export { callerOf, withCaller } from './runtime/core/caller.ts';
-export type { StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from './runtime/core/deadLetterQueue.ts';
+export { now } from './runtime/core/instance/attribution.ts';
+export { callerOf, withCaller } from './runtime/core/messaging/caller.ts';
+export type { StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from './runtime/core/messaging/deadLetterQueue.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -25,7 +25,7 @@ export {
   noticesOf,
   refuse,
   type Send,
-} from './runtime/core/define.ts';
+} from './runtime/core/definition/define.ts';
 export {
   ActorEndedError,
   ChildStartError,
@@ -37,11 +37,11 @@ export {
   UnitNotFoundError,
   UnitStateError,
 } from './runtime/core/errors.ts';
-export { type Fact, fact } from './runtime/core/facts.ts';
-export type { HistoryQuery, KeyedActorSummary, KeysPage, KeysQuery } from './runtime/core/keyedActors.ts';
-export { defaultMailbox, type MailboxOptions, type Overflow, type SendResult } from './runtime/core/mailbox.ts';
-export { action, activity, task } from './runtime/core/placeholder.ts';
-export type { Recipient } from './runtime/core/recipient.ts';
+export { type Fact, fact } from './runtime/core/messaging/facts.ts';
+export type { HistoryQuery, KeyedActorSummary, KeysPage, KeysQuery } from './runtime/core/messaging/keyedActors.ts';
+export { defaultMailbox, type MailboxOptions, type Overflow, type SendResult } from './runtime/core/messaging/mailbox.ts';
+export { action, activity, task } from './runtime/core/definition/placeholder.ts';
+export type { Recipient } from './runtime/core/messaging/recipient.ts';
 export type {
   RefusalOf,
   ReplyArguments,
@@ -51,8 +51,8 @@ export type {
   RequestError,
   RequestOptions,
   RequestOutcome,
-} from './runtime/core/replies.ts';
-export type { Projection, View } from './runtime/core/view.ts';
+} from './runtime/core/definition/replies.ts';
+export type { Projection, View } from './runtime/core/machine/view.ts';
 export { checkStore } from './runtime/durable/admin/checkStore.ts';
 export type { CheckResult } from './runtime/durable/admin/checkStored.ts';
 export { matchStoredState, type StateMatch } from './runtime/durable/evolution/matchStored.ts';

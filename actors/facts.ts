@@ -12,7 +12,7 @@ import type { Beacon, FeatureConfig } from '../protocol/messages.ts';
 import { keyRetentionEpochs } from '../protocol/parameters.ts';
 import type { MeasuredWindow } from '../protocol/radio/history.ts';
 import { epochStart, epochsAround } from '../protocol/time/epochs.ts';
-import { fact } from '../runtime/core/facts.ts';
+import { fact } from '../runtime/core/messaging/facts.ts';
 import type { NodeActorWorld } from './world.ts';
 
 /** The verified members, or null while there is no valid membership. */

@@ -1,7 +1,7 @@
 /** The metrics of a node: those of the runtime, plus those of the node's own actors. */
 
 import { componentNames } from '../protocol/health.ts';
-import type { FactReader } from '../runtime/core/facts.ts';
+import type { FactReader } from '../runtime/core/messaging/facts.ts';
 import { counter, gauge, type MetricTable, runtimeMetrics } from '../runtime/observability/metrics/metricsTable.ts';
 import type { Sample } from '../runtime/world/world.ts';
 import { deliveryMetrics } from './delivery/metrics.ts';

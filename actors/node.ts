@@ -3,7 +3,7 @@
 import type { BusCore } from '../bus/core.ts';
 import type { MemberRole } from '../protocol/roles.ts';
 import { readShareHeader } from '../protocol/tokens/groupKey.ts';
-import { type AnyDefinition, anyDefinition } from '../runtime/core/define.ts';
+import { type AnyDefinition, anyDefinition } from '../runtime/core/definition/define.ts';
 import { defineSupervisor } from '../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildDefinition, type SupervisorDefinition, supervisor } from '../runtime/supervisor/tree.ts';
 import { System, type SystemOptions } from '../runtime/system/system.ts';

@@ -10,7 +10,7 @@ import type { Beacon, Mat, RadioMessage } from '../protocol/messages.ts';
 import { keyRetentionEpochs } from '../protocol/parameters.ts';
 import { type Topic, topics } from '../protocol/topics.ts';
 import { decodeMessage, verifyMessage } from '../protocol/wire.ts';
-import { type Refusal, refuse } from '../runtime/core/define.ts';
+import { type Refusal, refuse } from '../runtime/core/definition/define.ts';
 import { memo } from '../runtime/world/memory.ts';
 import { clockFact, membersFact } from './facts.ts';
 import type { NodeActorWorld } from './world.ts';

@@ -3,7 +3,7 @@ import type { Air } from '../bus/udp.ts';
 import type { DeriveKeys } from '../protocol/identity/featureKeys.ts';
 import type { Parameters } from '../protocol/parameters.ts';
 import type { Role } from '../protocol/roles.ts';
-import { type ActorWorldMembers, type DefineActor, defineActor } from '../runtime/core/define.ts';
+import { type ActorWorldMembers, type DefineActor, defineActor } from '../runtime/core/definition/define.ts';
 import { createIdentity, type IdentityKeys } from '../runtime/world/identity.ts';
 import type { Identity, World } from '../runtime/world/world.ts';
 import type { Backups } from '../storage/sqlite/backups.ts';

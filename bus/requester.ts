@@ -110,7 +110,7 @@ export class Requester {
 
   /**
    * Sends a request. The promise is awaited here, so that an unhandled rejection is attributed to the caller
-   * (runtime/core/attribution.ts).
+   * (runtime/core/instance/attribution.ts).
    */
   async ask(to: string, verb: string, request: unknown, options: AskOptions = noOptions): Promise<unknown> {
     if (to !== 'any' || this.#verbs[verb]?.repeats !== true) return await this.#request(to, verb, request, options);

@@ -20,7 +20,7 @@ import { samplerMachine } from '../machines/sampler.ts';
 import { signerMachine } from '../machines/signer.ts';
 import { syncMachine } from '../machines/sync.ts';
 import { loadReplicationMachines } from '../replication/index.ts';
-import type { AnyDefinition } from '../runtime/core/define.ts';
+import type { AnyDefinition } from '../runtime/core/definition/define.ts';
 import { supervisorMachine } from '../runtime/supervisor/views.ts';
 
 const { folderMachine, replicationMachine } = await loadReplicationMachines();

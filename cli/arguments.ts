@@ -3,7 +3,7 @@
  * does not compile.
  */
 import { UsageError } from '../cluster/errors.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 import type { ExitCode } from './exitCodes.ts';
 import { type ArgumentSpec, allOptionsOf, type CommandSpec, type OptionSpec } from './manifest/spec.ts';
 import { parseValue, type Value, type ValueSpec } from './manifest/values.ts';

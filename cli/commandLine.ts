@@ -9,7 +9,7 @@ import { UsageError } from '../cluster/errors.ts';
 import { toSingleLine } from '../protocol/text.ts';
 import { version } from '../runtime/version.ts';
 import { createValueParser, type OptionValues, toCamelCase, type UntypedArguments, withDefaults } from './arguments.ts';
-import type { CommandOutput, Context } from './command.ts';
+import type { CommandOutput, Context } from './context.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError } from './exitCodes.ts';
 import { runHandler } from './handlers.ts';
 import { argumentText, formatHelp, optionFlags } from './help.ts';

@@ -3,7 +3,7 @@ import { appendFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { UsageError } from '../cluster/errors.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 import { parseAnswer, readPipedAnswer } from './pipedAnswer.ts';
 import { plain } from './render/text.ts';
 

@@ -1,6 +1,6 @@
 /** The implementation of each command in the manifest. They are loaded lazily, to keep startup fast. */
 import type { Arguments, Handler, UntypedArguments } from './arguments.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 import type { ExitCode } from './exitCodes.ts';
 import type { CommandName } from './manifest.ts';
 

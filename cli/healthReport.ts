@@ -10,7 +10,7 @@ import { isNodeRunning } from '../cluster/status/localNode.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import type { HealthReport } from '../protocol/health.ts';
 import { pollUntil } from '../timing/waiting.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 
 /**
  * How long to wait for pending checks. It exceeds the grace periods after which nodes turn a pending check into a

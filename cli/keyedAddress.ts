@@ -1,7 +1,7 @@
 /** Resolves the address of keyed actors or a job pool. */
 import { askVerb } from '../bus/requester.ts';
 import { type ActorAddress, type Connection, findInTree, parseActorAddress } from '../cluster/connect.ts';
-import { interactiveTimeout } from './command.ts';
+import { interactiveTimeout } from './context.ts';
 
 /**
  * Resolves an id to an address. The process name may be omitted, as in `order`, because every process that hosts the

@@ -2,7 +2,7 @@
 import { createInterface } from 'node:readline';
 import { Writable } from 'node:stream';
 import { UsageError } from '../cluster/errors.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 
 /** Minimum passphrase length. Shorter passphrases are vulnerable to dictionary attacks. */
 const lengthMin = 8;

@@ -6,7 +6,7 @@
 
 import { existsSync, fstatSync, readFileSync, readSync } from 'node:fs';
 import { pollUntil } from '../timing/waiting.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 import { isDedicatedPipe, pushBack, readAvailable } from './pipes.ts';
 
 /** How long an open pipe may stay silent. Programs often leave a child's stdin open without ever writing to it. */

@@ -1,7 +1,7 @@
 /** Operations on a pipe's file descriptor that Node.js streams do not offer. Some of them need Linux's /proc. */
 import { closeSync, constants, openSync, readdirSync, readFileSync, readlinkSync, readSync, writeSync } from 'node:fs';
 import { systemCodeOf } from '../cluster/errors.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 
 /** The largest capacity that an unprivileged process can give a pipe, unless the limit was raised. */
 const pipeBytesMax = 1_048_576;

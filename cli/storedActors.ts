@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { loginFailureText, resolveServerLogin } from '../cluster/serverLogin.ts';
 import { IsochronError } from '../protocol/errors.ts';
 import { isServerUrl, type ServerOptions } from '../runtime/durable/admin/stores.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 
 /** @throws FileError, UsageError */
 export const resolveStoreLocation = (

@@ -1,6 +1,6 @@
 import { IsochronError } from '../protocol/errors.ts';
 import { sleepUnlessAborted } from '../timing/waiting.ts';
-import type { Context } from './command.ts';
+import type { Context } from './context.ts';
 import { escapeKeepingColours } from './output.ts';
 import { clip, displayWidth } from './render/text.ts';
 

@@ -1,7 +1,7 @@
 /** Loads the statecharts that a user's module exports. */
 import { pathToFileURL } from 'node:url';
 import { detectUtf16, wrongEncodingMessage } from '../protocol/text.ts';
-import type { AnyDefinition } from '../runtime/core/define.ts';
+import type { AnyDefinition } from '../runtime/core/definition/define.ts';
 import { FileError, messageOf, systemCodeOf } from './errors.ts';
 import { readBytes, readText } from './files/read.ts';
 

@@ -8,7 +8,7 @@ import { assign, setup } from 'xstate';
 import type { Beacon } from '../protocol/messages.ts';
 import { epochAt, epochStart } from '../protocol/time/epochs.ts';
 import { configVersionAt } from '../protocol/time/featureConfig.ts';
-import { action } from '../runtime/core/placeholder.ts';
+import { action } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 interface BeaconTiming {

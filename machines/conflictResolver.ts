@@ -6,7 +6,7 @@
  * Unresolved conflicts are stored in the database and the machine starts by checking it, so a crash loses nothing.
  */
 import { assign, setup } from 'xstate';
-import { action, task } from '../runtime/core/placeholder.ts';
+import { action, task } from '../runtime/core/definition/placeholder.ts';
 
 export type FileVersion = {
   /** The position among the file's versions, which are ordered newest first. */

@@ -5,7 +5,7 @@
  * If the cluster has never shared a backup, the validator stays in `idle` and does not load the delivery code.
  */
 import { assign, setup } from 'xstate';
-import { action, task } from '../runtime/core/placeholder.ts';
+import { action, task } from '../runtime/core/definition/placeholder.ts';
 import type { DeliveryStatus } from './delivery.ts';
 
 export type DeliveriesInput = {

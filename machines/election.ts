@@ -28,7 +28,7 @@
  */
 import { assign, setup } from 'xstate';
 import { nextTerm, roundOf } from '../protocol/messages.ts';
-import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export interface ElectionTiming {

@@ -11,7 +11,7 @@ import { assign, setup } from 'xstate';
 import { equalBytes } from '../protocol/crypto.ts';
 import type { Beacon, FeatureConfig } from '../protocol/messages.ts';
 import { epochStart, epochsAround } from '../protocol/time/epochs.ts';
-import { action, activity } from '../runtime/core/placeholder.ts';
+import { action, activity } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 interface EpochTiming {

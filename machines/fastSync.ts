@@ -5,7 +5,7 @@
  * replaced their snapshots during the download.
  */
 import { assign, setup } from 'xstate';
-import { action, task } from '../runtime/core/placeholder.ts';
+import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 import {
   type HeightRange,

@@ -7,7 +7,7 @@
  */
 import { setup } from 'xstate';
 import type { Revocation } from '../protocol/messages.ts';
-import { action, activity } from '../runtime/core/placeholder.ts';
+import { action, activity } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type GossipInput = {

@@ -6,7 +6,7 @@
  * transaction rather than a state of its own, because no other actor may ever see a half-applied block.
  */
 import { assign, setup } from 'xstate';
-import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 import {
   type HeightRange,

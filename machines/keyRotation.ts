@@ -9,7 +9,7 @@
  */
 import { assign, setup } from 'xstate';
 import type { AgreementEntropy } from '../protocol/radio/entropy.ts';
-import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type KeyRotationInput = {

@@ -2,7 +2,7 @@
  * Statechart of ledger consensus. The leader proposes a block with the latest changes, and the validators vote on it.
  */
 import { assign, setup } from 'xstate';
-import { task } from '../runtime/core/placeholder.ts';
+import { task } from '../runtime/core/definition/placeholder.ts';
 
 export type LedgerContext = {
   readonly term: number;

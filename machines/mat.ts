@@ -13,7 +13,7 @@
  */
 import { assign, initialTransition, setup, transition } from 'xstate';
 import type { Commitment } from '../protocol/tokens/groupKey.ts';
-import { action, task } from '../runtime/core/placeholder.ts';
+import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type ChosenSigner = { readonly name: string; readonly commitment: Commitment };

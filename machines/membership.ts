@@ -4,7 +4,7 @@
  */
 import { assign, setup } from 'xstate';
 import type { MembershipError, Snapshot } from '../protocol/membership/types.ts';
-import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type MembershipContext = { readonly snapshot: Snapshot | null; readonly reason: string | null };

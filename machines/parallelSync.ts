@@ -6,7 +6,7 @@
  * attempt makes as much progress as the peers allow.
  */
 import { assign, setup } from 'xstate';
-import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 import {
   type ApplyResult,

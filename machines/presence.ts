@@ -7,7 +7,7 @@
  * other actors depend on.
  */
 import { assign, setup } from 'xstate';
-import { action, activity } from '../runtime/core/placeholder.ts';
+import { action, activity } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type PresenceContext = { readonly connected: readonly string[] };

@@ -6,7 +6,7 @@
  * requests and validates the replies.
  */
 import { assign, setup } from 'xstate';
-import { action } from '../runtime/core/placeholder.ts';
+import { action } from '../runtime/core/definition/placeholder.ts';
 import { backoffMs } from '../timing/backoff.ts';
 import { narrowEvent } from './assertedEvent.ts';
 

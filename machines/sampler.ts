@@ -6,7 +6,7 @@
  * The measurements stay in the effects, because the context is public.
  */
 import { assign, setup } from 'xstate';
-import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { backoffMs } from '../timing/backoff.ts';
 import { narrowEvent } from './assertedEvent.ts';
 

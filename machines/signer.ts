@@ -7,7 +7,7 @@
  */
 import { assign, setup } from 'xstate';
 import type { Commitment, SignatureShare } from '../protocol/tokens/groupKey.ts';
-import { action, task } from '../runtime/core/placeholder.ts';
+import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 /** An operation that needs the key share. */

@@ -6,7 +6,7 @@
  */
 import { assign, setup } from 'xstate';
 import { type StrategyName, syncRetryMsMax } from '../protocol/ledger/config.ts';
-import { action, task } from '../runtime/core/placeholder.ts';
+import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { backoffMs } from '../timing/backoff.ts';
 import { taskFailure } from './syncStrategy.ts';
 

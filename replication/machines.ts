@@ -1,6 +1,6 @@
 /** The `folder` and `replication` statecharts of a replica. Its third is `machines/conflictResolver.ts`. */
 import { assign, setup } from 'xstate';
-import { action, activity, task } from '../runtime/core/placeholder.ts';
+import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { backoffMs } from '../timing/backoff.ts';
 
 type Failure = { readonly error: unknown };

@@ -5,8 +5,8 @@
 
 export { IsochronError } from '../protocol/errors.ts';
 export { deadline, delay, every } from '../timing/waiting.ts';
-export { now } from './core/attribution.ts';
-export { callerOf } from './core/caller.ts';
+export { now } from './core/instance/attribution.ts';
+export { callerOf } from './core/messaging/caller.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -18,11 +18,11 @@ export {
   type Refusal,
   refuse,
   type Send,
-} from './core/define.ts';
+} from './core/definition/define.ts';
 export { StartDeclinedError } from './core/errors.ts';
-export { type Fact, fact } from './core/facts.ts';
-export { action, activity, task } from './core/placeholder.ts';
-export type { Recipient } from './core/recipient.ts';
+export { type Fact, fact } from './core/messaging/facts.ts';
+export { action, activity, task } from './core/definition/placeholder.ts';
+export type { Recipient } from './core/messaging/recipient.ts';
 export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
 export type { JobDefinition } from './jobs/job.ts';

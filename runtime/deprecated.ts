@@ -7,27 +7,27 @@ export type {
 export type {
   /** @deprecated Use `StoredDeadLetter`. */
   StoredDeadLetter as KeptLetter,
-} from './core/deadLetterQueue.ts';
+} from './core/messaging/deadLetterQueue.ts';
 export type {
   /** @deprecated Use `DeadLettersQuery`. */
   DeadLettersQuery as LettersAsked,
-} from './core/deadLetterQueue.ts';
+} from './core/messaging/deadLetterQueue.ts';
 export type {
   /** @deprecated Use `KeysQuery`. */
   KeysQuery as KeysWanted,
-} from './core/keyedActors.ts';
+} from './core/messaging/keyedActors.ts';
 export type {
   /** @deprecated Use `HistoryQuery`. */
   HistoryQuery as HistoryWanted,
-} from './core/keyedActors.ts';
+} from './core/messaging/keyedActors.ts';
 export type {
   /** @deprecated Use `KeysPage`. */
   KeysPage as KeysFound,
-} from './core/keyedActors.ts';
+} from './core/messaging/keyedActors.ts';
 export type {
   /** @deprecated Use `KeyedActorSummary`. */
   KeyedActorSummary as KeyFound,
-} from './core/keyedActors.ts';
+} from './core/messaging/keyedActors.ts';
 export type {
   /** @deprecated Use `ChildHandle`. */
   ChildHandle as Unit,
@@ -39,7 +39,7 @@ export type {
 export type {
   /** @deprecated Use `SendResult`. */
   SendResult as Sent,
-} from './core/mailbox.ts';
+} from './core/messaging/mailbox.ts';
 export type {
   /** @deprecated Use `RpcMethod`. */
   RpcMethod as OwnVerb,
@@ -67,7 +67,7 @@ export type {
 export type {
   /** @deprecated Use `DeadLettersPage`. */
   DeadLettersPage as LettersPage,
-} from './core/deadLetterQueue.ts';
+} from './core/messaging/deadLetterQueue.ts';
 export type {
   /** @deprecated Use `DeadLetterReason`. */
   DeadLetterReason as DeadReason,

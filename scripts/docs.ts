@@ -3,15 +3,15 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { cliPage } from '../cli/docs.ts';
 import { generateProtoFile } from '../protocol/delivery/proto.ts';
-import { apiPage } from './api.ts';
-import { asyncApiYaml } from './asyncapi.ts';
-import { configurationPage } from './configuration.ts';
-import { deliveryOpenApiYaml } from './deliveryOpenapi.ts';
-import { logPage } from './log.ts';
-import { machineDrawings, machineLayouts, savedLayoutsJson } from './machineDrawings.ts';
-import { machinesPage } from './machines.ts';
-import { metricsPage } from './metrics.ts';
-import { openApiYaml } from './openapi.ts';
+import { apiPage } from './reference/api.ts';
+import { asyncApiYaml } from './reference/asyncapi.ts';
+import { configurationPage } from './reference/configuration.ts';
+import { deliveryOpenApiYaml } from './reference/deliveryOpenapi.ts';
+import { logPage } from './reference/log.ts';
+import { machineDrawings, machineLayouts, savedLayoutsJson } from './reference/machineDrawings.ts';
+import { machinesPage } from './reference/machines.ts';
+import { metricsPage } from './reference/metrics.ts';
+import { openApiYaml } from './reference/openapi.ts';
 
 const pages: Readonly<Record<string, () => string>> = {
   'api.md': apiPage,

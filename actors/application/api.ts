@@ -1,8 +1,8 @@
 /** The interface between a node and an application's actors. Isolated actors load it at each start, so it stays small. */
 import type { z } from 'zod';
 import type { ServiceMethodName, ServiceReply, serviceMethods } from '../../protocol/service/methods.ts';
-import type { SendingBus } from '../../runtime/core/define.ts';
-import { fact } from '../../runtime/core/facts.ts';
+import type { SendingBus } from '../../runtime/core/definition/define.ts';
+import { fact } from '../../runtime/core/messaging/facts.ts';
 import type { ChildDefinition } from '../../runtime/supervisor/tree.ts';
 
 /**

@@ -11,7 +11,7 @@ import { applicationVerbPrefix } from '../../bus/subjects.ts';
 import { utf8 } from '../../protocol/bytes.ts';
 import { serviceMethods, serviceTimeoutMs } from '../../protocol/service/methods.ts';
 import { verbs } from '../../protocol/verbs.ts';
-import { runUnattributed } from '../../runtime/core/attribution.ts';
+import { runUnattributed } from '../../runtime/core/instance/attribution.ts';
 import { validateBySchema } from '../../runtime/system/userVerbs.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { createServiceMethods, type ServedNode } from '../service/methods.ts';

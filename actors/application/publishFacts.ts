@@ -4,7 +4,7 @@ import { type Asker, askVerb } from '../../bus/requester.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { VerifierStateReplica } from '../../protocol/tokens/verifierState.ts';
-import type { FactBoard } from '../../runtime/core/facts.ts';
+import type { FactBoard } from '../../runtime/core/messaging/facts.ts';
 import { clockFact, currentKeysFact, leaderFact, membersFact } from '../facts.ts';
 import { keyring } from '../identity/keyring.ts';
 import type { ServedNode } from '../service/methods.ts';

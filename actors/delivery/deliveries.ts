@@ -7,7 +7,7 @@ import { deliveriesMachine } from '../../machines/deliveries.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import { deliveryVerbs } from '../../protocol/delivery/verbs.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
-import type { AnswersOf, RequestHandler } from '../../runtime/core/define.ts';
+import type { AnswersOf, RequestHandler } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { deliveringFact } from '../facts.ts';

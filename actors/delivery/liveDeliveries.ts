@@ -8,7 +8,7 @@
  * limited, and so is the rate at which they are replaced.
  */
 import { type DeliveryStatus, deliveryMachine, type ShareEvent } from '../../machines/delivery.ts';
-import { defineActor } from '../../runtime/core/define.ts';
+import { defineActor } from '../../runtime/core/definition/define.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor, supervisor } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';

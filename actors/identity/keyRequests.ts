@@ -14,7 +14,7 @@ import type { DeriveRequest, GetRequest, KeyMaterialReply, KeyRequest } from '..
 import { measurementField } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
-import type { AnswersOf } from '../../runtime/core/define.ts';
+import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { assertEpochTolerated, currentEpoch, keyValidityOf, membersFact, NotSynchronizedError } from '../facts.ts';
 import { confirmAgreedBits, handleAgree } from '../radio/links.ts';

@@ -5,7 +5,7 @@
 import { keyRotationMachine } from '../../machines/keyRotation.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
-import { hears } from '../../runtime/core/define.ts';
+import { hears } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { type ClockFact, clockFact, currentKeysFact, featuresFact, resyncFact } from '../facts.ts';
 import { recordWindows } from '../radio/links.ts';

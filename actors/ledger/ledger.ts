@@ -5,7 +5,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { blockHash } from '../../protocol/ledger/block.ts';
 import { decodeDelta } from '../../protocol/ledger/state.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
-import { type AnswersOf, anyDefinition, hears } from '../../runtime/core/define.ts';
+import { type AnswersOf, anyDefinition, hears } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { actor, type ChildDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import { StoreError } from '../../storage/errors.ts';

@@ -29,7 +29,7 @@ import { formatRfc3339Nano } from '../../protocol/membership/envelope.ts';
 import { mayBeNewer, snapshotSummaryOf } from '../../protocol/membership/successor.ts';
 import { MembershipError, type Snapshot } from '../../protocol/membership/types.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
-import type { AnswersOf } from '../../runtime/core/define.ts';
+import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { every } from '../../timing/waiting.ts';
 import { clusterNow, membersFact, presenceFact, replacedFact } from '../facts.ts';

@@ -9,7 +9,7 @@ import type { BusMessage } from '../../bus/bus.ts';
 import { type PresenceHeartbeatParams, presenceMachine } from '../../machines/presence.ts';
 import { missingMembersMax } from '../../protocol/messages.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/define.ts';
+import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/definition/define.ts';
 import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
 import { clusterNow, membersFact, presenceFact } from '../facts.ts';
 import { verifyBusMessage } from '../signedMessages.ts';

@@ -10,7 +10,7 @@ import { type SamplerContext, samplerMachine } from '../../machines/sampler.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { CaptureRequest, HardwareCapture, HardwareStatus } from '../../protocol/radio/verbs.ts';
-import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/define.ts';
+import { type ActorDefinition, type AnswersOf, type EffectsOf, hears } from '../../runtime/core/definition/define.ts';
 import { delay } from '../../timing/waiting.ts';
 import { clockFact, configFact, featuresFact, holdoverEpochsFact, membersFact, resyncFact } from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';

@@ -22,7 +22,7 @@ import { toServerUrls } from '../../protocol/membership/multiaddr.ts';
 import type { ServiceKeys, ServiceMethodName, ServiceReply, ServiceRequest } from '../../protocol/service/methods.ts';
 import { serviceTimeoutMs } from '../../protocol/service/methods.ts';
 import { type GivenRequest, type Verb, type VerbReply, verbs } from '../../protocol/verbs.ts';
-import type { FactReader } from '../../runtime/core/facts.ts';
+import type { FactReader } from '../../runtime/core/messaging/facts.ts';
 import type { MemoStore } from '../../runtime/world/memory.ts';
 import { clockFact, keyValidityOf, membersFact } from '../facts.ts';
 import { type KeyMaterial, keyring } from '../identity/keyring.ts';

@@ -5,7 +5,7 @@
  */
 import { airMachine, estimateClockOffset, type ReceivedBeacon, type UdpContext } from '../../machines/air.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
-import { hears, type Refusal } from '../../runtime/core/define.ts';
+import { hears, type Refusal } from '../../runtime/core/definition/define.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { clockFact, ownBeaconFact, udpBeaconFact } from '../facts.ts';
 import { verifyBusMessage, verifyDatagram } from '../signedMessages.ts';

@@ -3,7 +3,7 @@ import { type BeaconEvent, type BeaconParams, beaconMachine } from '../../machin
 import { type Beacon, signatureBytes } from '../../protocol/messages.ts';
 import { epochStart } from '../../protocol/time/epochs.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import { hears } from '../../runtime/core/define.ts';
+import { hears } from '../../runtime/core/definition/define.ts';
 import { clockFact, clusterNow, epochAnchorOf, leaderFact, ownBeaconFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { createConfig, highestConfig, NotConfiguredError } from './featureConfig.ts';

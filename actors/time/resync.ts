@@ -3,7 +3,7 @@
  * when to delete their keys and request the time.
  */
 import { resyncMachine } from '../../machines/resync.ts';
-import { hears } from '../../runtime/core/define.ts';
+import { hears } from '../../runtime/core/definition/define.ts';
 import { clockFact, holdoverEpochsFact, resyncFact, timeRequestFact } from '../facts.ts';
 import { defineNodeActor } from '../world.ts';
 

@@ -18,7 +18,7 @@
  */
 import type { Member } from '../../protocol/membership/types.ts';
 import { rankOf, roundOf } from '../../protocol/messages.ts';
-import { type Refusal, refuse } from '../../runtime/core/define.ts';
+import { type Refusal, refuse } from '../../runtime/core/definition/define.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';

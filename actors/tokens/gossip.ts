@@ -10,7 +10,7 @@ import type { Members } from '../../protocol/membership/types.ts';
 import type { Gossip, GossipDigest } from '../../protocol/messages.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/define.ts';
+import { type AnswersOf, type EffectsOf, hears, type Refusal, refuse } from '../../runtime/core/definition/define.ts';
 import { type BurstLog, createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { every } from '../../timing/waiting.ts';
 import { clockFact, currentEpoch, membersFact, revocationsStaleFact } from '../facts.ts';

@@ -17,7 +17,7 @@ import { gossipEntriesMax, type Revocation } from '../../protocol/messages.ts';
 import { cutoffId, hasClusterPrefix, revocationsMax } from '../../protocol/tokens/mats.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { signMessage } from '../../protocol/wire.ts';
-import type { EffectsOf } from '../../runtime/core/define.ts';
+import type { EffectsOf } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import { DeadlineError } from '../../timing/waiting.ts';

@@ -14,7 +14,7 @@ import {
   parseGroupShare,
   type ThresholdSigner,
 } from '../../protocol/tokens/groupKey.ts';
-import type { EffectsOf } from '../../runtime/core/define.ts';
+import type { EffectsOf } from '../../runtime/core/definition/define.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 
 /** The result of a task. It is plain data, because it is passed between threads. */

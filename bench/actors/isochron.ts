@@ -1,6 +1,6 @@
 /** Benchmarks supervised Isochron actors through the public API. */
 
-import { Instance } from '../../runtime/core/instance.ts';
+import { Instance } from '../../runtime/core/instance/instance.ts';
 import { silentLog as log } from '../../runtime/observability/log/log.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor, supervisor } from '../../runtime/supervisor/tree.ts';

@@ -6,7 +6,7 @@ import { jetstream } from '@nats-io/jetstream';
 import { type KV, Kvm } from '@nats-io/kv';
 import { setup } from 'xstate';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { defineActor } from '../../runtime/core/define.ts';
+import { defineActor } from '../../runtime/core/definition/define.ts';
 import { restoreItems } from '../../runtime/durable/admin/restoreRecords.ts';
 import { keyed } from '../../runtime/durable/keyed/keyed.ts';
 import { encodeRecord } from '../../runtime/durable/record.ts';

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { createMachine, fromPromise } from 'xstate';
-import { defineActor } from '../../runtime/core/define.ts';
+import { defineActor } from '../../runtime/core/definition/define.ts';
 import { type KeyedOptions, keyed } from '../../runtime/durable/keyed/keyed.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { BenchError, type Part } from '../report.ts';

@@ -8,7 +8,7 @@ import { findFreePorts } from '../../cluster/host/ports.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { replicationTree } from '../../replication/replica/actors.ts';
 import { openReplica } from '../../replication/replica/replica.ts';
-import { createReplicaContext, type ReplicaContext } from '../../replication/replica/site.ts';
+import { createReplicaContext, type ReplicaContext } from '../../replication/replica/context.ts';
 import { natsCoordinator } from '../../replication/server/natsCoordinator.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';

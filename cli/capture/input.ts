@@ -10,7 +10,7 @@ import { openCsi } from '../../hardware/open.ts';
 import { type CaptureCounts, type CsiFrame, type CsiSource, csiFrame } from '../../hardware/ports.ts';
 import { readMac } from '../../protocol/bytes.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { parseDuration, parseTime } from '../times.ts';
 
 /**

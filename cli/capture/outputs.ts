@@ -4,7 +4,7 @@ import { basename, resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { count } from '../render/text.ts';
 import { FrameArrays } from './arrays.ts';
 import type { CsvRows } from './csv.ts';

@@ -13,7 +13,7 @@ import { explainNoFrames } from '../capture/noFrames.ts';
 import { filesToWrite, Outputs } from '../capture/outputs.ts';
 import { type CaptureStats, captureLines, durationSeconds, plotOrNotice } from '../capture/table.ts';
 import { FrameTally } from '../capture/tally.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { parseMacOption } from '../manifest/values.ts';
 import { inlineScreen, type Screen } from '../terminal.ts';

@@ -7,7 +7,7 @@ import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
 import { ClusterRecords, locateCluster } from '../../cluster/findCluster.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { globalOptions } from '../manifest/globalOptions.ts';
 import { allOptionsOf, type OptionSpec } from '../manifest/spec.ts';
 import type { CompletionKind, ValueSpec } from '../manifest/values.ts';

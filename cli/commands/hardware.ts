@@ -6,7 +6,7 @@ import { gatherTimeoutMsDefault, settleRequest } from '../../cluster/status/gath
 import { captureMsMax } from '../../protocol/radio/limits.ts';
 import type { HardwareCapture, HardwareStatus } from '../../protocol/radio/verbs.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';

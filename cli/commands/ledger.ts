@@ -8,7 +8,7 @@ import { findReadyValidator } from '../../cluster/status/gather.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { BlockSummary, LedgerStatus } from '../../protocol/ledger/verbs.ts';
 import type { Arguments, Handler } from '../arguments.ts';
-import { interactiveTimeout } from '../command.ts';
+import { interactiveTimeout } from '../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../exitCodes.ts';
 import type { Colour, Paint } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';

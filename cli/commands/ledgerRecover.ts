@@ -19,7 +19,7 @@ import { validatorNamesOf } from '../../protocol/membership/types.ts';
 import { nkeySigner } from '../../protocol/nkeys.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { confirm } from '../confirm.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { applyDeputyOption } from './membership/membership.ts';

@@ -10,7 +10,7 @@ import { decodeMat } from '../../protocol/tokens/mats.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { pollUntil } from '../../timing/waiting.ts';
 import type { Arguments, Handler } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';

@@ -10,7 +10,7 @@ import { pilotFile, pilotRecorder } from '../../hardware/iq/preamble.ts';
 import type { PilotPlan } from '../../protocol/messages.ts';
 import { featureConfigFromJson } from '../../protocol/time/featureConfig.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { count } from '../render/text.ts';
 
 export const run = async (context: Context, args: Arguments<'pilots'>): Promise<undefined> => {

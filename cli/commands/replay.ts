@@ -7,7 +7,7 @@ import { SimulationPool } from '../../simulation/pool.ts';
 import { TraceReader } from '../../simulation/traceFile.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type FullScreen, runFullScreen } from '../render/fullScreen.ts';
 import { plain } from '../render/text.ts';

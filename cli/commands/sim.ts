@@ -9,7 +9,7 @@ import { type SimulationOutcome, SimulationPool } from '../../simulation/pool.ts
 import { namedScenarios } from '../../simulation/scenarios.ts';
 import { every } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { wrappedTableLines } from '../render/table.ts';
 import { resolveActorsModule } from '../sim/actorsModule.ts';

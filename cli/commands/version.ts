@@ -1,6 +1,6 @@
 /** `isochron version` prints the installed version. */
 import { version } from '../../runtime/version.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 
 export const run = async ({ output }: Context): Promise<undefined> => {
   const { arch, platform, versions } = process;

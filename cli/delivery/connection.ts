@@ -9,7 +9,7 @@ import { clusterPaths, readClusterFiles, readMembership } from '../../cluster/fi
 import { type Administrator, extractAdminProof, readAdministrator } from '../../cluster/files/nextMembership.ts';
 import { Members, type Snapshot } from '../../protocol/membership/types.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 
 export interface ServerConnection extends Pick<OperatorConnection, 'bus' | 'cluster' | 'dir' | 'login'> {
   readonly server: DeliveryServer;

@@ -17,7 +17,7 @@ import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { decodeNkeySeed, nkeySigner } from '../../protocol/nkeys.ts';
 import type { Arguments, Handler } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { confirmRisk } from '../confirm.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';

@@ -8,7 +8,7 @@ import type { Share } from '../../protocol/delivery/limits.ts';
 import { firstShareIn } from '../../protocol/delivery/share.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 
 const ownerOnlyMode = 0o600;
 

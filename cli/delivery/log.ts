@@ -12,7 +12,7 @@ import { findCluster } from '../../cluster/findCluster.ts';
 import type { DeliveryEvent } from '../../protocol/delivery/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
 import type { Handler } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';

@@ -7,7 +7,7 @@ import { UsageError } from '../../cluster/errors.ts';
 import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { confirmRisk } from '../confirm.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { dateTimeText } from '../times.ts';

@@ -24,7 +24,7 @@ import { fingerprintOf } from '../../protocol/delivery/signed.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { plain } from '../../protocol/text.ts';
 import type { Arguments, Handler } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { caFileOf } from '../loginOptions.ts';
 import { askNewPassphrase, askPassphrase } from '../passphrase.ts';

@@ -4,7 +4,7 @@ import { askVerb } from '../../bus/requester.ts';
 import { deliveriesListedMax } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Handler } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
 import type { Colour } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';

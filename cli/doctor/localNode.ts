@@ -9,7 +9,7 @@ import { readValidatedJson } from '../../cluster/files/read.ts';
 import { serverFilePath } from '../../cluster/files/servers/serverFile.ts';
 import { isAwaitingMembership, readJoinRequest } from '../../cluster/membership/joining.ts';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { askNodeForReport, commandOnNode, pollUntilSettled } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { nodeDirectoryChecks } from './directory.ts';

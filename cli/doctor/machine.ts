@@ -11,7 +11,7 @@ import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
 /**

@@ -6,7 +6,7 @@ import { actorProblemOf } from '../../cluster/status/actorProblems.ts';
 import { fixText, healthReportOf } from '../../cluster/status/health.ts';
 import type { NodeView } from '../../cluster/status/view.ts';
 import type { HealthReport } from '../../protocol/health.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { pollUntilSettled } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 

@@ -7,7 +7,7 @@ import { commandFor } from '../../cluster/findCluster.ts';
 import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
 import { deadline } from '../../timing/waiting.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { count } from '../render/text.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { serverVersionCheck } from './machine.ts';

@@ -15,7 +15,7 @@ import {
   describeStorageProblems,
   validatorsOnlyText,
 } from '../../cluster/status/storage.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { serverVersionCheck } from './machine.ts';
 

@@ -1,6 +1,6 @@
 /** Runs a view that fills the terminal, and decodes the keys that the user presses. */
 
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { alternateScreen, type Screen } from '../terminal.ts';
 

@@ -6,7 +6,7 @@ import { callReplica } from '../../replication/process/controlApi.ts';
 import { mergeCommand, recoverCommand } from '../../replication/process/mergeCommand.ts';
 import type { Conflict, ConflictVersion } from '../../replication/replica/status.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { type DifferenceOptions, differenceLines } from '../render/differences.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';

@@ -1,9 +1,9 @@
 /** Reports a replica's state machines to `isochron viz`. */
 
 import { createInspect, type Sanitize } from '../../client/inspect.ts';
-import type { ReplicaContext } from '../../replication/replica/site.ts';
+import type { ReplicaContext } from '../../replication/replica/context.ts';
 import { buildRegionStatus } from '../../replication/replica/status.ts';
-import { isMachine } from '../../runtime/core/machineNames.ts';
+import { isMachine } from '../../runtime/core/definition/machineNames.ts';
 import type { World } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 

@@ -27,10 +27,10 @@ import {
 } from '../../replication/process/invitation.ts';
 import { checkFolder } from '../../replication/process/region.ts';
 import { checkNameOption, readRegionFile, shareDefault } from '../../replication/process/regionFile.ts';
-import type { ConflictStrategy } from '../../replication/replica/site.ts';
+import type { ConflictStrategy } from '../../replication/replica/context.ts';
 import { askHost } from '../../replication/server/hostLink.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { dateMinuteText } from '../times.ts';
 
 /** Prints an invitation with which another folder can join. */

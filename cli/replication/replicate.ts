@@ -21,7 +21,7 @@ import type { Coordinator } from '../../replication/server/coordinator.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { runtimeMetrics } from '../../runtime/observability/metrics/metricsTable.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { loginArguments } from '../loginOptions.ts';
 import { count, plain } from '../render/text.ts';

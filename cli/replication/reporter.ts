@@ -1,9 +1,9 @@
 import { messageOf } from '../../cluster/errors.ts';
 import type { RunningRegion } from '../../replication/process/region.ts';
-import type { TransferProgress } from '../../replication/replica/site.ts';
+import type { TransferProgress } from '../../replication/replica/context.ts';
 import { buildRegionState, buildRegionStatus, isReadOnlyReplica } from '../../replication/replica/status.ts';
 import { deferred } from '../../timing/promises.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../exitCodes.ts';
 import { inlineScreen, type Screen, waitForAbort } from '../terminal.ts';
 import { formatSyncSummary, progressText } from './statusText.ts';

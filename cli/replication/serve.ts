@@ -30,7 +30,7 @@ import { checkNameOption, findReplicatedFolder, shareDefault } from '../../repli
 import { runAsService } from '../../replication/process/service.ts';
 import type { Clock } from '../../timing/clock.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { bytesText } from '../render/text.ts';

@@ -2,7 +2,7 @@
 
 import { cliProgramName, commandText } from '../../cluster/commandText.ts';
 import type { RegionState } from '../../replication/messages/regionState.ts';
-import type { TransferProgress } from '../../replication/replica/site.ts';
+import type { TransferProgress } from '../../replication/replica/context.ts';
 import type { RegionStatus, RegionView } from '../../replication/replica/status.ts';
 import { withProgramName } from '../hints.ts';
 import { type TableColumn, type TableOptions, wrappedTableLines } from '../render/table.ts';

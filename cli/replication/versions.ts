@@ -8,7 +8,7 @@ import { type ControlReplies, callReplica } from '../../replication/process/cont
 import { findReplicatedFolder, toReplicatedPath } from '../../replication/process/regionFile.ts';
 import type { VersionView } from '../../replication/replica/status.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { bytesText, count, plain } from '../render/text.ts';

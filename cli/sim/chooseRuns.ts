@@ -5,7 +5,7 @@ import { drawScenario } from '../../simulation/fuzz.ts';
 import { parseScenario, type Scenario } from '../../simulation/scenario.ts';
 import { scenarioNamed } from '../../simulation/scenarios.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { randomRunsDefault } from '../manifest/defaults.ts';
 
 /** @throws UsageError, FileError naming the invalid field, ScenarioError */

@@ -11,7 +11,7 @@ import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Verb, VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { deferred } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import {
   type DescribeTransition,

@@ -6,7 +6,7 @@ import { createInterface } from 'node:readline';
 import { commandText, shellQuote } from '../../cluster/commandText.ts';
 import { connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf } from '../../cluster/errors.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { webUiLine } from '../commands/cluster/upReady.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { wrapHanging } from '../render/text.ts';

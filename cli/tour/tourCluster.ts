@@ -2,7 +2,7 @@
 import type { TemporaryCluster } from '../../cluster/files/makeCluster.ts';
 import { waitForAgreement } from '../../cluster/host/runningCluster.ts';
 import { labParameters } from '../../protocol/parameters.ts';
-import type { Context } from '../command.ts';
+import type { Context } from '../context.ts';
 import { clusterEndedError, openCluster } from '../commands/cluster/upCluster.ts';
 
 export const tourValidators = ['validator-1', 'validator-2', 'validator-3', 'validator-4'] as const;

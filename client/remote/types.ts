@@ -3,8 +3,8 @@
  * only.
  */
 import type { AnyStateMachine, EventFromLogic, Observer, Subscription } from 'xstate';
-import type { RefusalOf, Replying, ReplyOf } from '../../runtime/core/replies.ts';
-import type { View } from '../../runtime/core/view.ts';
+import type { RefusalOf, Replying, ReplyOf } from '../../runtime/core/definition/replies.ts';
+import type { View } from '../../runtime/core/machine/view.ts';
 import type { DeadLetterReason } from '../../runtime/system/deadLetters.ts';
 
 export interface Definition extends Replying {

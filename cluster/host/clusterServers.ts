@@ -20,7 +20,7 @@ import { hasJetStream, limitNewJetStreamPeers, withCurrentServerName } from './j
 import { JetStreamServers } from './jetStreamServers.ts';
 import type { LogFiles } from './logFiles.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
-import { parseLogLine, validatorServerConfig } from './serverUnit.ts';
+import { parseLogLine, validatorServerConfig } from './supervisedServer.ts';
 
 export interface ServerPlan {
   /** The server's id among the children of `host`. */

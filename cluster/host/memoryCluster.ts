@@ -8,7 +8,7 @@ import { createNode } from '../../actors/node.ts';
 import { sampler } from '../../actors/radio/sampler.ts';
 import type { Bus } from '../../bus/bus.ts';
 import { MemoryHub } from '../../bus/memory.ts';
-import { anyDefinition } from '../../runtime/core/define.ts';
+import { anyDefinition } from '../../runtime/core/definition/define.ts';
 import { silentLog } from '../../runtime/observability/log/log.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';

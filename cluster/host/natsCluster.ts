@@ -22,7 +22,7 @@ import { followMembership, startJoinedNodes, stopRemovedNodes } from './membersh
 import { readLogLevel, registerHealthResponder } from './nodeHealth.ts';
 import { defineNodeProcess, type NodeProcessOptions, StoppedNodes } from './nodeProcess.ts';
 import type { RunningCluster } from './runningCluster.ts';
-import { defineNatsProcess } from './serverUnit.ts';
+import { defineNatsProcess } from './supervisedServer.ts';
 import { openServiceProxy, type ServiceProxy } from './serviceProxy.ts';
 
 interface NatsClusterOptions {

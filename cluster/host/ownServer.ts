@@ -28,7 +28,7 @@ import { JetStreamServers } from './jetStreamServers.ts';
 import { type ManagedServer, startNatsServer } from './natsServer.ts';
 import { isPortFree } from './ports.ts';
 import { probeServerInfo } from './serverInfo.ts';
-import { defineNatsProcess, parseLogLine, validatorServerConfig } from './serverUnit.ts';
+import { defineNatsProcess, parseLogLine, validatorServerConfig } from './supervisedServer.ts';
 
 /** The interval between checks for a free port, in ms. */
 const pollMs = 1_000;

@@ -27,7 +27,7 @@ import {
   type TaskContext,
 } from '../replica/history/rewinding.ts';
 import { openReplica } from '../replica/replica.ts';
-import type { ReplicaContext } from '../replica/site.ts';
+import type { ReplicaContext } from '../replica/context.ts';
 import { buildRegionStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
 import {
   listConflicts,

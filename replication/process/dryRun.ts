@@ -1,7 +1,7 @@
 /** Computes what a sync would do, using a copy of the replica's database. Nothing is written or sent. */
 import { rmSync } from 'node:fs';
 import { resolve } from 'node:path';
-import type { ActorWorld } from '../../runtime/core/define.ts';
+import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { silentLog } from '../../runtime/observability/log/log.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
@@ -13,7 +13,7 @@ import { resolveAllConflicts } from '../replica/conflicts.ts';
 import { noLimit } from '../replica/pagination.ts';
 import { openReplica } from '../replica/replica.ts';
 import { scanAll } from '../replica/scanning.ts';
-import { createReplicaContext, type ReplicaContext } from '../replica/site.ts';
+import { createReplicaContext, type ReplicaContext } from '../replica/context.ts';
 import { checkJoinable, fetchMessages, mergeFetchedChanges } from '../replica/transfer/receiving.ts';
 import { copyDatabaseToTemp } from './databaseCopy.ts';
 import { databasePathIn } from './regionFile.ts';

@@ -22,7 +22,7 @@ import { ReplicationError } from '../messages/errors.ts';
 import { type AccessLevel, invitationCredentials, invitationLifetimeMs, toTlsUrls } from '../messages/hosting.ts';
 import { Sealer, shareKeyBytes } from '../messages/seal.ts';
 import { openReplica } from '../replica/replica.ts';
-import type { ReplicaContext } from '../replica/site.ts';
+import type { ReplicaContext } from '../replica/context.ts';
 import { checkJoinable, regionEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator, RequestHost } from '../server/coordinator.ts';
 import { invitationPrefix, removeOldInvitations } from '../server/coordinatorEncrypted.ts';

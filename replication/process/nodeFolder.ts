@@ -5,7 +5,7 @@
 import { resolve } from 'node:path';
 import { tlsOption } from '../../cluster/files/clusterFiles.ts';
 import type { NodeFiles } from '../../cluster/files/nodeFiles.ts';
-import type { AnyDefinition } from '../../runtime/core/define.ts';
+import type { AnyDefinition } from '../../runtime/core/definition/define.ts';
 import { type SupervisorDefinition, supervisor } from '../../runtime/supervisor/tree.ts';
 import { createActorRef } from '../../runtime/system/ref.ts';
 import type { System } from '../../runtime/system/system.ts';

@@ -38,7 +38,7 @@ import {
   createReplicaContext,
   type ReplicaContext,
   type TransferProgress,
-} from '../replica/site.ts';
+} from '../replica/context.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
 import { replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';

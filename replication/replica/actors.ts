@@ -5,7 +5,7 @@
 
 import { conflictResolverMachine } from '../../machines/conflictResolver.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { type ActorWorld, defineActor } from '../../runtime/core/define.ts';
+import { type ActorWorld, defineActor } from '../../runtime/core/definition/define.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
 import { folderMachine, replicationMachine } from '../machines.ts';
@@ -15,7 +15,7 @@ import { isDiskFull } from './disk.ts';
 import { evictionCandidates, evictVersions } from './history/retention.ts';
 import { mirrorRemoteLocks } from './openDocuments.ts';
 import { scanAll, scanChanged } from './scanning.ts';
-import { type FolderContext, hasDisk, type ReplicaContext } from './site.ts';
+import { type FolderContext, hasDisk, type ReplicaContext } from './context.ts';
 import { exchangeState } from './stateExchange.ts';
 import { isReadOnlyReplica } from './status.ts';
 import { collectGarbage } from './transfer/garbageCollection.ts';

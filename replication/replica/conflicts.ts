@@ -13,15 +13,15 @@ import {
   type VersionChoice,
 } from '../../machines/conflictResolver.ts';
 import { errorText } from '../../protocol/errors.ts';
-import type { ActorWorld } from '../../runtime/core/define.ts';
-import { createActor, fromPromise } from '../../runtime/core/xstate.ts';
+import type { ActorWorld } from '../../runtime/core/definition/define.ts';
+import { createActor, fromPromise } from '../../runtime/core/machine/xstate.ts';
 import { deferred } from '../../timing/promises.ts';
 import type { ChangeEvent } from '../messages/change.ts';
 import { repositoryOf } from '../messages/paths.ts';
 import { conflictingVersionsOf, losersOf } from '../messages/versions.ts';
 import { closeDisposableGitConflicts } from './compat.ts';
 import type { FileRecord } from './records.ts';
-import { type ConflictSide, type ReplicaContext, strategyName } from './site.ts';
+import { type ConflictSide, type ReplicaContext, strategyName } from './context.ts';
 
 const conflictsPerTransaction = 200;
 

@@ -5,7 +5,7 @@
 
 import type { Mask } from './disk.ts';
 import { paginate } from './pagination.ts';
-import type { FolderContext } from './site.ts';
+import type { FolderContext } from './context.ts';
 import type { Yielder } from './yielder.ts';
 
 /** The key under which masked paths are reported in `ReplicaContext.failures`. */

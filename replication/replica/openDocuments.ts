@@ -8,14 +8,14 @@
  */
 import { encodeCbor } from '../../bus/codec.ts';
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
-import type { ActorWorld } from '../../runtime/core/define.ts';
+import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { signBody } from '../messages/change.ts';
 import { hashOf } from '../messages/content.ts';
 import { parseLockOwner } from '../messages/lockFiles.ts';
 import { joinPath, parentOf } from '../messages/paths.ts';
 import type { OpenDocumentLock, RegionState } from '../messages/regionState.ts';
-import type { FolderContext, ReplicaContext } from './site.ts';
+import type { FolderContext, ReplicaContext } from './context.ts';
 
 /** An open document, as shown to users. */
 export interface OpenDocument {

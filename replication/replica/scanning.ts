@@ -10,7 +10,7 @@
  * see them only at the next pause.
  */
 import { errorText } from '../../protocol/errors.ts';
-import type { ActorWorld } from '../../runtime/core/define.ts';
+import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
 import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePiece } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
@@ -21,7 +21,7 @@ import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportMasks } from
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
 import { paginate } from './pagination.ts';
-import type { FolderContext, ReplicaContext } from './site.ts';
+import type { FolderContext, ReplicaContext } from './context.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
 import { rememberDeltaBase } from './transfer/sending.ts';
 import { offerStreaming } from './transfer/streamingUpload.ts';

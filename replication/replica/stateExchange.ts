@@ -1,11 +1,11 @@
 /** Publishes a replica's state on the server, and reads the states of its peers and of the host. */
 
-import type { ActorWorld } from '../../runtime/core/define.ts';
+import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import { parseRegionState, type RegionState } from '../messages/regionState.ts';
 import { announceStateChange, localLocks } from './openDocuments.ts';
-import type { ReplicaContext } from './site.ts';
+import type { ReplicaContext } from './context.ts';
 import { buildRegionState, isReadOnlyReplica } from './status.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 

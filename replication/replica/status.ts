@@ -10,7 +10,7 @@ import { archiveBytesMax, retentionMsOf } from './history/retention.ts';
 import { listOpenDocuments, type OpenDocument } from './openDocuments.ts';
 import type { StoredRejection } from './rejections.ts';
 import type { Replica } from './replica.ts';
-import type { ReplicaContext, TransferProgress } from './site.ts';
+import type { ReplicaContext, TransferProgress } from './context.ts';
 import { listLocalPendingUploads, type PendingUpload } from './transfer/pendingUploads.ts';
 
 /** The context available to status queries. A stopped replica knows nothing about the others. */

@@ -3,7 +3,7 @@
  * never overwritten.
  */
 import { errorText } from '../../protocol/errors.ts';
-import type { ActorWorld } from '../../runtime/core/define.ts';
+import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { type ChangeEvent, detectedAtMs, type FileMetadata } from '../messages/change.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
 import { gitOrder, isGitObject, isWithin, parentOf, repositoryOf } from '../messages/paths.ts';
@@ -17,9 +17,9 @@ import type { DiskRecord, FileRecord, RegionRecords } from './records.ts';
 import type { Rejection } from './rejections.ts';
 import type { WrittenVersion } from './replica.ts';
 import { scheduleRescan } from './scanning.ts';
-import type { FolderContext } from './site.ts';
+import type { FolderContext } from './context.ts';
 import { isReadOnlyReplica } from './status.ts';
-import { ContentFetcher } from './transfer/contents.ts';
+import { ContentFetcher } from './transfer/contentFetcher.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
 import { addPendingUploads } from './transfer/pendingUploads.ts';
 import { Yielder } from './yielder.ts';

@@ -30,7 +30,7 @@ import { bucketConfig, Provisioner, type StreamPlan } from '../../storage/jetstr
 import { QuorumWatch } from '../../storage/jetstream/quorumWatch.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
-import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './contentsNats.ts';
+import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './natsBlobStore.ts';
 import type {
   Announcement,
   AnnouncementKind,

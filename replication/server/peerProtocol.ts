@@ -7,7 +7,7 @@ import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { inboxPrefixOf } from '../../storage/jetstream/connection.ts';
 import { acquirePiece, blobBytesMax, partBytes, pieceBytes, releasePiece } from '../messages/content.ts';
 import { peerInbox } from '../messages/hosting.ts';
-import { mapConcurrently, partHashOf, partOffsets } from './contentsNats.ts';
+import { mapConcurrently, partHashOf, partOffsets } from './natsBlobStore.ts';
 import type { LanPeers, PeerListener } from './lanTransfer.ts';
 
 /**

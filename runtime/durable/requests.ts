@@ -2,11 +2,11 @@
 
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { DeadLetterSource, EventOutcome, StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from '../core/deadLetterQueue.ts';
-import type { KeyedActors, CallResult, KeyedActorTarget } from '../core/keyedActors.ts';
-import { checkEvent } from '../core/mailbox.ts';
-import type { RequestError, RequestOptions, RequestOutcome } from '../core/replies.ts';
-import { type MachineView, publicView } from '../core/view.ts';
+import type { DeadLetterSource, EventOutcome, StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from '../core/messaging/deadLetterQueue.ts';
+import type { KeyedActors, CallResult, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import { checkEvent } from '../core/messaging/mailbox.ts';
+import type { RequestError, RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
+import { type MachineView, publicView } from '../core/machine/view.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { DeadLetterReason } from '../system/deadLetters.ts';

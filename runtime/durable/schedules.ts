@@ -14,7 +14,7 @@ import { errorText } from '../../protocol/errors.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { now } from '../core/attribution.ts';
+import { now } from '../core/instance/attribution.ts';
 import { DefinitionError } from '../core/errors.ts';
 import type { World } from '../world/world.ts';
 

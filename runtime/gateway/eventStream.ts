@@ -8,7 +8,7 @@
 import { utf8 } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
-import type { KeyedActorTarget } from '../core/keyedActors.ts';
+import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { SharedState, StateFeeds } from './stateFeeds.ts';
 
 /** Proxies commonly close a connection that is idle for 60 seconds, and clients detect a dead one by the silence. */

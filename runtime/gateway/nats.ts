@@ -6,10 +6,10 @@
 import type { Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { getSchema, keyedMethodSummaries, sendSchema } from '../../protocol/keyed/messages.ts';
-import type { KeyedActors } from '../core/keyedActors.ts';
-import type { MachineView } from '../core/view.ts';
+import type { KeyedActors } from '../core/messaging/keyedActors.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
-import { storedView } from '../durable/keyed/storedActor.ts';
+import { storedView } from '../durable/keyed/queries/storedActor.ts';
 import { decodeRecord, tokenOf } from '../durable/record.ts';
 import { requestKeyedActor } from '../durable/requests.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';

@@ -2,7 +2,7 @@
 
 import type { AskOptions, Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { runUnattributed } from '../core/attribution.ts';
+import { runUnattributed } from '../core/instance/attribution.ts';
 import { errorCode, UnitStateError } from '../core/errors.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import {

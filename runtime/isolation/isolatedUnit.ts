@@ -18,13 +18,13 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { clockOriginOf } from '../clock/clock.ts';
-import { type AnyDefinition, factsPublishedBy } from '../core/define.ts';
+import { type AnyDefinition, factsPublishedBy } from '../core/definition/define.ts';
 import { DefinitionError, UnitStateError } from '../core/errors.ts';
-import { Instance } from '../core/instance.ts';
-import type { StartOptions } from '../core/instanceParts.ts';
-import type { PersistedState } from '../core/persistedState.ts';
-import { type ActorRouter, nullRouter, recordEventSource } from '../core/recipient.ts';
-import type { MachineView } from '../core/view.ts';
+import { Instance } from '../core/instance/instance.ts';
+import type { StartOptions } from '../core/instance/instanceParts.ts';
+import type { PersistedState } from '../core/machine/persistedState.ts';
+import { type ActorRouter, nullRouter, recordEventSource } from '../core/messaging/recipient.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import { applyCompletionPolicy } from '../durable/state/finished.ts';
 import { decodeValue } from '../durable/state/values.ts';
 import type { EventPreview } from '../observability/preview.ts';
@@ -34,7 +34,7 @@ import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts'
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import { guestArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from './builtModule.ts';
 import { HostWorld } from './hostWorld.ts';
-import { HostProcesses, InFlightEvents } from './leftBehind.ts';
+import { HostProcesses, InFlightEvents } from './guestResources.ts';
 import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
 import type {
   CallResult,

@@ -8,8 +8,8 @@ import { serialize } from 'node:v8';
 import type { MessagePort } from 'node:worker_threads';
 import type { AnyEventObject } from 'xstate';
 import type { BusStatus } from '../../bus/bus.ts';
-import type { PersistedState } from '../core/persistedState.ts';
-import type { TakenTransition } from '../core/xstatePrivate.ts';
+import type { PersistedState } from '../core/machine/persistedState.ts';
+import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { RecordedStep } from '../observability/inspect/flightRecorder.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 

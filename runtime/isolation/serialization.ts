@@ -7,7 +7,7 @@ import { serialize } from 'node:v8';
 import type { Transferable } from 'node:worker_threads';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { StoreError, type StoreErrorCode, storeErrorCodes } from '../../storage/errors.ts';
-import type { MachineView } from '../core/view.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import { withoutLiveRefs } from '../durable/state/actorRefs.ts';
 import { toPlainData } from '../observability/plain.ts';
 import { noteTypes, restoreTypes, type TypeNote } from './clonedTypes.ts';

@@ -13,9 +13,9 @@
 import type { Liveness } from '../../storage/actorStorage.ts';
 import { deferred } from '../../timing/promises.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import type { ActorWorld } from '../core/define.ts';
-import type { KeyedActors } from '../core/keyedActors.ts';
-import { isAbortedByActorExit } from '../core/scope.ts';
+import type { ActorWorld } from '../core/definition/define.ts';
+import type { KeyedActors } from '../core/messaging/keyedActors.ts';
+import { isAbortedByActorExit } from '../core/instance/scope.ts';
 import { crashesMax } from '../durable/activation/quarantine.ts';
 import { tokenOf, triedByKey } from '../durable/record.ts';
 import { ProgramDiedError } from './task.ts';

@@ -1,9 +1,9 @@
 /** Defines a job: a function that the workers of a pool run. To the runtime, a worker is an ordinary actor. */
 import { isPromiseLike } from '../../timing/promises.ts';
-import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../core/define.ts';
-import { action } from '../core/placeholder.ts';
-import { post } from '../core/recipient.ts';
-import { setup } from '../core/xstate.ts';
+import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../core/definition/define.ts';
+import { action } from '../core/definition/placeholder.ts';
+import { post } from '../core/messaging/recipient.ts';
+import { setup } from '../core/machine/xstate.ts';
 import type { SerializedError } from '../isolation/messages.ts';
 import { deserializeError, serializeError } from '../isolation/serialization.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';

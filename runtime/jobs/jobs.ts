@@ -1,7 +1,7 @@
 /** `jobs` adds a worker pool to a supervision tree, and `createPoolHandle` creates the handle for submitting jobs to it. */
 import { availableParallelism } from 'node:os';
 import { DefinitionError, UnitStateError } from '../core/errors.ts';
-import { type MailboxOptions, resolveMailboxOptions } from '../core/mailbox.ts';
+import { type MailboxOptions, resolveMailboxOptions } from '../core/messaging/mailbox.ts';
 import { tokenOf } from '../durable/record.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';

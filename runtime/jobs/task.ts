@@ -3,8 +3,8 @@
  * task.
  */
 import { IsochronError } from '../../protocol/errors.ts';
-import { Fifo } from '../core/fifo.ts';
-import type { MailboxOptions } from '../core/mailbox.ts';
+import { Fifo } from '../core/messaging/fifo.ts';
+import type { MailboxOptions } from '../core/messaging/mailbox.ts';
 import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { TraceContext } from '../world/world.ts';
 import type { RunOptions } from './job.ts';

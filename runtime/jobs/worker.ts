@@ -1,9 +1,9 @@
 /** One worker slot of a pool. It runs one job at a time, and outlives the threads or processes that run those jobs. */
 import type { AnyEventObject } from 'xstate';
 import { deferred } from '../../timing/promises.ts';
-import { runUnattributed } from '../core/attribution.ts';
+import { runUnattributed } from '../core/instance/attribution.ts';
 import { toExitReason } from '../core/errors.ts';
-import type { ActorRouter } from '../core/recipient.ts';
+import type { ActorRouter } from '../core/messaging/recipient.ts';
 import { createUnit } from '../isolation/isolatedUnit.ts';
 import { currentCarrier } from '../observability/traceCarrier.ts';
 import { describeExit, type ExitReason, type Isolation } from '../supervisor/model.ts';

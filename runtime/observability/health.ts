@@ -2,7 +2,7 @@ import type { Bus } from '../../bus/bus.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { type LoopLagMeter, measureLoopLag } from '../clock/clockLag.ts';
+import { type LoopLagMeter, measureLoopLag } from '../clock/eventLoopLag.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { Metrics } from '../world/world.ts';

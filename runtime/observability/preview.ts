@@ -2,8 +2,8 @@
  * A dry run of an event. Guards and `assign` really run, on a copy of the context, but other actions are only listed.
  */
 import type { AnyActorRef, AnyEventObject, AnyStateMachine, SnapshotStatus } from 'xstate';
-import { deepCopy } from '../core/deepCopy.ts';
-import { collectMicrosteps, createSandboxScope, type TakenTransition } from '../core/xstatePrivate.ts';
+import { deepCopy } from '../core/machine/deepCopy.ts';
+import { collectMicrosteps, createSandboxScope, type TakenTransition } from '../core/machine/xstatePrivate.ts';
 import { toBoundedPlainData } from './plain.ts';
 
 export interface EventPreview {

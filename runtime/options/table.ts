@@ -4,7 +4,7 @@
  */
 
 import { shardCounts } from '../../storage/shardCounts.ts';
-import { overflowPolicies } from '../core/mailbox.ts';
+import { overflowPolicies } from '../core/messaging/mailbox.ts';
 import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
 import { busyAfterMs } from '../watchdog/activityBoard.ts';
 import type { OptionRule, OptionRules } from './check.ts';

@@ -8,12 +8,12 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
-import { type AttributionTarget, runAttributedTo } from '../core/attribution.ts';
+import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import { StartDeclinedError, toExitReason } from '../core/errors.ts';
-import { Instance } from '../core/instance.ts';
-import { defaultMailbox, Mailbox, type MailboxHost, resolveMailboxOptions, type Scheduler } from '../core/mailbox.ts';
-import type { CompletionPolicy, PersistedState } from '../core/persistedState.ts';
-import type { MachineView } from '../core/view.ts';
+import { Instance } from '../core/instance/instance.ts';
+import { defaultMailbox, Mailbox, type MailboxHost, resolveMailboxOptions, type Scheduler } from '../core/messaging/mailbox.ts';
+import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import { createUnit } from '../isolation/isolatedUnit.ts';
 import {
   FlightRecorder,

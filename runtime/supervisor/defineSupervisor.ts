@@ -4,9 +4,9 @@
  * JavaScript.
  */
 import type { AnyStateMachine } from 'xstate';
-import { machineProblem } from '../core/define.ts';
+import { machineProblem } from '../core/definition/define.ts';
 import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
-import { eventTypesOf } from '../core/machineNames.ts';
+import { eventTypesOf } from '../core/definition/machineNames.ts';
 import { invalidModuleMessage, isModuleUrl } from '../isolation/builtModule.ts';
 import { findOptionFaults } from '../options/check.ts';
 import { oneOf } from '../options/rules.ts';

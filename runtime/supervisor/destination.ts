@@ -3,13 +3,13 @@
  * watch through this interface, whatever the kind of actor. `durable/destinations.ts` implements the last two kinds.
  */
 import type { AnyEventObject } from 'xstate';
-import type { DeadLetterSource } from '../core/deadLetterQueue.ts';
-import type { AnyDefinition } from '../core/define.ts';
+import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
+import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
-import type { KeyedActorTarget } from '../core/keyedActors.ts';
-import type { Mailbox, SendResult } from '../core/mailbox.ts';
-import type { StoredEvent } from '../core/recipient.ts';
-import type { MachineView } from '../core/view.ts';
+import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
+import type { StoredEvent } from '../core/messaging/recipient.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import { warnOnce } from '../options/warnings.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import { describeExit, type ExitReason } from './model.ts';

@@ -4,10 +4,10 @@
  */
 
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { type AttributionTarget, runAttributedTo } from '../core/attribution.ts';
+import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import { CommandRefusedError, crashFields, DefinitionError, toExitReason, UnitNotFoundError } from '../core/errors.ts';
-import { Fifo } from '../core/fifo.ts';
-import type { MachineView } from '../core/view.ts';
+import { Fifo } from '../core/messaging/fifo.ts';
+import type { MachineView } from '../core/machine/view.ts';
 import { countRestart } from '../observability/metrics/metricsActor.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Log } from '../world/world.ts';

@@ -1,8 +1,8 @@
 /** Read-only views of a supervisor: its phase, its children, and the blast radius of a child's failure. */
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import type { MachineView } from '../core/view.ts';
-import { createMachine } from '../core/xstate.ts';
-import type { TakenTransition } from '../core/xstatePrivate.ts';
+import type { MachineView } from '../core/machine/view.ts';
+import { createMachine } from '../core/machine/xstate.ts';
+import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { Child, ParentSupervisor } from './child.ts';
 import type { ExitPrediction } from './explain.ts';
 import {

@@ -1,5 +1,5 @@
 /** The non-public parts of a system that the HTTP handler uses. */
-import type { KeyedActorTarget } from '../core/keyedActors.ts';
+import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { ProgramWorld } from '../world/programWorld.ts';
 
 export interface SystemInternals {

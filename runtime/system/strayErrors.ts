@@ -3,11 +3,11 @@
  * exits and the process survives. All other errors reach Node and the application's handlers unchanged.
  *
  * Node's behaviour depends on which listeners are registered, so this file adds and removes its own carefully (see
- * test/runtime/core/attribution.integration.test.ts).
+ * test/runtime/core/instance/attribution.integration.test.ts).
  */
 
 import { createClock } from '../clock/clock.ts';
-import { currentUnit } from '../core/attribution.ts';
+import { currentUnit } from '../core/instance/attribution.ts';
 
 const rejectionEvent = 'unhandledRejection';
 

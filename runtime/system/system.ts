@@ -1,7 +1,7 @@
 /** A supervision tree that can be started and stopped, together with its job pools, RPC methods and metrics. */
 
 import { deferred } from '../../timing/promises.ts';
-import { runUnattributed } from '../core/attribution.ts';
+import { runUnattributed } from '../core/instance/attribution.ts';
 import { StartFailedError } from '../core/errors.ts';
 import { idPartOf } from '../durable/record.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';

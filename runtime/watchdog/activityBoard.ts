@@ -5,7 +5,7 @@
  * The board is written on every dispatch, so it holds small integers that index a string table. An actor's slot in that
  * table is reused after the actor exits.
  */
-import { Fifo } from '../core/fifo.ts';
+import { Fifo } from '../core/messaging/fifo.ts';
 
 /** The indexes of the integers at the start of the board. */
 const heartbeatCountCell = 0;

@@ -21,7 +21,7 @@ import { optionTable } from '../options/table.ts';
 import { version } from '../version.ts';
 import { createIdentity } from './identity.ts';
 import { acceptInspectors, isInspectionRequested, warnNotInspectable } from './inspection.ts';
-import { withLegacyFields } from './legacyFields.ts';
+import { withLegacyFields } from './compat.ts';
 import { toNodeName } from './nodeName.ts';
 import type { ProgramWorld } from './programWorld.ts';
 import { createRandom, createSeededRandom } from './random.ts';

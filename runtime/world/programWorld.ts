@@ -1,5 +1,5 @@
 /** The public `World` type. */
-import type { LegacyFields } from './legacyFields.ts';
+import type { LegacyFields } from './compat.ts';
 import type { World } from './world.ts';
 
 /**

@@ -1,5 +1,5 @@
 /** Invariants of actors and their supervisors. */
-import { defaultMailbox } from '../../runtime/core/mailbox.ts';
+import { defaultMailbox } from '../../runtime/core/messaging/mailbox.ts';
 import type { Invariant, OutsideView } from './invariant.ts';
 
 /** The part of a supervisor's context that `restartBudget` reads. */

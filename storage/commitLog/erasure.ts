@@ -1,5 +1,5 @@
 /**
- * Secure erasure in the commit-log layout, by the method of `distributed/secureErasure.ts`. The files of a pair of streams
+ * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. The files of a pair of streams
  * also hold the messages of other definitions, so a run moves those too: it has every older log checkpointed, and copies
  * every older record.
  *
@@ -8,9 +8,9 @@
 import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import type { ActorAddress } from '../distributed/layout.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/secureErasure.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
-import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/tombstones.ts';
+import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { retry } from '../retry.ts';
 import { showsShardCount } from './logEntry.ts';
 import type { ShardErasure } from './logShard.ts';

@@ -23,7 +23,7 @@ import {
   parseStreamName,
 } from '../distributed/layout.ts';
 import { inParallel, pagesOf } from '../distributed/readAll.ts';
-import { copyOf } from '../distributed/secureErasure.ts';
+import { copyOf } from '../distributed/space/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { splitWithToken } from '../tokens.ts';

@@ -5,7 +5,7 @@ import { readAll } from '../distributed/readAll.ts';
 import type { Timestamp } from '../distributed/recordTime.ts';
 import { timestampOf } from '../distributed/recordTime.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
-import { tombstoneHeader } from '../distributed/tombstones.ts';
+import { tombstoneHeader } from '../distributed/space/tombstones.ts';
 import { splitWithToken } from '../tokens.ts';
 import { recordFilter, recordsOf } from './names.ts';
 

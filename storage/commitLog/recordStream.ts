@@ -10,7 +10,7 @@
  */
 import { BrokerError, isBrokerFailure, type MessageHeaders, type StoredMessage, type Stream } from '../broker.ts';
 import { inParallel } from '../distributed/readAll.ts';
-import { tombstoneHeaders } from '../distributed/tombstones.ts';
+import { tombstoneHeaders } from '../distributed/space/tombstones.ts';
 import type { LoggedChange } from './logTail.ts';
 import { indexHeader } from './names.ts';
 

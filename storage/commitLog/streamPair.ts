@@ -2,7 +2,7 @@
 
 import { coalesced } from '../../timing/promises.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
-import { SpaceReserve } from '../distributed/spaceReserve.ts';
+import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import { CommitLimiter } from './commitLimiter.ts';
 import { logsOf } from './names.ts';
 import type { RecordScan } from './recordScan.ts';

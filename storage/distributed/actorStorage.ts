@@ -10,7 +10,7 @@ import { LayoutRegistry, usesCommitLog } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { streamPerShard } from '../streamPerShard/streamPerShard.ts';
 import { SharedDeadLetterLog } from './deadLetterLog.ts';
-import { forcedDeletion } from './forcedDeletion.ts';
+import { forcedDeletion } from './space/forcedDeletion.ts';
 import { PurgingHistoryLog, type Retention, SharedHistoryLog } from './historyLog.ts';
 import {
   type ActorAddress,
@@ -21,7 +21,7 @@ import {
   shardOf,
   shardStream,
 } from './layout.ts';
-import { Shards } from './shards.ts';
+import { Shards } from './ownership/shards.ts';
 
 export interface SharedStorageOptions {
   readonly broker: Broker;

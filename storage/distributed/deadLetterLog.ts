@@ -71,7 +71,7 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     }
   }
 
-  /** The server would evict the oldest dead letters itself, but they could return after a crash (`tombstones.ts`). */
+  /** The server would evict the oldest dead letters itself, but they could return after a crash (`space/tombstones.ts`). */
   async #evictOldest(subject: string, addedBytes: number): Promise<void> {
     const { maxMessages = deadLetterLimits.count } = this.#config;
     for (;;) {

@@ -5,7 +5,7 @@
 import type { Clock } from '../../timing/clock.ts';
 import type { MessageHeaders, StoredMessage } from '../broker.ts';
 import { dueHeader } from './layout.ts';
-import { originalStoredMs } from './secureErasure.ts';
+import { originalStoredMs } from './space/secureErasure.ts';
 
 /** The writer's wall-clock time, in Unix milliseconds. */
 const clockHeader = 'Isochron-Clock';

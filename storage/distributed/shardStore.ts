@@ -10,7 +10,7 @@ import type { Broker, Stream } from '../broker.ts';
 import type { FailureReporter } from '../retry.ts';
 import type { CommitHold } from './commitHold.ts';
 import type { ActorAddress } from './layout.ts';
-import type { SpaceReserve } from './spaceReserve.ts';
+import type { SpaceReserve } from './space/spaceReserve.ts';
 import type { Watermarks } from './watermarks.ts';
 import type { FencedWriter, FencedWriterOptions } from './writer.ts';
 

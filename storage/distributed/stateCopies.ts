@@ -13,7 +13,7 @@ import { isPageToken, pageToken } from '../tokens.ts';
 import { Bucket, type BucketEntry } from './bucket.ts';
 import { type ActorAddress, actorsBucket, withoutNamespace } from './layout.ts';
 import { readMessages } from './readAll.ts';
-import { decodeSingleton, inboxStream, type SingletonRecord, stateKey } from './singletonRecord.ts';
+import { decodeSingleton, inboxStream, type SingletonRecord, stateKey } from './singleton/singletonRecord.ts';
 import { Watermarks } from './watermarks.ts';
 
 /** Sets data aside, and returns a function that reads it back. */

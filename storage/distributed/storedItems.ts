@@ -13,12 +13,12 @@ import * as commitLogNames from '../commitLog/names.ts';
 import { commitLogDefinitions } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { Bucket } from './bucket.ts';
-import { subscribeToCombined } from './combinedHeartbeats.ts';
+import { subscribeToCombined } from './ownership/combinedHeartbeats.ts';
 import { requestHold } from './commitHold.ts';
 import { type ActorAddress, actorsBucket, heartbeatSubject, parseStreamName } from './layout.ts';
 import { findDataLosses } from './losses.ts';
 import { inParallel, readMessages } from './readAll.ts';
-import { inboxStream, stateKey } from './singletonRecord.ts';
+import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
 import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCopies.ts';
 
 export interface ReadItemsOptions {

@@ -1,6 +1,6 @@
 /**
  * A single-writer log on a JetStream stream, for tables that every validator replicates. Such tables need all changes
- * in one order, whereas a shard (storage/distributed/shard.ts) keeps only the last version of each record. A lease decides
+ * in one order, whereas a shard (storage/distributed/ownership/shard.ts) keeps only the last version of each record. A lease decides
  * which node writes (actors/delivery/storage/primary.ts).
  *
  * Each append is a compare-and-set on the last sequence number of the whole stream. A condition on one subject is not

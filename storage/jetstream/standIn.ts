@@ -4,7 +4,7 @@
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { HungDispatch, SharedStandIn } from '../actorStorage.ts';
-import { deathNotice, watchdogHeartbeat } from '../distributed/heartbeats.ts';
+import { deathNotice, watchdogHeartbeat } from '../distributed/ownership/heartbeats.ts';
 import { heartbeatSubject, shardOf } from '../distributed/layout.ts';
 import { connectJetStream, type JetStreamOptions } from './connection.ts';
 

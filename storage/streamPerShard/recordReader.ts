@@ -22,7 +22,7 @@ import {
 import { currentState, currentView } from '../distributed/provenRead.ts';
 import { readAll, visitLastOfEach } from '../distributed/readAll.ts';
 import { RecordWatchers } from '../distributed/recordWatchers.ts';
-import { copyHeader } from '../distributed/secureErasure.ts';
+import { copyHeader } from '../distributed/space/secureErasure.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
 import type { FailureReporter } from '../retry.ts';
 

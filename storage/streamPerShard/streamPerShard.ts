@@ -21,16 +21,16 @@ import {
 import { outdatedError, readProven } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { RecordTime } from '../distributed/recordTime.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/secureErasure.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
-import { SpaceReserve } from '../distributed/spaceReserve.ts';
+import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import {
   dropTombstones,
   isRedundant,
   TombstoneCounter,
   tombstoneHeader,
   tombstoneHeaders,
-} from '../distributed/tombstones.ts';
+} from '../distributed/space/tombstones.ts';
 import { FencedWriter } from '../distributed/writer.ts';
 import { RecordReader } from './recordReader.ts';
 

@@ -3,7 +3,7 @@ import { clockFact } from '../../actors/facts.ts';
 import { checkNonceReplay } from '../../actors/signedMessages.ts';
 import { parseParameters } from '../../protocol/parameters.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
-import { FactBoard } from '../../runtime/core/facts.ts';
+import { FactBoard } from '../../runtime/core/messaging/facts.ts';
 import { MemoStore } from '../../runtime/world/memory.ts';
 import { SimulatedCluster } from '../../simulation/cluster.ts';
 

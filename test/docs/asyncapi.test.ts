@@ -5,7 +5,7 @@ import { parse } from 'yaml';
 import { permissionsFor } from '../../bus/permissions.ts';
 import { topics } from '../../protocol/topics.ts';
 import { verbs } from '../../protocol/verbs.ts';
-import { asyncApiDocument, asyncApiYaml } from '../../scripts/asyncapi.ts';
+import { asyncApiDocument, asyncApiYaml } from '../../scripts/reference/asyncapi.ts';
 
 const written = readFileSync(new URL('../../docs/asyncapi.yaml', import.meta.url), 'utf8');
 

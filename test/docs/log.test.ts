@@ -2,7 +2,7 @@
 // @module-tag slow
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { logActions } from '../../scripts/log.ts';
+import { logActions } from '../../scripts/reference/log.ts';
 import { isProduct, readRepository } from '../support/repository.ts';
 
 /** Matches the arguments of `refuse(…)`, which can be a conditional with two reasons. */

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { describeEvents } from '../../scripts/machineEvents.ts';
-import { machinesPage } from '../../scripts/machines.ts';
+import { machinesPage } from '../../scripts/reference/machines.ts';
 import { readStatechart } from '../../visualizer/chart/statechart.ts';
 
 const page = new URL('../../docs/machines.md', import.meta.url);

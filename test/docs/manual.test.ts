@@ -5,10 +5,10 @@ import { describe, expect, it } from 'vitest';
 import { parseCommandLine } from '../../cli/commandLine.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
-import { apiPage, entryPoints, examplesOf, functionsOf } from '../../scripts/api.ts';
-import { configurationPage } from '../../scripts/configuration.ts';
-import { logPage } from '../../scripts/log.ts';
-import { variables } from '../../scripts/variables.ts';
+import { apiPage, entryPoints, examplesOf, functionsOf } from '../../scripts/reference/api.ts';
+import { configurationPage } from '../../scripts/reference/configuration.ts';
+import { logPage } from '../../scripts/reference/log.ts';
+import { variables } from '../../scripts/reference/variables.ts';
 import { blocksOf, generatedPages, isMoved, pageText, writtenPages } from '../support/pages.ts';
 import { isProduct, readRepository, root } from '../support/repository.ts';
 

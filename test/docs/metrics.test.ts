@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { nodeMetrics } from '../../actors/metricsTable.ts';
 import { replicationMetrics } from '../../replication/replica/status.ts';
 import type { MetricSpec } from '../../runtime/observability/metrics/metricsTable.ts';
-import { metricsPage } from '../../scripts/metrics.ts';
+import { metricsPage } from '../../scripts/reference/metrics.ts';
 import { isProduct, readRepository } from '../support/repository.ts';
 
 const kinds: Readonly<Record<string, MetricSpec['kind']>> = {

@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import { fromJSON, loadSync, type ServiceDefinition } from '@grpc/proto-loader';
 import { expect, it } from 'vitest';
 import { generateProtoFile, grpcDescriptor, grpcOptions, grpcService } from '../../protocol/delivery/proto.ts';
-import { deliveryOpenApiYaml } from '../../scripts/deliveryOpenapi.ts';
-import { openApiYaml } from '../../scripts/openapi.ts';
+import { deliveryOpenApiYaml } from '../../scripts/reference/deliveryOpenapi.ts';
+import { openApiYaml } from '../../scripts/reference/openapi.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 it.each([

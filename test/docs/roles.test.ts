@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
 import { allMachines } from '../../cli/allMachines.ts';
-import { machinesPage } from '../../scripts/machines.ts';
-import { roles } from '../../scripts/roles.ts';
+import { machinesPage } from '../../scripts/reference/machines.ts';
+import { roles } from '../../scripts/reference/roles.ts';
 import { statesOf, transitionsOf } from '../machines/models/parts.ts';
 
 const machineOf = (name: string) => allMachines[name] as AnyStateMachine;

@@ -9,9 +9,9 @@ import { test } from 'vitest';
 import { temporaryDirectory } from '../support/temporary.ts';
 
 const files = [
-  'test/cluster/webUi/play.test.ts',
-  'test/runtime/core/engine.test.ts',
-  'test/runtime/core/xstatePrivate.test.ts',
+  'test/cluster/webUi/machineSimulation.test.ts',
+  'test/runtime/core/machine/engine.test.ts',
+  'test/runtime/core/machine/xstatePrivate.test.ts',
   'test/runtime/durable/state/durable.test.ts',
   'test/runtime/durable/state/durable.restarts.test.ts',
   'test/runtime/observability/preview.test.ts',

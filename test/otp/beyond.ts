@@ -96,7 +96,7 @@ export const beyond: Cases = {
       assert.deepEqual([run.up('left'), run.up('right')], ['', 'a1']);
     },
   // The unhandled rejection is omitted for inline children, because it would reach the test runner.
-  // test/runtime/core/attribution.integration.test.ts covers it in a separate process.
+  // test/runtime/core/instance/attribution.integration.test.ts covers it in a separate process.
   'async_crash: An exception in a timer, a rejection or an unhandled rejection restarts only the child that caused it.':
     async (h) => {
       const run = await h.start({ children: h.children('a', 'b') });

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { clockFact, leaderFact } from '../../actors/facts.ts';
 import { epoch } from '../../actors/time/epoch.ts';
-import { type AnyDefinition, anyDefinition } from '../../runtime/core/define.ts';
+import { type AnyDefinition, anyDefinition } from '../../runtime/core/definition/define.ts';
 import { SimulatedCluster } from '../../simulation/cluster.ts';
 import { drawScenario, shrink } from '../../simulation/fuzz.ts';
 import { Faults, runScenario } from '../../simulation/run.ts';

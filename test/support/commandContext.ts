@@ -4,7 +4,7 @@
 
 import { PassThrough } from 'node:stream';
 import { type Arguments, type UntypedArguments, withDefaults } from '../../cli/arguments.ts';
-import type { Context } from '../../cli/command.ts';
+import type { Context } from '../../cli/context.ts';
 import { runCaptured } from '../../cli/commandLine.ts';
 import { run as init } from '../../cli/commands/cluster/init.ts';
 import { type CommandName, manifest } from '../../cli/manifest.ts';

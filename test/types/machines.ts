@@ -2,9 +2,9 @@
  * Type tests showing that plain XState machines compile unchanged, and that names referring to their parts are checked.
  */
 import { type AnyStateMachine, createMachine, fromCallback, fromPromise, setup } from 'xstate';
-import { type ActorDefinition, defineActor } from '../../runtime/core/define.ts';
-import { task } from '../../runtime/core/placeholder.ts';
-import type { View } from '../../runtime/core/view.ts';
+import { type ActorDefinition, defineActor } from '../../runtime/core/definition/define.ts';
+import { task } from '../../runtime/core/definition/placeholder.ts';
+import type { View } from '../../runtime/core/machine/view.ts';
 import type { ActorSystem } from '../../runtime/system/createSystem.ts';
 
 const load = fromPromise(async () => 1);

@@ -3,8 +3,8 @@
  * any other line does not.
  */
 import { setup } from 'xstate';
-import { defineActor } from '../../runtime/core/define.ts';
-import { action } from '../../runtime/core/placeholder.ts';
+import { defineActor } from '../../runtime/core/definition/define.ts';
+import { action } from '../../runtime/core/definition/placeholder.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';

@@ -13,7 +13,7 @@ import { build, createServer, type InlineConfig, preview } from 'vite';
 import { afterAll, beforeAll, it } from 'vitest';
 import { assign, setup } from 'xstate';
 import { findFreePorts } from '../../cluster/host/ports.ts';
-import { defineActor } from '../../runtime/core/define.ts';
+import { defineActor } from '../../runtime/core/definition/define.ts';
 import { keyed } from '../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';

@@ -8,7 +8,7 @@ import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
 import { createBurstLog } from '../../../runtime/observability/log/logBurst.ts';
-import { Lease, type LeaseOptions } from '../../../storage/distributed/lease.ts';
+import { Lease, type LeaseOptions } from '../../../storage/distributed/ownership/lease.ts';
 import { openBroker } from '../../../storage/jetstream/broker.ts';
 import { JetStreamLog } from '../../../storage/jetstream/changeLog.ts';
 import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';

@@ -6,7 +6,7 @@ import {
   type AnyDefinition,
   anyDefinition,
   defineActor,
-} from '../../../runtime/core/define.ts';
+} from '../../../runtime/core/definition/define.ts';
 import { evidenceKey } from './chainTips.ts';
 import { defineFastSync } from './strategies/fastSync.ts';
 import { defineIncrementalSync } from './strategies/incrementalSync.ts';

@@ -9,7 +9,7 @@ import { type StrategyName, strategies } from '../../../protocol/ledger/config.t
 import { type SyncPeerRequest, questionSchema, type SyncPeerReply } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
-import type { View } from '../../../runtime/core/view.ts';
+import type { View } from '../../../runtime/core/machine/view.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { type ActorSystem, createSystem } from '../../../runtime/system/createSystem.ts';

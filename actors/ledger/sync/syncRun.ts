@@ -4,7 +4,7 @@ import type { ApplyResult, Heights, LocalHeight } from '../../../machines/syncSt
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { type BlockHeader, blockHash } from '../../../protocol/ledger/block.ts';
 import type { StrategyName } from '../../../protocol/ledger/config.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import type { ChainTip } from '../chain.ts';
 import { CustomFormatSync } from '../customFormat.ts';
 import { LocalFaultError, NoPeerError, PeerUnavailableError, TooFewPeersError } from '../errors.ts';

@@ -7,7 +7,7 @@ import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { jetstreamManager } from '@nats-io/jetstream';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { defineJob } from '../../../runtime/jobs/defineJob.ts';
 import { jobs } from '../../../runtime/jobs/jobs.ts';

@@ -22,7 +22,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import type { Arguments, Handler } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { confirm } from '../../confirm.ts';
 import { type ExitCode, exitCodeOf, exitCodes, reportError, WaitTimeoutError } from '../../exitCodes.ts';
 import { startTimeoutMsDefault } from '../../manifest/defaults.ts';

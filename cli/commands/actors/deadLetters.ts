@@ -12,7 +12,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
-import { type Context, interactiveTimeout } from '../../command.ts';
+import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { count, plain } from '../../render/text.ts';

@@ -4,7 +4,7 @@ import { UsageError } from '../../../cluster/errors.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { isUnlimited } from '../../../runtime/supervisor/views.ts';
 import type { Arguments } from '../../arguments.ts';
-import { type Context, interactiveTimeout } from '../../command.ts';
+import { type Context, interactiveTimeout } from '../../context.ts';
 import type { Paint } from '../../output.ts';
 import { count, plain } from '../../render/text.ts';
 

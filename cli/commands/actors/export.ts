@@ -18,7 +18,7 @@ import { renderMermaid } from '../../../visualizer/chart/mermaid.ts';
 import { findSavedLayout } from '../../../visualizer/chart/savedLayouts.ts';
 import { readStatechart, type Statechart } from '../../../visualizer/chart/statechart.ts';
 import type { Arguments } from '../../arguments.ts';
-import { type Context, interactiveTimeout } from '../../command.ts';
+import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExportedMachine, ModuleReply } from '../../export/moduleThread.ts';
 
 export const run = async (context: Context, args: Arguments<'export'>): Promise<undefined> => {

@@ -20,7 +20,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
-import { type Context, interactiveTimeout } from '../../command.ts';
+import { type Context, interactiveTimeout } from '../../context.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import type { Output, Paint } from '../../output.ts';
 import { activityOf, colourOf, lastExitText } from '../../render/cluster.ts';

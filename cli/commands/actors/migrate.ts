@@ -2,7 +2,7 @@
 import { UsageError } from '../../../cluster/errors.ts';
 import { migrateLayout } from '../../../runtime/durable/admin/migrateLayout.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { count, plain } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 

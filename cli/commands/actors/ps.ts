@@ -3,7 +3,7 @@ import { connectObserver, connectOperator, parseActorAddress, requestForActor } 
 import { UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { parseJsonOption } from '../../manifest/values.ts';

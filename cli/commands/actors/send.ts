@@ -12,7 +12,7 @@ import { readInput } from '../../../cluster/files/read.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
-import { type Context, interactiveTimeout } from '../../command.ts';
+import { type Context, interactiveTimeout } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { parseJsonOption } from '../../manifest/values.ts';

@@ -14,7 +14,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { toSingleLine } from '../../../protocol/text.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';

@@ -10,7 +10,7 @@ import { topics } from '../../../protocol/topics.ts';
 import { decodeMessage } from '../../../protocol/wire.ts';
 import { deferred } from '../../../timing/promises.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { clip, plain } from '../../render/text.ts';
 import { waitForAbort } from '../../terminal.ts';
 import { timeText } from '../../times.ts';

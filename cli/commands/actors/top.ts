@@ -3,7 +3,7 @@ import { type ClusterObserver, connectObserver } from '../../../cluster/connect.
 import { messageOf } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import { every, sleepUnlessAborted } from '../../../timing/waiting.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { allRows, childColumns, clusterTable, healthLine, nodeRows } from '../../render/cluster.ts';
 import { type FullScreen, runFullScreen } from '../../render/fullScreen.ts';

@@ -8,7 +8,7 @@ import { openMembership, saveNewestMembership } from '../../../cluster/membershi
 import { isBackup, writeActorBackup } from '../../../runtime/durable/admin/backup.ts';
 import { openItemSource } from '../../../runtime/durable/admin/stores.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { askNewPassphrase } from '../../passphrase.ts';
 import { count } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';

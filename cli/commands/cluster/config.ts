@@ -10,7 +10,7 @@ import {
   presets,
 } from '../../../protocol/parameters.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { wrappedTableLines } from '../../render/table.ts';
 
 export const run = async (context: Context, args: Arguments<'config'>): Promise<undefined> => {

@@ -17,7 +17,7 @@ import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } 
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { bootstrapChecks } from '../../doctor/bootstrap.ts';
 import { type CheckResult, type CheckStatus, fail, ok, warn } from '../../doctor/checkResult.ts';
 import { directoryChecks, locallyRunningNodes } from '../../doctor/directory.ts';

@@ -12,7 +12,7 @@ import {
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, WaitTimeoutError } from '../../exitCodes.ts';
 
 const pollIntervalMs = 50;

@@ -15,7 +15,7 @@ import {
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { FeatureConfigReply } from '../../../protocol/time/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
 import type { Paint } from '../../output.ts';
 import { explainUnresponsiveNodes, skewText } from '../../render/cluster.ts';

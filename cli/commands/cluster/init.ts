@@ -13,7 +13,7 @@ import { fromHex, macWithColons, readMac, senderMacProblem } from '../../../prot
 import { fieldParameters, type Parameters, type Preset, parseParameters } from '../../../protocol/parameters.ts';
 import { isName } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { count, plain } from '../../render/text.ts';
 import { parameterChanges } from './parameterChanges.ts';
 

@@ -13,13 +13,13 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { withoutSecrets } from '../../../runtime/observability/log/redact.ts';
 import { sleepUnlessAborted } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { logLinesDefault } from '../../manifest/defaults.ts';
 import type { Colour, Paint } from '../../output.ts';
 import { plain } from '../../render/text.ts';
 import { localDate, parseSince, timeText } from '../../times.ts';
-import { assertKnownActors } from './logNames.ts';
+import { assertKnownActors } from './logActorIds.ts';
 
 const followIntervalMs = 200;
 /** Remote nodes are polled over NATS, and less often than local files. */

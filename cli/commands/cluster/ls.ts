@@ -1,6 +1,6 @@
 import { readClusterName } from '../../../cluster/files/clusterFiles.ts';
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/findCluster.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 
 export const ls = async ({ env, output }: Context): Promise<undefined> => {

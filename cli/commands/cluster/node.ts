@@ -40,8 +40,8 @@ import { serveNode } from '../../../cluster/service/serve.ts';
 import { followCertificates, followTokenKey, openNodeWorld } from '../../../cluster/world.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import { openNodeFolder } from '../../../replication/index.ts';
-import { measureLagOnDemand } from '../../../runtime/clock/clockLag.ts';
-import { anyDefinition } from '../../../runtime/core/define.ts';
+import { measureLagOnDemand } from '../../../runtime/clock/eventLoopLag.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { serveHealth } from '../../../runtime/observability/health.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
@@ -52,7 +52,7 @@ import type { World } from '../../../runtime/world/world.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline, delay } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 
 export const run = async (context: Context, args: Arguments<'node'>): Promise<ExitCode | undefined> => {

@@ -18,7 +18,7 @@ import { isBackup, readBackup } from '../../../runtime/durable/admin/backup.ts';
 import { restoreItems } from '../../../runtime/durable/admin/restoreRecords.ts';
 import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { askPassphrase } from '../../passphrase.ts';
 import { count } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';

@@ -2,7 +2,7 @@
 import { readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';
 import { inspectServers, type ServerView } from '../../../cluster/status/servers.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { plain } from '../../render/text.ts';

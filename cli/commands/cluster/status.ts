@@ -33,7 +33,7 @@ import type { ComponentStatus, HealthReport } from '../../../protocol/health.ts'
 import { roundOf } from '../../../protocol/messages.ts';
 import { unreadableStatusPattern } from '../../../runtime/durable/record.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { askNodeForReport, commandOnNode, pollUntilSettled } from '../../healthReport.ts';
 import type { Colour, Paint } from '../../output.ts';

@@ -10,7 +10,7 @@ import { describeExit } from '../../../runtime/supervisor/model.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
 import { deferred } from '../../../timing/promises.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
 import { defaultTemporaryCluster } from '../../manifest/defaults.ts';
 import { clusterEndedError, type OpenedCluster, obtainServer, openCluster } from './upCluster.ts';

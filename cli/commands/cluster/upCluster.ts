@@ -20,7 +20,7 @@ import { readProcessIdentity } from '../../../cluster/processIdentity.ts';
 import { socketPathProblem } from '../../../cluster/service/listen.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
 import { describeExit, type ExitReason } from '../../../runtime/supervisor/model.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { exitCodes } from '../../exitCodes.ts';
 
 type ClusterSource = { readonly dir: string } | TemporaryCluster;

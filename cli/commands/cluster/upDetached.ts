@@ -5,7 +5,7 @@ import { cliMainFile, commandText } from '../../../cluster/commandText.ts';
 import type { TemporaryCluster } from '../../../cluster/files/makeCluster.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { deferred } from '../../../timing/promises.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes, WaitTimeoutError } from '../../exitCodes.ts';
 import { detachTimeoutMsDefault } from '../../manifest/defaults.ts';
 import { nodesText, type ReadyLine, webUiLine } from './upReady.ts';

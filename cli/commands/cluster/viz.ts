@@ -15,12 +15,12 @@ import { allowsApplications, withServerOrApplications } from '../../../cluster/f
 import { type FoundCluster, NoClusterError } from '../../../cluster/findCluster.ts';
 import { connectLocalApplications } from '../../../cluster/localApplications.ts';
 import { resolveServerLogin } from '../../../cluster/serverLogin.ts';
-import { simulateMachine } from '../../../cluster/webUi/play.ts';
+import { simulateMachine } from '../../../cluster/webUi/machineSimulation.ts';
 import { createProgramHub } from '../../../cluster/webUi/programs.ts';
 import { createRunStore, serveClusterWebUi, serveWebUi } from '../../../cluster/webUi/server.ts';
 import { openFolderHub } from '../../../replication/index.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseJsonOption } from '../../manifest/values.ts';
 import { waitForAbort } from '../../terminal.ts';

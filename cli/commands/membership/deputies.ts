@@ -12,7 +12,7 @@ import { createCustodianFiles, recoverSystemKey } from '../../../cluster/files/d
 import { loadSystemKey } from '../../../cluster/files/nextMembership.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { askNewPassphrase, askPassphrase } from '../../passphrase.ts';
 
 /**

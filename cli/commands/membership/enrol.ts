@@ -7,7 +7,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { enrolDevicesMax } from '../../../protocol/identity/verbs.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 import { type Device, readDevices } from './fleetFile.ts';

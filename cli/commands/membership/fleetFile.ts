@@ -4,7 +4,7 @@ import { formatNameList } from '../../../cluster/status/view.ts';
 import { macWithColons, readMac, senderMacProblem } from '../../../protocol/bytes.ts';
 import { wordsOf } from '../../../protocol/text.ts';
 import type { VerbRequest } from '../../../protocol/verbs.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 
 export type Device = VerbRequest<'keys.enrol'>['devices'][number];
 

@@ -20,7 +20,7 @@ import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';
 import { isNkeyPublic } from '../../../protocol/nkeys.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { caFileOf } from '../../loginOptions.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import { parameterChanges } from '../cluster/parameterChanges.ts';

@@ -7,7 +7,7 @@ import { realDir } from '../../../cluster/files/clusterFiles.ts';
 import { type KeyFile, listKeyFiles } from '../../../cluster/files/keyFiles.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { locateCluster } from '../../../cluster/findCluster.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { wrappedTableLines } from '../../render/table.ts';
 

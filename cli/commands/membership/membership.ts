@@ -17,7 +17,7 @@ import { formatRfc3339Nano } from '../../../protocol/membership/envelope.ts';
 import type { Member, Snapshot } from '../../../protocol/membership/types.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 import { count, plain } from '../../render/text.ts';

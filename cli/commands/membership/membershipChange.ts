@@ -35,7 +35,7 @@ import {
 import type { ExtensionField, Member, Snapshot } from '../../../protocol/membership/types.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import {

@@ -23,7 +23,7 @@ import { toPublicMember } from '../../../protocol/material.ts';
 import { memberNamed, withUpdatedMember } from '../../../protocol/membership/successor.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../command.ts';
+import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOutdated, sign } from './signedChange.ts';
 

@@ -13,7 +13,7 @@ import { type ReadPart, tryRead } from '../disk.ts';
 import { findLocalReaders } from '../history/rewinding.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
-import type { FolderContext } from '../site.ts';
+import type { FolderContext } from '../context.ts';
 
 export interface ReftableConflict {
   /** The git directory, such as `site/.git`. */

@@ -8,7 +8,7 @@ import { type Disk, type TargetFile, tryRead } from '../disk.ts';
 import { makeParents } from '../history/retention.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
-import type { FolderContext } from '../site.ts';
+import type { FolderContext } from '../context.ts';
 
 export interface BranchConflict {
   /**

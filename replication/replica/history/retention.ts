@@ -7,13 +7,13 @@
  * out. Versions younger than a day are evicted only when the disk is full, because most accidental deletions are
  * noticed within a day.
  */
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { parentOf } from '../../messages/paths.ts';
 import { forkCopyPath, originalPathOf } from '../../messages/versions.ts';
 import { type Disk, readAndHash } from '../disk.ts';
 import { noLimit, paginate } from '../pagination.ts';
 import type { Replica } from '../replica.ts';
-import type { FolderContext, ReplicaContext } from '../site.ts';
+import type { FolderContext, ReplicaContext } from '../context.ts';
 import { Yielder } from '../yielder.ts';
 import type { OldVersion } from './history.ts';
 

@@ -11,7 +11,7 @@ import { type Disk, type DiskEntry, type ReadPart, readAndHash } from '../disk.t
 import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
-import type { ReplicaContext } from '../site.ts';
+import type { ReplicaContext } from '../context.ts';
 import { Yielder } from '../yielder.ts';
 
 export interface RestoreRequest {

@@ -7,7 +7,7 @@
  * therefore depend on deleted data, and with `fork` every replica has already made its copies.
  */
 
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { type ChangeEvent, wireFieldIndex } from '../../messages/change.ts';
 import { dominatesOrEquals } from '../../messages/clocks.ts';
 import { decodePieceList, inlineBytesMax, pieceBytes } from '../../messages/content.ts';
@@ -16,7 +16,7 @@ import type { RegionState } from '../../messages/regionState.ts';
 import { addVersion, type Versions } from '../../messages/versions.ts';
 import { removeOldInvitations } from '../../server/coordinatorEncrypted.ts';
 import { type ReceivedChanges, validateReceived } from '../replica.ts';
-import type { GarbageCollectionPlan, ReplicaContext } from '../site.ts';
+import type { GarbageCollectionPlan, ReplicaContext } from '../context.ts';
 import { openRegionMessage } from './receiving.ts';
 
 const collectIntervalMsDefault = 3_600_000;

@@ -4,14 +4,14 @@
  * (uploading.ts). If a replica is offline or cannot accept the file, it goes through the server like any other.
  */
 import { encodeCbor } from '../../../bus/codec.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import { type FileMetadata, signBody } from '../../messages/change.ts';
 import { contentHash, encodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
 import { isOnline } from '../../messages/regionState.ts';
 import type { PeerSource } from '../../server/peerProtocol.ts';
 import { tryRead } from '../disk.ts';
-import { type FolderContext, hasDisk, type PeerTransfer, type ReplicaContext } from '../site.ts';
+import { type FolderContext, hasDisk, type PeerTransfer, type ReplicaContext } from '../context.ts';
 import { Yielder } from '../yielder.ts';
 import { inactiveAfterMsDefault } from './garbageCollection.ts';
 import { addPendingUploads } from './pendingUploads.ts';

@@ -3,7 +3,7 @@ import { decodeCbor } from '../../../bus/codec.ts';
 import { ed25519Verify } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { decodeNkeyPublic } from '../../../protocol/nkeys.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import type { DetectResult, StepResult } from '../../machines.ts';
 import { verifyBody } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
@@ -11,7 +11,7 @@ import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordi
 import { checkNotEncrypted } from '../../server/coordinatorEncrypted.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
 import { clockSkewMaxMs, type ReceivedChanges, type StreamPosition } from '../replica.ts';
-import { type ReplicaContext, strategyName } from '../site.ts';
+import { type ReplicaContext, strategyName } from '../context.ts';
 import { checkHostDisk, exchangeState, refreshHostState } from '../stateExchange.ts';
 import { isReadOnlyReplica } from '../status.ts';
 

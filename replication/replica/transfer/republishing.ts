@@ -6,9 +6,9 @@
  * and they cause no conflicts. Keeping every original signed message would double each database, and any member may
  * write any file anyway. Trade-off: a new replica sees the republisher as the file's author.
  */
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { serverLostKey } from '../replica.ts';
-import type { ReplicaContext } from '../site.ts';
+import type { ReplicaContext } from '../context.ts';
 import { fetchLiveVersions } from './garbageCollection.ts';
 
 /**

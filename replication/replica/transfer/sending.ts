@@ -11,7 +11,7 @@
  */
 import { encodeCborArray } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import type { StepResult } from '../../machines.ts';
 import { type ChangeEvent, changeIdOf, type FileMetadata, signBody } from '../../messages/change.ts';
@@ -30,9 +30,9 @@ import { ReplicationError } from '../../messages/errors.ts';
 import { tryRead } from '../disk.ts';
 import { type QueuedChange, retryMaxMs } from '../outgoingQueue.ts';
 import { clockSkewMaxMs } from '../replica.ts';
-import { hasDisk, type ReplicaContext } from '../site.ts';
+import { hasDisk, type ReplicaContext } from '../context.ts';
 import { Yielder } from '../yielder.ts';
-import { mapInOrder, runTransfer } from './contents.ts';
+import { mapInOrder, runTransfer } from './contentFetcher.ts';
 import { isRemovalPlanned } from './garbageCollection.ts';
 import { createPieceReader, peerTransferBytesMin, sendToPeers } from './peerTransfer.ts';
 import { checkClockJump } from './receiving.ts';

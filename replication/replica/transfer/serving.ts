@@ -2,9 +2,9 @@
  * Lets a read-only replica supply content that the server is missing. It cannot upload, so it indexes the content that
  * other replicas report as missing, and they fetch the pieces from it (peerTransfer.ts).
  */
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { encodePieceList, pieceBytes } from '../../messages/content.ts';
-import type { FolderContext } from '../site.ts';
+import type { FolderContext } from '../context.ts';
 import { computePieceHashes, createPieceReader } from './peerTransfer.ts';
 import { fetchPieceList, missingOnPeers } from './sending.ts';
 

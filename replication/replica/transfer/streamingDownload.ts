@@ -4,15 +4,15 @@
 import { z } from 'zod';
 import { encodeCbor } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { signBody } from '../../messages/change.ts';
 import { decodePieceList, hashOf, pieceBytes } from '../../messages/content.ts';
 import { pathProblem } from '../../messages/paths.ts';
 import type { Announcement } from '../../server/coordinator.ts';
 import type { PeerTransferStatus } from '../../server/peerProtocol.ts';
-import type { FolderContext, IncomingFile, ReplicaContext } from '../site.ts';
-import { ContentFetcher } from './contents.ts';
+import type { FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
+import { ContentFetcher } from './contentFetcher.ts';
 import { openRegionMessage } from './receiving.ts';
 import { placeholderNames, streamingStageName } from './streamingUpload.ts';
 

@@ -6,10 +6,10 @@
  * Trade-off: bandwidth is wasted if the file is deleted during the transfer.
  */
 import { utf8 } from '../../../protocol/bytes.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import type { FileMetadata } from '../../messages/change.ts';
 import { hashOf, pieceBytes } from '../../messages/content.ts';
-import type { ReplicaContext } from '../site.ts';
+import type { ReplicaContext } from '../context.ts';
 import { isReadOnlyReplica } from '../status.ts';
 import { announceOffer, availablePeers } from './peerTransfer.ts';
 

@@ -7,7 +7,7 @@
  * transfers and yield to new changes.
  */
 import { errorText } from '../../../protocol/errors.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { encodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
@@ -16,10 +16,10 @@ import { tryRead } from '../disk.ts';
 import { retryMaxMs } from '../outgoingQueue.ts';
 import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
-import type { FolderContext, Upload } from '../site.ts';
+import type { FolderContext, Upload } from '../context.ts';
 import { isReadOnlyReplica } from '../status.ts';
 import { Yielder } from '../yielder.ts';
-import { mapInOrder } from './contents.ts';
+import { mapInOrder } from './contentFetcher.ts';
 import { computePieceHashes, peerTransferBytesMin } from './peerTransfer.ts';
 import {
   addPendingUploads,

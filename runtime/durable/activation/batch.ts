@@ -1,6 +1,6 @@
 /** The unit in which events reach an activation. */
 import type { AnyEventObject } from 'xstate';
-import type { EventOrigin } from '../../core/recipient.ts';
+import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
 import { withoutUnknownScope } from './requestScopes.ts';
 

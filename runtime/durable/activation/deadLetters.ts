@@ -21,7 +21,7 @@ import type {
   DeadLettersQuery,
   DeadLettersPage,
   StoredDeadLetters,
-} from '../../core/deadLetterQueue.ts';
+} from '../../core/messaging/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';

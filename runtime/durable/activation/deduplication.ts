@@ -8,7 +8,7 @@
  */
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { EventOrigin } from '../../core/recipient.ts';
+import type { EventOrigin } from '../../core/messaging/recipient.ts';
 
 /** Fencing tokens, by the name of the partition or lease. */
 export type Fences = Readonly<Record<string, number>>;

@@ -23,7 +23,7 @@ import {
   type PoolFinder,
   type StoredEvent,
   throwRequestUnavailable,
-} from '../../core/recipient.ts';
+} from '../../core/messaging/recipient.ts';
 import { submitEvent } from '../../jobs/task.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { World } from '../../world/world.ts';

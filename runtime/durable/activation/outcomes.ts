@@ -1,5 +1,5 @@
 import { sha256Hex } from '../../../protocol/crypto.ts';
-import type { EventOutcome, StoredDeadLetter } from '../../core/deadLetterQueue.ts';
+import type { EventOutcome, StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { decodeValue, isRefinement } from '../state/values.ts';
 import { tagOf } from './requestScopes.ts';

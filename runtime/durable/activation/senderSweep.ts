@@ -6,7 +6,7 @@
 
 import { errorText } from '../../../protocol/errors.ts';
 import { coalesced } from '../../../timing/promises.ts';
-import type { EventOrigin } from '../../core/recipient.ts';
+import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { World } from '../../world/world.ts';
 import type { DeduplicationTable } from './deduplication.ts';
 

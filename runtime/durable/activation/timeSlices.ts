@@ -4,7 +4,7 @@
  */
 
 import type { Clock } from '../../../timing/clock.ts';
-import { Fifo } from '../../core/fifo.ts';
+import { Fifo } from '../../core/messaging/fifo.ts';
 
 /** No activation begins another batch once they have used this much of a turn. */
 const sliceMs = 50;

@@ -1,5 +1,5 @@
 /** The library form of `isochron check`. Its modules load on first use, because a running application needs none of them. */
-import type { NamedDefinition } from '../keyed/storedActor.ts';
+import type { NamedDefinition } from '../keyed/queries/storedActor.ts';
 import type { StoreCheck } from './checkStored.ts';
 import type { ServerOptions } from './stores.ts';
 

@@ -6,7 +6,7 @@ import { withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { type Finding, findBlocker } from '../evolution/findings.ts';
 import { matchFinalState, matchStoredState, type StateEntry, type StoredFinalState } from '../evolution/matchStored.ts';
-import { matchRecord, type NamedDefinition } from '../keyed/storedActor.ts';
+import { matchRecord, type NamedDefinition } from '../keyed/queries/storedActor.ts';
 import { decodeRecord, keyOf } from '../record.ts';
 import { finishedKey } from '../state/finished.ts';
 import { decodeState } from '../state/values.ts';

@@ -16,8 +16,8 @@ import { createSharedActorStorage } from '../../../storage/distributed/actorStor
 import { Bucket } from '../../../storage/distributed/bucket.ts';
 import { actorsBucket, withoutNamespace } from '../../../storage/distributed/layout.ts';
 import { findDataLosses } from '../../../storage/distributed/losses.ts';
-import { stateKey } from '../../../storage/distributed/singletonRecord.ts';
-import { SingletonStore } from '../../../storage/distributed/singletonStore.ts';
+import { stateKey } from '../../../storage/distributed/singleton/singletonRecord.ts';
+import { SingletonStore } from '../../../storage/distributed/singleton/singletonStore.ts';
 import { findRunningActors } from '../../../storage/distributed/storedItems.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { LocalSingletonStore } from '../../../storage/embedded/singletonStore.ts';

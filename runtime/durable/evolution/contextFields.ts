@@ -3,7 +3,7 @@
  * context function is called once with a stand-in, which also shows whether the function depends on its arguments.
  */
 import type { AnyStateMachine } from 'xstate';
-import { deepCopy } from '../../core/deepCopy.ts';
+import { deepCopy } from '../../core/machine/deepCopy.ts';
 import { originalOf } from '../state/actorSources.ts';
 import { isPlainObject, isStorable } from '../state/values.ts';
 import type { ReportFinding } from './findings.ts';

@@ -4,7 +4,7 @@
  * or logic, the signature of its transitions, and the path of its state.
  */
 import type { AnyStateMachine, AnyStateNode, AnyTransitionDefinition } from 'xstate';
-import { stateNodesOf } from '../../core/machineNames.ts';
+import { stateNodesOf } from '../../core/definition/machineNames.ts';
 import { findLogic, isInlineSource, originalOf } from '../state/actorSources.ts';
 import { logicSignature, signatureLength, signatureOf, transitionsSignature } from './signature.ts';
 

@@ -3,7 +3,7 @@
  * The sender of an outbox event never learns its outcome, so the second kind becomes a dead letter.
  */
 import type { AnyStateMachine } from 'xstate';
-import { hasEventType, stateNodesOf } from '../../core/machineNames.ts';
+import { hasEventType, stateNodesOf } from '../../core/definition/machineNames.ts';
 import { type Batch, eventIdOf } from '../activation/batch.ts';
 import { isResentDeadLetter } from '../activation/outcomes.ts';
 import { signatureOf } from './signature.ts';

@@ -5,10 +5,10 @@
  * resume whenever those releases would have resumed them, and a mismatch is only reported.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
-import { hasEventType, isMachine, stateNodesOf } from '../../core/machineNames.ts';
-import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
-import { getStateNodes } from '../../core/xstate.ts';
-import { afterEventPrefix } from '../../core/xstatePrivate.ts';
+import { hasEventType, isMachine, stateNodesOf } from '../../core/definition/machineNames.ts';
+import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import { getStateNodes } from '../../core/machine/xstate.ts';
+import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { type ActorPath, moveRefs, pathKey } from '../state/actorRefs.ts';
 import { findLogic, isInlineSource, logicByName, unnamedSource } from '../state/actorSources.ts';
 import {

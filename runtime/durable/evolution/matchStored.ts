@@ -4,9 +4,9 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
-import { deepCopy } from '../../core/deepCopy.ts';
-import type { PersistedState } from '../../core/persistedState.ts';
-import type { VisibleState } from '../../core/view.ts';
+import { deepCopy } from '../../core/machine/deepCopy.ts';
+import type { PersistedState } from '../../core/machine/persistedState.ts';
+import type { VisibleState } from '../../core/machine/view.ts';
 import type { DurableOptions } from '../state/restore.ts';
 import { decodeState } from '../state/values.ts';
 import { type ContextOptions, matchContext } from './contextFields.ts';

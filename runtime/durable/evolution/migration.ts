@@ -1,6 +1,6 @@
 /** Runs a definition's `migrate` function on a stored state. */
 import { errorText } from '../../../protocol/errors.ts';
-import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/persistedState.ts';
+import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
 import { type DurableOptions, findInvalidStateField } from '../state/restore.ts';
 import { collectChildren, collectTimers, mapDescendants, mapTimers } from '../state/storedTree.ts';
 

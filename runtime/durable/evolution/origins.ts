@@ -1,8 +1,8 @@
 /** What is stored with a machine's work, so that a later version of the machine can recognise it (pairing.ts). */
 import type { AnyMachineSnapshot, Snapshot } from 'xstate';
-import { hasEventType } from '../../core/machineNames.ts';
-import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
-import { activeStatesOf, afterEventPrefix } from '../../core/xstatePrivate.ts';
+import { hasEventType } from '../../core/definition/machineNames.ts';
+import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import { activeStatesOf, afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { findLogic, isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, declarationsOf } from './declarations.ts';
 import { logicSignature } from './signature.ts';

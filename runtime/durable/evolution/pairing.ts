@@ -2,7 +2,7 @@
  * Pairs the stored timers and invoked children of one machine with the declarations of its active states. Like a
  * structural diff, it applies rules from the strongest evidence to the weakest, and accepts only one-to-one matches.
  */
-import { afterEventPrefix } from '../../core/xstatePrivate.ts';
+import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, parseOrigin } from './declarations.ts';
 import { signatureOf } from './signature.ts';

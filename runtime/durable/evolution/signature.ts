@@ -3,7 +3,7 @@
  * that a part has moved, but different ones never prove that it was edited.
  */
 import type { AnyActorLogic, AnyTransitionDefinition } from 'xstate';
-import { isMachine } from '../../core/machineNames.ts';
+import { isMachine } from '../../core/definition/machineNames.ts';
 import { isPlainObject } from '../state/values.ts';
 
 export const signatureLength = 4;

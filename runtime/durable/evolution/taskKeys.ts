@@ -2,7 +2,7 @@
  * Moves idempotency keys with their tasks. The keys are stored next to the state, by task path, where releases up to 0.5
  * expect them. While a state is migrated and matched, each task carries its own key.
  */
-import type { PersistedState } from '../../core/persistedState.ts';
+import type { PersistedState } from '../../core/machine/persistedState.ts';
 import { collectChildren, mapDescendants } from '../state/storedTree.ts';
 import type { ReportFinding } from './findings.ts';
 

@@ -1,6 +1,6 @@
 /** Decodes a batch on the actor's owner, and attributes its requests to their caller. */
 import type { AnyEventObject } from 'xstate';
-import { withCaller } from '../../core/caller.ts';
+import { withCaller } from '../../core/messaging/caller.ts';
 import type { Batch } from '../activation/batch.ts';
 import { isRequest, isResentDeadLetter } from '../activation/outcomes.ts';
 import { callerOfScope, localScope, scopedSender } from '../activation/requestScopes.ts';

@@ -10,7 +10,7 @@
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { hasEventlessTransitions, stateNodesOf } from '../../core/machineNames.ts';
+import { hasEventlessTransitions, stateNodesOf } from '../../core/definition/machineNames.ts';
 import type { Shutdown } from '../../supervisor/model.ts';
 
 export interface DrainableActor {

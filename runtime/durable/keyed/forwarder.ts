@@ -13,7 +13,7 @@ import type { Placement } from '../../../storage/actorStorage.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { atEndOfTurn } from '../../../timing/waiting.ts';
 import { UnitStateError } from '../../core/errors.ts';
-import { Fifo } from '../../core/fifo.ts';
+import { Fifo } from '../../core/messaging/fifo.ts';
 import { type BundledReply, bundleWaitMs, decodeBundleReply, encodeBundle } from './bundles.ts';
 
 /** With smaller bundles, the sender prepares one while the owner serves another. */

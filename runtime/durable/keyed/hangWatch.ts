@@ -1,7 +1,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { StandIn } from '../../../storage/actorStorage.ts';
 import { source } from '../../../storage/jetstream/standIn.embedded.ts';
-import { enterWatchedDispatch, leaveWatchedDispatch } from '../../core/watchedDispatch.ts';
+import { enterWatchedDispatch, leaveWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import { DispatchBoard } from '../../watchdog/dispatchBoard.ts';
 import { isInspectorOpen } from '../../watchdog/inspector.ts';
 import { startWatch, type Watch } from '../../watchdog/watches.ts';

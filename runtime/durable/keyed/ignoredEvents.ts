@@ -1,6 +1,6 @@
 /** The sender's half of evolution/eventHandlers.ts, which also covers owners that run release 0.5 or earlier. */
 import type { AnyEventObject } from 'xstate';
-import type { AnyDefinition } from '../../core/define.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
 import { eventIdOf } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { handlersSignatureOf, otherVersionError } from '../evolution/eventHandlers.ts';

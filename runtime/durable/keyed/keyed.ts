@@ -8,9 +8,9 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { checkCustomSubject } from '../../../bus/subjects.ts';
-import { type ActorDefinition, anyDefinition } from '../../core/define.ts';
+import { type ActorDefinition, anyDefinition } from '../../core/definition/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
-import type { Projection } from '../../core/view.ts';
+import type { Projection } from '../../core/machine/view.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
 import { type Shutdown, withBackoffDefaults } from '../../supervisor/model.ts';

@@ -4,9 +4,9 @@ import { isStoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import type { EventOutcome } from '../../core/deadLetterQueue.ts';
+import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
-import type { EventResult } from '../../core/keyedActors.ts';
+import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { Activation, type CommitDetails, effectiveDueMs } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
@@ -31,7 +31,7 @@ import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
-import { laterVersionText } from './storedActor.ts';
+import { laterVersionText } from './queries/storedActor.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */

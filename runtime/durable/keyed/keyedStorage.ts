@@ -2,7 +2,7 @@ import type { ActorStorage } from '../../../storage/actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
 import { retry } from '../../../storage/retry.ts';
-import type { AnyDefinition } from '../../core/define.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
 import { legacyServiceSignature } from './compat.ts';

@@ -6,13 +6,13 @@ import type { ActorStorage, Placement } from '../../../storage/actorStorage.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import { whenStalled } from '../../clock/virtualClock.ts';
-import type { EventOutcome } from '../../core/deadLetterQueue.ts';
-import type { AnyDefinition } from '../../core/define.ts';
+import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
-import type { KeyedActors, CallOptions, CallResult } from '../../core/keyedActors.ts';
-import type { StoredEvent } from '../../core/recipient.ts';
-import type { MachineView, Projection } from '../../core/view.ts';
-import { isInWatchedDispatch } from '../../core/watchedDispatch.ts';
+import type { KeyedActors, CallOptions, CallResult } from '../../core/messaging/keyedActors.ts';
+import type { StoredEvent } from '../../core/messaging/recipient.ts';
+import type { MachineView, Projection } from '../../core/machine/view.ts';
+import { isInWatchedDispatch } from '../../core/instance/watchedDispatch.ts';
 import { createChangePublisher, serveKeyed } from '../../gateway/nats.ts';
 import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
@@ -40,7 +40,7 @@ import { LocalActors } from './localActors.ts';
 import { decodeView } from './remoteViews.ts';
 import { type DeliverBatch, KeyedRouter, retryRequest } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
-import { StoredActorReader } from './storedActorReader.ts';
+import { StoredActorReader } from './queries/storedActorReader.ts';
 import { Watchers } from './watchers.ts';
 
 export interface KeyedSettings {

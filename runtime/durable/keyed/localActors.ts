@@ -4,7 +4,7 @@ import { dueScanIntervalMs } from '../../../storage/actorStorage.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
-import { Fifo } from '../../core/fifo.ts';
+import { Fifo } from '../../core/messaging/fifo.ts';
 import { keyOf } from '../record.ts';
 import { decodeBundle, type ServeBundled, serveBundle } from './bundles.ts';
 import { createTaskStartPredicate, TaskDrainer } from './draining.ts';

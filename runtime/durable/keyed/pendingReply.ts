@@ -5,10 +5,10 @@
 import type { AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
-import type { AnyDefinition } from '../../core/define.ts';
-import type { DeliveryListener } from '../../core/instance.ts';
-import type { Replying, RequestError } from '../../core/replies.ts';
-import type { MachineView } from '../../core/view.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import type { DeliveryListener } from '../../core/instance/instance.ts';
+import type { Replying, RequestError } from '../../core/definition/replies.ts';
+import type { MachineView } from '../../core/machine/view.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
 

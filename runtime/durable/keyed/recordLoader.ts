@@ -3,7 +3,7 @@
  * actors would otherwise make the reads time out, and their retries would add to the load.
  */
 import type { Partition, StoredRecord } from '../../../storage/actorStorage.ts';
-import { Fifo } from '../../core/fifo.ts';
+import { Fifo } from '../../core/messaging/fifo.ts';
 
 const readsPerHashSlot = 32;
 

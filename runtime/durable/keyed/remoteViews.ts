@@ -1,8 +1,8 @@
 /** The state of a keyed actor on its way to a caller, who may be in another process. */
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
-import type { AnyDefinition } from '../../core/define.ts';
-import type { MachineView } from '../../core/view.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import type { MachineView } from '../../core/machine/view.ts';
 import { recordBytesMax } from '../record.ts';
 import { withoutLiveRefs } from '../state/actorRefs.ts';
 import { valueFromBytes } from '../state/valueBytes.ts';

@@ -2,11 +2,11 @@
 import type { RecordSource } from '../../../storage/actorStorage.ts';
 import type { FailureReporter } from '../../../storage/retry.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import type { AnyDefinition } from '../../core/define.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { EmittedCursor, emittedSuffix } from '../activation/emittedEvents.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
-import { entryOf, storedView } from './storedActor.ts';
+import { entryOf, storedView } from './queries/storedActor.ts';
 
 interface WatchersOptions {
   readonly definition: AnyDefinition;

@@ -1,8 +1,8 @@
 /** Converts between an activation's record and the format in which releases since 0.3 store a singleton on NATS. */
 
-import type { SingletonRecord } from '../../../storage/distributed/singletonRecord.ts';
+import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
-import type { EventOrigin } from '../../core/recipient.ts';
+import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import { originsSuffix } from '../activation/actorRecord.ts';
 import type { KeyedRecord } from '../record.ts';
 import { RecordTooLargeError } from '../record.ts';

@@ -3,9 +3,9 @@
  * number of its last event, and lists the most recent events that failed, because a watcher may skip records.
  */
 
-import type { SingletonRecord } from '../../../storage/distributed/singletonRecord.ts';
+import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
 import { decodeEntry, encodeEntry } from '../../../storage/entries.ts';
-import type { MachineView } from '../../core/view.ts';
+import type { MachineView } from '../../core/machine/view.ts';
 import type { ProgramContext } from '../../supervisor/tree.ts';
 
 const failuresKey = 'singleton.failed';

@@ -5,18 +5,18 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
-import type { SingletonRecord } from '../../../storage/distributed/singletonRecord.ts';
-import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/distributed/singletonStore.ts';
+import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
+import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/distributed/singleton/singletonStore.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import { checksumBytes, decodeEntry, entryFromCbor } from '../../../storage/entries.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
-import type { DeadLetterSource, EventOutcome } from '../../core/deadLetterQueue.ts';
+import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
-import type { PersistedState } from '../../core/persistedState.ts';
-import type { StoredEvent } from '../../core/recipient.ts';
-import { type MachineView, viewOfStored } from '../../core/view.ts';
+import type { PersistedState } from '../../core/machine/persistedState.ts';
+import type { StoredEvent } from '../../core/messaging/recipient.ts';
+import { type MachineView, viewOfStored } from '../../core/machine/view.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
 import type { ProgramContext, ChildHandle, ChildView } from '../../supervisor/tree.ts';
@@ -121,7 +121,7 @@ export class SharedSingleton implements ChildHandle {
     const { world } = this.#context;
     const { clock, random, identity, bus, service } = world;
     const [{ SingletonStore }, { resolveSingletonName }, { singletonDeadLetters }] = await Promise.all([
-      import('../../../storage/distributed/singletonStore.ts'),
+      import('../../../storage/distributed/singleton/singletonStore.ts'),
       import('../../../storage/distributed/namespaces.ts'),
       import('../../../storage/distributed/actorStorage.ts'),
     ]);

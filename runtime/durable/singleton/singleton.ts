@@ -4,9 +4,9 @@
  * run in a thread or a process.
  */
 import type { AnyStateMachine } from 'xstate';
-import { type ActorDefinition, anyDefinition } from '../../core/define.ts';
+import { type ActorDefinition, anyDefinition } from '../../core/definition/define.ts';
 import { DefinitionError } from '../../core/errors.ts';
-import { defaultMailbox } from '../../core/mailbox.ts';
+import { defaultMailbox } from '../../core/messaging/mailbox.ts';
 import { checkOptions } from '../../options/check.ts';
 import { optionTable } from '../../options/table.ts';
 import {

@@ -3,7 +3,7 @@
  * in addition, so that refs to a parent or a sibling survive too.
  */
 import type { AnyActorRef } from 'xstate';
-import { isActorRef } from '../../core/xstatePrivate.ts';
+import { isActorRef } from '../../core/machine/xstatePrivate.ts';
 import { isPlainObject, mapChildren } from './values.ts';
 
 /** The ids of the children that lead from the root machine to an actor. The path of the root is empty. */

@@ -1,7 +1,7 @@
 /** The names under which the logic of a child actor is stored, and found again in another process. */
 import type { AnyActorLogic, AnyActorRef, AnyStateMachine } from 'xstate';
-import { stateNodesOf } from '../../core/machineNames.ts';
-import { spawnedLogicOf } from '../../core/xstatePrivate.ts';
+import { stateNodesOf } from '../../core/definition/machineNames.ts';
+import { spawnedLogicOf } from '../../core/machine/xstatePrivate.ts';
 
 /** The source of a child whose logic was created or chosen inside a function, where no later process can find it. */
 export const unnamedSource = 'inline';

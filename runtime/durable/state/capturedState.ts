@@ -1,7 +1,7 @@
 /** The captured state of a running machine, and the pure functions over it. */
 import { isDeepStrictEqual } from 'node:util';
 import type { AnyActorRef, AnyMachineSnapshot, Snapshot } from 'xstate';
-import { type DelayedSend, isInvokedIn, isObservableSnapshot } from '../../core/xstatePrivate.ts';
+import { type DelayedSend, isInvokedIn, isObservableSnapshot } from '../../core/machine/xstatePrivate.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { sourceOfChild } from './actorSources.ts';
 import type { IdempotentTasks } from './restore.ts';

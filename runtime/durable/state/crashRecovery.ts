@@ -4,9 +4,9 @@
  * endlessly.
  */
 import type { AnyActorRef, AnyEventObject } from 'xstate';
-import { isMachine } from '../../core/machineNames.ts';
-import { placeholderKind } from '../../core/placeholder.ts';
-import { errorEventOf, isPromiseResult, logicOf } from '../../core/xstatePrivate.ts';
+import { isMachine } from '../../core/definition/machineNames.ts';
+import { placeholderKind } from '../../core/definition/placeholder.ts';
+import { errorEventOf, isPromiseResult, logicOf } from '../../core/machine/xstatePrivate.ts';
 import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';
 import { nextRetry, nextTaskRetry, type RestoreOptions } from './restore.ts';

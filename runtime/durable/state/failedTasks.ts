@@ -1,6 +1,6 @@
 /** Decides what resending the dead letter of a task or a timer does to a running machine. */
 import type { AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
-import { isMachine } from '../../core/machineNames.ts';
+import { isMachine } from '../../core/definition/machineNames.ts';
 import {
   afterEventPrefix,
   handlesErrorIn,
@@ -8,7 +8,7 @@ import {
   isHandledIn,
   logicOf,
   stopChildSilently,
-} from '../../core/xstatePrivate.ts';
+} from '../../core/machine/xstatePrivate.ts';
 import { sourceOfChild } from './actorSources.ts';
 import { type CapturedChild, type CapturedState, isActive, isIdempotent } from './capturedState.ts';
 import type { MachineState } from './machineState.ts';

@@ -6,9 +6,9 @@
  */
 
 import type { Store } from '../../../storage/store.ts';
-import type { AnyDefinition } from '../../core/define.ts';
-import type { CompletionPolicy } from '../../core/persistedState.ts';
-import { type MachineView, type VisibleState, viewOfStored } from '../../core/view.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import type { CompletionPolicy } from '../../core/machine/persistedState.ts';
+import { type MachineView, type VisibleState, viewOfStored } from '../../core/machine/view.ts';
 import type { ChildHandle, ChildHooks } from '../../supervisor/tree.ts';
 import { fieldsSignatureOf } from '../evolution/contextFields.ts';
 import { matchFinalState, type StoredFinalState } from '../evolution/matchStored.ts';

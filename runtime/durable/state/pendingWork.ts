@@ -1,6 +1,6 @@
 /** Describes for operators what a stored actor is waiting for. It includes no contexts, inputs or event payloads. */
 import type { PendingWork } from '../../../protocol/supervisor/verbs.ts';
-import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
+import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
 import { collectChildren, collectTimers, hasFinished, machineSnapshotOf } from './storedTree.ts';
 
 /** Both lists must fit into one message, together with the context. */

@@ -15,11 +15,11 @@ import type {
   Snapshot,
 } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
-import type { AnyDefinition } from '../../core/define.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
 import { InterruptedError } from '../../core/errors.ts';
-import { isMachine } from '../../core/machineNames.ts';
-import type { InvokedWork, PersistedState } from '../../core/persistedState.ts';
-import { createActor, getInitialSnapshot } from '../../core/xstate.ts';
+import { isMachine } from '../../core/definition/machineNames.ts';
+import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import { createActor, getInitialSnapshot } from '../../core/machine/xstate.ts';
 import {
   errorEventOf,
   handlesErrorIn,
@@ -34,7 +34,7 @@ import {
   resumeSnapshotSync,
   sendLater,
   stopChildSilently,
-} from '../../core/xstatePrivate.ts';
+} from '../../core/machine/xstatePrivate.ts';
 import { fieldsSignatureOf } from '../evolution/contextFields.ts';
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
 import { type ActorPath, pathKey, restoreRefs, type StoredRef } from './actorRefs.ts';

@@ -4,10 +4,10 @@
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
-import type { AnyDefinition } from '../../core/define.ts';
-import type { Engine } from '../../core/engine.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import type { Engine } from '../../core/machine/engine.ts';
 import { DefinitionError } from '../../core/errors.ts';
-import type { PersistedState } from '../../core/persistedState.ts';
+import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { type CapturedState, differOnlyIn } from './capturedState.ts';
 import { assignBlame, type CrashVerdict } from './crashRecovery.ts';

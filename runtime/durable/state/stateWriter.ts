@@ -1,7 +1,7 @@
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
-import { hasEventlessTransitions, isMachine } from '../../core/machineNames.ts';
-import type { DelayedEvent, InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/persistedState.ts';
+import { hasEventlessTransitions, isMachine } from '../../core/definition/machineNames.ts';
+import type { DelayedEvent, InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/machine/persistedState.ts';
 import {
   entryOrderOf,
   hasOnErrorIn,
@@ -9,7 +9,7 @@ import {
   logicOf,
   parentActorOf,
   syncsSnapshots,
-} from '../../core/xstatePrivate.ts';
+} from '../../core/machine/xstatePrivate.ts';
 import { childFieldsSignatureOf, fieldsSignatureOf, type StoredContext } from '../evolution/contextFields.ts';
 import { findChildOrigin, findSpentWork, findTimerOrigin } from '../evolution/origins.ts';
 import { type ActorPath, type StoredRef, serializeRefs, toStoredRef } from './actorRefs.ts';

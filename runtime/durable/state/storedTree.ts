@@ -4,7 +4,7 @@
  * A child is either *state* or *work*. A child machine and a `fromTransition` actor are state: they continue from their
  * snapshot. A promise, a callback, an observable, a task and an activity are work: a restart interrupts them.
  */
-import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/persistedState.ts';
+import type { DelayedEvent, InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
 
 /** The snapshot of a child machine, in XState's persisted format. */
 export interface ChildMachineSnapshot extends Pick<PersistedState, 'fields' | 'spent'> {

@@ -1,8 +1,8 @@
 /** Limits how many idempotent tasks of one name run at once in a process (a bulkhead). The others wait in order. */
 import type { AnyActorRef } from 'xstate';
-import type { AnyDefinition } from '../../core/define.ts';
-import type { Scope } from '../../core/scope.ts';
-import { parentActorOf } from '../../core/xstatePrivate.ts';
+import type { AnyDefinition } from '../../core/definition/define.ts';
+import type { Scope } from '../../core/instance/scope.ts';
+import { parentActorOf } from '../../core/machine/xstatePrivate.ts';
 import { sourceOfChild } from './actorSources.ts';
 import { type CapturedChild, isIdempotent } from './capturedState.ts';
 

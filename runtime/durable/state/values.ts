@@ -13,7 +13,7 @@ import { types } from 'node:util';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { InterruptedError } from '../../core/errors.ts';
-import { isActorRef } from '../../core/xstatePrivate.ts';
+import { isActorRef } from '../../core/machine/xstatePrivate.ts';
 
 /** The message names the path of the value and what is wrong with it. */
 export class UnstorableError extends Error {}

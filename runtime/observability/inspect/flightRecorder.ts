@@ -11,7 +11,7 @@
  */
 import type { AnyEventObject } from 'xstate';
 import type { HistoryStep } from '../../../protocol/supervisor/verbs.ts';
-import type { MachineView } from '../../core/view.ts';
+import type { MachineView } from '../../core/machine/view.ts';
 import { describeExit, type ExitReason, isAbnormal } from '../../supervisor/model.ts';
 import { withoutSecrets } from '../log/redact.ts';
 import { toBoundedPlainData } from '../plain.ts';

@@ -4,8 +4,8 @@
  */
 import type { ActorRefLike, AnyActorLogic, AnyActorRef, AnyEventObject, InspectionEvent, Snapshot } from 'xstate';
 import type { PreviewReply, ProgramMessage } from '../../../protocol/programs/reports.ts';
-import { isMachine } from '../../core/machineNames.ts';
-import { takenTransitionsOf } from '../../core/xstatePrivate.ts';
+import { isMachine } from '../../core/definition/machineNames.ts';
+import { takenTransitionsOf } from '../../core/machine/xstatePrivate.ts';
 import { redactedErrorText } from '../log/redact.ts';
 import { previewEvent } from '../preview.ts';
 import {

@@ -1,8 +1,8 @@
 /** Serialises a recorder's steps into reports of bounded size. This module also runs in browsers. */
 import type { AnyActorLogic, AnyActorRef, AnyEventObject, AnyStateMachine, Snapshot } from 'xstate';
 import type { ProgramEnvelope, Report } from '../../../protocol/programs/reports.ts';
-import { isMachine } from '../../core/machineNames.ts';
-import { parentActorOf, type TakenTransition } from '../../core/xstatePrivate.ts';
+import { isMachine } from '../../core/definition/machineNames.ts';
+import { parentActorOf, type TakenTransition } from '../../core/machine/xstatePrivate.ts';
 import { toBoundedPlainData, toPlainDefinition } from '../plain.ts';
 
 export interface RecorderOptions {

@@ -12,8 +12,8 @@ import {
 } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import { isMachine } from '../../core/machineNames.ts';
-import { inertLogic, replaceLogic } from '../../core/xstatePrivate.ts';
+import { isMachine } from '../../core/definition/machineNames.ts';
+import { inertLogic, replaceLogic } from '../../core/machine/xstatePrivate.ts';
 
 /** The duration of a named delay that has no implementation. */
 const delayDefaultMs = 1_000;

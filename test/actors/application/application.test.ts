@@ -5,7 +5,7 @@ import { askNode, type NodeChildren, nodeFacts } from '../../../actors/applicati
 import { builtInNames } from '../../../actors/application/supervisor.ts';
 import { requestsInFlightMax } from '../../../bus/responder.ts';
 import { toHex } from '../../../protocol/bytes.ts';
-import { defineActor, hears } from '../../../runtime/core/define.ts';
+import { defineActor, hears } from '../../../runtime/core/definition/define.ts';
 import { flattenTree } from '../../../runtime/observability/health.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { defineVerb } from '../../../runtime/system/userVerbs.ts';

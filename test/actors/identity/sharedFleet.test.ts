@@ -10,7 +10,7 @@ import { inverseSecret } from '../../../protocol/identity/inverseSecret.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { decodeMat } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
-import { anyDefinition } from '../../../runtime/core/define.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { SimulatedCluster, SimulationOptions } from '../../../simulation/cluster.ts';
 import type { StoreValue } from '../../../storage/store.ts';

@@ -10,7 +10,7 @@ import type { Parameters } from '../../../protocol/parameters.ts';
 import type { HardwareCapture, HardwareStatus } from '../../../protocol/radio/verbs.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import type { NodeClock } from '../../../runtime/clock/virtualClock.ts';
-import { anyDefinition } from '../../../runtime/core/define.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { startSimulatedCluster } from '../../support/cluster/tokens.ts';
 import { type Fault, TestRadio } from '../../support/hardware/radio.ts';

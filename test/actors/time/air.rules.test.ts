@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { air } from '../../../actors/time/air.ts';
 import { MemoryAir } from '../../../bus/memoryUdp.ts';
 import { termOf } from '../../../protocol/messages.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { beaconOf, TestNode } from '../../support/cluster/testNode.ts';
 
 test.each([

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { clockFact, clusterNow, holdoverEpochsFact, resyncFact, timeRequestFact } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
-import { type AnyDefinition, anyDefinition, type EffectsOf } from '../../../runtime/core/define.ts';
+import { type AnyDefinition, anyDefinition, type EffectsOf } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import type { Log, LogFields } from '../../../runtime/world/world.ts';

@@ -4,7 +4,7 @@ import { clockFact, leaderFact } from '../../../actors/facts.ts';
 import { epoch } from '../../../actors/time/epoch.ts';
 import { initialRoundCredit } from '../../../actors/time/terms.ts';
 import { termOf } from '../../../protocol/messages.ts';
-import { type AnyDefinition, anyDefinition } from '../../../runtime/core/define.ts';
+import { type AnyDefinition, anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { signedBy } from '../../support/cluster/beacons.ts';
 

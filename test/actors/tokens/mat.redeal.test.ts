@@ -27,7 +27,7 @@ import { withoutMember } from '../../../protocol/membership/successor.ts';
 import { parseParameters } from '../../../protocol/parameters.ts';
 import { readShareHeader } from '../../../protocol/tokens/groupKey.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { FactBoard, fact } from '../../../runtime/core/facts.ts';
+import { FactBoard, fact } from '../../../runtime/core/messaging/facts.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';

@@ -27,7 +27,7 @@ import type { MatFields } from '../../../protocol/messages.ts';
 import { type Commitment, dealGroupKey } from '../../../protocol/tokens/groupKey.ts';
 import type { MatReason } from '../../../protocol/tokens/mats.ts';
 import { signMessage } from '../../../protocol/wire.ts';
-import { FactBoard } from '../../../runtime/core/facts.ts';
+import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, firstSnapshot, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';

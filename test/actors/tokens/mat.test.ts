@@ -7,7 +7,7 @@ import { matProof } from '../../../protocol/identity/featureKeys.ts';
 import { openKeys } from '../../../protocol/identity/seal.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import type { MatReply } from '../../../protocol/tokens/verbs.ts';
-import type { AnyDefinition } from '../../../runtime/core/define.ts';
+import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { ask, claimOf, installKeys, grant, keysOf, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';

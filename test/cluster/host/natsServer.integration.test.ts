@@ -17,7 +17,7 @@ import { connectNats } from '../../../bus/nats/transport.ts';
 import { type ManagedServer, type ManagedServerOptions, startNatsServer } from '../../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { routeRecoveryMs, ServerReloader } from '../../../cluster/host/serverReloader.ts';
-import { defineNatsProcess } from '../../../cluster/host/serverUnit.ts';
+import { defineNatsProcess } from '../../../cluster/host/supervisedServer.ts';
 import { findNatsServer } from '../../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';

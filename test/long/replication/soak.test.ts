@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { CustomStrategy } from '../../../replication/replica/site.ts';
+import type { CustomStrategy } from '../../../replication/replica/context.ts';
 import { simulate } from '../../support/replication/simulatedRegions.ts';
 
 it.each([1, 2].flatMap((seed) => (['lww', 'fork'] as const).map((strategy) => ({ seed, strategy }))))(

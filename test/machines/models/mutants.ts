@@ -4,7 +4,7 @@
  * detects every mutant.
  */
 import { type AnyStateMachine, createMachine } from 'xstate';
-import { placeholderKind } from '../../../runtime/core/placeholder.ts';
+import { placeholderKind } from '../../../runtime/core/definition/placeholder.ts';
 import { gaps, violatedInvariants, wrongTags } from './check.ts';
 import type { AnyModel } from './model.ts';
 import { type Walk, walk } from './walk.ts';

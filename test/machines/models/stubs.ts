@@ -3,7 +3,7 @@
  * until they are stopped.
  */
 import type { ActorScope, ActorSystem, AnyActorRef, AnyEventObject, AnyStateMachine, Snapshot } from 'xstate';
-import { placeholdersOf } from '../../../runtime/core/define.ts';
+import { placeholdersOf } from '../../../runtime/core/definition/define.ts';
 
 export const taskDone = 'task.done';
 export const taskFailed = 'task.failed';

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { pieceBytes } from '../../../replication/messages/content.ts';
 import { previewOutside, restoreOutside } from '../../../replication/process/restoreOutside.ts';
 import { restoreVersions } from '../../../replication/replica/history/restoring.ts';
-import type { FolderContext } from '../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../replication/replica/context.ts';
 import { clock, createPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';

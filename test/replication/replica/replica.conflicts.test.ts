@@ -18,7 +18,7 @@ import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
 import { unpackBranches } from '../../../replication/replica/git/repositories.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../replication/replica/context.ts';
 import { fetchMessages, mergeFetchedChanges } from '../../../replication/replica/transfer/receiving.ts';
 import { listConflicts, resolveManually } from '../../../replication/replica/versionQueries.ts';
 import { clock, resolvingPair } from '../../support/replication/members.ts';

@@ -17,7 +17,7 @@ import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { pieceBytes } from '../../../replication/messages/content.ts';
 import type { QueuedChange } from '../../../replication/replica/outgoingQueue.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../replication/replica/context.ts';
 import { pushQueued } from '../../../replication/replica/transfer/sending.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';

@@ -19,7 +19,7 @@ import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
 import type { Disk } from '../../../replication/replica/disk.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../replication/replica/context.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { diskError } from '../../support/faults/disks.ts';

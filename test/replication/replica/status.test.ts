@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { statusLines } from '../../../cli/replication/statusText.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
-import type { TransferProgress } from '../../../replication/replica/site.ts';
+import type { TransferProgress } from '../../../replication/replica/context.ts';
 import { buildRegionStatus, trackProgress } from '../../../replication/replica/status.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { tablesIn } from '../../support/replication/members.ts';

@@ -4,7 +4,7 @@ import { readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type FileMetadata, toWire } from '../../../replication/messages/change.ts';
-import type { FolderContext } from '../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../replication/replica/context.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { changeOf, fileOf } from '../../support/replication/changes.ts';
 import { createMemoryServer, createMember } from '../../support/replication/members.ts';

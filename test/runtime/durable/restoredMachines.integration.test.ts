@@ -11,7 +11,7 @@ import {
   sendTo,
   setup,
 } from 'xstate';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';

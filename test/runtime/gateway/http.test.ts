@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { heartbeatMs } from '../../../runtime/gateway/eventStream.ts';
 import { type HttpHandlerOptions, httpHandler } from '../../../runtime/gateway/http.ts';

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { assign, createMachine } from 'xstate';
 import { IsochronError } from '../../../protocol/errors.ts';
-import { defineActor } from '../../../runtime/core/define.ts';
-import type { Projection } from '../../../runtime/core/view.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
+import type { Projection } from '../../../runtime/core/machine/view.ts';
 import type { Access, AccessGrant } from '../../../runtime/gateway/access.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { startGateway } from '../../support/web/gateway.ts';

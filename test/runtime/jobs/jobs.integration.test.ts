@@ -2,7 +2,7 @@
 // @module-tag slow
 import { describe, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
-import type { ActorDefinition } from '../../../runtime/core/define.ts';
+import type { ActorDefinition } from '../../../runtime/core/definition/define.ts';
 import { transfer } from '../../../runtime/isolation/transfer.ts';
 import type { JobDefinition } from '../../../runtime/jobs/job.ts';
 import { jobs } from '../../../runtime/jobs/jobs.ts';

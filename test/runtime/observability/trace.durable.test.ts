@@ -2,8 +2,8 @@
 import { context, propagation, SpanStatusCode, trace } from '@opentelemetry/api';
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/define.ts';
-import { action } from '../../../runtime/core/placeholder.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
+import { action } from '../../../runtime/core/definition/placeholder.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { httpHandler } from '../../../runtime/gateway/http.ts';

@@ -13,7 +13,7 @@ import {
   say,
   serveHealth,
 } from '../../../index.ts';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { defineJob } from '../../../runtime/jobs/defineJob.ts';

@@ -1,7 +1,7 @@
 /** Tests that an invalid tree causes one error that lists every problem with its path. */
 import { expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { DefinitionError } from '../../../runtime/core/errors.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, program, supervisor } from '../../../runtime/supervisor/tree.ts';

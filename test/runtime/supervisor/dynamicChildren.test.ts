@@ -3,12 +3,12 @@
 import { queryObjects } from 'node:v8';
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import type { AnyDefinition } from '../../../runtime/core/define.ts';
-import { anyDefinition, defineActor } from '../../../runtime/core/define.ts';
-import { Instance } from '../../../runtime/core/instance.ts';
-import { Mailbox } from '../../../runtime/core/mailbox.ts';
-import { activity } from '../../../runtime/core/placeholder.ts';
-import { Scope } from '../../../runtime/core/scope.ts';
+import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
+import { anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
+import { Instance } from '../../../runtime/core/instance/instance.ts';
+import { Mailbox } from '../../../runtime/core/messaging/mailbox.ts';
+import { activity } from '../../../runtime/core/definition/placeholder.ts';
+import { Scope } from '../../../runtime/core/instance/scope.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { Child, Incarnation } from '../../../runtime/supervisor/child.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';

@@ -1,8 +1,8 @@
 /** Tests the supervisor behaviour that otp.test.ts, decide.test.ts and supervisor.properties.test.ts do not cover. */
 import { expect, test } from 'vitest';
-import { currentUnit } from '../../../runtime/core/attribution.ts';
-import { anyDefinition } from '../../../runtime/core/define.ts';
-import type { Instance } from '../../../runtime/core/instance.ts';
+import { currentUnit } from '../../../runtime/core/instance/attribution.ts';
+import { anyDefinition } from '../../../runtime/core/definition/define.ts';
+import type { Instance } from '../../../runtime/core/instance/instance.ts';
 import { supervisorMachine } from '../../../runtime/supervisor/views.ts';
 import { type Place, troubled } from '../../support/cluster/troubled.ts';
 import { atOnce, crash, Stage, shutdown, supervise } from '../../support/web/programs.ts';

@@ -1,8 +1,8 @@
 /** Tests the library API: starting and stopping, failure rules, `explain` and actor references. */
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/define.ts';
-import { action } from '../../../runtime/core/placeholder.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
+import { action } from '../../../runtime/core/definition/placeholder.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { defineSupervisor, type SupervisorOptions } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildOptions, supervisor } from '../../../runtime/supervisor/tree.ts';

@@ -1,8 +1,8 @@
 /** Tests how waits, asks, applications and actors learn that an actor has exited. */
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor, noticesOf } from '../../../runtime/core/define.ts';
-import { action, task } from '../../../runtime/core/placeholder.ts';
+import { defineActor, noticesOf } from '../../../runtime/core/definition/define.ts';
+import { action, task } from '../../../runtime/core/definition/placeholder.ts';
 import { defineSupervisor, type SupervisorOptions } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildDefinition, type ChildOptions, supervisor } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';

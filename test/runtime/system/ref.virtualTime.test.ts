@@ -1,7 +1,7 @@
 /** Tests as users write them: they await a keyed actor in a virtual World, without advancing the clock. */
 import { expect, test } from 'vitest';
 import { fromPromise, setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';

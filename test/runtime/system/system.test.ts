@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { treeNodeSchema } from '../../../protocol/supervisor/verbs.ts';
-import { currentUnit, runAttributedTo } from '../../../runtime/core/attribution.ts';
+import { currentUnit, runAttributedTo } from '../../../runtime/core/instance/attribution.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { supervisor } from '../../../runtime/supervisor/tree.ts';
 import { System } from '../../../runtime/system/system.ts';

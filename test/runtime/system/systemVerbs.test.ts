@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { type AnyEventObject, assign, createMachine, fromPromise } from 'xstate';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { createDeployment } from '../../support/durable/deployment.ts';

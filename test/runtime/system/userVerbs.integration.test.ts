@@ -3,7 +3,7 @@
 import { connect } from 'nats';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { AnyStateMachine } from 'xstate';
-import type { ActorDefinition } from '../../../runtime/core/define.ts';
+import type { ActorDefinition } from '../../../runtime/core/definition/define.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';

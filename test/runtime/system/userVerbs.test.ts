@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
 import { z } from 'zod';
-import { type ActorDefinition, defineActor, refuse } from '../../../runtime/core/define.ts';
+import { type ActorDefinition, defineActor, refuse } from '../../../runtime/core/definition/define.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';

@@ -1,7 +1,7 @@
 /** Tests that the token invariants hold in normal runs and detect a validator that accepts invalid tokens. */
 // @module-tag slow
 import { describe, expect, test, vi } from 'vitest';
-import type { AnyDefinition } from '../../../runtime/core/define.ts';
+import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { revokedStaysRevoked, tokensEnd } from '../../../simulation/invariants/all.ts';
 import { runScenario } from '../../../simulation/run.ts';

@@ -1,7 +1,7 @@
 /** Keyed actors and singletons whose streams are deleted or rolled back, on the in-memory broker. */
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { tokenOf } from '../../../runtime/durable/record.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';

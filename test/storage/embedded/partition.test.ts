@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createMachine } from 'xstate';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { checkStore } from '../../../runtime/durable/admin/checkStore.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';

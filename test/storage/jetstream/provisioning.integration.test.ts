@@ -12,7 +12,7 @@ import { assign, createMachine } from 'xstate';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { generateNkey } from '../../../protocol/identity/identity.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';

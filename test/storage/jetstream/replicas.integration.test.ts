@@ -9,7 +9,7 @@ import { createMachine } from 'xstate';
 import type { CheckResult } from '../../../cli/doctor/checkResult.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { defineActor } from '../../../runtime/core/define.ts';
+import { defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';

@@ -3,7 +3,7 @@ import { type JetStreamClient, jetstream } from '@nats-io/jetstream';
 import type { NatsConnection } from 'nats';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { Lease } from '../../../storage/distributed/lease.ts';
+import { Lease } from '../../../storage/distributed/ownership/lease.ts';
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { isWriteConflict } from '../../../storage/jetstream/jetStream.ts';

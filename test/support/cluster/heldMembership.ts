@@ -4,7 +4,7 @@ import type { Envelope } from '../../../protocol/membership/envelope.ts';
 import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { nextSnapshot } from '../../../protocol/membership/successor.ts';
 import type { Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
-import { FactBoard } from '../../../runtime/core/facts.ts';
+import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';

@@ -38,8 +38,8 @@ import {
   factsPublishedBy,
   placeholdersOf,
   type Refusal,
-} from '../../../runtime/core/define.ts';
-import { type Fact, FactBoard } from '../../../runtime/core/facts.ts';
+} from '../../../runtime/core/definition/define.ts';
+import { type Fact, FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';

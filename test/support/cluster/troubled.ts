@@ -3,9 +3,9 @@
  * subscriptions) and can be made to fail at every point where its own code runs.
  */
 import { assign, setup } from 'xstate';
-import { type ActorWorld, anyDefinition, defineActor, hears, refuse } from '../../../runtime/core/define.ts';
-import { fact } from '../../../runtime/core/facts.ts';
-import { action, activity, task } from '../../../runtime/core/placeholder.ts';
+import { type ActorWorld, anyDefinition, defineActor, hears, refuse } from '../../../runtime/core/definition/define.ts';
+import { fact } from '../../../runtime/core/messaging/facts.ts';
+import { action, activity, task } from '../../../runtime/core/definition/placeholder.ts';
 import { every } from '../../../timing/waiting.ts';
 
 export const places = [

@@ -3,9 +3,9 @@
  * restore policy, an idempotent task, a non-idempotent task and an activity.
  */
 import { assign, setup } from 'xstate';
-import type { AnyDefinition } from '../../../runtime/core/define.ts';
-import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../../../runtime/core/define.ts';
-import { activity, task } from '../../../runtime/core/placeholder.ts';
+import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
+import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
+import { activity, task } from '../../../runtime/core/definition/placeholder.ts';
 import type { Store } from '../../../storage/store.ts';
 import { runInstance, type TestWorld } from '../runtime/runtime.ts';
 

@@ -23,7 +23,7 @@ import { signAdminProof } from '../../../protocol/membership/sign.ts';
 import { verifyAdminProof } from '../../../protocol/membership/verify.ts';
 import { decodeNkeySeed, nkeySigner } from '../../../protocol/nkeys.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';

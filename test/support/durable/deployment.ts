@@ -12,7 +12,7 @@ import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 // The runtime loads these lazily, which takes real time while `settle` uses up virtual time.
 import '../../../storage/distributed/actorStorage.ts';
 import '../../../storage/distributed/namespaces.ts';
-import '../../../storage/distributed/singletonStore.ts';
+import '../../../storage/distributed/singleton/singletonStore.ts';
 import { recordingLog, type Line } from '../runtime/runtime.ts';
 
 export const storageKinds = ['a local store', 'a broker'] as const;

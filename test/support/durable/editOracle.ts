@@ -4,8 +4,8 @@
  */
 import { expect } from 'vitest';
 import type { AnyMachineSnapshot } from 'xstate';
-import { stateNodesOf, withChildMachines } from '../../../runtime/core/machineNames.ts';
-import { activeStatesOf } from '../../../runtime/core/xstatePrivate.ts';
+import { stateNodesOf, withChildMachines } from '../../../runtime/core/definition/machineNames.ts';
+import { activeStatesOf } from '../../../runtime/core/machine/xstatePrivate.ts';
 import { checkStoredActors } from '../../../runtime/durable/admin/checkStored.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { readLocalItems } from '../../../storage/embedded/storedItems.ts';

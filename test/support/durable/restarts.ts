@@ -1,6 +1,6 @@
 /** Runs one machine as a durable actor, a singleton or a keyed actor, and restarts its process. All in virtual time. */
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
-import { type AnyDefinition, anyDefinition, defineActor } from '../../../runtime/core/define.ts';
+import { type AnyDefinition, anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';

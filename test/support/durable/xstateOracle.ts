@@ -6,7 +6,7 @@ import { expect, vi } from 'vitest';
 import { type AnyEventObject, createActor } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { anyDefinition, defineActor } from '../../../runtime/core/define.ts';
+import { anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import type { DurableOptions } from '../../../runtime/durable/state/restore.ts';

@@ -14,7 +14,7 @@ import {
   createReplicaContext,
   type FolderContext,
   type ReplicaContext,
-} from '../../../replication/replica/site.ts';
+} from '../../../replication/replica/context.ts';
 import { exchangeState } from '../../../replication/replica/stateExchange.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../replication/replica/transfer/receiving.ts';
 import { republish } from '../../../replication/replica/transfer/republishing.ts';
@@ -22,7 +22,7 @@ import { pushQueued, uploadMissing } from '../../../replication/replica/transfer
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { ActorWorld } from '../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { createWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';

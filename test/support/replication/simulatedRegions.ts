@@ -12,7 +12,7 @@ import { replicationTree } from '../../../replication/replica/actors.ts';
 import type { Disk } from '../../../replication/replica/disk.ts';
 import { regionSchema } from '../../../replication/replica/records.ts';
 import { openReplica, type Replica } from '../../../replication/replica/replica.ts';
-import { type ConflictStrategy, createReplicaContext } from '../../../replication/replica/site.ts';
+import { type ConflictStrategy, createReplicaContext } from '../../../replication/replica/context.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { type ActorSystem, createSystem } from '../../../runtime/system/createSystem.ts';
 import { createWorld } from '../../../runtime/world/libraryWorld.ts';

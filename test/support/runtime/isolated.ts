@@ -5,8 +5,8 @@
 
 import { MemoryHub } from '../../../bus/memory.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import type { AnyDefinition } from '../../../runtime/core/define.ts';
-import { FactBoard } from '../../../runtime/core/facts.ts';
+import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
+import { FactBoard } from '../../../runtime/core/messaging/facts.ts';
 import {
   createIsolatedUnit,
   type IsolatedUnit,

@@ -8,9 +8,9 @@
 import { MemoryHub } from '../../../dist/bus/memory.js';
 import { connectToParent } from '../../../dist/cluster/host/nodeHealth.js';
 import { createClock } from '../../../dist/runtime/clock/clock.js';
-import { measureLoopLag } from '../../../dist/runtime/clock/clockLag.js';
-import { FactBoard } from '../../../dist/runtime/core/facts.js';
-import { Instance } from '../../../dist/runtime/core/instance.js';
+import { measureLoopLag } from '../../../dist/runtime/clock/eventLoopLag.js';
+import { FactBoard } from '../../../dist/runtime/core/messaging/facts.js';
+import { Instance } from '../../../dist/runtime/core/instance/instance.js';
 import { createIsolatedUnit } from '../../../dist/runtime/isolation/isolatedUnit.js';
 import { silentLog } from '../../../dist/runtime/observability/log/log.js';
 import { createMetrics } from '../../../dist/runtime/observability/metrics/metrics.js';

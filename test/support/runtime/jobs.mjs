@@ -1,7 +1,7 @@
 /** A job and several actors for worker threads and child processes. They import from `dist/`. */
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../dist/runtime/core/define.js';
-import { action } from '../../../dist/runtime/core/placeholder.js';
+import { defineActor } from '../../../dist/runtime/core/definition/define.js';
+import { action } from '../../../dist/runtime/core/definition/placeholder.js';
 import { transfer } from '../../../dist/runtime/isolation/transfer.js';
 import { defineJob } from '../../../dist/runtime/jobs/defineJob.js';
 import { defineVerb } from '../../../dist/runtime/system/userVerbs.js';

@@ -9,7 +9,7 @@ import {
 } from 'xstate';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import { placeholdersOf } from '../../../runtime/core/define.ts';
+import { placeholdersOf } from '../../../runtime/core/definition/define.ts';
 
 export interface Call {
   readonly effect: string;

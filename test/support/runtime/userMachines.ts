@@ -3,10 +3,10 @@
  * every kind of resource that an actor can hold, and has a crash point at every transition, entry and exit.
  */
 import { type AnyEventObject, type AnyStateMachine, assign, createMachine, setup } from 'xstate';
-import type { AnyDefinition } from '../../../runtime/core/define.ts';
-import { type ActorWorld, anyDefinition, defineActor, hears } from '../../../runtime/core/define.ts';
-import { fact } from '../../../runtime/core/facts.ts';
-import { action, activity, task } from '../../../runtime/core/placeholder.ts';
+import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
+import { type ActorWorld, anyDefinition, defineActor, hears } from '../../../runtime/core/definition/define.ts';
+import { fact } from '../../../runtime/core/messaging/facts.ts';
+import { action, activity, task } from '../../../runtime/core/definition/placeholder.ts';
 import { every } from '../../../timing/waiting.ts';
 import type { TestWorld } from './runtime.ts';
 

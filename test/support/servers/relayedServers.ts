@@ -3,7 +3,7 @@ import { onTestFinished } from 'vitest';
 import { readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readServerFile, type ServerJson } from '../../../cluster/files/servers/serverFile.ts';
 import { startNatsServer } from '../../../cluster/host/natsServer.ts';
-import { validatorServerConfig } from '../../../cluster/host/serverUnit.ts';
+import { validatorServerConfig } from '../../../cluster/host/supervisedServer.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { relayedRoutes } from './partitionedCluster.ts';
 

@@ -1,7 +1,7 @@
 import type { ReportedTransition } from '../../../visualizer/chart/activity.ts';
 import { readStatechart } from '../../../visualizer/chart/statechart.ts';
 
-import { StepHistory } from '../../../visualizer/webUi/actor/history.ts';
+import { StepHistory } from '../../../visualizer/webUi/actor/timeline/history.ts';
 import type { InspectionEnvelope } from '../../../visualizer/webUi/source.ts';
 
 export const failure = { type: 'xstate.error.actor.0.shop.busy', error: { message: 'no network' } };

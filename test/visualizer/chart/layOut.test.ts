@@ -5,7 +5,7 @@ import ElkApi from 'elkjs';
 import { beforeAll, describe, expect, test, vi } from 'vitest';
 import { allMachines } from '../../../cli/allMachines.ts';
 import { toPlainDefinition } from '../../../runtime/observability/plain.ts';
-import { machineDrawings, machineLayouts } from '../../../scripts/machineDrawings.ts';
+import { machineDrawings, machineLayouts } from '../../../scripts/reference/machineDrawings.ts';
 import { chartSvg } from '../../../visualizer/chart/chartSvg.ts';
 import type { Elk, ElkGraph } from '../../../visualizer/chart/elk.ts';
 import { countOverlaps } from '../../../visualizer/chart/geometry.ts';

@@ -3,8 +3,8 @@
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorEvent } from '../source.ts';
 import { eventText } from '../text.ts';
-import { buildQuickEvent } from './eventDraft.ts';
-import type { Step } from './history.ts';
+import { buildQuickEvent } from './panes/eventDraft.ts';
+import type { Step } from './timeline/history.ts';
 
 interface Props {
   readonly types: readonly string[];

@@ -6,7 +6,7 @@ import { chartSvg } from '../../chart/chartSvg.ts';
 import type { Layout } from '../../chart/layOut.ts';
 import { renderMermaid } from '../../chart/mermaid.ts';
 import type { Statechart } from '../../chart/statechart.ts';
-import type { Step } from './history.ts';
+import type { Step } from './timeline/history.ts';
 import {
   type ActorTrace,
   generateTest,
@@ -14,7 +14,7 @@ import {
   renderStandalonePage,
   serializeTrace,
   type TracedActor,
-} from './trace.ts';
+} from './timeline/trace.ts';
 
 interface Props {
   readonly title: string;

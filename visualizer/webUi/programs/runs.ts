@@ -1,7 +1,7 @@
 /** Describes how program runs ended, selects the runs to show, and builds their table rows. */
 import type { ProgramEnvelope, ProgramView } from '../../../protocol/programs/reports.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
-import { errorSummary } from '../actor/readSteps.ts';
+import { errorSummary } from '../actor/timeline/readSteps.ts';
 import { valueText } from '../text.ts';
 import { type ActorRow, emptyRow } from '../tree/rows.ts';
 

@@ -2,7 +2,7 @@
 /** A virtualised, filterable and sortable table of actors. */
 import { untrack } from 'svelte';
 import { MediaQuery } from 'svelte/reactivity';
-import { stripParentStates } from '../actor/readSteps.ts';
+import { stripParentStates } from '../actor/timeline/readSteps.ts';
 import type { PageAddress, PageView } from '../address.svelte.ts';
 import StateName from '../StateName.svelte';
 import { countText, durationSummary, formatNumber } from '../text.ts';

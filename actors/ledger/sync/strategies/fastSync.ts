@@ -1,6 +1,6 @@
 /** Effects of `machines/fastSync.ts`. They hold the proofs of the offers, and the download of the chosen one. */
 import { fastSyncMachine } from '../../../../machines/fastSync.ts';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { findOffers, SnapshotDownload, type SnapshotOffer } from '../snapshots.ts';
 import type { GetSyncRun } from '../syncRun.ts';
 import { createSharedEffects, requireData } from './sharedEffects.ts';

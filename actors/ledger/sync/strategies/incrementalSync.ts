@@ -1,6 +1,6 @@
 /** Effects of `machines/incrementalSync.ts`. They hold the block that is being processed. */
 import { type BlockEvent, incrementalSyncMachine } from '../../../../machines/incrementalSync.ts';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import type { DownloadedRange } from '../download.ts';
 import { type PeerReply, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun } from '../syncRun.ts';

@@ -5,7 +5,7 @@ import {
   type RangeEvent,
   type TrackedRange,
 } from '../../../../machines/parallelSync.ts';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import type { BlockRange } from '../../chain.ts';
 import type { DownloadedRange } from '../download.ts';
 import { deriveSignal, requestFromBestPeer, verifyReply } from '../fetch.ts';

@@ -2,7 +2,7 @@
 import type { StrategyResult } from '../../../../machines/syncStrategy.ts';
 import { errorText } from '../../../../protocol/errors.ts';
 import type { StrategyName } from '../../../../protocol/ledger/config.ts';
-import type { ActorWorld } from '../../../../runtime/core/define.ts';
+import type { ActorWorld } from '../../../../runtime/core/definition/define.ts';
 import type { BlockRange } from '../../chain.ts';
 import { noPeerError } from '../failure.ts';
 import type { SyncRun } from '../syncRun.ts';

@@ -2,7 +2,7 @@
  * The table that makes requests with an id idempotent. A caller may retry a request hours later and after a restart, so
  * its outcome and reply are committed with the state. The table is two queues: fixed-size rows, and their replies.
  */
-import type { EventOutcome } from '../../../core/deadLetterQueue.ts';
+import type { EventOutcome } from '../../../core/messaging/deadLetterQueue.ts';
 import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
 import { isIdentified } from '../requestScopes.ts';
 import { decodeInline, encodeInline, type InlineTable } from './inlineFormat.ts';

@@ -5,7 +5,7 @@ import { X509Certificate } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Context } from '../../../../cli/command.ts';
+import type { Context } from '../../../../cli/context.ts';
 import { run as init } from '../../../../cli/commands/cluster/init.ts';
 import { moveServer, replaceNode } from '../../../../cli/commands/membership/replace.ts';
 import { clusterPaths } from '../../../../cluster/files/clusterFiles.ts';

@@ -24,7 +24,7 @@ import { restoreVersions } from '../../../../replication/replica/history/restori
 import { retentionKey } from '../../../../replication/replica/history/retention.ts';
 import { previewRestore, type RestoreRequest } from '../../../../replication/replica/history/rewinding.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { listOldVersions, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../../runtime/world/programWorld.ts';

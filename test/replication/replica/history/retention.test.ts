@@ -19,7 +19,7 @@ import { hashOf } from '../../../../replication/messages/content.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
 import type { Replica } from '../../../../replication/replica/replica.ts';
 import { scanChanged } from '../../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { listOldVersions, loadConflict, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { diskError } from '../../../support/faults/disks.ts';
 import { exchange, createPair } from '../../../support/replication/members.ts';

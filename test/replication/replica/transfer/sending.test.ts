@@ -14,7 +14,7 @@ import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../../repli
 import { pushQueued } from '../../../../replication/replica/transfer/sending.ts';
 import { handleAnnouncement, prefetch } from '../../../../replication/replica/transfer/streamingDownload.ts';
 import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
-import { mapConcurrently } from '../../../../replication/server/contentsNats.ts';
+import { mapConcurrently } from '../../../../replication/server/natsBlobStore.ts';
 import type { Coordinator } from '../../../../replication/server/coordinator.ts';
 import { peerRequestHandler, requestFromPeer } from '../../../../replication/server/peerProtocol.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';

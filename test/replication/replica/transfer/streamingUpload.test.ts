@@ -5,7 +5,7 @@ import { join as pathOf } from 'node:path';
 import { expect, it } from 'vitest';
 import { pieceBytes } from '../../../../replication/messages/content.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../../replication/replica/site.ts';
+import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { createPeerSource } from '../../../../replication/replica/transfer/peerTransfer.ts';
 import { fetchMessages, mergeFetchedChanges } from '../../../../replication/replica/transfer/receiving.ts';
 import { pushQueued } from '../../../../replication/replica/transfer/sending.ts';

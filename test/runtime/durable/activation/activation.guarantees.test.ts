@@ -1,8 +1,8 @@
 /** The guarantees of the activation loop, with a handler and commits that the test controls. */
 import { describe, expect, test } from 'vitest';
 import type { AnyEventObject } from 'xstate';
-import { anyDefinition } from '../../../../runtime/core/define.ts';
-import { type ActorRouter, nullRouter } from '../../../../runtime/core/recipient.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
+import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { Activation, type Runner } from '../../../../runtime/durable/activation/activation.ts';
 import { ActorRecord } from '../../../../runtime/durable/activation/actorRecord.ts';
 import type { Batch } from '../../../../runtime/durable/activation/batch.ts';

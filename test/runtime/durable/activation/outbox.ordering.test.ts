@@ -1,7 +1,7 @@
 /** When an event may leave the outbox, and what must wait behind it. */
 import { expect, test, vi } from 'vitest';
 import { IsochronError } from '../../../../protocol/errors.ts';
-import { type ActorRouter, nullRouter } from '../../../../runtime/core/recipient.ts';
+import { type ActorRouter, nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { Outbox } from '../../../../runtime/durable/activation/outbox.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 

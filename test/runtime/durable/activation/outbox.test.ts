@@ -2,8 +2,8 @@
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
-import { anyDefinition, defineActor } from '../../../../runtime/core/define.ts';
-import { action, task } from '../../../../runtime/core/placeholder.ts';
+import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
+import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
 import { Probation } from '../../../../runtime/durable/activation/quarantine.ts';
 import { HangWatchdog } from '../../../../runtime/durable/keyed/hangWatch.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';

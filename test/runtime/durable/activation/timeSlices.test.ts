@@ -2,7 +2,7 @@
 // @module-tag slow
 import { expect, onTestFinished, test } from 'vitest';
 import { type AnyEventObject, createMachine } from 'xstate';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';

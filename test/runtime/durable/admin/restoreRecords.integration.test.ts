@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { type KeyedOptions, keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';

@@ -1,8 +1,8 @@
 /** Running tasks during a scale-up or a shutdown, in virtual time. */
 import { expect, test } from 'vitest';
 import { fromCallback, fromPromise, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/define.ts';
-import { task } from '../../../../runtime/core/placeholder.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
+import { task } from '../../../../runtime/core/definition/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { delay } from '../../../../timing/waiting.ts';

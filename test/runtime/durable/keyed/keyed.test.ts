@@ -1,8 +1,8 @@
 /** Keyed actors in one process, in virtual time. keyed.integration.test.ts covers several processes. */
 import { beforeEach, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/define.ts';
-import { action, task } from '../../../../runtime/core/placeholder.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
+import { action, task } from '../../../../runtime/core/definition/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { keyOf, tokenOf } from '../../../../runtime/durable/record.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';

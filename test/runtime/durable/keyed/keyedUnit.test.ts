@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { fromUtf8, utf8 } from '../../../../protocol/bytes.ts';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { type KeyedOptions, keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { Bucket } from '../../../../storage/distributed/bucket.ts';
 import { createDeployment, type ProcessOptions, storageKinds } from '../../../support/durable/deployment.ts';

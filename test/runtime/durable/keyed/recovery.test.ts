@@ -1,8 +1,8 @@
 /** Interrupted tasks of keyed actors after crashes that they did not cause, in virtual time. */
 import { describe, expect, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/define.ts';
-import { task } from '../../../../runtime/core/placeholder.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
+import { task } from '../../../../runtime/core/definition/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { delay } from '../../../../timing/waiting.ts';
 import { createDeployment, type StorageKind, storageKinds } from '../../../support/durable/deployment.ts';

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
 import { type DeliverBatch, KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
-import { silenceMaxMs } from '../../../../storage/distributed/heartbeats.ts';
+import { silenceMaxMs } from '../../../../storage/distributed/ownership/heartbeats.ts';
 
 const open = (bring: DeliverBatch) => {
   const { clock } = createVirtualWorld();

@@ -2,14 +2,14 @@
 // @module-tag slow
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createClock } from '../../../../runtime/clock/clock.ts';
-import type { AnyDefinition } from '../../../../runtime/core/define.ts';
-import { nullRouter } from '../../../../runtime/core/recipient.ts';
+import type { AnyDefinition } from '../../../../runtime/core/definition/define.ts';
+import { nullRouter } from '../../../../runtime/core/messaging/recipient.ts';
 import { DeadLetterStore } from '../../../../runtime/durable/activation/deadLetters.ts';
 import { SingletonActor } from '../../../../runtime/durable/singleton/singletonActor.ts';
 import { MemoStore } from '../../../../runtime/world/memory.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { findDataLosses } from '../../../../storage/distributed/losses.ts';
-import { SingletonStore } from '../../../../storage/distributed/singletonStore.ts';
+import { SingletonStore } from '../../../../storage/distributed/singleton/singletonStore.ts';
 import { LocalDeadLetterLog } from '../../../../storage/embedded/deadLetterLog.ts';
 import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';

@@ -2,7 +2,7 @@
 
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
-import { anyDefinition, defineActor } from '../../../../runtime/core/define.ts';
+import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
 import { DefinitionError } from '../../../../runtime/core/errors.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
 import type { StoreValue } from '../../../../storage/store.ts';

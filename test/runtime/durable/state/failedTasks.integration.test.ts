@@ -2,8 +2,8 @@
 // @module-tag slow
 import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
-import { defineActor } from '../../../../runtime/core/define.ts';
-import { task } from '../../../../runtime/core/placeholder.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
+import { task } from '../../../../runtime/core/definition/placeholder.ts';
 import { checkStore } from '../../../../runtime/durable/admin/checkStore.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';

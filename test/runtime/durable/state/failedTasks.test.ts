@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { type AnyEventObject, type AnyStateMachine, createMachine, raise, setup } from 'xstate';
 import { z } from 'zod';
-import type { ActorWorld } from '../../../../runtime/core/define.ts';
-import { task } from '../../../../runtime/core/placeholder.ts';
+import type { ActorWorld } from '../../../../runtime/core/definition/define.ts';
+import { task } from '../../../../runtime/core/definition/placeholder.ts';
 import type { RestoreOptions } from '../../../../runtime/durable/state/restore.ts';
 import { type Kind, kinds, restartable } from '../../../support/durable/restarts.ts';
 

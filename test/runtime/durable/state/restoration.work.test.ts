@@ -12,7 +12,7 @@ import {
   spawnChild,
 } from 'xstate';
 import { InterruptedError } from '../../../../runtime/core/errors.ts';
-import { activity } from '../../../../runtime/core/placeholder.ts';
+import { activity } from '../../../../runtime/core/definition/placeholder.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 
 /** A promise actor whose calls the test settles. */

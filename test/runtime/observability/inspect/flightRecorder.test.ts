@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
-import { defineActor } from '../../../../runtime/core/define.ts';
+import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { FlightRecorder, recordedStepsMax } from '../../../../runtime/observability/inspect/flightRecorder.ts';
 import { actor } from '../../../../runtime/supervisor/tree.ts';
 import { startSystem } from '../../../support/runtime/counter.ts';

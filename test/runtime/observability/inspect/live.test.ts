@@ -1,6 +1,6 @@
 /** Live inspection: leases, the envelope format, and isolation of the actor from its watchers. */
 import { describe, expect, test } from 'vitest';
-import type { Instance } from '../../../../runtime/core/instance.ts';
+import type { Instance } from '../../../../runtime/core/instance/instance.ts';
 import { type ChildDefinition, supervisor } from '../../../../runtime/supervisor/tree.ts';
 import type { System } from '../../../../runtime/system/system.ts';
 import { child, startSystem } from '../../../support/runtime/counter.ts';

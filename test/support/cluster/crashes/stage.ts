@@ -4,7 +4,7 @@ import { signer } from '../../../../actors/tokens/signer.ts';
 import { toHex } from '../../../../protocol/bytes.ts';
 import type { Verb } from '../../../../protocol/verbs.ts';
 import type { NodeClock } from '../../../../runtime/clock/virtualClock.ts';
-import { anyDefinition } from '../../../../runtime/core/define.ts';
+import { anyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { SimulatedCluster, type SimulationOptions } from '../../../../simulation/cluster.ts';
 import { invariants, livenessInvariants } from '../../../../simulation/invariants/all.ts';
 import { Faults } from '../../../../simulation/run.ts';

@@ -1,7 +1,7 @@
 /** The simulated application: keyed accounts, a singleton auditor and durable jobs. Each actor journals what it applies. */
 import { assign, setup } from 'xstate';
-import { type AnyDefinition, defineActor } from '../../../../runtime/core/define.ts';
-import { action } from '../../../../runtime/core/placeholder.ts';
+import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
+import { action } from '../../../../runtime/core/definition/placeholder.ts';
 import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { defineJob } from '../../../../runtime/jobs/defineJob.ts';

@@ -3,7 +3,7 @@ import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
 import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { entryOf } from '../../../../storage/distributed/bucket.ts';
 import { dueHeader } from '../../../../storage/distributed/layout.ts';
-import { decodeSingleton } from '../../../../storage/distributed/singletonRecord.ts';
+import { decodeSingleton } from '../../../../storage/distributed/singleton/singletonRecord.ts';
 import type { MemoryBrokerServer } from '../../broker/brokerServer.ts';
 import { account, accountKeys, auditor, emptyAccount, keepMs } from './bank.ts';
 

@@ -8,7 +8,7 @@
  *   outbox has drained, and every read in every process is current.
  */
 import { isDeepStrictEqual } from 'node:util';
-import type { PersistedState } from '../../../../runtime/core/persistedState.ts';
+import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import { decodeState } from '../../../../runtime/durable/state/values.ts';
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
 import { reshard } from '../../../../storage/commitLog/resharding.ts';

@@ -8,7 +8,7 @@ import { keyed } from '../../../../../runtime/durable/keyed/keyed.ts';
 import { decodeRecord } from '../../../../../runtime/durable/record.ts';
 import { createSeededRandom } from '../../../../../runtime/world/random.ts';
 import type { StoredItem } from '../../../../../storage/actorStorage.ts';
-import { Shard } from '../../../../../storage/distributed/shard.ts';
+import { Shard } from '../../../../../storage/distributed/ownership/shard.ts';
 import { readSharedItems } from '../../../../../storage/distributed/storedItems.ts';
 import { LocalPartition } from '../../../../../storage/embedded/partition.ts';
 import { readLocalItems } from '../../../../../storage/embedded/storedItems.ts';

@@ -1,0 +1,304 @@
+/** Downloads file content to the staging area. The source is the change itself, a local copy, a peer or the server. */
+import type { Clock } from '../../../timing/clock.ts';
+import type { FileMetadata } from '../../messages/change.ts';
+import { decodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
+import { ReplicationError } from '../../messages/errors.ts';
+import { isOnline } from '../../messages/regionState.ts';
+import { copyToStaging, type ReadPart, readAndHash, tryRead } from '../disk.ts';
+import type { Concurrency, FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
+import { Yielder } from '../yielder.ts';
+import { streamingStageName } from './streamingUpload.ts';
+
+const concurrencyMax = 6;
+/** If a piece takes longer than this, concurrency drops to one, so that a slow link still responds in time. */
+const slowTransferMs = 2_000;
+
+/**
+ * Runs one transfer and adapts the concurrency. It grows by one after each fast full piece, and resets to one after a
+ * slow or failed transfer.
+ */
+export const runTransfer = async <T>(
+  { concurrency }: ReplicaContext,
+  clock: Clock,
+  direction: keyof Concurrency,
+  work: () => Promise<T>,
+  isFullPiece: (result: T) => boolean,
+): Promise<T> => {
+  const startMs = clock.elapsed();
+  let nextConcurrency = 1;
+  try {
+    const result = await work();
+    if (clock.elapsed() - startMs < slowTransferMs)
+      nextConcurrency = Math.min(concurrencyMax, concurrency[direction] + (isFullPiece(result) ? 1 : 0));
+    return result;
+  } finally {
+    concurrency[direction] = nextConcurrency;
+  }
+};
+
+interface OrderedWork<T> {
+  /** Returns the current concurrency limit, which may change during the run. */
+  readonly concurrency: () => number;
+  readonly from: number;
+  readonly to: () => number;
+  /** Whether to stop starting new work. */
+  readonly shouldStop: () => boolean;
+  readonly work: (index: number) => Promise<T>;
+  readonly onResult: (result: T, index: number) => Promise<void> | void;
+}
+
+/** Processes pieces concurrently and delivers the results in order. The first piece is always started. */
+export const mapInOrder = async <T>({
+  concurrency,
+  from,
+  shouldStop,
+  onResult,
+  to,
+  work,
+}: OrderedWork<T>): Promise<void> => {
+  const tasks: Promise<T>[] = [];
+  try {
+    for (let nextIndex = from, index = from; index < to(); index++) {
+      while (nextIndex < to() && tasks.length < concurrency() && (nextIndex === from || !shouldStop())) {
+        const result = work(nextIndex++);
+        // Avoid an unhandled rejection while an earlier piece is awaited. The error is thrown below, when this piece is
+        // awaited.
+        result.catch(() => undefined);
+        tasks.push(result);
+      }
+      const oldestTask = tasks[0];
+      if (oldestTask === undefined) return;
+      await onResult(await oldestTask, index);
+      tasks.shift();
+    }
+  } finally {
+    await Promise.allSettled(tasks);
+  }
+};
+
+/** Fetches the content for one batch of files. */
+export class ContentFetcher {
+  readonly #clock: Clock;
+  readonly #context: FolderContext;
+  readonly #yielder: Yielder;
+  readonly #isOutOfTime: () => boolean;
+  /** Downloads in flight, by hash, because several files may have the same content. */
+  readonly #downloads = new Map<string, Promise<Uint8Array>>();
+  #smallFileCount = 0;
+
+  /**
+   * @param isOutOfTime returns true when the time slice has ended and the remaining work must wait for the next round
+   */
+  constructor(clock: Clock, context: FolderContext, isOutOfTime: () => boolean, signal: AbortSignal) {
+    this.#clock = clock;
+    this.#context = context;
+    this.#yielder = new Yielder(clock, signal);
+    this.#isOutOfTime = isOutOfTime;
+  }
+
+  /** Stages a file's content and returns its staged name, or undefined if the next round must continue the download. */
+  async stage(file: FileMetadata): Promise<string | undefined> {
+    try {
+      const name = await this.#stage(file);
+      // Peers keep supplying content only for as long as this replica reports it as missing.
+      if (name === undefined) return undefined;
+      this.#context.downloads.stagedPieces.delete(file.hash);
+      this.#context.downloads.missing.delete(file.hash);
+      return name;
+    } catch (error) {
+      if (error instanceof ReplicationError && error.code === 'CONTENT_MISSING')
+        this.#context.downloads.missing.set(file.hash, file.size);
+      throw error;
+    }
+  }
+
+  async #stage(file: FileMetadata): Promise<string | undefined> {
+    const { data, hash, size } = file;
+    const { disk } = this.#context;
+    const isLarge = size > pieceBytes;
+    const name = isLarge ? hash : `small-${this.#smallFileCount++}`;
+    if (data === undefined) {
+      if ((await this.#isArchiveIntact(hash, size)) && disk.stageFromArchive(hash, size)) return hash;
+      if (await this.#copyDuplicate(file, name)) return name;
+      if (isLarge) return (await this.#stagePieces(file)) ? name : undefined;
+    }
+    await disk.stage(name, 0, data ?? (await this.#loadOnce(file)));
+    if (size === pieceBytes) await disk.flushStaged(name);
+    return name;
+  }
+
+  /** Whether the archived version is intact. An application that had it open may have kept writing to it. */
+  async #isArchiveIntact(hash: string, size: number): Promise<boolean> {
+    const read: ReadPart = (offset, length) => this.#context.disk.readArchived(hash, offset, length);
+    return (await readAndHash(size, read, this.#yielder)) === hash;
+  }
+
+  /** Copies the content from an identical local file, if there is one. */
+  async #copyDuplicate(file: FileMetadata, name: string): Promise<boolean> {
+    const { disk, replica } = this.#context;
+    const duplicate = replica.records.findByContent(file.hash, file.size);
+    if (duplicate === undefined) return false;
+    return copyToStaging(
+      disk,
+      name,
+      file,
+      (offset, length) => disk.read(duplicate.path, offset, length),
+      this.#yielder,
+    );
+  }
+
+  #loadOnce({ hash, path, size }: FileMetadata): Promise<Uint8Array> {
+    this.#context.disk.checkFreeSpace(size);
+    const download = this.#downloads.get(hash) ?? this.#fetchPiece(hash, path, 0);
+    this.#downloads.set(hash, download);
+    return download;
+  }
+
+  async #stagePieces(file: FileMetadata): Promise<boolean> {
+    const { hash, path } = file;
+    const { disk, downloads } = this.#context;
+    const hashes = [...decodePieceList(await this.#load(hash, path))];
+    const peerOffer = [...downloads.incoming.values()].find(
+      (transfer) => transfer.from !== undefined && transfer.file.hash === hash,
+    );
+    if ((await this.downloadPieces(peerOffer ?? { file, hashes })) < hashes.length) return false;
+    await disk.flushStaged(hash);
+    return true;
+  }
+
+  /** Downloads pieces until the time slice ends. Returns the number of pieces staged so far. */
+  async downloadPieces(incoming: IncomingFile, isReplaced = () => false): Promise<number> {
+    const { concurrency, coordinator, disk, downloads, onProgress, replica } = this.#context;
+    const { file, from, hashes, isStreaming } = incoming;
+    const { hash, path, size } = file;
+    const stagedHashes = isStreaming ? this.#streamedPieces(incoming) : await this.#stagedPieces(incoming);
+    downloads.stagedPieces.set(hash, stagedHashes);
+    await mapInOrder({
+      concurrency: () => concurrency.receiving,
+      from: stagedHashes.length,
+      to: () => hashes.length,
+      shouldStop: () => isReplaced() || this.#isOutOfTime(),
+      work: async (index) => {
+        disk.checkFreeSpace(pieceBytes);
+        const name = hashes[index] ?? '';
+        const piece = await (isStreaming
+          ? this.#fetchStreamedPiece(name, incoming)
+          : this.#fetchPiece(name, path, index * pieceBytes, from));
+        return { piece, name: isStreaming ? hashOf(piece) : name };
+      },
+      onResult: async ({ name, piece }, index) => {
+        await this.#yielder.step();
+        await disk.stage(hash, index * pieceBytes, piece);
+        releasePiece(piece);
+        stagedHashes.push(name);
+        if (from !== undefined && !isStreaming) await coordinator.acknowledge?.(from, replica.region, hash, 'works');
+        onProgress?.({ doing: 'receiving', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
+      },
+    });
+    return stagedHashes.length;
+  }
+
+  async #fetchStreamedPiece(name: string, { file: { path }, from = '' }: IncomingFile): Promise<Uint8Array> {
+    const fetchFromPeer = async () => this.#context.coordinator.fetchFromPeer?.(from, name);
+    const piece = await runTransfer(
+      this.#context,
+      this.#clock,
+      'receiving',
+      fetchFromPeer,
+      (result) => result?.length === pieceBytes,
+    );
+    if (piece === undefined) throw new ReplicationError('CONTENT_MISSING', `${path}: ${from} stopped sending the file`);
+    return piece;
+  }
+
+  /** Returns the hashes of the pieces already staged, including those from before a restart. */
+  async #stagedPieces({ file: { hash, size }, hashes }: IncomingFile): Promise<string[]> {
+    const { disk, downloads } = this.#context;
+    if (disk.stagedBytes(hash) === 0) await this.#adoptStreamed(hash, hashes[0]);
+    const cachedHashes = downloads.stagedPieces.get(hash) ?? [];
+    const stagedHashes: string[] = [];
+    const stagedBytes = disk.stagedBytes(hash);
+    const count = stagedBytes === size ? hashes.length : Math.min(hashes.length, Math.floor(stagedBytes / pieceBytes));
+    for (let index = 0; index < count; index++) {
+      const name = cachedHashes[index] ?? this.#hashOfStaged(hash, index * pieceBytes);
+      if (name !== hashes[index]) break;
+      stagedHashes.push(name);
+      await this.#yielder.step();
+    }
+    return stagedHashes;
+  }
+
+  /**
+   * Returns the pieces staged from a streaming transfer. They are discarded after a restart, because it is then unknown
+   * which file they belong to.
+   */
+  #streamedPieces({ file: { hash } }: IncomingFile): string[] {
+    const { disk, downloads } = this.#context;
+    return (downloads.stagedPieces.get(hash) ?? []).slice(0, Math.floor(disk.stagedBytes(hash) / pieceBytes));
+  }
+
+  /** Resumes from pieces that were streamed before the content hash was known. */
+  async #adoptStreamed(hash: string, firstPieceHash: string | undefined): Promise<void> {
+    const { disk, downloads, peers } = this.#context;
+    const { stagedPieces } = downloads;
+    for (const stagedName of [...peers.keys()].map(streamingStageName)) {
+      if (disk.stagedBytes(stagedName) < pieceBytes) continue;
+      const cachedHashes = stagedPieces.get(stagedName);
+      if ((cachedHashes?.[0] ?? this.#hashOfStaged(stagedName, 0)) !== firstPieceHash) continue;
+      await disk.renameStaged(stagedName, hash);
+      if (cachedHashes !== undefined) stagedPieces.set(hash, cachedHashes);
+      stagedPieces.delete(stagedName);
+      return;
+    }
+  }
+
+  #hashOfStaged(hash: string, offset: number): string {
+    const piece = this.#context.disk.readStaged(hash, offset, pieceBytes);
+    const name = hashOf(piece);
+    releasePiece(piece);
+    return name;
+  }
+
+  /** Fetches a piece as a delta against the old version at `path`, which usually has most of the data. */
+  async #fetchPiece(hash: string, path: string, offset: number, from?: string): Promise<Uint8Array> {
+    const { disk } = this.#context;
+    // Read only regular files, because opening a pipe would block until it has a writer.
+    const oldPiece = disk.stat(path)?.kind === 'file' ? tryRead(() => disk.read(path, offset, pieceBytes)) : undefined;
+    if (oldPiece === undefined || oldPiece.length === 0) return this.#load(hash, path, undefined, from);
+    if (hashOf(oldPiece) === hash) return oldPiece;
+    const piece = await this.#load(hash, path, oldPiece, from);
+    releasePiece(oldPiece);
+    return piece;
+  }
+
+  async #load(hash: string, path: string, deltaBase?: Uint8Array, from?: string): Promise<Uint8Array> {
+    const isFullPiece = (result: Uint8Array | undefined) => result?.length === pieceBytes && deltaBase === undefined;
+    const { coordinator } = this.#context;
+    const load = async () =>
+      (from === undefined ? undefined : await coordinator.fetchFromPeer?.(from, hash, deltaBase)) ??
+      (await coordinator.load(hash, deltaBase)) ??
+      this.#fetchFromReadOnlyReplicas(hash, deltaBase);
+    const piece = await runTransfer(this.#context, this.#clock, 'receiving', load, isFullPiece);
+    if (piece === undefined)
+      throw new ReplicationError('CONTENT_MISSING', `${path}: the server does not have its content yet`);
+    if (hashOf(piece) === hash) return piece;
+    if (deltaBase !== undefined) return this.#load(hash, path, undefined, from);
+    throw new ReplicationError('HASH_MISMATCH', `${path}: the content on the server is damaged`);
+  }
+
+  /**
+   * Fetches a piece from a read-only replica. Read-only replicas cannot upload content that the server is missing, so
+   * they serve it directly (serving.ts).
+   */
+  async #fetchFromReadOnlyReplicas(hash: string, deltaBase: Uint8Array | undefined): Promise<Uint8Array | undefined> {
+    const { coordinator, host, peers } = this.#context;
+    for (const { may, region } of host?.people ?? []) {
+      const state = peers.get(region);
+      if (may !== 'read' || state === undefined || !isOnline(state, this.#clock.now())) continue;
+      const piece = await coordinator.fetchFromPeer?.(region, hash, deltaBase);
+      // Keep trying other replicas if this one sends wrong data.
+      if (piece !== undefined && hashOf(piece) === hash) return piece;
+    }
+    return undefined;
+  }
+}

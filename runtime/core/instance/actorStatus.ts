@@ -1,0 +1,91 @@
+/**
+ * Publishes the status of a running incarnation: its state as text, its facts, and its current activity. The activity
+ * is written to the thread's activity board, which the watchdog reads when the event loop hangs (activityBoard.ts).
+ */
+
+import type { AnyEventObject } from 'xstate';
+import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
+import type { ChildHooks } from '../../supervisor/tree.ts';
+import { board } from '../../watchdog/activityBoard.ts';
+import type { Log, World } from '../../world/world.ts';
+import { type AnyDefinition, factsPublishedBy, type PublishedFact } from '../definition/define.ts';
+import type { FactBoard } from '../messaging/facts.ts';
+import type { MachineView } from '../machine/view.ts';
+
+export class ActorStatus {
+  readonly #world: Pick<World, 'clock'> & { readonly facts: FactBoard };
+  readonly #log: Log;
+  readonly #hooks: ChildHooks;
+  readonly #publishedFacts: readonly PublishedFact[];
+  #value: unknown;
+  #state = '';
+  #sinceMs = 0;
+  /** The numbers that represent the actor's id and state on the activity board. */
+  #actorNumber: number;
+  #stateNumber = 0;
+
+  constructor(
+    definition: AnyDefinition,
+    id: string,
+    world: Pick<World, 'clock'> & { readonly facts: FactBoard },
+    log: Log,
+    hooks: ChildHooks,
+  ) {
+    this.#world = world;
+    this.#log = log;
+    this.#hooks = hooks;
+    this.#publishedFacts = factsPublishedBy(definition);
+    this.#actorNumber = board.hold(id);
+  }
+
+  get state(): string {
+    return this.#state;
+  }
+
+  /** Returns how long the machine has been in its current state, in milliseconds. */
+  stateMs(): number {
+    return Math.round(this.#world.clock.elapsed() - this.#sinceMs);
+  }
+
+  /** Marks the start of a dispatch. The caller must call `leave` afterwards. */
+  enter(): void {
+    board.enter(this.#actorNumber, this.#stateNumber);
+  }
+
+  leave(): void {
+    board.leave();
+  }
+
+  /**
+   * Publishes facts and state after a transition.
+   * @throws any error thrown by the definition's `states`
+   */
+  changed(snapshot: MachineView, event: AnyEventObject | undefined): void {
+    const { clock, facts } = this.#world;
+    for (const { fact, of } of this.#publishedFacts) {
+      const value = of(snapshot);
+      if (value !== undefined) facts.state(fact, value);
+    }
+    if (snapshot.value === this.#value) return;
+    this.#value = snapshot.value;
+    const state = stateText(snapshot.value);
+    if (state === this.#state) return;
+    this.#log.debug('state_entered', { from: this.#state, to: state });
+    this.#state = state;
+    this.#stateNumber = board.intern(state);
+    this.#sinceMs = clock.elapsed();
+    this.#hooks.changed?.(state);
+    this.#hooks.transitioned?.(state, event, snapshot);
+  }
+
+  /** Sets each of the actor's facts to its `orphaned` value. Called when the machine has stopped. */
+  orphan(): void {
+    for (const { fact } of this.#publishedFacts) this.#world.facts.orphan(fact);
+  }
+
+  /** Frees the actor's slot on the activity board. */
+  end(): void {
+    board.release(this.#actorNumber);
+    this.#actorNumber = 0;
+  }
+}

@@ -1,0 +1,641 @@
+/**
+ * An instance is one incarnation of an inline actor: an XState root actor, its effects, and a scope that owns its
+ * subscriptions and timers. Errors are attributed to the instance, and its exit releases all its resources. It can
+ * resume from the state of an earlier incarnation (runtime/durable/).
+ */
+import type { AnyActorRef, AnyEventObject } from 'xstate';
+import { errorText } from '../../../protocol/errors.ts';
+import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { ScheduleRunner, type Times } from '../../durable/schedules.ts';
+import type { Repair } from '../../durable/state/failedTasks.ts';
+import { finalStateOf, lostOutputEvent, storeFirstStorable, withoutOutput } from '../../durable/state/finished.ts';
+import type { StateToRestore } from '../../durable/state/restoration.ts';
+import { UnrestorableError } from '../../durable/state/restore.ts';
+import type { StateSaver } from '../../durable/state/stateSaver.ts';
+import { redactedErrorText } from '../../observability/log/redact.ts';
+import type { EventPreview } from '../../observability/preview.ts';
+import type { ExitReason } from '../../supervisor/model.ts';
+import type { ChildHandle, ChildHooks, ChildView } from '../../supervisor/tree.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
+import type { Observer, RuntimeWorld } from '../../world/runtimeWorld.ts';
+import { ActorStatus } from './actorStatus.ts';
+import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
+import { DeferredEvents } from './deferredEvents.ts';
+import type { AnyDefinition } from '../definition/define.ts';
+import type { Effects, EngineHost } from '../machine/engine.ts';
+import { crashFields, PreviewError, toExitReason } from '../errors.ts';
+import {
+  createParts,
+  createSaver,
+  hasSubscriptions,
+  type InstanceEnvironment,
+  type InstanceParts,
+  type StartOptions,
+} from './instanceParts.ts';
+import type { PersistedState } from '../machine/persistedState.ts';
+import type { HeldResources, Scope, ScopeOwner } from './scope.ts';
+import { type Subscriber, Subscriptions } from './subscriptions.ts';
+import { markScheduled, validateEvent } from '../messaging/validateEvent.ts';
+import type { MachineView } from '../machine/view.ts';
+
+/**
+ * The lifecycle of an instance:
+ * - `restoring`: the machine is starting from a saved state.
+ * - `unrestorable`: that failed, so the machine will start from its initial state.
+ * - `resuming`: the tasks of the saved state are being restarted.
+ * - `amended`: one of those tasks failed, so the machine will resume without it.
+ * - `stopping`: resources are released, but running effects have not settled yet.
+ * - `ended`, `crashed`: the exit has been reported.
+ */
+type InstancePhase =
+  | 'restoring'
+  | 'unrestorable'
+  | 'resuming'
+  | 'amended'
+  | 'running'
+  | 'stopping'
+  | 'ended'
+  | 'crashed';
+
+/** Follows the delivery of one event. An error from `before` or `after` crashes the instance before its state is saved. */
+export interface DeliveryListener {
+  invalid(error: unknown): void;
+  /** Receives the event as parsed by `accepts`. */
+  before(event: AnyEventObject, view: MachineView): void;
+  /** It is not called if the machine has crashed or finished. */
+  after(view: MachineView, isHandled: boolean): void;
+}
+
+export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner {
+  readonly id: string;
+  readonly definition: AnyDefinition;
+  /** The event being handled, for crash reports. */
+  handling: AnyEventObject | undefined;
+  effect: string | undefined;
+  readonly #environment: InstanceEnvironment;
+  readonly #hooks: ChildHooks;
+  readonly #status: ActorStatus;
+  readonly #saver: StateSaver | undefined;
+  readonly #deferred: DeferredEvents | undefined;
+  #phase: InstancePhase = 'running';
+  /** The error that made the state `unrestorable`. */
+  #restoreError: unknown;
+  /** Replaced when the machine is started again after a failed restore. */
+  #parts: InstanceParts;
+  #observer: Observer | undefined;
+  #scheduleRunner: ScheduleRunner | undefined;
+  /** Nesting depth of dispatches. The state is saved after the outermost dispatch. */
+  #depth = 0;
+  #dispatchStartMs = 0;
+  /** The last event that no state handled. */
+  #lastUnhandled: AnyEventObject | undefined;
+  /** Resumes the engine. It is set only while the instance is paused. */
+  #unpause: (() => void) | undefined;
+
+  /** @throws any error thrown by the definition's code, in which case no resources are left allocated */
+  constructor(
+    definition: AnyDefinition,
+    id: string,
+    world: RuntimeWorld,
+    hooks: ChildHooks,
+    options: StartOptions = {},
+  ) {
+    this.id = id;
+    this.definition = definition;
+    const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
+    const { inbox, key, keyFor, forgetKey, reach, storesResult, isTransactional = false } = options;
+    this.#environment = { world, log, inbox, key, keyFor, forgetKey, reach, storesResult, isTransactional };
+    this.#hooks = hooks;
+    this.#saver = createSaver(this, this.#environment, hooks, options);
+    if (key === undefined) this.#deferred = DeferredEvents.open(definition, this.#saver?.durable, isTransactional);
+    this.#status = new ActorStatus(definition, id, world, log, hooks);
+    this.#observer = world.observerOf(id);
+    try {
+      const savedState = this.#saver?.loadInitialState(options.restore);
+      this.#parts = (savedState && this.#tryRestore(savedState)) ?? createParts(this, this.#environment);
+    } catch (error) {
+      this.#phase = 'ended';
+      this.#status.end();
+      throw error;
+    }
+  }
+
+  start(): void {
+    for (const event of this.#deferred?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
+    this.#startMachine();
+    // Each iteration drops or postpones one task, so the loop terminates.
+    while (this.#phase === 'amended') this.#restartMachine(() => this.#saver?.loadInitialState(this.persist()));
+    if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#saver?.reject(this.#restoreError));
+    this.#replayDeferred();
+    if (!this.#isOpen) return;
+    const { world } = this.#parts;
+    if (world !== undefined && hasSubscriptions(this.definition))
+      this.guard(() => new Subscriptions(this, { ...this.#parts, world }).start());
+    if (this.definition.every !== undefined) this.#startSchedules(this.definition.every);
+    if (this.#isOpen) this.#hooks.started();
+  }
+
+  /** Creates the parts from a saved state. Returns undefined if the machine cannot use that state. */
+  #tryRestore(savedState: StateToRestore): InstanceParts | undefined {
+    try {
+      const parts = createParts(this, this.#environment, savedState);
+      this.#phase = 'restoring';
+      return parts;
+    } catch (error) {
+      // Other errors are not caused by the saved state.
+      if (!(error instanceof UnrestorableError)) throw error;
+      this.#saver?.reject(error);
+      return undefined;
+    }
+  }
+
+  #startMachine(): void {
+    this.guard(() => {
+      this.#parts.engine.start();
+      // From here on, an error is a failure of the actor and does not mean that the saved state is invalid.
+      if (this.#phase === 'restoring') this.#phase = 'resuming';
+    });
+    if (this.#phase === 'resuming') this.#parts.engine.resumeWork();
+    if (this.#phase === 'resuming') this.#phase = 'running';
+  }
+
+  /** Replaces the machine with one that starts from the state that `getState` returns, or from scratch. */
+  #restartMachine(getState: () => StateToRestore | undefined): void {
+    this.#phase = 'stopping';
+    this.#hooks.discarded?.();
+    this.#parts.scope.close();
+    this.#parts.engine.stop();
+    this.#phase = 'running';
+    try {
+      const savedState = getState();
+      this.#parts = createParts(this, this.#environment, savedState);
+      if (savedState !== undefined) this.#phase = 'resuming';
+    } catch (error) {
+      this.crash(error);
+      return;
+    }
+    this.#startMachine();
+  }
+
+  /** Whether the instance still handles events and owns resources. */
+  get #isOpen(): boolean {
+    return this.#phase !== 'stopping' && !this.#hasExited;
+  }
+
+  /** Whether the instance is open and its machine is not about to be replaced. */
+  get #isHealthy(): boolean {
+    return this.#phase === 'running' || this.#phase === 'resuming';
+  }
+
+  #startSchedules(schedules: Times): void {
+    const { store } = this.#environment.world;
+    this.#scheduleRunner = new ScheduleRunner(schedules, this, { clock: this.#parts.scope, store }, (event) =>
+      this.accept(markScheduled(event)),
+    );
+    this.guard(() => this.#scheduleRunner?.look());
+  }
+
+  /**
+   * Delivers an event synchronously. Returns false if the event was not handled and never will be. Events sent after
+   * the exit become dead letters.
+   */
+  deliver(rawEvent: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
+    if (!this.#isOpen) return this.#reportDeadLetter(rawEvent, 'stopped');
+    const event = validateEvent(this.definition, rawEvent, this.#environment.log, listener);
+    if (event !== undefined)
+      return this.#rerunsTask(event) ? this.redeliver(event) : this.#dispatch(event, activity, listener);
+    this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
+    return this.#reportDeadLetter(rawEvent, 'invalid');
+  }
+
+  get #storesDeadLetters(): boolean {
+    return this.#environment.key !== undefined || this.#environment.isTransactional === true;
+  }
+
+  /** A plain actor has no stored dead letters, so the dead letter of its failed task is resent like any other event. */
+  #rerunsTask(event: AnyEventObject): boolean {
+    if (!this.isSaved || this.#storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
+    return 'rerun' in (this.#planRepair(event) ?? {});
+  }
+
+  /**
+   * Delivers the resent dead letter of a task or a timer, to which `accepts` does not apply. Returns false if the machine
+   * is no longer waiting for it.
+   */
+  redeliver(event: AnyEventObject): boolean {
+    if (!this.#isOpen) return this.#reportDeadLetter(event, 'stopped');
+    const repair = this.#planRepair(event);
+    if (repair !== undefined) return this.#parts.engine.repair(repair);
+    return this.#isOpen && this.#deferred?.defers(event) === true && this.#dispatch(event);
+  }
+
+  /** Planning evaluates the guards of `onError`, which may throw. */
+  #planRepair(event: AnyEventObject): Repair | undefined {
+    let repair: Repair | undefined;
+    this.guard(() => {
+      repair = this.#parts.engine.planRepair(event, !this.#storesDeadLetters, this.definition.restore?.idempotent);
+    });
+    return repair;
+  }
+
+  #dispatch(event: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
+    this.#lastUnhandled = undefined;
+    this.#beginDispatch();
+    try {
+      if (listener !== undefined) runAttributedTo(this, () => this.#sendWithListener(event, listener));
+      else if (activity === undefined) dispatchAttributedTo(this, Instance.#send, event);
+      else runAttributedTo(this, () => this.#parts.engine.send(event, activity));
+    } catch (error) {
+      this.crash(error);
+    }
+    const isHandled = this.#lastUnhandled !== event;
+    this.#endDispatch();
+    return isHandled;
+  }
+
+  #sendWithListener(event: AnyEventObject, listener: DeliveryListener): void {
+    this.handling = event;
+    listener.before(event, this.look());
+    this.#parts.engine.send(event);
+    if (this.#isOpen) listener.after(this.look(), this.#lastUnhandled !== event);
+  }
+
+  /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
+  #reportDeadLetter(event: AnyEventObject, reason: DeadLetterReason, cause?: string): false {
+    if (this.#hooks.undelivered !== undefined) this.#hooks.undelivered(event, reason, cause);
+    else this.#environment.world.metrics.count('dead_letters_total', { actor: this.definition.name, reason });
+    return false;
+  }
+
+  /**
+   * Accepts an event from one of the instance's own subscriptions. It goes through the mailbox like any other event.
+   */
+  accept(event: AnyEventObject): void {
+    const { inbox } = this.#environment;
+    if (inbox === undefined) this.guard(() => this.#parts.engine.send(event));
+    else inbox.post(event);
+  }
+
+  static #send(instance: Instance, event: AnyEventObject): void {
+    instance.#parts.engine.send(event);
+  }
+
+  /** Returns the last good state for the next incarnation, or undefined if states are not saved. */
+  persist(): PersistedState | undefined {
+    return this.#saver?.persist(this.#parts.engine);
+  }
+
+  look(): MachineView {
+    return this.#parts.engine.view();
+  }
+
+  /**
+   * Stops delivering events to the machine until `resume` is called. Running tasks continue, and their results are
+   * queued.
+   */
+  pause(): void {
+    this.#unpause ??= this.#parts.engine.pause();
+  }
+
+  resume(): void {
+    const unpause = this.#unpause;
+    this.#unpause = undefined;
+    if (unpause !== undefined && this.#parts.scope.open) this.guard(unpause);
+  }
+
+  /**
+   * Computes what an event would do, without side effects.
+   * @throws PreviewError if the event would crash the actor
+   */
+  preview(event: AnyEventObject): EventPreview {
+    try {
+      return this.#parts.engine.preview(this.definition.machine, event);
+    } catch (error) {
+      throw new PreviewError(this.id, event.type, redactedErrorText(error));
+    }
+  }
+
+  view(): ChildView {
+    return { state: stateText(this.#parts.engine.view().value), mailbox: 0, isolation: 'inline', pid: null };
+  }
+
+  /** Sets the observer of every dispatch. Pass `undefined` to remove it. */
+  watch(observer: Observer | undefined): void {
+    this.#observer = observer;
+    this.#parts.engine.listen(this.wantsEmitted);
+  }
+
+  /** Returns whether only an external event can change the state. */
+  isQuiescent(): boolean {
+    return this.#isOnlyWaiting(0);
+  }
+
+  /** Returns whether the instance is waiting only for events and for delays, which its stored state preserves. */
+  canPassivate(): boolean {
+    return this.#isOnlyWaiting(this.#parts.engine.delayCount + (this.#scheduleRunner === undefined ? 0 : 1));
+  }
+
+  /** Returns whether the instance has no work in progress and at most `timersMax` timers. */
+  #isOnlyWaiting(timersMax: number): boolean {
+    const { timers, effects, subscriptions } = this.held;
+    const isBusy = effects + subscriptions + (this.#deferred?.size ?? 0) > 0 || this.#parts.engine.hasWork;
+    return !isBusy && timers <= timersMax;
+  }
+
+  get hasTask(): boolean {
+    return this.#parts.engine.hasTask;
+  }
+
+  /** Counts of the resources that the instance owns. All are zero after its exit. */
+  get held(): HeldResources {
+    return this.#parts.scope.held;
+  }
+
+  /** Releases everything, then waits for running effects to settle. The supervisor enforces the deadline. */
+  stop(): void {
+    if (!this.#isOpen) return;
+    this.#phase = 'stopping';
+    const pendingWork = this.#release();
+    const onStopped = () => this.#finish('ended', { type: 'shutdown' });
+    if (pendingWork === undefined) onStopped();
+    else void pendingWork.then(onStopped);
+  }
+
+  kill(): void {
+    this.#finish('ended', { type: 'killed', signal: 'SIGKILL' });
+  }
+
+  crash(error: unknown, isRejection = false): void {
+    if (this.#phase === 'restoring') {
+      this.#phase = 'unrestorable';
+      this.#restoreError = error;
+    }
+    if (this.#phase === 'unrestorable' || this.#phase === 'amended') return;
+    const { log, world } = this.#environment;
+    const fields = crashFields(error);
+    if (this.#hasExited) {
+      // The actor has already exited, so there is nothing to restart, but the error must still be logged.
+      world.metrics.count('late_errors_total', { actor: this.definition.name });
+      log.warn('late_error', fields);
+      return;
+    }
+    const at = { state: this.#status.state, event: this.handling?.type ?? '' };
+    if (this.#hooks.isExpected?.(error) !== true) {
+      log.error('actor_crashed', { ...fields, ...at, ...(isRejection && { unhandled: 'rejection' }) });
+      world.tracing?.fail?.(redactedErrorText(error));
+    }
+    // Removing the cause writes a state, which must not commit the events of the failed dispatch.
+    if (this.#environment.isTransactional) this.#hooks.discarded?.();
+    if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'amended';
+    else this.#finish('crashed', { ...toExitReason(error), at });
+  }
+
+  /**
+   * Removes the task or timer that caused a crash from the saved state. Returns false if the crash had another cause.
+   */
+  #removeCrashCause(error: unknown): boolean {
+    try {
+      const verdict = this.#saver?.onCrashed(this.#parts.engine, error, this.handling);
+      if (verdict?.deadLetter !== undefined)
+        this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error));
+      return verdict !== undefined;
+    } catch (failure) {
+      this.releaseFailed(failure);
+      return false;
+    }
+  }
+
+  get hasCrashed(): boolean {
+    return this.#phase === 'crashed';
+  }
+
+  get #hasExited(): boolean {
+    return this.#phase === 'ended' || this.#phase === 'crashed';
+  }
+
+  // ── EngineHost, ScopeOwner ────────────────────────────────────────────────
+
+  get clock(): Clock {
+    return this.#environment.world.clock;
+  }
+
+  get inspect(): ((event: object) => void) | undefined {
+    return this.#environment.world.inspect;
+  }
+
+  get effects(): Effects {
+    return this.#parts.effects;
+  }
+
+  get scope(): Scope {
+    return this.#parts.scope;
+  }
+
+  get isSaved(): boolean {
+    return this.#saver !== undefined;
+  }
+
+  get isDispatching(): boolean {
+    return this.#depth > 0;
+  }
+
+  abandoned(event: AnyEventObject): void {
+    this.#environment.log.error('work_abandoned', { child: String(event.actorId) });
+    this.#reportDeadLetter(event, 'crashed', errorText(event.error));
+  }
+
+  orphaned(event: AnyEventObject): void {
+    this.#reportDeadLetter(event, 'crashed', 'the machine no longer has the `after` of this timer');
+  }
+
+  get watched(): boolean {
+    return this.#observer !== undefined;
+  }
+
+  get wantsEmitted(): boolean {
+    return this.watched || this.#hooks.emitted !== undefined;
+  }
+
+  observe(...observation: Parameters<Observer>): void {
+    const [event, , , isEmitted] = observation;
+    if (isEmitted === true) this.#hooks.emitted?.(event);
+    try {
+      this.#observer?.(...observation);
+    } catch (error) {
+      // A failing observer must not harm the actor.
+      this.#observer = undefined;
+      this.#environment.log.warn('observer_failed', { error: errorText(error) });
+    }
+  }
+
+  /** Discards a late result. It is counted only if the whole incarnation has exited. */
+  late(): void {
+    if (!this.#isOpen) this.#environment.world.metrics.count('late_messages_total', { actor: this.definition.name });
+  }
+
+  /** Defers or counts an unhandled event. This is not an error, because a statechart may ignore events. */
+  unhandled(event: AnyEventObject): void {
+    if (this.#deferred?.defers(event)) {
+      if (this.#deferred.add(event)) return;
+      this.#reportDeadLetter(event, 'overflow');
+    }
+    this.#lastUnhandled = event;
+    this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
+    this.#environment.log.debug('event_unhandled', { event: event.type, state: this.#status.state });
+  }
+
+  guard(run: () => void): void {
+    this.#beginDispatch();
+    try {
+      runAttributedTo(this, run);
+    } catch (error) {
+      this.crash(error);
+    }
+    this.#endDispatch();
+  }
+
+  next(snapshot: MachineView): void {
+    if (!this.#isOpen) return;
+    // If the state is not saved, events are not intercepted, so results from XState's own logic, such as `fromPromise`,
+    // arrive outside a dispatch.
+    if (this.#depth === 0) {
+      this.guard(() => this.#status.changed(snapshot, this.handling));
+      return;
+    }
+    try {
+      this.#status.changed(snapshot, this.handling);
+    } catch (error) {
+      // Crash here, because XState would rethrow the error as an uncaught exception.
+      this.crash(error);
+    }
+  }
+
+  /** Called by XState when the machine fails. */
+  error(error: unknown): void {
+    this.crash(error);
+  }
+
+  /** Called by XState when the machine reaches a final state, and also when it is stopped. */
+  complete(): void {
+    if (!this.#isOpen) return;
+    const { storesResult } = this.#environment;
+    try {
+      if (typeof storesResult === 'function') storesResult(this.look());
+      else if (storesResult === true) this.#storeResult();
+    } catch (error) {
+      this.#saver?.noteUnstorable(error);
+      this.crash(error);
+      return;
+    }
+    this.#finish('ended', { type: 'normal' });
+  }
+
+  #storeResult(): void {
+    const state = finalStateOf(this.definition, this.look());
+    const durable = this.#saver?.durable;
+    // The workflow has run, so it must be recorded as finished even if its output or context cannot be stored.
+    const error = storeFirstStorable([state, withoutOutput(state), { value: state.value, context: {} }], (candidate) =>
+      durable?.saveFinal(candidate),
+    );
+    if (error === undefined) return;
+    this.#environment.log.error('output_not_stored', { why: errorText(error) });
+    this.#reportDeadLetter(lostOutputEvent(error), 'crashed', errorText(error));
+  }
+
+  stateMs(): number {
+    return this.#status.stateMs();
+  }
+
+  releaseFailed(error: unknown): void {
+    this.#environment.log.warn('release_failed', { error: errorText(error) });
+  }
+
+  get isResuming(): boolean {
+    return this.#parts.engine.isResuming;
+  }
+
+  // ── Dispatch and exit ─────────────────────────────────────────────────────
+
+  #beginDispatch(): void {
+    const { dispatchHooks } = this.#environment.world;
+    if (this.#depth++ === 0 && dispatchHooks !== undefined) this.#dispatchStartMs = dispatchHooks.begins();
+    this.#status.enter();
+  }
+
+  /** Ends a dispatch. After the outermost dispatch, the state is saved if the instance is healthy. */
+  #endDispatch(): void {
+    this.#status.leave();
+    if (--this.#depth > 0) return;
+    this.#environment.world.dispatchHooks?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.handling);
+    if (this.#saver !== undefined && this.#isHealthy) this.#save(this.#saver);
+    if (this.#isHealthy) this.#hooks.dispatched?.();
+    this.#parts.engine.cause = undefined;
+    this.handling = undefined;
+    if (this.#deferred !== undefined) this.#replayDeferred();
+  }
+
+  /** Dispatches deferred events without validating them again, because the output of `accepts` may not be valid input. */
+  #replayDeferred(): void {
+    this.#deferred?.replay(
+      (type) => this.#phase === 'running' && this.#parts.engine.handles(type),
+      (event) => {
+        this.#hooks.applied?.();
+        this.#dispatch(event);
+      },
+    );
+  }
+
+  #closeDeferred(deferred: DeferredEvents, reason: ExitReason): void {
+    const { isTransactional, storesResult } = this.#environment;
+    if (reason.type === 'error' && deferred.replaying !== undefined)
+      this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message);
+    // After a final state, the mailbox decides what happens to the events, unless a singleton is about to start over.
+    const unprocessedEvents = deferred.close(reason.type !== 'normal' || (isTransactional === true && !storesResult));
+    if (unprocessedEvents.length > 0) this.#hooks.returned?.(unprocessedEvents);
+  }
+
+  #save(saver: StateSaver): void {
+    // Do not save while paused, because a task may have finished without the machine having received its result.
+    if (this.#unpause !== undefined) return;
+    try {
+      // The schedule must be stored no later than the state that it is derived from.
+      this.#scheduleRunner?.follow();
+      saver.dispatched(this.#parts.engine);
+    } catch (error) {
+      this.crash(error);
+    }
+  }
+
+  #release(): Promise<unknown> | undefined {
+    this.#saveBeforeExit();
+    const pendingWork = this.#parts.scope.close();
+    this.#observer = undefined;
+    this.#parts.engine.stop();
+    this.handling = undefined;
+    this.#status.orphan();
+    return pendingWork;
+  }
+
+  #saveBeforeExit(): void {
+    try {
+      this.#saver?.onStopping(this.#parts.engine);
+    } catch (error) {
+      this.releaseFailed(error);
+    }
+  }
+
+  #finish(phase: 'ended' | 'crashed', reason: ExitReason): void {
+    if (this.#hasExited) return;
+    const isOpen = this.#isOpen;
+    this.#phase = phase;
+    if (isOpen) void this.#release();
+    this.#status.end();
+    if (reason.type === 'normal') {
+      this.#saver?.durable?.forget();
+      this.#scheduleRunner?.forget();
+    }
+    if (this.#deferred !== undefined) this.#closeDeferred(this.#deferred, reason);
+    this.#hooks.exited(reason);
+  }
+}

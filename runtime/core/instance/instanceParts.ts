@@ -1,0 +1,162 @@
+/** The parts of one incarnation: its scope, World, effects and engine. */
+import type { AnyEventObject } from 'xstate';
+import { type StateToRestore, withRenewedContext } from '../../durable/state/restoration.ts';
+import { StateSaver } from '../../durable/state/stateSaver.ts';
+import { slotsFor } from '../../durable/state/taskSlots.ts';
+import type { ChildHooks } from '../../supervisor/tree.ts';
+import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
+import type { Log } from '../../world/world.ts';
+import { runAttributedTo } from './attribution.ts';
+import { type AnyDefinition, checkEffects } from '../definition/define.ts';
+import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
+import { UnitStateError } from '../errors.ts';
+import type { PersistedState } from '../machine/persistedState.ts';
+import { type ActorRouter, createRecipients, nullRouter } from '../messaging/recipient.ts';
+import { Scope, type ScopeOwner } from './scope.ts';
+import type { Subscriber, SubscriberParts } from './subscriptions.ts';
+import type { MachineView } from '../machine/view.ts';
+
+export interface InstanceParts extends Omit<SubscriberParts, 'world'> {
+  /** Undefined if the definition has no code that needs a World. */
+  readonly world: SubscriberParts['world'] | undefined;
+  readonly effects: Effects;
+}
+
+/** How an incarnation starts, and how it is connected to its tree. */
+export interface StartOptions {
+  /** The state to resume from, if possible. By default, a durable actor resumes from its stored state. */
+  readonly restore?: PersistedState | undefined;
+  /** Saves the state after every successful dispatch, for `persist` and `ChildHooks.kept`. */
+  readonly keep?: boolean;
+  /**
+   * Controls how the final state is stored. With `true`, a durable actor stores it for `applyCompletionPolicy`. A function
+   * stores it itself; if that function throws, the actor crashes and keeps its last good state.
+   */
+  readonly storesResult?: boolean | ((view: MachineView) => void) | undefined;
+  /**
+   * The child's mailbox. Events from the incarnation's subscriptions are posted there and come back through `deliver`.
+   */
+  readonly inbox?: { post(event: AnyEventObject): unknown } | undefined;
+  /** Routes events to the other actors in the tree. Without it, all sends fail. */
+  readonly reach?: ActorRouter | undefined;
+  /**
+   * Whether the store commits whole dispatches and the owner quarantines poison messages, as for a singleton. A deferred
+   * event then stays stored until it has been handled.
+   */
+  readonly isTransactional?: boolean | undefined;
+  /** The key of a keyed actor. */
+  readonly key?: string | undefined;
+  /**
+   * Returns the idempotency key for an action, or for the task with the path `work`. `isRetry` is true if the task
+   * had already started before a restart.
+   */
+  readonly keyFor?: ((work: string | undefined, isRetry: boolean) => Promise<string>) | undefined;
+  /** Discards the key of an earlier run, which a queued task would otherwise take for its own after a restart. */
+  readonly forgetKey?: ((work: string) => void) | undefined;
+}
+
+/** The environment in which an incarnation runs. */
+export interface InstanceEnvironment
+  extends Pick<StartOptions, 'inbox' | 'key' | 'keyFor' | 'forgetKey' | 'reach' | 'storesResult' | 'isTransactional'> {
+  readonly world: RuntimeWorld;
+  readonly log: Log;
+}
+
+type Incarnation = Subscriber &
+  EngineHost &
+  ScopeOwner & {
+    /** Whether a restore is in progress, in which case any task that starts now is a retry. */
+    readonly isResuming: boolean;
+    readonly wantsEmitted: boolean;
+  };
+
+const noEffects: Effects = {};
+
+export const hasSubscriptions = ({ receives, answers, hears, serves }: AnyDefinition): boolean =>
+  (receives ?? answers ?? hears ?? serves) !== undefined;
+
+/**
+ * Returns whether a definition needs a World. Skipping it matters, because there may be thousands of actors without
+ * effects.
+ */
+const needsWorld = (definition: AnyDefinition): boolean =>
+  (definition.effects ?? definition.input) !== undefined || hasSubscriptions(definition);
+
+/**
+ * Creates the parts of an incarnation. If it throws, no resources are left allocated.
+ * @throws any error thrown by the definition's code; UnrestorableError if the machine does not have the state to be
+ * restored
+ */
+export const createParts = (
+  owner: Incarnation,
+  environment: InstanceEnvironment,
+  savedState?: StateToRestore,
+): InstanceParts => {
+  const { definition } = owner;
+  const scope = new Scope(environment.world.clock, owner);
+  try {
+    return runAttributedTo(owner, () => {
+      const world = needsWorld(definition) ? createActorWorld(owner, environment, scope) : undefined;
+      const effects =
+        (world && (definition.effects?.(world, environment.key ?? '') as unknown as Effects)) ?? noEffects;
+      checkEffects(definition, effects);
+      const input = world && definition.input?.(world, environment.key ?? '');
+      const machine = withBoundEffects(definition);
+      const renewedState = savedState && withRenewedContext({ ...definition, machine }, savedState, input);
+      const engine = new Engine(machine, input, scope, owner, renewedState);
+      if (definition.restore?.concurrency !== undefined)
+        engine.limitTasks(
+          (task) => slotsFor(definition, environment.world.random, task),
+          (path) => environment.forgetKey?.(path),
+        );
+      if (owner.wantsEmitted) engine.listen(true);
+      return { scope, world, effects, engine };
+    });
+  } catch (error) {
+    scope.close();
+    throw error;
+  }
+};
+
+/**
+ * Builds an actor's World. The cast is safe because a definition that needs a node's extended World runs only on a
+ * node.
+ */
+const createActorWorld = (
+  owner: Incarnation,
+  { world, log, reach = nullRouter, keyFor }: InstanceEnvironment,
+  scope: Scope,
+) => {
+  const recipients = createRecipients({ id: owner.id, reach, scope, unit: owner });
+  const actorWorld = {
+    ...world,
+    clock: scope,
+    log,
+    ...recipients,
+    idempotencyKey: () => idempotencyKey(owner, keyFor),
+  };
+  return actorWorld as unknown as SubscriberParts['world'];
+};
+
+const idempotencyKey = async (owner: Incarnation, keyFor: StartOptions['keyFor']): Promise<string> => {
+  const { id, effect } = owner;
+  if (keyFor === undefined) throw new UnitStateError(id, 'has no idempotency keys: only keyed actors do');
+  if (effect === undefined)
+    throw new UnitStateError(
+      id,
+      'requested an idempotency key too late: an effect must request it before its first `await`',
+    );
+  return keyFor(effect || undefined, owner.isResuming);
+};
+
+/** Creates the state saver, or returns undefined if this incarnation's state is never needed. */
+export const createSaver = (
+  { id, definition }: Pick<Incarnation, 'id' | 'definition'>,
+  { world: { clock, metrics, store }, log }: InstanceEnvironment,
+  hooks: ChildHooks,
+  { restore, keep }: StartOptions,
+): StateSaver | undefined => {
+  if (definition.durable === undefined && restore === undefined && keep !== true) return undefined;
+  const onSaved = keep === true ? hooks.kept?.bind(hooks) : undefined;
+  return new StateSaver(definition, id, { clock, metrics, store, log }, onSaved);
+};

@@ -1,0 +1,164 @@
+/**
+ * A scope owns the timers, subscriptions and running effects of one incarnation, and releases them when it exits.
+ * XState alone would leave children and their intervals running when an action throws. The scope also serves as the
+ * incarnation's clock.
+ *
+ * There may be ten thousand scopes and most own little, so each collection is created lazily.
+ */
+import type { Clock, Timer } from '../../../timing/clock.ts';
+
+/** The incarnation that owns a scope. */
+export interface ScopeOwner {
+  /** Runs one of the incarnation's callbacks. An error crashes the incarnation. */
+  guard(run: () => void): void;
+  /** Reports that a release function threw. The other release functions still run. */
+  releaseFailed(error: unknown): void;
+}
+
+/** Counts of the resources that an incarnation owns. */
+export interface HeldResources {
+  readonly timers: number;
+  readonly subscriptions: number;
+  readonly effects: number;
+}
+
+/** The abort reasons are shared objects, because capturing a stack trace for each abort is slow. */
+const stateExitedReason = new DOMException('the actor has left the state that started this effect', 'AbortError');
+const actorExitedReason = new DOMException('the actor has exited', 'AbortError');
+
+/** Returns whether an effect was aborted because its actor exited, rather than because the actor left a state. */
+export const isAbortedByActorExit = ({ reason }: AbortSignal): boolean => reason === actorExitedReason;
+
+export class Scope implements Clock {
+  #open = true;
+  #timers: Map<Timer, Timer> | undefined;
+  #cleanups: Set<() => void> | undefined;
+  #effects: Set<AbortController> | undefined;
+  #pendingWork: Set<Promise<unknown>> | undefined;
+  readonly #baseClock: Clock;
+  readonly #owner: ScopeOwner;
+
+  constructor(clock: Clock, owner: ScopeOwner) {
+    this.#baseClock = clock;
+    this.#owner = owner;
+  }
+
+  get open(): boolean {
+    return this.#open;
+  }
+
+  get held(): HeldResources {
+    return {
+      timers: this.#timers?.size ?? 0,
+      subscriptions: this.#cleanups?.size ?? 0,
+      effects: this.#effects?.size ?? 0,
+    };
+  }
+
+  /** Calls `release` when the incarnation exits. */
+  hold(release: () => void): void {
+    if (!this.#open) {
+      this.#runCleanup(release);
+      return;
+    }
+    this.#cleanups ??= new Set();
+    this.#cleanups.add(release);
+  }
+
+  /** Undoes `hold`, without calling `release`. */
+  drop(release: () => void): void {
+    this.#cleanups?.delete(release);
+  }
+
+  /** Registers a running effect. It is aborted by `end` or when the scope closes. */
+  begin(controller: AbortController): void {
+    if (!this.#open) {
+      controller.abort(actorExitedReason);
+      return;
+    }
+    this.#effects ??= new Set();
+    this.#effects.add(controller);
+  }
+
+  end(controller: AbortController): void {
+    this.#effects?.delete(controller);
+    controller.abort(stateExitedReason);
+  }
+
+  /** Makes a graceful stop wait for `work`, whether it succeeds or fails. */
+  settle(work: PromiseLike<unknown>): void {
+    this.#pendingWork ??= new Set();
+    const pendingWork = this.#pendingWork;
+    const settled: Promise<unknown> = Promise.resolve(work).then(
+      () => pendingWork.delete(settled),
+      () => pendingWork.delete(settled),
+    );
+    pendingWork.add(settled);
+  }
+
+  /** Aborts, cancels and releases everything. The promise, if any, resolves when running work has settled. */
+  close(): Promise<unknown> | undefined {
+    this.#open = false;
+    for (const controller of this.#effects ?? []) controller.abort(actorExitedReason);
+    this.#effects = undefined;
+    for (const baseTimer of this.#timers?.values() ?? []) this.#baseClock.cancel(baseTimer);
+    this.#timers = undefined;
+    for (const release of this.#cleanups ?? []) this.#runCleanup(release);
+    this.#cleanups = undefined;
+    return this.#pendingWork === undefined || this.#pendingWork.size === 0 ? undefined : Promise.all(this.#pendingWork);
+  }
+
+  /** Calls a release function and reports its error, so that the remaining ones still run. */
+  #runCleanup(release: () => void): void {
+    try {
+      release();
+    } catch (error) {
+      this.#owner.releaseFailed(error);
+    }
+  }
+
+  // ── Clock ─────────────────────────────────────────────────────────────────
+
+  now(): number {
+    return this.#baseClock.now();
+  }
+
+  elapsed(): number {
+    return this.#baseClock.elapsed();
+  }
+
+  after(delayMs: number, run: () => void): Timer {
+    const handle: Timer = {};
+    const baseTimer = this.#baseClock.after(delayMs, () => {
+      if (this.#timers?.delete(handle)) this.#owner.guard(run);
+    });
+    if (this.#open) {
+      this.#timers ??= new Map();
+      this.#timers.set(handle, baseTimer);
+    } else this.#baseClock.cancel(baseTimer);
+    return handle;
+  }
+
+  cancel(handle: Timer): void {
+    const baseTimer = this.#timers?.get(handle);
+    if (baseTimer === undefined) return;
+    this.#timers?.delete(handle);
+    this.#baseClock.cancel(baseTimer);
+  }
+
+  /** Implements XState's clock interface. A delay until a time in the past is negative, so it is clamped. */
+  setTimeout(run: () => void, delayMs: number): Timer {
+    return this.after(Math.max(delayMs, 0), run);
+  }
+
+  clearTimeout(timer: Timer): void {
+    this.cancel(timer);
+  }
+
+  soon(run: () => void): void {
+    if (!this.#open) return;
+    this.#baseClock.soon(() => {
+      if (this.#open) this.#owner.guard(run);
+    });
+  }
+}

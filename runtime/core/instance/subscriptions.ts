@@ -1,0 +1,284 @@
+/**
+ * Subscribes one incarnation to the bus and to facts. Remote input cannot crash the actor: an invalid message is
+ * rejected, and a failing request gets an error reply.
+ */
+import type { AnyEventObject } from 'xstate';
+import type { BusMessage, BusRequest } from '../../../bus/bus.ts';
+import type { TopicSpec } from '../../../protocol/declaration.ts';
+import { errorText, IsochronError } from '../../../protocol/errors.ts';
+import { type Topic, topics } from '../../../protocol/topics.ts';
+import type { Clock, Timer } from '../../../timing/clock.ts';
+import { isPromiseLike } from '../../../timing/promises.ts';
+import { deadline } from '../../../timing/waiting.ts';
+import { type BurstLog, createBurstLog } from '../../observability/log/logBurst.ts';
+import {
+  type ActorRuntimeInfo,
+  type HandlerBinding,
+  handlerBuilder,
+  type MessageType,
+  type RpcMethod,
+  validateBySchema,
+} from '../../system/userVerbs.ts';
+import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
+import { type AttributionTarget, runAttributedTo, runUnattributed } from './attribution.ts';
+import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, refuse } from '../definition/define.ts';
+import type { Engine } from '../machine/engine.ts';
+import { DefinitionError, UnitStateError } from '../errors.ts';
+import { recordEventSource } from '../messaging/recipient.ts';
+import type { Scope } from './scope.ts';
+import type { MachineView } from '../machine/view.ts';
+
+type AnyReceiver = (message: BusMessage, snapshot: MachineView) => ReceiverResult;
+type AnyRequestHandler = (snapshot: MachineView, request: BusRequest, runtimeInfo: ActorRuntimeInfo) => unknown;
+interface AnyEventBasedHandler {
+  readonly event: (request: BusRequest) => AnyEventObject;
+  readonly reply: (snapshot: MachineView, request: BusRequest) => unknown;
+  readonly withinMs: number;
+}
+type ReceiverResult = AnyEventObject | Refusal | undefined;
+
+/** The parts of a running incarnation. */
+export interface SubscriberParts {
+  readonly scope: Scope;
+  readonly world: ActorWorld & Pick<RuntimeWorld, 'bus' | 'facts' | 'notices' | 'isStopping'>;
+  readonly engine: Engine;
+}
+
+/** The incarnation that subscribes. */
+export interface Subscriber extends AttributionTarget {
+  readonly definition: AnyDefinition;
+  guard(run: () => void): void;
+  /** Accepts an event from a subscription. */
+  accept(event: AnyEventObject): void;
+  /** Returns how long the machine has been in its current state, in milliseconds. */
+  stateMs(): number;
+  /** Whether the incarnation has crashed, in which case its latest state may not have been stored. */
+  readonly hasCrashed: boolean;
+  /** The system's clock, which outlives the incarnation. */
+  readonly clock: Clock;
+}
+
+/**
+ * A burst of rejections ends when there has been no rejection with the same reason for this long. The period spans
+ * several beacon intervals.
+ */
+const rejectionBurstMs = 10_000;
+
+/** When the whole system stops, the bus stays open for five seconds, so running handlers may still reply. */
+const shutdownGraceMs = 4_500;
+
+const nameOf = (actor: string | { readonly name: string }): string => (typeof actor === 'string' ? actor : actor.name);
+
+/** Returns the prefix of a fact or topic name, which is the name of the actor that publishes it. */
+const publisherNameOf = (name: string): string => name.slice(0, name.indexOf('.'));
+
+export class Subscriptions {
+  readonly #subscriber: Subscriber;
+  readonly #parts: SubscriberParts;
+  #rejectionLog: BurstLog | undefined;
+
+  constructor(subscriber: Subscriber, parts: SubscriberParts) {
+    this.#subscriber = subscriber;
+    this.#parts = parts;
+  }
+
+  /** @throws any error thrown by the definition's code; DefinitionError for an unknown topic or verb */
+  start(): void {
+    const { definition } = this.#subscriber;
+    for (const [topic, receiver] of Object.entries(definition.receives?.(this.#parts.world) ?? {})) {
+      this.#subscribeToTopic(topic as Topic, receiver as AnyReceiver);
+    }
+    for (const [verb, answer] of Object.entries(definition.answers?.(this.#parts.world) ?? {})) {
+      this.#serveVerb(verb, answer as AnyRequestHandler | AnyEventBasedHandler);
+    }
+    for (const binding of definition.serves?.(handlerBuilder as never, this.#parts.world) ?? []) this.#serve(binding);
+    for (const incoming of definition.hears?.(this.#parts.world) ?? []) this.#subscribeLocally(incoming);
+  }
+
+  /** Subscribes to a fact, or to the notices of another actor in the same system. */
+  #subscribeLocally(incoming: HearsEntry<AnyEventObject>): void {
+    const { scope, world } = this.#parts;
+    const source = 'fact' in incoming ? publisherNameOf(incoming.fact.name) : world.actor(nameOf(incoming.of)).id;
+    const deliver = (value: unknown): void => {
+      const event = incoming.event(value);
+      if (event === undefined) return;
+      recordEventSource(event, source);
+      this.#subscriber.accept(event);
+    };
+    const deliverSoon = (value: unknown): void => scope.soon(() => deliver(value));
+    const release =
+      'fact' in incoming ? world.facts.hear(incoming.fact, deliverSoon) : world.notices?.hear(source, deliverSoon);
+    if (release !== undefined) scope.hold(release);
+  }
+
+  #serve(binding: HandlerBinding): void {
+    if ('verb' in binding)
+      this.#serveVerb(binding.verb.name, binding.answer as AnyRequestHandler | AnyEventBasedHandler, binding.verb);
+    else this.#subscribeToMessage(binding.message, binding.event as AnyReceiver);
+  }
+
+  #subscribeToMessage(message: MessageType, receiver: AnyReceiver): void {
+    const { name, subject, payload: schema } = message;
+    const { bus } = this.#parts.world;
+    const handler = (incoming: BusMessage): void => {
+      if (!this.#parts.scope.open) return;
+      this.#subscriber.guard(() =>
+        this.#receive(
+          name,
+          (rawMessage, snapshot) => {
+            const payload = validateBySchema(schema, rawMessage.payload);
+            if (isPromiseLike(payload)) throw new TypeError('a message schema must validate synchronously');
+            return receiver({ ...rawMessage, payload }, snapshot);
+          },
+          incoming,
+        ),
+      );
+    };
+    this.#parts.scope.hold(runUnattributed(() => bus.hear(name, handler, { subject })));
+    this.#parts.scope.hold(runUnattributed(() => bus.receive(name, handler)));
+  }
+
+  /**
+   * Subscribes to a built-in topic. The receive loop is shared, so it must not be attributed to its first subscriber.
+   */
+  #subscribeToTopic(topic: Topic, receiver: AnyReceiver): void {
+    const { bus } = this.#parts.world;
+    const spec: TopicSpec | undefined = topics[topic];
+    if (spec === undefined)
+      throw new DefinitionError(this.#subscriber.definition.name, 'receives', `'${topic}' is not a topic`);
+    const handler = (message: BusMessage): void => {
+      if (this.#parts.scope.open) this.#subscriber.guard(() => this.#receive(topic, receiver, message));
+    };
+    const listen = () => (spec.mode === 'say' ? bus.hear(topic, handler) : bus.receive(topic, handler));
+    this.#parts.scope.hold(runUnattributed(listen));
+  }
+
+  #receive(topic: string, receiver: AnyReceiver, message: BusMessage): void {
+    const event = this.#callReceiver(receiver, message);
+    if (event === undefined) return;
+    if ('type' in event) {
+      recordEventSource(event, `${message.from}/${publisherNameOf(topic)}`);
+      this.#subscriber.accept(event);
+    } else this.#reject(topic, message.from, event.refused);
+  }
+
+  /**
+   * Passes a message to its receiver. If the receiver throws, the message is rejected, because remote input must not
+   * crash an actor.
+   */
+  #callReceiver(receiver: AnyReceiver, message: BusMessage): ReceiverResult {
+    try {
+      return receiver(message, this.#parts.engine.view());
+    } catch (error) {
+      this.#parts.world.log.debug('receiver_failed', {
+        topic: message.topic,
+        from: message.from,
+        error: errorText(error),
+      });
+      return refuse(error instanceof IsochronError ? error.code : 'receiver_failed');
+    }
+  }
+
+  #reject(topic: string, from: string, reason: string): void {
+    const { clock, log, metrics } = this.#parts.world;
+    metrics.count('messages_refused_total', { topic, reason });
+    if (this.#rejectionLog === undefined) {
+      const rejectionLog = createBurstLog(log, clock, rejectionBurstMs);
+      this.#rejectionLog = rejectionLog;
+      this.#parts.scope.hold(() => rejectionLog.end());
+    }
+    this.#rejectionLog.warn('message_refused', { topic, from, reason });
+  }
+
+  /** Serves a verb. If the handler throws, the caller gets an error reply and the actor keeps running. */
+  #serveVerb(verb: string, answer: AnyRequestHandler | AnyEventBasedHandler, verbOptions: Partial<RpcMethod> = {}): void {
+    const handle = (request: BusRequest): unknown => {
+      if (typeof answer !== 'function') return this.#handleViaEvent(verb, answer, request);
+      const stateMs = this.#subscriber.stateMs();
+      return runAttributedTo(this.#subscriber, () => answer(this.#parts.engine.view(), request, { stateMs }));
+    };
+    const handler = (request: BusRequest): unknown => {
+      if (verbOptions.request === undefined) return handle(request);
+      const payload = validateBySchema(verbOptions.request, request.payload);
+      if (!isPromiseLike(payload)) return handle({ ...request, payload });
+      return payload.then((validPayload) => handle({ ...request, payload: validPayload }));
+    };
+    const ownedHandler = (request: BusRequest): unknown => {
+      const reply = handler(request);
+      return isPromiseLike(reply) ? this.#untilExit(reply) : reply;
+    };
+    const { subject, summary } = verbOptions;
+    const subscribe = () => this.#parts.world.bus.answer(verb, ownedHandler, { subject, summary });
+    this.#parts.scope.hold(runUnattributed(subscribe));
+  }
+
+  /** Ties an asynchronous reply to the incarnation, whose exit cancels what the handler may be waiting for. */
+  #untilExit(reply: PromiseLike<unknown>): Promise<unknown> {
+    const { scope, world } = this.#parts;
+    const { id, clock } = this.#subscriber;
+    return new Promise((resolve, reject) => {
+      let timer: Timer | undefined;
+      const onExit = (): void => {
+        // Even without a grace period, a reply that is ready, such as one from the final state, is sent first.
+        const graceMs = world.isStopping?.() && !this.#subscriber.hasCrashed ? shutdownGraceMs : 0;
+        timer = runUnattributed(() =>
+          clock.after(graceMs, () => reject(new UnitStateError(id, 'exited before it could reply'))),
+        );
+      };
+      scope.hold(onExit);
+      void Promise.resolve(reply)
+        .then(resolve, reject)
+        .then(() => {
+          scope.drop(onExit);
+          if (timer !== undefined) clock.cancel(timer);
+        });
+    });
+  }
+
+  /** Sends the request through the mailbox as an event, and waits for a state that provides the reply. */
+  async #handleViaEvent(verb: string, answer: AnyEventBasedHandler, request: BusRequest): Promise<unknown> {
+    const { scope } = this.#parts;
+    const event = runAttributedTo(this.#subscriber, () => answer.event(request));
+    // Register the request like an effect, so that the caller gets an error immediately if the incarnation exits.
+    const pending = new AbortController();
+    scope.begin(pending);
+    const work = (finished: AbortSignal) => this.#replyTo(answer, request, event, finished);
+    try {
+      const reply = await deadline(scope, answer.withinMs, work, { what: verb, signal: pending.signal });
+      if (!this.#subscriber.hasCrashed) return reply;
+      throw new UnitStateError(
+        this.#subscriber.id,
+        'crashed before it could store the state that this reply is based on',
+      );
+    } catch (error) {
+      throw pending.signal.aborted ? new UnitStateError(this.#subscriber.id, 'exited before it could reply') : error;
+    } finally {
+      scope.end(pending);
+    }
+  }
+
+  #replyTo(
+    answer: AnyEventBasedHandler,
+    request: BusRequest,
+    event: AnyEventObject,
+    finished: AbortSignal,
+  ): Promise<unknown> {
+    const { engine } = this.#parts;
+    return new Promise((resolve, reject) => {
+      const checkReply = (): void => {
+        try {
+          const reply = runAttributedTo(this.#subscriber, () => answer.reply(engine.view(), request));
+          if (reply === undefined) return;
+          resolve(reply);
+        } catch (error) {
+          reject(error);
+        }
+        stop();
+      };
+      const stop = engine.onEvent(checkReply);
+      finished.addEventListener('abort', stop, { once: true });
+      recordEventSource(event, request.from);
+      this.#subscriber.accept(event);
+    });
+  }
+}

@@ -1,0 +1,547 @@
+/**
+ * Runs one machine as an XState actor, with the effects from its definition.
+ *
+ * `provide` is called once per machine, because calling it per instance takes eight times as long. An effect finds its
+ * instance through the XState actor system. The engine notifies observers itself, because XState's `inspect` adds 40 %
+ * to each dispatch.
+ *
+ * Trade-off: which actions are placeholders is known only at run time, so `checkEffects` checks them instead of the
+ * compiler.
+ */
+import type {
+  ActorScope,
+  AnyActor,
+  AnyActorLogic,
+  AnyActorRef,
+  AnyEventObject,
+  AnyStateMachine,
+  Snapshot,
+  Subscription,
+} from 'xstate';
+import { errorText } from '../../../protocol/errors.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { isPromiseLike } from '../../../timing/promises.ts';
+import type { DispatchCause } from '../../durable/state/crashRecovery.ts';
+import { applyRepair, planRepair, type Repair } from '../../durable/state/failedTasks.ts';
+import { MachineState } from '../../durable/state/machineState.ts';
+import {
+  Restoration,
+  type RestorationHost,
+  rootSnapshotOf,
+  type StateToRestore,
+} from '../../durable/state/restoration.ts';
+import { type IdempotentTasks, UnrestorableError } from '../../durable/state/restore.ts';
+import type { TaskSlots } from '../../durable/state/taskSlots.ts';
+import { type EventPreview, previewEvent } from '../../observability/preview.ts';
+import { board } from '../../watchdog/activityBoard.ts';
+import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
+import { guardedCopyOf } from './guardedMachine.ts';
+import { hasEventType, isMachine } from '../definition/machineNames.ts';
+import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
+import type { Scope } from '../instance/scope.ts';
+import type { MachineView } from './view.ts';
+import { createActor } from './xstate.ts';
+import {
+  afterEventPrefix,
+  collectMicrosteps,
+  delayedSendsOf,
+  interceptEvents,
+  isHandledIn,
+  isPromiseLogic,
+  logicOf,
+  onActorStart,
+  parentActorOf,
+  type Relay,
+  rejectionEventOf,
+  replaceLogic,
+  runningActorsOf,
+  sendToParent,
+  stopDescendants,
+  type TakenTransition,
+  trackActors,
+} from './xstatePrivate.ts';
+
+export type Effects = Readonly<Record<string, (...args: readonly unknown[]) => unknown>>;
+
+/** What the engine needs from the instance whose machine it runs. */
+export interface EngineHost {
+  /** The event being handled, for crash reports. The engine sets it and the host clears it. */
+  handling: AnyEventObject | undefined;
+  /** The effect that is running synchronously, before its first `await`: the task's path, or `''` for an action. */
+  effect: string | undefined;
+  /** An XState inspector, which also sees events inside child actors. */
+  readonly inspect: ((event: object) => void) | undefined;
+  /** Whether an observer is attached. Observations are built only when there is an observer. */
+  readonly watched: boolean;
+  /** Whether the state is saved after each dispatch. */
+  readonly isSaved: boolean;
+  readonly isDispatching: boolean;
+  readonly effects: Effects;
+  /** Tracks the running effects. */
+  readonly scope: Scope;
+  observe(event: AnyEventObject, snapshot: MachineView, taken: readonly TakenTransition[], isEmitted?: boolean): void;
+  /** Delivers an event that an activity has sent to its machine. */
+  deliver(event: AnyEventObject, activity?: AnyActorRef): unknown;
+  /** Reports an interrupted task that cannot be retried and has no `onError` handler. */
+  abandoned(event: AnyEventObject): void;
+  /** Reports a restored timer whose `after` is no longer in the machine. */
+  orphaned(event: AnyEventObject): void;
+  /** Reports a result or event from an effect that has already been aborted. */
+  late(): void;
+  /** Reports an event for which no active state has a transition. */
+  unhandled(event: AnyEventObject): void;
+  /** Runs `run` and attributes its errors to the host. */
+  guard(run: () => void): void;
+  /** Called after every transition. */
+  next(snapshot: MachineView): void;
+  /** Called when the machine fails. */
+  error(error: unknown): void;
+  complete(): void;
+  /** Reports that a child actor could not be stopped. */
+  releaseFailed(error: unknown): void;
+  /** Reports that an asynchronous action has rejected. */
+  crash(error: unknown): void;
+}
+
+export class Engine {
+  readonly #actor: AnyActor;
+  readonly #host: EngineHost;
+  readonly #clock: Clock;
+  /** The restore in progress, or undefined once it is complete. */
+  #restoration: Restoration | undefined;
+  /** The event that started the current dispatch. It is only set if the state is saved, and the host clears it. */
+  cause: DispatchCause | undefined;
+  /** Whether a task that starts now continues a stored one. */
+  isResuming = false;
+  /** Events queued while the engine is paused. */
+  #pausedEvents: Parameters<Relay>[] | undefined;
+  #relay: Relay | undefined;
+  #state: MachineState | undefined;
+  #emitSubscription: Subscription | undefined;
+
+  /**
+   * Creates the actor without starting it. An error from the machine's context factory surfaces in `start()`.
+   * @param machine the result of `withBoundEffects`
+   * @throws UnrestorableError if the machine does not have the state to be restored
+   */
+  constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: StateToRestore) {
+    this.#host = host;
+    this.#clock = clock;
+    this.#actor = createActor(machine, {
+      clock,
+      // Omit unused options. XState copies them, and each extra field costs one V8 hidden class per actor.
+      ...(input !== undefined && { input }),
+      ...(host.inspect !== undefined && { inspect: host.inspect }),
+      ...(restoring !== undefined && { snapshot: rootSnapshotOf(machine, restoring.state) }),
+    });
+    (this.#actor.system as HostedSystem)[hostSymbol] = host;
+    trackActors(this.#actor);
+    if (host.isSaved) this.#installInterceptor();
+    if (restoring === undefined) {
+      this.#actor.subscribe(host);
+      return;
+    }
+    const { status, error } = this.view();
+    if (status === 'error') throw new UnrestorableError(errorText(error), { cause: error });
+    this.#restoration = new Restoration(this.#actor, restoring);
+  }
+
+  #installInterceptor(): void {
+    this.#relay ??= interceptEvents(this.#actor, (...relayArgs) => this.#onInterceptedEvent(...relayArgs));
+  }
+
+  /**
+   * Wraps each external event in a dispatch, so that the state is saved only after all its consequences have run. This
+   * is needed because an event to a child can change the state without reaching the root, and one event can pass
+   * through several actors.
+   */
+  #onInterceptedEvent(...relayArgs: Parameters<Relay>): void {
+    const [source, target, event] = relayArgs;
+    if (this.#pausedEvents !== undefined) this.#pausedEvents.push(relayArgs);
+    else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayArgs));
+    else {
+      this.cause ??= { source, target, event };
+      if (source === target && isOrphanedTimer(target, event)) this.#host.orphaned(event);
+      this.#relay?.(source, target, event);
+    }
+  }
+
+  /** Starts the machine. After a restore, the caller must call `resumeWork` next. */
+  start(): void {
+    this.#host.handling = initEvent;
+    this.#actor.start();
+    if (this.#restoration === undefined) return;
+    this.#restoration.resumeState(this.state, this.#clock.now());
+    // Subscribe only now, so that the host never sees the machine without its children.
+    this.#actor.subscribe(this.#host);
+    this.#host.next(this.view());
+  }
+
+  /** Restarts the tasks that were running in the restored state, or reports their interruption to the machine. */
+  resumeWork(): void {
+    const restoration = this.#restoration;
+    const host: RestorationHost = {
+      step: (cause, run) => this.#step(cause, true, run),
+      // A delayed retry also continues the stored task, so it must get the same idempotency key.
+      stepAfter: (delayMs, cause, run) => this.#stepAfter(delayMs, cause, true, run),
+      abandoned: (event) => this.#host.abandoned(event),
+    };
+    restoration?.resumeWork(host, this.#clock.now());
+    this.#restoration = undefined;
+  }
+
+  #step(cause: DispatchCause | undefined, isResuming: boolean, run: () => void): void {
+    if (this.view().status !== 'active') return;
+    const outer = this.isResuming;
+    this.isResuming = isResuming;
+    this.#host.guard(() => {
+      this.cause = cause;
+      run();
+    });
+    this.isResuming = outer;
+  }
+
+  /** Runs a step after a delay. It is postponed while the engine is paused, because no task may start then. */
+  #stepAfter(delayMs: number, cause: DispatchCause | undefined, isResuming: boolean, run: () => void): void {
+    this.#clock.after(delayMs, () => {
+      if (this.#pausedEvents === undefined) this.#step(cause, isResuming, run);
+      else this.#stepAfter(pausedPollMs, cause, isResuming, run);
+    });
+  }
+
+  /** Makes tasks wait for a slot before they start. `onQueued` receives the path of a new task that has to wait. */
+  limitTasks(slotsOf: (task: AnyActorRef) => TaskSlots | undefined, onQueued: (path: string) => void): void {
+    onActorStart(this.#actor, (task) => {
+      const logic = logicOf(task);
+      const slots = isTaskLogic(logic) ? slotsOf(task) : undefined;
+      if (slots === undefined) return;
+      const start: AnyActorLogic['start'] = (snapshot, scope) => {
+        const { isResuming } = this;
+        const run = (): void => startQueuedTask(logic, task, scope);
+        const onGranted = (): void => this.#stepAfter(0, undefined, isResuming, run);
+        if (slots.acquire(task, this.#host.scope, onGranted)) logic.start?.(snapshot, scope);
+        else if (!isResuming) onQueued(taskPathOf(task));
+      };
+      replaceLogic(task, () => ({ ...logic, start }));
+    });
+  }
+
+  /** Returns what resending a dead letter of a task or a timer would do, or undefined if it would do nothing. */
+  planRepair(event: AnyEventObject, matchesById: boolean, idempotent: IdempotentTasks = []): Repair | undefined {
+    return planRepair(event, { root: this.#actor, state: this.state, idempotent, matchesById });
+  }
+
+  /** Returns false if nothing has changed. */
+  repair(repair: Repair): boolean {
+    let isRepaired = true;
+    this.#step(undefined, 'rerun' in repair, () => {
+      isRepaired = applyRepair(repair);
+    });
+    return isRepaired;
+  }
+
+  /** @param source the activity that sent the event */
+  send(event: AnyEventObject, source?: AnyActorRef): void {
+    if (source !== undefined) this.cause ??= { source, target: this.#actor, event };
+    this.#actor.send(event);
+  }
+
+  /** Enables or disables the forwarding of emitted events to the host. */
+  listen(isEnabled: boolean): void {
+    if (isEnabled === (this.#emitSubscription !== undefined)) return;
+    this.#emitSubscription?.unsubscribe();
+    this.#emitSubscription = isEnabled
+      ? this.#actor.on('*', (event) => this.#host.observe(event, this.view(), [], true))
+      : undefined;
+  }
+
+  /** Calls `listener` after every event until the machine stops. Returns a function that unsubscribes. */
+  onEvent(listener: () => void): () => void {
+    // Without its own `error` handler, XState would throw the machine's error as an uncaught one.
+    const subscription = this.#actor.subscribe({ next: listener, error: () => {} });
+    return () => subscription.unsubscribe();
+  }
+
+  view(): MachineView {
+    return this.#actor.getSnapshot() as MachineView;
+  }
+
+  /** The machine's state, in the form used for saving it. */
+  get state(): MachineState {
+    this.#state ??= new MachineState(this.#actor, this.#clock);
+    return this.#state;
+  }
+
+  /** Returns whether an active state handles this event type. */
+  handles(type: string): boolean {
+    return isHandledIn(this.#actor.getSnapshot(), type);
+  }
+
+  /** Whether a promise, callback or other task is running at any depth. A child machine alone does not count. */
+  get hasWork(): boolean {
+    return runningActorsOf(this.#actor).some(
+      (actor) => !isMachine(logicOf(actor)) && logicOf(actor).start !== undefined,
+    );
+  }
+
+  /** Whether a task or a promise is running at any depth. Unlike a subscription, it ends by itself. */
+  get hasTask(): boolean {
+    return runningActorsOf(this.#actor).some((actor) => isTaskLogic(logicOf(actor)));
+  }
+
+  /** The number of pending timers of the machine and its children. */
+  get delayCount(): number {
+    return delayedSendsOf(this.#actor).length;
+  }
+
+  /**
+   * Computes what an event would do. `machine` is the original machine, without effects.
+   * @throws any error thrown by the machine
+   */
+  preview(machine: AnyStateMachine, event: AnyEventObject): EventPreview {
+    return previewEvent(this.#actor, machine, this.view(), event);
+  }
+
+  /** Queues all events for the machine and its children until the returned function is called. */
+  pause(): () => void {
+    const queuedEvents: Parameters<Relay>[] = [];
+    this.#pausedEvents = queuedEvents;
+    this.#installInterceptor();
+    return () => {
+      this.#pausedEvents = undefined;
+      for (const relayArgs of queuedEvents) {
+        this.cause = undefined;
+        if (this.view().status === 'active') this.#onInterceptedEvent(...relayArgs);
+      }
+    };
+  }
+
+  stop(): void {
+    this.#actor.stop();
+    stopDescendants(this.#actor, (error) => this.#host.releaseFailed(error));
+  }
+}
+
+const pausedPollMs = 100;
+
+const isOrphanedTimer = (target: AnyActorRef, { type }: AnyEventObject): boolean => {
+  if (!type.startsWith(afterEventPrefix)) return false;
+  const logic = logicOf(target);
+  return isMachine(logic) && !hasEventType(logic, type);
+};
+
+/** Reported as the event being handled while the machine starts. */
+const initEvent: AnyEventObject = { type: 'xstate.init' };
+
+// ── Providing effects to a machine ──────────────────────────────────────────
+
+const hostSymbol: unique symbol = Symbol('host');
+
+/** An XState actor system, tagged with the instance whose effects it uses. */
+type HostedSystem = object & { [hostSymbol]?: EngineHost };
+
+const hostOf = (system: HostedSystem): EngineHost => {
+  const host = system[hostSymbol];
+  if (host === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
+  return host;
+};
+
+/** The copies of each machine, by the names of their unstored fields. */
+const boundMachineCache = new WeakMap<AnyStateMachine, Map<string | undefined, AnyStateMachine>>();
+
+/**
+ * Returns the machine with its placeholders bound. Effects are looked up per instance, so all instances share one
+ * copy.
+ */
+export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateMachine => {
+  const unstored = durable && (durable.except ?? []);
+  const variant = unstored?.join();
+  const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
+  const cachedMachine = copies.get(variant);
+  if (cachedMachine !== undefined) return cachedMachine;
+  const boundMachine = withEventReporting(guardedCopyOf(machine, unstored, bindPlaceholders));
+  boundMachineCache.set(machine, copies.set(variant, boundMachine));
+  return boundMachine;
+};
+
+const bindPlaceholders = (machine: AnyStateMachine) => {
+  const { actions, actors, tasks } = placeholdersOf(machine);
+  return {
+    actions: Object.fromEntries(
+      actions.map((name) => [
+        name,
+        ({ system }: { system: object }, params: unknown) => runAction(system, name, params),
+      ]),
+    ),
+    actors: Object.fromEntries(
+      actors.map((name) => {
+        const isTask = tasks.includes(name);
+        return [name, brandPlaceholder(isTask ? 'task' : 'activity', createEffectLogic(name, isTask))];
+      }),
+    ),
+  };
+};
+
+type AnySystem = AnyActorRef['system'];
+type TransitionScope = ActorScope<Snapshot<unknown>, AnyEventObject, AnySystem>;
+
+/** Returns a copy that reports each event, and whether it was handled, to its host. */
+const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
+  Object.create(machine, {
+    transition: {
+      value: (snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) => {
+        const host = hostOf(scope.system);
+        host.handling = event;
+        board.handles(event.type);
+        const next = host.watched
+          ? observedTransition(machine, snapshot, event, scope)
+          : machine.transition(snapshot as never, event, scope as never);
+        if (next === snapshot && !isHandledIn(snapshot, event.type)) host.unhandled(event);
+        return next;
+      },
+    },
+  }) as AnyStateMachine;
+
+const observedTransition = (
+  machine: AnyStateMachine,
+  snapshot: Snapshot<unknown>,
+  event: AnyEventObject,
+  scope: TransitionScope,
+) => {
+  const { next, taken } = collectMicrosteps(scope, () => machine.transition(snapshot as never, event, scope as never));
+  hostOf(scope.system).observe(event, next as MachineView, taken);
+  return next;
+};
+
+// ── Effects ─────────────────────────────────────────────────────────────────
+
+/**
+ * Runs an action. If the action returns a promise, a graceful stop waits for it and a rejection crashes the instance.
+ */
+const runAction = (system: object, name: string, params: unknown): void => {
+  const host = hostOf(system);
+  const outer = host.effect;
+  host.effect = '';
+  try {
+    const result: unknown = effectOf(host, name).call(host.effects, params);
+    if (isPromiseLike(result)) host.scope.settle(result.then(undefined, (error: unknown) => host.crash(error)));
+  } finally {
+    host.effect = outer;
+  }
+};
+
+type EffectSnapshot = Snapshot<unknown> & { readonly input: unknown };
+const effectDone = 'effect.done';
+const effectFailed = 'effect.failed';
+
+const controllers = new WeakMap<object, AbortController>();
+
+/**
+ * Creates the actor logic for an invoked effect. A task completes when its promise settles. An activity runs until its
+ * state is exited; if it returns a promise, only a rejection matters.
+ */
+const createEffectLogic = (name: string, isTask: boolean) => ({
+  getInitialSnapshot: (_scope: unknown, input: unknown): EffectSnapshot => ({
+    status: 'active',
+    output: undefined,
+    error: undefined,
+    input,
+  }),
+  start: (snapshot: EffectSnapshot, { self, system }: TransitionScope): void => {
+    const host = hostOf(system);
+    const controller = new AbortController();
+    controllers.set(self, controller);
+    const result = startEffect(host, name, snapshot.input, controller, self);
+    const report = (event: AnyEventObject) => {
+      if (!controller.signal.aborted) host.guard(() => self.send(event));
+    };
+    const onDone = (output: unknown) => {
+      if (controller.signal.aborted) host.late();
+      else report({ type: effectDone, output });
+    };
+    const onFailed = (error: unknown) => report({ type: effectFailed, error });
+    if (isTask) Promise.resolve(result).then(onDone, onFailed);
+    else if (isPromiseLike(result)) result.then(undefined, onFailed);
+  },
+  transition: (snapshot: EffectSnapshot, event: AnyEventObject, { self, system }: TransitionScope): EffectSnapshot => {
+    switch (event.type) {
+      case effectDone:
+        endEffect(self, system);
+        return { ...snapshot, status: 'done', output: event.output, error: undefined };
+      case effectFailed:
+        endEffect(self, system);
+        return { ...snapshot, status: 'error', error: event.error, output: undefined };
+      case 'xstate.stop':
+        endEffect(self, system);
+        return { ...snapshot, status: 'stopped', output: undefined, error: undefined };
+      default:
+        return snapshot;
+    }
+  },
+  getPersistedSnapshot: (snapshot: EffectSnapshot) => snapshot,
+});
+
+/**
+ * Runs a task or an activity until `controller` aborts. If the effect throws, the machine handles the error or crashes.
+ */
+const startEffect = (
+  host: EngineHost,
+  name: string,
+  input: unknown,
+  controller: AbortController,
+  self: AnyActorRef,
+): unknown => {
+  const { scope } = host;
+  const { signal } = controller;
+  scope.begin(controller);
+  const path = taskPathOf(self);
+  const send = (event: AnyEventObject): void => {
+    if (signal.aborted) host.late();
+    else if (path === self.id) host.deliver(event, self);
+    else host.guard(() => sendToParent(self, event));
+  };
+  const outer = host.effect;
+  host.effect = path;
+  try {
+    const result = effectOf(host, name).call(host.effects, input, signal, send);
+    if (isPromiseLike(result)) scope.settle(result);
+    return result;
+  } catch (error) {
+    scope.end(controller);
+    throw error;
+  } finally {
+    host.effect = outer;
+  }
+};
+
+/** `checkEffects` covers only the root machine, because a child's placeholders need effects only if they run. */
+const effectOf = ({ effects }: EngineHost, name: string): Effects[string] => {
+  const effect = effects[name];
+  if (effect === undefined) throw new Error(`unprovided effect: add '${name}' to \`effects\`, for a child machine`);
+  return effect;
+};
+
+/** The ids that lead from the root machine to a task, joined with slashes. */
+const taskPathOf = (task: AnyActorRef): string => {
+  const owner = parentActorOf(task);
+  return owner === undefined || parentActorOf(owner) === undefined ? task.id : `${taskPathOf(owner)}/${task.id}`;
+};
+
+const isTaskLogic = (logic: AnyActorLogic): boolean => {
+  const kind = placeholderKind(logic);
+  return kind === undefined ? !isMachine(logic) && logic.start !== undefined && isPromiseLogic(logic) : kind === 'task';
+};
+
+/** XState has started the actor long before, so a synchronous error must be reported to it as a rejection. */
+const startQueuedTask = (logic: AnyActorLogic, task: AnyActorRef, scope: TransitionScope): void => {
+  try {
+    if (task.getSnapshot().status === 'active') logic.start?.(task.getSnapshot(), scope);
+  } catch (error) {
+    task.send(placeholderKind(logic) === 'task' ? { type: effectFailed, error } : rejectionEventOf(error));
+  }
+};
+
+const endEffect = (self: AnyActorRef, system: AnySystem): void => {
+  const controller = controllers.get(self);
+  if (controller !== undefined) hostOf(system).scope.end(controller);
+};

@@ -1,0 +1,85 @@
+/** The state of an actor as callers see it, whether it comes from a running machine, another thread or a store. */
+import type { AnyStateMachine, OutputFrom, SnapshotFrom, StateValue } from 'xstate';
+import type { AnyNameIfGeneric, CheckedName, StatePathOf, TagOf } from '../definition/machineNames.ts';
+import { matchesState } from './xstate.ts';
+
+/** The public part of a machine snapshot, without its generics. */
+export interface MachineView {
+  readonly status: 'active' | 'done' | 'error' | 'stopped';
+  readonly value: unknown;
+  readonly context: unknown;
+  readonly tags: ReadonlySet<string>;
+  readonly output?: unknown;
+  readonly error: unknown;
+  readonly version?: number;
+}
+
+/** The tags of the active states. The compiler checks a tag that is written as a literal. */
+interface Tags<M extends AnyStateMachine> extends ReadonlySet<string> {
+  has<Tag extends string>(tag: CheckedName<Tag, TagOf<M>> | AnyNameIfGeneric<M>): boolean;
+}
+
+/** A snapshot of an actor's machine. It has the same shape for inline, thread and process isolation. */
+export interface View<M extends AnyStateMachine = AnyStateMachine> {
+  /** The status is `done` once the machine has reached a final state. */
+  readonly status: 'active' | 'done' | 'error' | 'stopped';
+  readonly value: SnapshotFrom<M>['value'];
+  readonly context: SnapshotFrom<M>['context'];
+  readonly tags: Tags<M>;
+  /** The `output` of the machine, once its status is `done`. */
+  readonly output?: OutputFrom<M> | undefined;
+  /** For a keyed actor, a number that increases with each stored state. It may start again after the actor is deleted. */
+  readonly version?: number;
+  /** Whether the machine is in this state or in one of its substates: `'paying'`, `'paying.card'` or `{ paying: 'card' }`. */
+  matches<State extends string>(
+    state:
+      | CheckedName<State, StatePathOf<M>>
+      | AnyNameIfGeneric<M>
+      | Exclude<Parameters<SnapshotFrom<M>['matches']>[0], string>,
+  ): boolean;
+}
+
+/**
+ * Chooses what remote callers see of a state. `audience` comes from `authorize`, and is undefined over NATS. If the result
+ * omits `value` or `tags`, they are shown unchanged. If it omits `output`, none is shown. It must not modify the view.
+ */
+export type Projection<M extends AnyStateMachine = AnyStateMachine> = (
+  view: View<M>,
+  audience: string | undefined,
+) => {
+  readonly context: unknown;
+  readonly output?: unknown;
+  readonly value?: StateValue;
+  readonly tags?: ReadonlySet<string> | readonly string[];
+};
+
+/** Adds `matches` as a non-enumerable property, so that a view can still be cloned, compared and serialised. */
+export const publicView = <M extends AnyStateMachine>(view: MachineView): View<M> => {
+  if (!('matches' in view)) {
+    const matches = (state: StateValue): boolean => matchesState(state, view.value as StateValue);
+    Object.defineProperty(view, 'matches', { value: matches });
+  }
+  return view as unknown as View<M>;
+};
+
+/** The parts of a state that callers can see. */
+export interface VisibleState {
+  readonly value: unknown;
+  readonly context: unknown;
+  readonly output?: unknown;
+}
+
+/** Returns the view of a stored state without starting its machine. */
+export const viewOfStored = (
+  machine: AnyStateMachine,
+  { value, context, output }: VisibleState,
+  status: 'active' | 'done',
+): MachineView => {
+  const view = { status, value, context, ...(output !== undefined && { output }), error: undefined };
+  try {
+    return { ...view, tags: machine.resolveState({ value, context } as never).tags };
+  } catch {
+    // The state belongs to another version of the machine. It is still shown, without tags.
+    return { ...view, tags: new Set() };
+  }
+};

@@ -1,0 +1,474 @@
+/**
+ * Every use of XState 5's private API is confined to this file. If a new XState version changes that API,
+ * test/runtime/core/machine/xstatePrivate.test.ts shows what broke. This file also runs in the browser.
+ */
+import type {
+  AnyActor,
+  AnyActorLogic,
+  AnyActorRef,
+  AnyActorScope,
+  AnyEventObject,
+  AnyMachineSnapshot,
+  AnyStateMachine,
+  AnyTransitionDefinition,
+  InspectedMicrostepEvent,
+  InspectionEvent,
+  Snapshot,
+} from 'xstate';
+
+// ── Compatibility ───────────────────────────────────────────────────────────
+
+/** The internals that the runtime uses, as paths from the actor of a machine. */
+const internalPaths = [
+  '_parent',
+  '_processingStatus',
+  '_snapshot._nodes',
+  '_stop',
+  '_syncSnapshot',
+  'logic.getTransitionData',
+  'logic.idMap',
+  'logic.options.maxIterations',
+  'logic.root.transitions',
+  'system._bookId',
+  'system._register',
+  'system._relay',
+  'system._sendInspectionEvent',
+  'system._snapshot._scheduledEvents',
+  'system._unregister',
+  'system.getSnapshot',
+  'system.scheduler.schedule',
+];
+
+const hasPath = (value: unknown, [name, ...rest]: readonly string[]): boolean =>
+  name === undefined || (name in Object(value) && hasPath(Reflect.get(Object(value), name), rest));
+
+/** Returns the internals that the actor of a machine lacks. */
+export const missingInternalsOf = (actor: object): readonly string[] =>
+  internalPaths.filter((path) => !hasPath(actor, path.split('.')));
+
+// ── Transitions ─────────────────────────────────────────────────────────────
+
+/** A transition that was taken. States are given as dotted paths, such as `paying.card`; the root's path is ''. */
+export interface TakenTransition {
+  readonly from: string;
+  /** Empty if the transition has no target. */
+  readonly to: string[];
+  /**
+   * The event descriptor: an event type, a wildcard, '' for `always`, or XState's internal name for a delay or result.
+   */
+  readonly event: string;
+  /** The zero-based index of the transition, if its state has several for this event. */
+  readonly branch?: number;
+}
+
+interface InspectedScope {
+  readonly self: object;
+  readonly system: object;
+}
+
+interface InspectedSystem {
+  _sendInspectionEvent(event: InspectionEvent): void;
+}
+
+/**
+ * Runs one macrostep and collects its transitions, including those of `always` and of raised events. XState reports
+ * them only to inspectors. `system.inspect` would copy every inspection event, so they are intercepted instead.
+ */
+export const collectMicrosteps = <T>(
+  { self, system }: InspectedScope,
+  advance: () => T,
+): { next: T; taken: readonly TakenTransition[] } => {
+  const taken: TakenTransition[] = [];
+  const inspected = system as InspectedSystem;
+  const send = inspected._sendInspectionEvent;
+  inspected._sendInspectionEvent = (event) => {
+    if (event.type === '@xstate.microstep' && event.actorRef === self) taken.push(...takenTransitionsOf(event));
+    send.call(system, event);
+  };
+  try {
+    return { next: advance(), taken };
+  } finally {
+    inspected._sendInspectionEvent = send;
+  }
+};
+
+export const takenTransitionsOf = ({ snapshot, _transitions }: InspectedMicrostepEvent): readonly TakenTransition[] => {
+  const activeNodes: readonly unknown[] = (snapshot as AnyMachineSnapshot)._nodes;
+  // When transitions of parallel states exclude each other, XState also reports the one that was not taken.
+  const isTaken = ({ target = [] }: AnyTransitionDefinition): boolean =>
+    _transitions.length === 1 || target.every((node) => node.type === 'history' || activeNodes.includes(node));
+  return _transitions.filter(isTaken).map((transition) => {
+    const { source, target = [], eventType } = transition;
+    const branches = (eventType === '' ? source.always : source.transitions.get(eventType)) ?? [];
+    return {
+      from: source.path.join('.'),
+      to: target.map(({ path }) => path.join('.')),
+      event: eventType,
+      ...(branches.length > 1 && { branch: branches.indexOf(transition) }),
+    };
+  });
+};
+
+/**
+ * Returns whether an active state lists this event type, regardless of guards. XState's internal events always count.
+ */
+export const isHandledIn = (snapshot: unknown, type: string): boolean =>
+  type.startsWith('xstate.') || hasTransitionIn(snapshot, type);
+
+export const hasTransitionIn = (snapshot: unknown, type: string): boolean =>
+  (snapshot as AnyMachineSnapshot)._nodes.some(
+    ({ transitions }) => transitions.has(type) || hasWildcard(transitions, type),
+  );
+
+/** `*` matches every event, `a.*` matches `a` and everything that begins with `a.`. */
+const hasWildcard = (transitions: ReadonlyMap<string, unknown>, type: string): boolean => {
+  for (const name of transitions.keys()) {
+    if (name === '*' || (name.endsWith('.*') && `${type}.`.startsWith(name.slice(0, -1)))) return true;
+  }
+  return false;
+};
+
+// ── States ──────────────────────────────────────────────────────────────────
+
+/** The event of an `after` has the type `xstate.after.<delay>.<state id>`. */
+export const afterEventPrefix = 'xstate.after.';
+
+export const activeStatesOf = ({ _nodes }: AnyMachineSnapshot): AnyMachineSnapshot['_nodes'] => _nodes;
+
+export interface Invocation {
+  readonly src: string;
+  readonly input?: unknown;
+  readonly systemId?: string | undefined;
+  readonly onSnapshot?: unknown;
+}
+
+/** Returns the `invoke` with this id from the active states. */
+export const invocationIn = ({ _nodes }: AnyMachineSnapshot, id: string): Invocation | undefined =>
+  _nodes.flatMap(({ invoke }) => invoke).find((invocation) => invocation.id === id) as Invocation | undefined;
+
+/** Returns whether an active state invoked this child. Otherwise it was spawned. */
+export const isInvokedIn = (snapshot: AnyMachineSnapshot, id: string): boolean =>
+  invocationIn(snapshot, id) !== undefined;
+
+/** The event with which XState reports the failure of a child to its parent. */
+export const errorEventOf = (id: string, error: unknown) => ({ type: `xstate.error.actor.${id}`, error, actorId: id });
+
+/** Returns whether an active state has an unguarded `onError` for this child. */
+export const hasOnErrorIn = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>
+  _nodes.some(({ transitions }) => transitions.get(`xstate.error.actor.${id}`)?.some(({ guard }) => !guard));
+
+/** Returns whether an error handler would handle this event now. A catch-all `*` transition does not count. */
+export const handlesErrorIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+  (snapshot.machine.getTransitionData(snapshot, event) as AnyTransitionDefinition[]).some(
+    ({ eventType }) => eventType !== '*',
+  );
+
+/**
+ * The ids of the active states in the order in which they were entered; undefined without parallel regions. XState takes the
+ * `always` transitions of parallel regions in this order, and does not persist it.
+ */
+export const entryOrderOf = ({ _nodes }: AnyMachineSnapshot): readonly string[] | undefined =>
+  _nodes.some(({ type }) => type === 'parallel') ? _nodes.map(({ id }) => id) : undefined;
+
+export const restoreEntryOrder = ({ _nodes }: AnyMachineSnapshot, order: readonly string[] | undefined): void => {
+  if (order !== undefined) _nodes.sort((a, b) => order.indexOf(a.id) - order.indexOf(b.id));
+};
+
+/** Returns whether the machine has a state with this id. */
+export const hasStateId = (machine: AnyStateMachine, id: string): boolean =>
+  (machine as unknown as { readonly idMap: ReadonlyMap<string, unknown> }).idMap.has(id);
+
+/** A scheduled event. XState creates a new object each time it schedules one. */
+export type DelayedSend = ReturnType<AnyActor['system']['getSnapshot']>['_scheduledEvents'][string];
+
+/** Returns the scheduled events in this actor's system. */
+export const delayedSendsOf = ({ system }: AnyActor): readonly DelayedSend[] =>
+  Object.values(system.getSnapshot()._scheduledEvents);
+
+/** Schedules a delayed event that `source` can cancel by its id, as if `source` had sent it now. */
+export const sendLater = (
+  source: AnyActorRef,
+  target: AnyActorRef,
+  event: AnyEventObject,
+  delayMs: number,
+  id: string,
+): void => source.system.scheduler.schedule(source, target, event, delayMs, id);
+
+/** Replaces the inline actions and the inline `invoke` logic of a state, which must belong to a copy from `provide`. */
+export const replaceInlineParts = (
+  node: AnyStateMachine['root'],
+  mapAction: <T>(action: T) => T,
+  mapLogic: <T>(logic: T) => T,
+): void => {
+  node.entry = node.entry.map(mapAction);
+  node.exit = node.exit.map(mapAction);
+  for (const transition of [...node.transitions.values(), node.always ?? []].flat())
+    transition.actions = transition.actions.map(mapAction);
+  const { invoke } = node.config;
+  // The copy shares its `config` with the original machine, so that object is replaced instead of changed.
+  if (invoke !== undefined)
+    node.config = { ...node.config, invoke: [invoke].flat().map((item) => ({ ...item, src: mapLogic(item.src) })) };
+};
+
+// ── Child actors ────────────────────────────────────────────────────────────
+
+interface ActorInternals {
+  logic: AnyActorLogic;
+  _snapshot: Snapshot<unknown>;
+  _syncSnapshot: boolean | undefined;
+  /** 0: not started, 1: running, 2: stopped. */
+  readonly _processingStatus: number;
+  _stop(): void;
+}
+const internalsOf = (actor: AnyActorRef): ActorInternals => actor as unknown as ActorInternals;
+const stoppedStatus = 2;
+
+/**
+ * Returns whether a value is an actor ref. XState checks only for these three fields, but plain data may have them too,
+ * so `send` must also be a function.
+ */
+export const isActorRef = (value: object): value is AnyActorRef =>
+  'sessionId' in value && 'ref' in value && 'send' in value && typeof value.send === 'function';
+
+export const logicOf = (actor: AnyActorRef): AnyActorLogic => internalsOf(actor).logic;
+
+export const parentActorOf = (actor: AnyActorRef): AnyActorRef | undefined => actor._parent;
+
+/** The logic of a `spawnChild` action, if it is given inline instead of by name. */
+export const spawnedLogicOf = (action: unknown): AnyActorLogic | undefined => {
+  const { type, src } = (action ?? {}) as { readonly type?: string; readonly src?: unknown };
+  return type === 'xstate.spawnChild' && typeof src === 'object' ? (src as AnyActorLogic) : undefined;
+};
+
+const promiseLogics = new WeakMap<AnyActorLogic, boolean>();
+
+/** Whether `fromPromise` created this logic. XState marks no logic, but only this one finishes on the event below. */
+export const isPromiseLogic = (logic: AnyActorLogic): boolean => {
+  if (!promiseLogics.has(logic)) promiseLogics.set(logic, finishesOnResolve(logic));
+  return promiseLogics.get(logic) === true;
+};
+
+const finishesOnResolve = (logic: AnyActorLogic): boolean => {
+  try {
+    return (
+      logic.transition({ status: 'active' }, { type: 'xstate.promise.resolve' }, { self: {} } as never).status ===
+      'done'
+    );
+  } catch {
+    // `fromCallback` throws, because the actor is not one of its own.
+    return false;
+  }
+};
+
+/** Whether `fromPromise` sent this event to itself because its promise has settled. */
+export const isPromiseResult = (event: AnyEventObject | undefined): boolean =>
+  event?.type.startsWith('xstate.promise.') === true;
+
+/** The event with which `fromPromise` fails. */
+export const rejectionEventOf = (error: unknown): AnyEventObject => ({ type: 'xstate.promise.reject', data: error });
+
+export const isObservableSnapshot = (snapshot: object): boolean => '_subscription' in snapshot;
+
+/** Whether a child reports its snapshots to its parent, for `onSnapshot`. */
+export const syncsSnapshots = (child: AnyActorRef): boolean => internalsOf(child)._syncSnapshot === true;
+
+/**
+ * Enables snapshot reports for a child that has already started. Enabling them earlier would report the restored
+ * snapshot twice.
+ */
+export const resumeSnapshotSync = (child: AnyActorRef): void => {
+  internalsOf(child)._syncSnapshot = true;
+  const next = (snapshot: Snapshot<unknown>): void => {
+    const event = { type: `xstate.snapshot.${child.id}`, snapshot };
+    if (snapshot.status === 'active') sendToParent(child, event);
+  };
+  // XState reports the error of a child to its parent. Without a handler here it would also throw it as an uncaught error.
+  child.subscribe({ next, error: () => {} });
+};
+
+/** Stops a child, started or not, and sets fields of its last snapshot. Its parent gets no event. */
+export const stopChildSilently = (
+  child: AnyActorRef,
+  outcome: { readonly status?: string; readonly error?: unknown },
+): void => {
+  const unregister = (actor: AnyActorRef): void => {
+    for (const descendant of Object.values(actor.getSnapshot().children ?? {}))
+      if (descendant) unregister(descendant as AnyActorRef);
+    systemOf(actor)._unregister(actor);
+  };
+  unregister(child);
+  const internals = internalsOf(child);
+  internals._stop();
+  internals._snapshot = { ...internals._snapshot, ...outcome } as Snapshot<unknown>;
+};
+
+// ── Actor systems ───────────────────────────────────────────────────────────
+
+interface SystemInternals {
+  _bookId: () => string;
+  _register: (sessionId: string, actor: AnyActorRef) => string;
+  _unregister: (actor: AnyActorRef) => void;
+  _relay: Relay;
+}
+const systemOf = ({ system }: AnyActorRef): SystemInternals => system as unknown as SystemInternals;
+
+/**
+ * Prevents XState from reusing the ids of restored children. It generates ids for unnamed children from a counter that
+ * restarts at zero in each process.
+ */
+export const reserveIds = (root: AnyActorRef, reserved: ReadonlySet<string>): void => {
+  const system = systemOf(root);
+  const nextId = system._bookId;
+  system._bookId = () => {
+    for (;;) {
+      const id = nextId();
+      if (!reserved.has(id)) return id;
+    }
+  };
+};
+
+const trackingSymbol: unique symbol = Symbol('tracking');
+type TrackedSystem = SystemInternals & {
+  [trackingSymbol]: Pick<SystemInternals, '_register' | '_unregister'> & { running: Set<AnyActorRef> | undefined };
+};
+
+// All systems share these two functions, because there may be a hundred thousand systems.
+function register(this: TrackedSystem, sessionId: string, actor: AnyActorRef): string {
+  const tracked = this[trackingSymbol];
+  if (actor._parent !== undefined) tracked.running = (tracked.running ?? new Set<AnyActorRef>()).add(actor);
+  return tracked._register(sessionId, actor);
+}
+
+function unregister(this: TrackedSystem, actor: AnyActorRef): void {
+  // Stop tracking an actor only once it has stopped. XState unregisters a child before stopping it, and never stops it
+  // if the transition then throws.
+  if (internalsOf(actor)._processingStatus === stoppedStatus) this[trackingSymbol].running?.delete(actor);
+  this[trackingSymbol]._unregister(actor);
+}
+
+/** Tracks the descendants of a root actor from now on. XState has such a list but does not expose it. */
+export const trackActors = (root: AnyActorRef): void => {
+  const system = systemOf(root);
+  const { _register, _unregister } = system;
+  Object.assign(system, { [trackingSymbol]: { _register, _unregister, running: undefined } });
+  system._register = register;
+  system._unregister = unregister;
+};
+
+/** Calls `listener` for each actor that starts, before its logic does. */
+export const onActorStart = (root: AnyActorRef, listener: (actor: AnyActorRef) => void): void => {
+  const system = systemOf(root);
+  const { _register } = system;
+  system._register = (sessionId, actor) => {
+    listener(actor);
+    return _register.call(system, sessionId, actor);
+  };
+};
+
+/** Sends an event from a child to its parent, as `sendParent` does. */
+export const sendToParent = (child: AnyActorRef, event: AnyEventObject): void =>
+  child._parent && systemOf(child)._relay(child, child._parent, event);
+
+const logicHookSymbol = Symbol('logicHook');
+
+interface CreationEvent {
+  readonly type: string;
+  readonly actorRef: { logic: unknown; readonly _parent?: unknown };
+}
+
+interface HookedSystem {
+  _sendInspectionEvent: (event: CreationEvent) => void;
+  [logicHookSymbol]?: { readonly inspect: (event: CreationEvent) => void; readonly map: (logic: unknown) => unknown };
+}
+
+function inspectAndMapLogic(this: HookedSystem, event: CreationEvent): void {
+  const hook = this[logicHookSymbol];
+  const { type, actorRef } = event;
+  if (type === '@xstate.actor' && actorRef._parent !== undefined && hook) actorRef.logic = hook.map(actorRef.logic);
+  hook?.inspect(event);
+}
+
+/**
+ * Replaces the logic of each child that is created in this actor's system from now on, however it is spawned. XState reports a
+ * new actor to inspectors just before it computes that actor's initial state.
+ */
+export const mapLogicOfChildren = (actor: AnyActorRef, map: (logic: unknown) => unknown): void => {
+  const system = actor.system as unknown as HookedSystem;
+  if (logicHookSymbol in system) return;
+  system[logicHookSymbol] = { inspect: system._sendInspectionEvent, map };
+  system._sendInspectionEvent = inspectAndMapLogic;
+};
+
+const noActors: readonly AnyActorRef[] = [];
+
+/** The descendants of a tracked root that have started and not yet stopped, in start order. */
+export const runningActorsOf = (root: AnyActorRef): readonly AnyActorRef[] => {
+  const { running } = (systemOf(root) as TrackedSystem)[trackingSymbol];
+  return running === undefined ? noActors : [...running];
+};
+
+/**
+ * Stops the descendants that are still running. XState leaves them running when one of their parent's actions throws.
+ */
+export const stopDescendants = (root: AnyActorRef, onError: (error: unknown) => void): void => {
+  for (const actor of runningActorsOf(root))
+    try {
+      internalsOf(actor)._stop();
+    } catch (error) {
+      // An inspector has thrown. The other actors must still stop.
+      onError(error);
+    }
+};
+
+/** Passes an event from one actor of a system to another. `source` is undefined for `actor.send`. */
+export type Relay = (source: AnyActorRef | undefined, target: AnyActorRef, event: AnyEventObject) => void;
+
+/**
+ * Replaces the function through which all events of a system pass, including timers and the results of promises. It returns
+ * the original.
+ */
+export const interceptEvents = (root: AnyActorRef, relay: Relay): Relay => {
+  const system = systemOf(root);
+  const original = system._relay;
+  system._relay = relay;
+  return original;
+};
+
+// ── Dry runs ────────────────────────────────────────────────────────────────
+
+/** The logic of an actor that does nothing. */
+export const inertLogic: AnyActorLogic = {
+  getInitialSnapshot: () => ({ status: 'active', output: undefined, error: undefined }),
+  transition: (snapshot) => snapshot,
+  getPersistedSnapshot: (snapshot) => snapshot,
+};
+
+/**
+ * Creates a sandboxed actor scope in which nothing is started, sent or stopped, and actions are passed to `onAction`.
+ * `sampleActor` is any actor from the same copy of XState, and is not affected.
+ */
+export const createSandboxScope = (
+  sampleActor: AnyActorRef,
+  onAction: AnyActorScope['actionExecutor'],
+): AnyActorScope => {
+  const Actor = sampleActor.constructor as new (logic: AnyActorLogic) => AnyActorRef;
+  const self = new Actor(inertLogic);
+  const noop = (): void => {};
+  return {
+    self,
+    id: self.id,
+    sessionId: self.sessionId,
+    system: self.system,
+    logger: noop,
+    defer: noop,
+    emit: noop,
+    stopChild: noop,
+    actionExecutor: onAction,
+  };
+};
+
+/** Replaces the logic of an actor that has not started. */
+export const replaceLogic = (actor: object, replace: (logic: AnyActorLogic) => AnyActorLogic): void => {
+  const replaceable = actor as { logic: AnyActorLogic };
+  replaceable.logic = replace(replaceable.logic);
+};

@@ -1,0 +1,61 @@
+/** The interface of stored dead letters, which `durable/` implements. */
+import type { AnyEventObject } from 'xstate';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
+
+/**
+ * True if the event was handled, false if the current state ignores it, and otherwise the reason why it is a dead
+ * letter.
+ */
+export type EventOutcome = boolean | DeadLetterReason;
+
+/** A stored dead letter. */
+export interface StoredDeadLetter {
+  /** Identifies the dead letter within its definition. Later dead letters have higher numbers. */
+  readonly number: number;
+  readonly atMs: number;
+  /** The actor's key, the job's id, or the singleton's name. */
+  readonly key: string;
+  readonly event: AnyEventObject;
+  readonly reason: DeadLetterReason;
+  /** The message of the error that the actor or the job threw. */
+  readonly error?: string | undefined;
+  /** Whether the event came from the actor's own task or timer. `accepts` does not apply when it is resent. */
+  readonly isInternal?: boolean | undefined;
+}
+
+export interface DeadLettersPage {
+  /** The number of dead letters for the requested key, or for all keys. */
+  readonly total: number;
+  /** The dead letters on this page, oldest first. */
+  readonly letters: readonly StoredDeadLetter[];
+}
+
+export interface DeadLettersQuery {
+  /** Lists only the dead letters of the actor with this key. */
+  readonly key?: string | undefined;
+  /** Lists only dead letters with a higher number. */
+  readonly after?: number | undefined;
+  /** The maximum number of dead letters. The default is 100. */
+  readonly limit?: number | undefined;
+}
+
+export interface FailedEvent extends Pick<StoredDeadLetter, 'event' | 'reason' | 'error' | 'isInternal'> {
+  /** Deduplicates the dead letter if its event is retried. */
+  readonly id: string;
+}
+
+export interface StoredDeadLetters {
+  add(token: string, key: string, letters: readonly FailedEvent[]): Promise<void>;
+  list(token?: string, query?: DeadLettersQuery): Promise<DeadLettersPage>;
+  find(number: number): Promise<StoredDeadLetter | undefined>;
+  remove(number: number): Promise<boolean>;
+  forget(token: string): Promise<void>;
+  close(): void;
+}
+
+/** The dead letters of one definition, and the way to resend one to its actor. */
+export interface DeadLetterSource {
+  readonly definition: { readonly name: string };
+  readonly letters: StoredDeadLetters;
+  request(token: string, key: string, event: AnyEventObject, sender?: string): Promise<EventOutcome>;
+}

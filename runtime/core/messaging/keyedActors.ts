@@ -1,0 +1,155 @@
+/** The interface of a child that hosts keyed actors, which `durable/` implements. */
+import type { AnyEventObject } from 'xstate';
+import type { HistoryStep, PendingWork } from '../../../protocol/supervisor/verbs.ts';
+import type { Liveness } from '../../../storage/actorStorage.ts';
+import type { Observer } from '../../world/runtimeWorld.ts';
+import type { EventOutcome, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { AnyDefinition } from '../definition/define.ts';
+import type { StoredEvent } from './recipient.ts';
+import type { MachineView, Projection } from '../machine/view.ts';
+
+/**
+ * The keyed (virtual) actors of one definition, wherever they run. `token` is a key's encoded form, used in ids and
+ * subjects.
+ */
+export interface KeyedActors {
+  readonly definition: AnyDefinition;
+  readonly project?: Projection | undefined;
+  /** Sends an event. Resolves with true once the resulting state is stored. */
+  send(token: string, key: string, event: AnyEventObject): Promise<boolean>;
+  /**
+   * Sends an event and resolves with its outcome.
+   * @param request the request id, for deduplicating retries
+   */
+  request(token: string, key: string, event: AnyEventObject, request?: string): Promise<EventOutcome>;
+  /** Like `request`, but also resolves with the reply and the resulting state. */
+  call(token: string, key: string, event: AnyEventObject, options?: CallOptions): Promise<CallResult>;
+  /**
+   * The stored dead letters.
+   * @throws UnitStateError before the child has started
+   */
+  readonly letters: StoredDeadLetters;
+  /** Like `send`, for an outbox event. Resolves with undefined if it is unknown whether the event arrived. */
+  bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined>;
+  /** Returns an actor's current state, activating the actor if necessary. */
+  lookAt(token: string, key: string): Promise<MachineView>;
+  /** Deletes an actor's state. Resolves with false if it had none. */
+  forget(token: string, key: string): Promise<boolean>;
+  /** Makes a graceful stop wait for a request that is waiting for a state. */
+  finishBeforeStop(wait: Promise<unknown>): void;
+  /** Sets the observer of an actor's state changes and, optionally, of its emitted events. */
+  watchKey(token: string, observer: Observer | undefined, wantsEmitted?: boolean): void;
+  /**
+   * Provides read access to stored states without activating any actor.
+   * @throws UnitStateError before the child has started
+   */
+  readonly reading: StoredActors;
+  /** The processes that host these actors. Undefined before the child has started. */
+  readonly lives: (Liveness & LivenessAliases) | undefined;
+}
+
+interface LivenessAliases {
+  /** @deprecated Use `processId`. */
+  readonly holder: string;
+  /** @deprecated Use `hasDied`. */
+  isLiving(holder: string): boolean;
+}
+
+export interface CallOptions {
+  /** The sender id of a request with an id. */
+  readonly sender?: string | undefined;
+  /** Who has sent the request (durable/activation/requestScopes.ts). By default, it is the application. */
+  readonly scope?: string | undefined;
+  readonly input?: unknown;
+}
+
+/** The result of a request. If the actor's process is running version 0.4 or earlier, only `outcome` is set. */
+export interface CallResult extends EventResult {
+  readonly outcome: EventOutcome;
+  /** Whether the request's id was first used for another event. */
+  readonly isReused?: boolean | undefined;
+  /** Whether the owner no longer knows the state that the event produced. */
+  readonly isViewLost?: boolean | undefined;
+}
+
+/** What the sender of a request receives besides the outcome. */
+export interface EventResult {
+  /** The encoded reply if the event was handled, and otherwise the encoded error. */
+  readonly reply?: Uint8Array | undefined;
+  /** The encoded state that the event produced. It is not stored, so a retry may not get it. */
+  readonly view?: unknown;
+}
+
+/** A keyed actor and the collection that it belongs to. */
+export interface KeyedActorTarget {
+  readonly actors: KeyedActors;
+  readonly token: string;
+  readonly key: string;
+}
+
+/** Reads stored actors without activating them. */
+export interface StoredActors {
+  peek(token: string): Promise<MachineView | undefined>;
+  /** @internal Like `peek`, with what the actor is waiting for. */
+  inspect(token: string): Promise<InspectedActor | undefined>;
+  /** @internal The number of actors with each status, as of the last call to `keys`. */
+  readonly statuses: Readonly<Record<KeyStatus, number>>;
+  history(token: string, query: HistoryQuery): Promise<readonly HistoryStep[] | undefined>;
+  keys(query: KeysQuery): Promise<KeysPage>;
+  /** The number of actors in each state, as of the last call to `keys`. */
+  readonly states: Readonly<Record<string, number>>;
+}
+
+export interface InspectedActor {
+  readonly view: MachineView;
+  readonly pending?: PendingWork;
+  /** Why this process cannot resume the actor. */
+  readonly unreadable?: string;
+}
+
+/** An `unreadable` actor has a stored state from which this process's definition cannot resume. */
+export type KeyStatus = 'active' | 'done' | 'unreadable';
+
+/** Selects the newest steps of a history. */
+export interface HistoryQuery {
+  /** Returns only the steps before the one with this number. */
+  readonly before?: number | undefined;
+  /** The maximum number of steps. The default is 200. */
+  readonly limit?: number | undefined;
+}
+
+/** A query for keyed actors. An actor must match all given conditions. */
+export interface KeysQuery {
+  /** A state such as `paying`. Its substates match too. */
+  readonly state?: string | undefined;
+  /** `active`, `done`, or `unreadable` if this process cannot resume the actor. */
+  readonly status?: KeyStatus | undefined;
+  /** Values of context fields. The definition must list these fields in `durable.index`. */
+  readonly where?: Readonly<Record<string, unknown>> | undefined;
+  /** Text that the key must contain, ignoring case. */
+  readonly search?: string | undefined;
+  /** Sorts by the time of the last event. By default, actors are sorted by key. */
+  readonly order?: 'oldest' | 'newest' | undefined;
+  /** Starts the page after the actor with this key. */
+  readonly after?: string | undefined;
+  /** The maximum number of actors. The default is 1,000. */
+  readonly limit?: number | undefined;
+}
+
+export interface KeyedActorSummary {
+  readonly key: string;
+  /** The actor's state value. */
+  readonly value: unknown;
+  /** `active`, `done`, or `unreadable` if this process cannot resume the actor. */
+  readonly status?: KeyStatus;
+  /** The context fields that are listed in `durable.index`. */
+  readonly fields: Readonly<Record<string, unknown>>;
+  /** When the actor last received an external event, in Unix milliseconds. */
+  readonly atMs?: number | undefined;
+}
+
+export interface KeysPage {
+  /** The number of matching actors on all pages. */
+  readonly total: number;
+  readonly actors: readonly KeyedActorSummary[];
+}

@@ -1,0 +1,373 @@
+/**
+ * A mailbox queues the messages for one supervised child. It belongs to the child rather than to an incarnation, so
+ * messages sent during a restart are delivered to the next incarnation. A message is dequeued before it is handled,
+ * which gives at-most-once delivery.
+ *
+ * Dispatch is run-to-completion: a system handles one message at a time, and messages sent meanwhile are queued, so
+ * long chains need no recursion. When the system is idle, a message is handled synchronously.
+ *
+ * Unlike in OTP, queued messages survive a restart and mailboxes are bounded, so one slow actor cannot exhaust the
+ * process's memory. Trade-off: `send` does not report whether a queued message was handled. A sender that needs to know
+ * must wait for the resulting state.
+ */
+import { inspect } from 'node:util';
+import type { AnyEventObject } from 'xstate';
+import type { Clock } from '../../../timing/clock.ts';
+import type { ActorMeters } from '../../observability/metrics/metricsActor.ts';
+import type { DeadLetterReason } from '../../system/deadLetters.ts';
+import type { TraceContext, Tracing } from '../../world/world.ts';
+import { runUnattributed } from '../instance/attribution.ts';
+import { Fifo } from './fifo.ts';
+import { isInWatchedDispatch } from '../instance/watchedDispatch.ts';
+
+/**
+ * What happens when a mailbox is full. With `reject`, the new message becomes a dead letter. With `dropOldest`, the
+ * oldest message does. With `backpressure`, `send` returns a promise that resolves when the message has been queued.
+ */
+export type Overflow = 'reject' | 'dropOldest' | 'backpressure';
+export const overflowPolicies: readonly string[] = ['reject', 'dropOldest', 'backpressure'] satisfies Overflow[];
+
+export interface MailboxOptions {
+  /** Maximum number of queued messages. With `backpressure`, it also limits the number of blocked senders. */
+  readonly capacity: number;
+  readonly overflow: Overflow;
+}
+
+/**
+ * The default mailbox. It can buffer a few seconds of messages from a fast sender during a restart, and when full uses
+ * about as much memory as one actor.
+ */
+export const defaultMailbox: MailboxOptions = { capacity: 1_024, overflow: 'reject' };
+
+export const resolveMailboxOptions = ({
+  capacity = defaultMailbox.capacity,
+  overflow = defaultMailbox.overflow,
+}: Partial<MailboxOptions>): MailboxOptions => ({ capacity, overflow });
+
+/**
+ * The result of `send`: true if the message was handled or queued, false if it became a dead letter. It is a promise
+ * when the sender has to wait, as with `backpressure`.
+ */
+export type SendResult = boolean | Promise<boolean>;
+
+/** @throws TypeError unless `event` is an object with a string `type` */
+export const checkEvent = (event: AnyEventObject): void => {
+  if (typeof (event as AnyEventObject | undefined)?.type === 'string') return;
+  const description = inspect(event, { depth: 0, maxStringLength: 40 });
+  throw new TypeError(`an event must be an object with a type, such as { type: 'count' }; got ${description}`);
+};
+
+/** The incarnation that handles the messages. */
+interface EventHandler {
+  /** Returns false if no active state handles the event. */
+  deliver(event: AnyEventObject): unknown;
+  /** The number of messages that were passed to another thread or process and have not been handled yet. */
+  readonly inFlight?: number;
+}
+
+/** What a mailbox needs from its child and its system. */
+export interface MailboxHost {
+  readonly scheduler: Scheduler;
+  readonly clock: Clock;
+  readonly tracing: Tracing | undefined;
+  /** Undefined if metrics are disabled. */
+  readonly meters: ActorMeters | undefined;
+  /** The definition's name. */
+  readonly actor: string;
+  /** Called before `undelivered` when a message cannot be copied to another thread or process. */
+  unsendable?(event: AnyEventObject, error: unknown): void;
+  /** Called for each dead letter. */
+  undelivered(event: AnyEventObject, reason: DeadLetterReason): void;
+}
+
+interface Envelope {
+  readonly event: AnyEventObject;
+  readonly atMs: number;
+  readonly trace: TraceContext | undefined;
+}
+
+interface BlockedSender {
+  readonly envelope: Envelope;
+  readonly enter: (entered: boolean) => void;
+}
+
+export class Mailbox {
+  readonly #host: MailboxHost;
+  readonly #meters: ActorMeters | undefined;
+  readonly #options: MailboxOptions;
+  /** Undefined while no incarnation is up. */
+  #receiver: EventHandler | undefined;
+  /** The reason given to dead letters once the mailbox is closed, because its child will not restart. */
+  #closedReason: DeadLetterReason | undefined;
+  #handling: AnyEventObject | undefined;
+  /** The queues are created lazily, because most mailboxes are always empty. */
+  #queue: Fifo<Envelope> | undefined;
+  #blockedSenders: Fifo<BlockedSender> | undefined;
+  /** The number of messages delivered to incarnations so far. */
+  received = 0;
+  /** Whether the mailbox is in the scheduler's run queue. */
+  #scheduled = false;
+
+  constructor(host: MailboxHost, options: MailboxOptions) {
+    this.#host = host;
+    this.#meters = host.meters;
+    this.#options = options;
+  }
+
+  /** The number of queued messages, including those of blocked senders. */
+  get depth(): number {
+    return (this.#queue?.size ?? 0) + (this.#blockedSenders?.size ?? 0);
+  }
+
+  get isClosed(): boolean {
+    return this.#closedReason !== undefined;
+  }
+
+  /** The age of the oldest queued message in milliseconds, or 0 if the mailbox is empty. */
+  get oldestMs(): number {
+    const oldest = this.#queue?.first;
+    return oldest === undefined ? 0 : this.#host.clock.elapsed() - oldest.atMs;
+  }
+
+  post(event: AnyEventObject): SendResult {
+    const { scheduler } = this.#host;
+    this.#meters?.recordEnqueue(this.depth);
+    if (scheduler.busy || this.#receiver === undefined || this.depth > 0 || this.#isBusy(this.#receiver))
+      return this.#enqueue(event);
+    scheduler.begin();
+    try {
+      return this.#handle(this.#receiver, event, 0, undefined);
+    } finally {
+      scheduler.end();
+    }
+  }
+
+  // ── Incarnations ──────────────────────────────────────────────────────────
+
+  /** Starts delivering messages to an incarnation that is up. */
+  attach(receiver: EventHandler): void {
+    this.#closedReason = undefined;
+    this.#receiver = receiver;
+    this.resume();
+  }
+
+  /** Stops delivering messages. They are queued for the next incarnation. */
+  detach(): void {
+    this.#receiver = undefined;
+  }
+
+  /** Handles the exit of an incarnation. If it crashed, the message that it was handling becomes a dead letter. */
+  ended(crashed: boolean): void {
+    this.#receiver = undefined;
+    const inProgress = this.#handling;
+    this.#handling = undefined;
+    if (crashed && inProgress !== undefined) this.#host.undelivered(inProgress, 'crashed');
+  }
+
+  /** Records that the message being handled has taken effect, so that a later crash does not make it a dead letter. */
+  applied(): void {
+    this.#handling = undefined;
+  }
+
+  /** Requeues, at the front, messages that an incarnation received but did not start to handle. */
+  requeue(events: readonly AnyEventObject[]): void {
+    if (events.length === 0) return;
+    if (this.#closedReason !== undefined) {
+      for (const event of events) this.#host.undelivered(event, this.#closedReason);
+      return;
+    }
+    const atMs = this.#host.clock.elapsed();
+    this.#queue ??= new Fifo();
+    this.#queue.putBack(events.map((event) => ({ event, atMs, trace: undefined })));
+  }
+
+  /** Closes the mailbox of a child that will not restart. Queued and new messages become dead letters. */
+  shut(reason: DeadLetterReason = 'stopped'): void {
+    this.#closedReason = reason;
+    this.#receiver = undefined;
+    for (let envelope = this.#queue?.take(); envelope !== undefined; envelope = this.#queue?.take())
+      this.#host.undelivered(envelope.event, reason);
+    for (let sender = this.#blockedSenders?.take(); sender !== undefined; sender = this.#blockedSenders?.take())
+      this.#rejectSender(sender, reason);
+  }
+
+  /** Reopens the mailbox when the child is started again. */
+  open(): void {
+    this.#closedReason = undefined;
+  }
+
+  /** Resumes delivery, for example when an isolated incarnation has capacity again. */
+  resume(): void {
+    this.#schedule();
+    this.#host.scheduler.run();
+  }
+
+  /**
+   * Returns whether the number of messages in flight to another thread or process has reached the capacity. Without
+   * this check, that number would be unbounded.
+   */
+  #isBusy({ inFlight }: EventHandler): boolean {
+    return inFlight !== undefined && inFlight >= this.#options.capacity;
+  }
+
+  // ── Queueing ──────────────────────────────────────────────────────────────
+
+  #enqueue(event: AnyEventObject): SendResult {
+    if (this.#closedReason !== undefined) return this.#deadLetter(event, this.#closedReason);
+    const { clock, tracing } = this.#host;
+    const envelope: Envelope = { event, atMs: clock.elapsed(), trace: tracing?.here() };
+    const { capacity, overflow } = this.#options;
+    if ((this.#queue?.size ?? 0) < capacity) return this.#store(envelope);
+    switch (overflow) {
+      case 'reject':
+        return this.#deadLetter(event, 'overflow');
+      case 'dropOldest': {
+        const oldest = this.#queue?.take();
+        if (oldest !== undefined) this.#host.undelivered(oldest.event, 'overflow');
+        return this.#store(envelope);
+      }
+      case 'backpressure':
+        return this.#blockSender(envelope);
+    }
+  }
+
+  #store(envelope: Envelope): true {
+    this.#queue ??= new Fifo();
+    this.#queue.put(envelope);
+    this.#schedule();
+    return true;
+  }
+
+  #blockSender(envelope: Envelope): SendResult {
+    if ((this.#blockedSenders?.size ?? 0) >= this.#options.capacity)
+      return this.#deadLetter(envelope.event, 'overflow');
+    this.#blockedSenders ??= new Fifo();
+    const senders = this.#blockedSenders;
+    return new Promise((enter) => senders.put({ envelope, enter }));
+  }
+
+  #rejectSender({ envelope, enter }: BlockedSender, reason: DeadLetterReason): void {
+    this.#host.undelivered(envelope.event, reason);
+    enter(false);
+  }
+
+  #deadLetter(event: AnyEventObject, reason: DeadLetterReason): false {
+    this.#host.undelivered(event, reason);
+    return false;
+  }
+
+  #schedule(): void {
+    if (this.#scheduled || this.#receiver === undefined || (this.#queue?.size ?? 0) === 0) return;
+    this.#scheduled = true;
+    this.#host.scheduler.add(this);
+  }
+
+  // ── Handling ──────────────────────────────────────────────────────────────
+
+  /** Handles the oldest message if an incarnation is up. Called by the scheduler. */
+  handleNext(): void {
+    this.#scheduled = false;
+    const receiver = this.#receiver;
+    if (receiver === undefined || this.#isBusy(receiver)) return;
+    const envelope = this.#queue?.take();
+    if (envelope === undefined) return;
+    this.#admitBlockedSender();
+    const waitedMs = this.#meters === undefined ? 0 : this.#host.clock.elapsed() - envelope.atMs;
+    this.#handle(receiver, envelope.event, waitedMs, envelope.trace);
+    this.#schedule();
+  }
+
+  /** Queues the message of the sender that has been blocked longest. */
+  #admitBlockedSender(): void {
+    const sender = this.#blockedSenders?.take();
+    if (sender === undefined) return;
+    this.#queue?.put(sender.envelope);
+    sender.enter(true);
+  }
+
+  /** Returns false if the message could not be delivered or was not handled. */
+  #handle(receiver: EventHandler, event: AnyEventObject, waitedMs: number, trace: TraceContext | undefined): boolean {
+    const meters = this.#meters;
+    const { tracing } = this.#host;
+    this.#handling = event;
+    this.received++;
+    meters?.recordDequeue(waitedMs);
+    const startMs = meters?.begin() ?? 0;
+    let isDelivered = true;
+    try {
+      const result = tracing === undefined ? receiver.deliver(event) : this.#trace(tracing, receiver, event, trace);
+      isDelivered = result !== false;
+    } catch (error) {
+      // Actors report their own errors, so this only catches messages that cannot be copied to a thread or process.
+      isDelivered = false;
+      this.#host.unsendable?.(event, error);
+      this.#host.undelivered(event, 'unsendable');
+    }
+    meters?.end(startMs);
+    this.#handling = undefined;
+    return isDelivered;
+  }
+
+  #trace(tracing: Tracing, receiver: EventHandler, event: AnyEventObject, trace: TraceContext | undefined): unknown {
+    return tracing.dispatch(this.#host.actor, event.type, () => receiver.deliver(event), trace);
+  }
+}
+
+/** Runs mailboxes round-robin, one message at a time, so that a flooded actor does not starve the others. */
+export class Scheduler {
+  readonly #clock: Clock;
+  readonly #ready = new Fifo<Mailbox>();
+  /** Whether a message is being handled. */
+  #busy = false;
+  #isYielding = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
+
+  /** Whether a new message has to be queued instead of being handled at once. */
+  get busy(): boolean {
+    return this.#busy || isInWatchedDispatch();
+  }
+
+  begin(): void {
+    this.#busy = true;
+  }
+
+  end(): void {
+    this.#busy = false;
+    if (this.#ready.size > 0) this.run();
+  }
+
+  add(mailbox: Mailbox): void {
+    this.#ready.put(mailbox);
+    // Schedule a run, because no dispatch is in progress that would trigger one.
+    if (!this.#busy && isInWatchedDispatch()) runUnattributed(() => this.#clock.soon(() => this.run()));
+  }
+
+  /** Handles queued messages in batches, and yields to the event loop between batches. */
+  run(): void {
+    if (this.busy || this.#isYielding) return;
+    this.#busy = true;
+    try {
+      for (let count = 0; count < batchSizeMax && this.#ready.size > 0; count++) this.#ready.take()?.handleNext();
+    } finally {
+      this.#busy = false;
+    }
+    if (this.#ready.size > 0) this.#yield();
+  }
+
+  #yield(): void {
+    this.#isYielding = true;
+    runUnattributed(() =>
+      // Use a timer, because `soon` callbacks run before all timers and would starve them.
+      this.#clock.after(0, () => {
+        this.#isYielding = false;
+        this.run();
+      }),
+    );
+  }
+}
+
+/** Maximum number of messages per batch (a few milliseconds of work) before timers and sockets get a turn. */
+const batchSizeMax = 1_000;

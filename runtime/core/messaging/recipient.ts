@@ -1,0 +1,162 @@
+/** Addresses with which an actor's code sends events to other actors in the same system. */
+
+import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
+import type { FencingToken } from '../../../storage/actorStorage.ts';
+import type { JobDefinition, Pool } from '../../jobs/job.ts';
+import { checkEvent, type SendResult } from './mailbox.ts';
+import type { Requestable, RequestOptions, RequestOutcome } from '../definition/replies.ts';
+
+/** The address of another actor. The actor may run in another thread or process, or may not be running at all. */
+export interface Recipient<M extends AnyStateMachine = AnyStateMachine> {
+  /** The actor's id, `<node>/<name>`. It is a plain string, so an event can carry it as a reply address. */
+  readonly id: string;
+  /**
+   * Sends an event. Returns true if the event was handled or queued, and false if it became a dead letter or no state
+   * handles it. The result is a promise when `backpressure` blocks the sender, and always when the sender runs in a
+   * thread or process.
+   *
+   * Events from one actor to another arrive in order. An event that is sent during a dispatch is delivered after that
+   * dispatch.
+   * @throws TypeError if `event` is not an event or, from a thread or process, is not plain data
+   */
+  send(event: EventFromLogic<M>): SendResult;
+}
+
+/** Returns the pool that runs a job. Pass `name` if the pool runs under another name. */
+export type PoolFinder = <Input, Output>(job: JobDefinition<Input, Output>, name?: string) => Pool<Input, Output>;
+
+/** Routes events to the other actors in a tree. */
+export interface ActorRouter {
+  /** Returns the id of the actor with this name on this node. */
+  idOf(name: string): string;
+  /** Returns the id of an actor that runs under its own name or key. */
+  idOfOwn(definition: string, nameOrKey: string): string;
+  send(id: string, event: AnyEventObject): SendResult;
+  /** Available to inline actors only. */
+  readonly pool?: PoolFinder;
+  /** Sends a request to a keyed actor. Available to inline actors only. */
+  readonly request?: (id: string, event: AnyEventObject, options?: RequestOptions) => Promise<RequestOutcome>;
+  /** Sends without an acknowledgement, which halves the number of messages between threads. Default: `send`. */
+  post?(id: string, event: AnyEventObject): void;
+  /**
+   * Returns the location-independent address that `bring` uses to reach an actor. Only actors that outlive their
+   * process (keyed actors and singletons) have such an address.
+   */
+  outboxAddress?(id: string): string | undefined;
+  /**
+   * Delivers outbox events in order. Returns for each event whether it was handled, or undefined if the outcome is
+   * unknown and the event must be retried.
+   * @throws UnitNotFoundError if this process currently has no actor with that address
+   */
+  bring?(address: string, events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
+}
+
+/** Identifies an outbox event, so that the receiver can discard duplicates. */
+export interface EventOrigin {
+  /** Identifies the sender's run. `number` is the event's sequence number within that run. */
+  readonly from: string;
+  readonly number: number;
+}
+
+/** An outbox event, which its sender has stored and retries until it is acknowledged. */
+export interface StoredEvent {
+  /**
+   * `isSettled` becomes true once the sender has stored the acknowledgement. After that, the sender never resends the
+   * event.
+   */
+  readonly origin: EventOrigin & { readonly isSettled: boolean };
+  readonly event: AnyEventObject;
+  /**
+   * Whether this process may still send the event. After a long pause, another process may have taken over the sender.
+   */
+  readonly mayLeave: boolean;
+  /** Undefined if the sender cannot move to another process. */
+  readonly fence: FencingToken | undefined;
+  /** The W3C trace context in which the event was sent. */
+  readonly traceparent?: string | undefined;
+}
+
+/** The router for an instance outside any tree. Every send fails. */
+export const nullRouter: ActorRouter = { idOf: (name) => name, idOfOwn: (_, name) => name, send: () => false };
+
+export const throwRequestUnavailable = (): never => {
+  throw new TypeError('`request` is available to inline actors only: from a thread or process, use `send`');
+};
+
+interface SendingIncarnation {
+  readonly id: string;
+  readonly reach: ActorRouter;
+  /** Closed when the incarnation exits. Later sends are dropped. */
+  readonly scope: { readonly open: boolean };
+  /** Counts sends that happen after the exit. */
+  readonly unit: { late(): void };
+}
+
+class ActorAddress implements Recipient {
+  readonly id: string;
+  readonly #sender: SendingIncarnation;
+
+  constructor(id: string, sender: SendingIncarnation) {
+    this.id = id;
+    this.#sender = sender;
+  }
+
+  send(event: AnyEventObject): SendResult {
+    checkEvent(event);
+    const { scope, reach, unit } = this.#sender;
+    if (scope.open) return reach.send(this.id, event);
+    unit.late();
+    return false;
+  }
+
+  async request<Reply, Refusal>(
+    event: AnyEventObject,
+    options?: RequestOptions,
+  ): Promise<RequestOutcome<AnyStateMachine, Reply, Refusal>> {
+    const { scope, reach, unit } = this.#sender;
+    if (scope.open) return (reach.request ?? throwRequestUnavailable)(this.id, event, options) as Promise<never>;
+    unit.late();
+    return { outcome: 'failed', reason: 'stopped' };
+  }
+
+  post(event: AnyEventObject): void {
+    const { scope, reach, unit } = this.#sender;
+    if (!scope.open) unit.late();
+    else if (reach.post === undefined) void reach.send(this.id, event);
+    else reach.post(this.id, event);
+  }
+}
+
+/** Sends an event without waiting for an acknowledgement. */
+export const post = (to: Recipient, event: AnyEventObject): void => {
+  if (to instanceof ActorAddress) to.post(event);
+  else void to.send(event);
+};
+
+const throwPoolUnavailable = (): never => {
+  throw new TypeError('pools are available to inline actors only: run the job from an inline actor');
+};
+
+/** Returns the `self`, `actor` and `pool` members of an incarnation's World. */
+export const createRecipients = (sender: SendingIncarnation) => ({
+  self: new ActorAddress(sender.id, sender) as Recipient,
+  actor: (target: string | { readonly name: string }, name?: string): Recipient & Requestable => {
+    const { reach } = sender;
+    if (typeof target === 'string') return new ActorAddress(target.includes('/') ? target : reach.idOf(target), sender);
+    return new ActorAddress(name === undefined ? reach.idOf(target.name) : reach.idOfOwn(target.name, name), sender);
+  },
+  pool: (sender.reach.pool ?? throwPoolUnavailable) as PoolFinder,
+});
+
+/**
+ * The sender of each event, for inspection tools. It is stored separately, because the event's fields belong to the
+ * application.
+ */
+const eventSources = new WeakMap<AnyEventObject, string>();
+
+export const recordEventSource = (event: AnyEventObject, source: string | undefined): void => {
+  if (source !== undefined) eventSources.set(event, source);
+};
+
+/** Returns the sender of an event, such as `epoch` on this node or `validator-1/beacon` on another, if it is known. */
+export const eventSourceOf = (event: AnyEventObject): string | undefined => eventSources.get(event);

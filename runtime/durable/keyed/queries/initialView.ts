@@ -1,0 +1,19 @@
+/** Computes the state in which a keyed actor would start, without running its actions, tasks or timers. */
+import { createMemoryStore } from '../../../../storage/memory/store.ts';
+import type { ActorWorld, AnyDefinition } from '../../../core/definition/define.ts';
+import { withBoundEffects } from '../../../core/machine/engine.ts';
+import type { MachineView } from '../../../core/machine/view.ts';
+import { getInitialSnapshot } from '../../../core/machine/xstate.ts';
+import type { World } from '../../../world/world.ts';
+
+/** Returns undefined if only a real start can tell, for example because the input comes with the first request. */
+export const initialViewOf = (definition: AnyDefinition, key: string, world: World): MachineView | undefined => {
+  try {
+    const input = definition.input?.({ ...world, store: createMemoryStore() } as unknown as ActorWorld, key);
+    const view = getInitialSnapshot(withBoundEffects(definition), input) as MachineView;
+    return view.status === 'error' ? undefined : view;
+  } catch {
+    // This World has no other actors. A real start reports any error that has another cause.
+    return undefined;
+  }
+};

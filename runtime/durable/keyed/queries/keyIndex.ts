@@ -1,0 +1,183 @@
+/**
+ * Queries keyed actors by their key, state and context fields. The index lives in the memory of the querying process. It is
+ * built from the stored records on the first query, and each later query updates it. It therefore needs no writes,
+ * covers states that predate it, and cannot stay out of date.
+ *
+ * Trade-off: it takes about 300 bytes for each actor, and the first query waits until all records have been read.
+ */
+import { isDeepStrictEqual } from 'node:util';
+import type { RecordVisitor } from '../../../../storage/actorStorage.ts';
+import { isPageToken } from '../../../../storage/tokens.ts';
+import type { AnyDefinition } from '../../../core/definition/define.ts';
+import { DefinitionError } from '../../../core/errors.ts';
+import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
+import { matchesState } from '../../../core/machine/xstate.ts';
+import { createListReader } from './storedActor.ts';
+
+const defaultLimit = 1_000;
+
+export class KeyIndex implements RecordVisitor {
+  readonly #definition: AnyDefinition;
+  readonly #readListed: ReturnType<typeof createListReader>;
+  readonly #byToken = new Map<string, KeyedActorSummary>();
+  /** Removed actors that are still in the sorted list. */
+  readonly #removed = new Set<KeyedActorSummary>();
+  /** The actors in key order. The list is sorted lazily. */
+  #sorted: KeyedActorSummary[] = [];
+  #isSorted = true;
+
+  constructor(definition: AnyDefinition) {
+    this.#definition = definition;
+    this.#readListed = createListReader(definition);
+  }
+
+  set(token: string, data: Uint8Array): void {
+    if (isPageToken(token)) return;
+    const actor = this.#read(token, data);
+    const existing = this.#byToken.get(token);
+    if (actor === undefined) {
+      this.remove(token);
+      return;
+    }
+    if (existing !== undefined) {
+      Object.assign(existing, actor);
+      return;
+    }
+    this.#byToken.set(token, actor);
+    this.#sorted.push(actor);
+    this.#isSorted = false;
+  }
+
+  remove(token: string): void {
+    const existing = this.#byToken.get(token);
+    if (existing === undefined) return;
+    this.#removed.add(existing);
+    this.#byToken.delete(token);
+    this.#isSorted = false;
+  }
+
+  #read(token: string, data: Uint8Array): KeyedActorSummary | undefined {
+    try {
+      return this.#readListed(token, data);
+    } catch {
+      // A damaged record is still listed.
+      return { key: token, value: null, status: 'unreadable', fields: {}, atMs: undefined };
+    }
+  }
+
+  /** @throws DefinitionError if a field is not indexed, or if neither the machine nor any stored actor has the state */
+  find({ state, status, where = {}, search, order, after, limit = defaultLimit }: KeysQuery): KeysPage {
+    this.#checkIndexedFields(where);
+    this.#sort();
+    const text = search?.toLowerCase();
+    const fields = Object.entries(where);
+    const matches = ({ key, value, fields: actorFields, status: actorStatus }: KeyedActorSummary): boolean =>
+      (status === undefined || actorStatus === status) &&
+      (text === undefined || key.toLowerCase().includes(text)) &&
+      (state === undefined || isInState(state, value)) &&
+      fields.every(
+        ([field, expected]) =>
+          actorFields[field] === expected ||
+          (typeof expected === 'object' && isDeepStrictEqual(actorFields[field], expected)),
+      );
+    const matchingActors =
+      fields.length === 0 && (text ?? state ?? status) === undefined ? this.#sorted : this.#sorted.filter(matches);
+    if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
+    const ordered = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
+    const findStart = order === undefined ? binarySearchAfter : linearSearchAfter;
+    const startIndex = after === undefined ? 0 : findStart(ordered, after);
+    const actors = ordered.slice(startIndex, startIndex + limit).map((actor) => ({ ...actor }));
+    return { total: matchingActors.length, actors };
+  }
+
+  /** Counts the actors in each top-level state, or in each state of the parallel regions. */
+  states(): Readonly<Record<string, number>> {
+    const counts = new Map<string, number>();
+    for (const { value } of this.#byToken.values())
+      for (const path of topLevelStates(value)) counts.set(path, (counts.get(path) ?? 0) + 1);
+    return Object.fromEntries(counts);
+  }
+
+  statuses(): Readonly<Record<KeyStatus, number>> {
+    const counts = { active: 0, done: 0, unreadable: 0 };
+    for (const { status = 'active' } of this.#byToken.values()) counts[status]++;
+    return counts;
+  }
+
+  #checkIndexedFields(where: object): void {
+    const { name, durable } = this.#definition;
+    const { index = [] } = durable ?? {};
+    const unindexedField = Object.keys(where).find((field) => !index.includes(field));
+    if (unindexedField === undefined) return;
+    const indexedFields = index.length === 0 ? 'no fields' : index.join(', ');
+    throw new DefinitionError(
+      name,
+      'durable.index',
+      `has ${indexedFields}: add '${unindexedField}' to find actors by it`,
+    );
+  }
+
+  /** A stored actor may be in a state that only an earlier version of the machine had. */
+  #checkState(state: string): void {
+    const { machine, name } = this.#definition;
+    const statePaths = statePathsOf(machine);
+    if (statePaths.includes(state) || [...this.#byToken.values()].some(({ value }) => isInState(state, value))) return;
+    const hint =
+      statePaths.length === 0
+        ? 'its machine has none'
+        : `its states are ${statePaths.slice(0, statesShownMax).join(', ')}`;
+    throw new DefinitionError(
+      name,
+      'state',
+      `'${state}' does not exist: ${hint}${statePaths.length > statesShownMax ? ' …' : ''}`,
+    );
+  }
+
+  #sort(): void {
+    if (this.#isSorted) return;
+    if (this.#removed.size > 0) this.#sorted = this.#sorted.filter((actor) => !this.#removed.has(actor));
+    this.#removed.clear();
+    this.#sorted.sort((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
+    this.#isSorted = true;
+  }
+}
+
+const isInState = (state: string, value: unknown): boolean => value !== null && matchesState(state, value as never);
+
+/** An error lists at most this many states, because a machine may have hundreds. */
+const statesShownMax = 30;
+
+interface StateNodeLike {
+  readonly path: readonly string[];
+  readonly states: Readonly<Record<string, StateNodeLike>>;
+}
+/** Returns the paths of all states, such as `paying` and `paying.card`. */
+const statePathsOf = ({ states }: Pick<StateNodeLike, 'states'>): readonly string[] =>
+  Object.values(states).flatMap((state) => [state.path.join('.'), ...statePathsOf(state)]);
+
+/** Returns `paying` for `{ paying: 'card' }`, and for example `money.paid` and `parcel.sent` for a parallel machine. */
+const topLevelStates = (value: unknown): readonly string[] => {
+  if (typeof value === 'string') return [value];
+  const regions = Object.entries(value ?? {});
+  if (regions.length < 2) return regions.map(([state]) => state);
+  return regions.flatMap(([region, childValue]) => topLevelStates(childValue).map((state) => `${region}.${state}`));
+};
+
+const sortByLastEvent = (actors: readonly KeyedActorSummary[], order: 'oldest' | 'newest'): readonly KeyedActorSummary[] => {
+  const sign = order === 'oldest' ? 1 : -1;
+  return actors.toSorted((a, b) => sign * ((a.atMs ?? 0) - (b.atMs ?? 0)));
+};
+
+const linearSearchAfter = (actors: readonly KeyedActorSummary[], key: string): number =>
+  actors.findIndex((actor) => actor.key === key) + 1;
+
+const binarySearchAfter = (sorted: readonly KeyedActorSummary[], key: string): number => {
+  let low = 0;
+  let high = sorted.length;
+  while (low < high) {
+    const middle = (low + high) >> 1;
+    if ((sorted[middle]?.key ?? '') > key) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+};

@@ -1,0 +1,204 @@
+/** Reads the state of a keyed actor from its record, without running its machine. */
+import { isDeepStrictEqual } from 'node:util';
+import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
+import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
+import type { StoreValue } from '../../../../storage/store.ts';
+import type { AnyDefinition } from '../../../core/definition/define.ts';
+import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
+import type { PersistedState } from '../../../core/machine/persistedState.ts';
+import { type MachineView, type VisibleState, viewOfStored } from '../../../core/machine/view.ts';
+import { type Finding, findBlocker } from '../../evolution/findings.ts';
+import {
+  type MatchedDefinition,
+  matchFinalState,
+  matchStoredState,
+  type StateEntry,
+  type StateMatch,
+  type StoredFinalState,
+} from '../../evolution/matchStored.ts';
+import { type TaskKeys, taskKeysSuffix } from '../../evolution/taskKeys.ts';
+import { decodeRecord, type KeyedRecord } from '../../record.ts';
+import { versionOf } from '../../state/finished.ts';
+import { decodeState, decodeValue, undefinedField } from '../../state/values.ts';
+
+export interface StoredActor extends VisibleState {
+  readonly key: string;
+  readonly status: 'active' | 'done';
+  /** When the actor last received an external event, in Unix milliseconds. */
+  readonly atMs: number | undefined;
+}
+
+export interface NamedDefinition extends MatchedDefinition {
+  readonly name: string;
+}
+
+/** Returns the entry of a record whose key has this suffix. */
+export const entryOf = (
+  { name }: NamedDefinition,
+  token: string,
+  { entries }: KeyedRecord,
+  suffix = '',
+): StoreValue | undefined => {
+  const key = `actor.${name}/${token}${suffix}`;
+  const entry = entries[key];
+  return entry && decodeEntry(key, entry, () => {});
+};
+
+/** A record's state in the current version or, if it has a blocking finding, as it is stored. */
+export interface RecordMatch {
+  readonly findings: readonly Finding[];
+  readonly running?: PersistedState | undefined;
+  readonly done?: VisibleState;
+}
+
+export const matchRecord = (definition: NamedDefinition, token: string, record: KeyedRecord): RecordMatch => {
+  if (record.done !== undefined) {
+    const { state, findings } = matchFinalState(definition, decodeValue(record.done) as StoredFinalState);
+    return { done: state, findings };
+  }
+  const readEntry = () => entryOf(definition, token, record) as Partial<StateEntry> | undefined;
+  const unreadable = (why: string): StateMatch => ({ state: undefined, findings: [{ severity: 'unreadable', why }] });
+  const entry = readEntry();
+  if (entry === undefined)
+    return `actor.${definition.name}/${token}` in record.entries
+      ? unreadable('the stored state is damaged')
+      : { findings: [] };
+  const keys = entryOf(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
+  const versionProblem = laterVersionText(definition, entry.version ?? 0);
+  const { state, findings } =
+    versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadable(versionProblem);
+  // A failed migration may have changed the entry in place, so it is decoded again.
+  return { running: state ?? decodeState(readEntry()?.state), findings };
+};
+
+/** Explains that a stored version is too new. A keyed actor is never migrated backwards. */
+export const laterVersionText = ({ durable }: MatchedDefinition, stored: number): string | undefined => {
+  const { version = 0 } = durable ?? {};
+  return stored > version ? `the stored state is of the later version ${stored}, not ${version}` : undefined;
+};
+
+/**
+ * Returns the stored state, migrated to the definition's version if possible. It returns undefined if the record holds
+ * only an outbox.
+ */
+export const toStoredActor = (
+  definition: AnyDefinition,
+  token: string,
+  record: KeyedRecord,
+): StoredActor | undefined => {
+  const { key, senders } = record;
+  const times = Object.values(senders).map(({ atMs }) => atMs);
+  const atMs = times.length === 0 ? undefined : Math.max(...times);
+  const { done, running } = matchRecord(definition, token, record);
+  if (done !== undefined) return { ...done, key, status: 'done', atMs };
+  return running && { key, status: 'active', value: running.value, context: running.context, atMs };
+};
+
+/** Like `toStoredActor`, but returns the state as callers see it. */
+export const storedView = (definition: AnyDefinition, token: string, record: KeyedRecord): MachineView | undefined => {
+  const actor = toStoredActor(definition, token, record);
+  return actor && { ...viewOfStored(definition.machine, actor, actor.status), version: record.version ?? 0 };
+};
+
+/** The fields of an actor that appear in a list. */
+export interface ListedActor extends Pick<StoredActor, 'key' | 'value' | 'atMs'> {
+  readonly status: KeyStatus;
+  /** The context fields that are listed in `durable.index`. */
+  readonly fields: Readonly<Record<string, unknown>>;
+}
+
+/**
+ * Returns a reader for lists of up to 100,000 actors. It decodes only the listed fields, and leaves checksums to the
+ * store or the server. The reader throws if a record is damaged.
+ */
+export const createListReader = (
+  definition: AnyDefinition,
+): ((token: string, data: Uint8Array) => ListedActor | undefined) => {
+  const { name, durable } = definition;
+  const { index = [] } = durable ?? {};
+  /** Thousands of actors share an outline, and only the first of them has to be matched against the machine. */
+  const unchangedOutlines = new Set<string>();
+  const prefix = `actor.${name}/`;
+  const names = index.map((field) => [field, toByteString(field)] as const);
+  return (token, data) => {
+    const record = new CborItem(data);
+    const done = record.field('done');
+    const entries = record.field('entries');
+    if (entries === undefined) throw new Error('this is not the record of an actor');
+    const entry = done ?? entries.field(prefix, token)?.within(checksumBytes);
+    const state = done ?? entry?.field('state');
+    if (entry === undefined || state === undefined) return undefined;
+    const key = token.includes('=') ? String(record.field('key')?.decode()) : token;
+    const atMs = lastEventTimeMs(record);
+    const fields: Record<string, unknown> = {};
+    const value = state.field('value')?.decode();
+    const status = done === undefined ? 'active' : 'done';
+    const context = state.field('context');
+    for (const [field, encodedName] of names)
+      fields[field] = decodeContextField(state, field, context?.field(encodedName)?.decode());
+    const listedActor: ListedActor = { key, value, status, fields, atMs };
+    const outline = outlineOf(entry, state, listedActor);
+    if (unchangedOutlines.has(outline)) return listedActor;
+    const matchedActor = { ...listedActor, ...matchListed(definition, token, data) };
+    const isUnchanged = isCurrent(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
+    if (isUnchanged && unchangedOutlines.size < outlinesMax) unchangedOutlines.add(outline);
+    return matchedActor;
+  };
+};
+
+type Fields = Readonly<Record<string, unknown>>;
+
+const matchListed = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
+  const { findings, running, done } = matchRecord(definition, token, decodeRecord(data));
+  const { value = null, context } = done ?? running ?? {};
+  const fields: Record<string, unknown> = {};
+  for (const field of definition.durable?.index ?? []) fields[field] = (context as Fields | undefined)?.[field];
+  return { value, fields, ...(findBlocker(findings) && { status: 'unreadable' }) };
+};
+
+const outlinesMax = 10_000;
+const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
+const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
+
+/** Returns everything in a state on which its match depends, provided that `isCurrent` holds. */
+const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
+  const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
+  let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absentFields}`;
+  outline += state.field('fields')?.decode() ?? '';
+  // Most actors have nothing but timers, and decoding those in full would take several times as long.
+  for (const timer of state.field('delayed')?.items() ?? [])
+    outline += ` ${timer.field('origin')?.decode() || timer.field('event')?.field('type')?.decode()}`;
+  for (const name of outlineParts) {
+    const part = state.field(name);
+    if (part !== undefined && !part.isEmpty) outline += name + JSON.stringify(part.decode(), withoutActorData);
+  }
+  return outline;
+};
+
+const withoutActorData = (name: string, part: unknown): unknown => {
+  if (name === 'event') return (part as Fields).type;
+  if (name === 'context') return Object.keys(part ?? {});
+  return perActorFields.has(name) || typeof part === 'bigint' ? undefined : part;
+};
+
+/** Whether neither a migration nor a new field makes the match depend on the actor's context. */
+const isCurrent = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
+  const { version, fields } = versionOf(definition);
+  return (
+    (entry.field('version')?.decode() ?? version) === version && (state.field('fields')?.decode() ?? fields) === fields
+  );
+};
+
+/** The `undefined` fields inside an object are listed at the top of its state. */
+const decodeContextField = (state: CborItem, field: string, stored: unknown): unknown => {
+  if (typeof stored !== 'object') return stored;
+  const paths = state.field(undefinedField)?.decode() ?? [];
+  return decodeState({ context: { [field]: stored }, [undefinedField]: paths }).context[field];
+};
+
+const lastEventTimeMs = (record: CborItem): number | undefined => {
+  let lastMs: number | undefined;
+  for (const sender of record.field('senders')?.values() ?? [])
+    lastMs = Math.max(lastMs ?? 0, Number(sender.field('atMs')?.decode()));
+  return lastMs;
+};

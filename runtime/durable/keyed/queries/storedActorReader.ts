@@ -1,0 +1,73 @@
+/** Reads the stored states and histories of keyed actors, without activating them or contacting their owners. */
+
+import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
+import type { HistoryLog, RecordSource } from '../../../../storage/actorStorage.ts';
+import { coalesced } from '../../../../timing/promises.ts';
+import type { AnyDefinition } from '../../../core/definition/define.ts';
+import type { HistoryQuery, InspectedActor, KeysPage, KeysQuery, StoredActors } from '../../../core/messaging/keyedActors.ts';
+import type { MachineView } from '../../../core/machine/view.ts';
+import { decodeSteps, historySuffix } from '../../activation/history.ts';
+import { findBlocker } from '../../evolution/findings.ts';
+import { decodeRecord } from '../../record.ts';
+import { pendingWorkOf } from '../../state/pendingWork.ts';
+import { KeyIndex } from './keyIndex.ts';
+import { entryOf, matchRecord, storedView } from './storedActor.ts';
+
+const defaultLimit = 200;
+
+export class StoredActorReader implements StoredActors {
+  readonly #definition: AnyDefinition;
+  readonly #records: RecordSource;
+  readonly #history: HistoryLog;
+  readonly #index: KeyIndex;
+  /** Queries that arrive during a slow scan share the next one. */
+  readonly #scan = coalesced(() => this.#records.scan(this.#index));
+
+  constructor(definition: AnyDefinition, records: RecordSource, history: HistoryLog) {
+    this.#definition = definition;
+    this.#records = records;
+    this.#history = history;
+    this.#index = new KeyIndex(definition);
+  }
+
+  /** Returns the actor's stored state, or undefined if it has none. */
+  async peek(token: string): Promise<MachineView | undefined> {
+    const data = await this.#records.get(token);
+    return data && storedView(this.#definition, token, decodeRecord(data));
+  }
+
+  async inspect(token: string): Promise<InspectedActor | undefined> {
+    const data = await this.#records.get(token);
+    const view = data && storedView(this.#definition, token, decodeRecord(data));
+    if (data === undefined || view === undefined) return undefined;
+    const { running, findings } = matchRecord(this.#definition, token, decodeRecord(data));
+    const blocker = findBlocker(findings);
+    return { view, ...(running && { pending: pendingWorkOf(running) }), ...(blocker && { unreadable: blocker.why }) };
+  }
+
+  /** Returns the actor's history, oldest step first, or undefined if it has none. */
+  async history(
+    token: string,
+    { before = Number.POSITIVE_INFINITY, limit = defaultLimit }: HistoryQuery,
+  ): Promise<readonly HistoryStep[] | undefined> {
+    const data = await this.#records.get(token);
+    const stored = data && entryOf(this.#definition, token, decodeRecord(data), historySuffix);
+    if (stored === undefined) return undefined;
+    const steps = decodeSteps(stored, await this.#history.read(token)).filter(({ number }) => number < before);
+    return steps.slice(Math.max(0, steps.length - limit));
+  }
+
+  /** The number of actors in each state, as of the last call to `keys`. */
+  get states(): Readonly<Record<string, number>> {
+    return this.#index.states();
+  }
+
+  get statuses(): StoredActors['statuses'] {
+    return this.#index.statuses();
+  }
+
+  async keys(query: KeysQuery): Promise<KeysPage> {
+    await this.#scan();
+    return this.#index.find(query);
+  }
+}

@@ -1,0 +1,107 @@
+/** Tracks what a thread or process leaves behind when it exits: unhandled events and running subprocesses. */
+import type { AnyEventObject } from 'xstate';
+import { Fifo } from '../core/messaging/fifo.ts';
+import { sendSignal } from './childProcess.ts';
+import { markedBuffersOf } from './transfer.ts';
+
+/** The events that were sent to a guest and have not been acknowledged yet. */
+export class InFlightEvents {
+  /** The events, oldest first. */
+  readonly #events = new Fifo<AnyEventObject>();
+  /** How many of the newest events never reached the guest. */
+  #unsentCount = 0;
+  /** Whether the guest exited while handling the oldest event. Undefined until the guest reports it. */
+  #wasHandlingAtExit: boolean | undefined;
+
+  get size(): number {
+    return this.#events.size;
+  }
+
+  put(event: AnyEventObject): void {
+    this.#events.put(event);
+  }
+
+  handled(): void {
+    this.#events.take();
+  }
+
+  unsent(): void {
+    this.#unsentCount++;
+  }
+
+  /** Records whether the guest was handling an event when it exited. */
+  recordExit(wasHandling: boolean): void {
+    this.#wasHandlingAtExit = wasHandling;
+  }
+
+  /**
+   * Splits the events into those that may have been started, which must not be redelivered, and the rest, which go to
+   * the next incarnation.
+   */
+  takeAll(isolation: 'thread' | 'process'): { readonly begun: AnyEventObject[]; readonly rest: AnyEventObject[] } {
+    const events = this.#events.takeAll();
+    const startedCount = this.#countStarted(isolation, events.length);
+    // Buffers that were transferred to the thread are lost with it.
+    const isLost = (event: AnyEventObject, index: number): boolean =>
+      index < startedCount || (isolation === 'thread' && markedBuffersOf(event).length > 0);
+    return { begun: events.filter(isLost), rest: events.filter((event, index) => !isLost(event, index)) };
+  }
+
+  #countStarted(isolation: 'thread' | 'process', pendingCount: number): number {
+    if (this.#wasHandlingAtExit !== undefined) return this.#wasHandlingAtExit ? 1 : 0;
+    // A thread acknowledges each event immediately, but a killed process may have lost its last acknowledgements.
+    return isolation === 'thread' ? 1 : pendingCount - this.#unsentCount;
+  }
+}
+
+/**
+ * Tracks the subprocesses that a guest reports (guest.ts), so that they can be killed with the guest.
+ *
+ * Only the thread that spawned a process can reap it, because libuv waits only for the children of its own loop. A
+ * responsive thread therefore gets time to do so. If a thread hangs, runs out of memory or calls `process.exit`, its
+ * subprocesses are killed but remain zombies until the host exits. The subprocesses of an actor's process are adopted
+ * and reaped by the operating system.
+ */
+export class HostProcesses {
+  readonly #onKilled: (pid: number) => void;
+  readonly #running = new Set<number>();
+  /** The processes that were killed but not yet reaped. */
+  readonly #unreaped = new Set<number>();
+  #isEnding = false;
+  #onAllReaped: (() => void) | undefined;
+
+  /** `onKilled` is called for each process that was still running when the guest exited. */
+  constructor(onKilled: (pid: number) => void) {
+    this.#onKilled = onKilled;
+  }
+
+  get isEmpty(): boolean {
+    return this.#running.size === 0 && this.#unreaped.size === 0;
+  }
+
+  started(pid: number): void {
+    this.#running.add(pid);
+    if (this.#isEnding) this.end();
+  }
+
+  reaped(pid: number): void {
+    this.#running.delete(pid);
+    this.#unreaped.delete(pid);
+    if (this.isEmpty) this.#onAllReaped?.();
+  }
+
+  /**
+   * Kills the running processes and any that start later. Calls `whenReaped` when the guest has reaped the last one.
+   */
+  end(whenReaped = this.#onAllReaped): void {
+    this.#isEnding = true;
+    this.#onAllReaped = whenReaped;
+    for (const pid of this.#running) {
+      this.#running.delete(pid);
+      // Try the process group first, because a process spawned with `detached` leads one.
+      if (!sendSignal(-pid, 'SIGKILL') && !sendSignal(pid, 'SIGKILL')) continue;
+      this.#unreaped.add(pid);
+      this.#onKilled(pid);
+    }
+  }
+}

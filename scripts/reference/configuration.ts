@@ -1,0 +1,102 @@
+/** Generates docs/configuration.md from the schemas of `isochron.json` and of the cluster parameters. */
+import type { z } from 'zod';
+import { clusterConfigSchema, nodeConfigSchema } from '../../cluster/files/clusterFiles.ts';
+import { describeRange, parametersSchema, presets } from '../../protocol/parameters.ts';
+import { variables } from './variables.ts';
+
+/** The parts of a zod schema that this generator reads. `unwrap` removes wrappers such as `optional`. */
+interface Described {
+  readonly description?: string | undefined;
+  readonly shape?: Readonly<Record<string, Described>>;
+  readonly unwrap?: () => Described;
+}
+
+const shapeOf = (schema: Described): Described['shape'] =>
+  schema.shape ?? (schema.unwrap === undefined ? undefined : shapeOf(schema.unwrap()));
+
+const descriptionOf = (schema: Described): string =>
+  schema.description ?? (schema.unwrap === undefined ? '' : descriptionOf(schema.unwrap()));
+
+const link = (text: string): string =>
+  text.replace(/\(docs\/(\w+)\.md\)/g, (_, page: string) => `([${page}](${page}.md))`).replaceAll('|', '\\|');
+
+/** Returns a table row for each field, including nested fields. */
+const fieldRows = (schema: Described, path = ''): readonly string[] =>
+  Object.entries(shapeOf(schema) ?? {}).flatMap(([name, field]) => {
+    const text = descriptionOf(field);
+    const ownRows = text === '' ? [] : [`| \`${path}${name}\` | ${link(text)} |`];
+    return [...ownRows, ...fieldRows(field, `${path}${name}.`)];
+  });
+
+const valueText = (value: unknown): string => {
+  if (typeof value === 'number') return value.toLocaleString('en');
+  return typeof value === 'string' ? value : `\`${JSON.stringify(value)}\``;
+};
+
+/** Returns a table row for each parameter, with its value in both presets, its range and its description. */
+const parameterRows = (
+  schema: Described,
+  lab: Readonly<Record<string, unknown>>,
+  field: Readonly<Record<string, unknown>>,
+  path = '',
+): readonly string[] =>
+  Object.entries(shapeOf(schema) ?? {}).flatMap(([name, parameter]) => {
+    if (shapeOf(parameter) !== undefined) {
+      const nestedValues = (values: Readonly<Record<string, unknown>>) =>
+        values[name] as Readonly<Record<string, unknown>>;
+      return parameterRows(parameter, nestedValues(lab), nestedValues(field), `${path}${name}.`);
+    }
+    const values = [lab[name], field[name]].map(valueText);
+    const defaultText = values[0] === values[1] ? values[0] : values.join(' / ');
+    return [
+      `| \`${path}${name}\` | ${defaultText} | ${describeRange(parameter as z.ZodType) ?? ''} | ${link(descriptionOf(parameter))} |`,
+    ];
+  });
+
+export const configurationPage = (): string =>
+  [
+    '# Configuration',
+    '',
+    'Generated from the validation schemas by `npm run docs`. `isochron init` writes a complete configuration, so you only need to add optional settings. If a field is invalid, startup fails with exit code 2 and the error identifies the field. `isochron config` prints the effective configuration.',
+    '',
+    '## Node configuration',
+    '',
+    'Each node reads `isochron.json` from its own directory. Restart the node after you change the file.',
+    '',
+    '```json',
+    '{',
+    '  "cluster": "lab", "preset": "lab", "systemKey": "U…", "name": "device-1", "role": "device",',
+    '  "nats": { "url": "nats://127.0.0.1:4222" },',
+    '  "health": { "port": 9464 }',
+    '}',
+    '```',
+    '',
+    '| Field | Description |',
+    '|---|---|',
+    ...fieldRows(nodeConfigSchema as unknown as Described),
+    '',
+    '## Cluster configuration',
+    '',
+    'The `isochron.json` in the cluster directory is used by `isochron up` and by every command that connects to the cluster.',
+    '',
+    '| Field | Description |',
+    '|---|---|',
+    ...fieldRows(clusterConfigSchema as unknown as Described),
+    '',
+    '## Parameters',
+    '',
+    'All nodes in a cluster must use the same parameters. Set them when you create the cluster, as in `isochron init lab --set epochTolerance=2`. To change them later, edit `parameters` in the cluster configuration and in the configuration of each standalone node, and then restart the nodes. `epochDurationMs` cannot be changed. Where two defaults are shown, the first applies to the `lab` preset and the second to `field`.',
+    '',
+    '| Parameter | Default (lab / field) | Range | Description |',
+    '|---|---|---|---|',
+    ...parameterRows(parametersSchema as unknown as Described, presets.lab, presets.field),
+    '',
+    '## Environment variables',
+    '',
+    'Environment variables override configuration files, and command-line options override both.',
+    '',
+    '| Variable | Description |',
+    '|---|---|',
+    ...Object.entries(variables).map(([name, description]) => `| \`${name}\` | ${link(description)} |`),
+    '',
+  ].join('\n');

@@ -1,0 +1,320 @@
+/**
+ * A heartbeat failure detector, which tells `ownership/shardAssignment.ts` the live processes of one definition.
+ * Two processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
+ *
+ * During a rolling upgrade, an older version of a definition may be unable to read what a newer one has stored. Each
+ * heartbeat therefore carries the sender's version and the version that each shard requires, and a shard goes to a
+ * process that can read it.
+ *
+ * A process holds a shard that it should hand over until its running tasks have finished, and peers do not claim it before
+ * then. A process that `retires` is assigned no shards. Releases up to 0.4 ignore holds, and take `retires` for `lives`.
+ * A process that is blocked by a slow handler cannot announce holds, so peers also leave its shards alone until it responds.
+ *
+ * A heartbeat is the text
+ * `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`.
+ */
+
+import { utf8 } from '../../../protocol/bytes.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
+import type { Broker, Subscription } from '../../broker.ts';
+import { isBrokerFailure } from '../../broker.ts';
+import { heartbeatMs, joinCombinedHeartbeats } from './combinedHeartbeats.ts';
+import type { ActorAddress } from '../layout.ts';
+import { hashSlotCount, heartbeatSubject, shardNumbersOf } from '../layout.ts';
+import { assignByHash, assignEvenly } from './shardAssignment.ts';
+
+/** A process may act for this long after it sent the last heartbeat that the server echoed. */
+const heartbeatValidMs = 2_000;
+/** Peers take over after this much silence, which is later than the owner stops. */
+const takeoverMs = 2_500;
+/**
+ * How long a process keeps its shards, paused, while the server is unreachable. If a peer takes them in the meantime,
+ * actors whose tasks may still be running here wait for just as long.
+ */
+export const silenceMaxMs = 15_000;
+/** The time that peers get to answer a process that joins. */
+const joinResponseWaitMs = 150;
+/** The event loop time that a process gets to notice a new assignment, and to release or hold the affected shards. */
+const handoverNoticeMs = 3 * heartbeatMs;
+
+type HeartbeatKind = 'joins' | 'lives' | 'leaves';
+
+/** A watchdog thread sends this heartbeat for its blocked process. The time 0 does not extend that process's validity. */
+export const watchdogHeartbeat = (processId: string, version: number): Uint8Array =>
+  utf8(`lives ${processId} 0 ${version} `);
+
+/** A watchdog thread sends this just before it kills its process, so that peers take over without waiting. */
+export const deathNotice = (processId: string, version: number): Uint8Array => utf8(`dies ${processId} 0 ${version} `);
+
+interface Peer {
+  readonly seenMs: number;
+  /** It is undefined for release 0.3, which announces no version. */
+  readonly version: number | undefined;
+  readonly isRetiring: boolean;
+  /** The numbers of the shards that it holds, separated by commas. */
+  readonly held: string;
+  /** For how long its event loop has been seen running since the assignment last changed. */
+  responsiveMs: number;
+  /** When its event loop, as opposed to its watchdog thread, last sent a heartbeat. */
+  readonly respondedMs: number;
+}
+
+interface HeartbeatOptions {
+  readonly broker: Broker;
+  readonly address: ActorAddress;
+  readonly processId: string;
+  /** The version of the definition in this process. */
+  readonly version: number;
+
+  readonly clock: Clock;
+  /** Called with every heartbeat, and whenever the assignment of shards may have changed. */
+  readonly onChange: () => void;
+}
+
+export class Heartbeats {
+  readonly #options: HeartbeatOptions;
+  readonly #peers = new Map<string, Peer>();
+  /** The processes that stopped gracefully. */
+  readonly #departedPeers = new Set<string>();
+  /** The version that the records of a shard require, if it is above 1. */
+  readonly #requiredVersions = new Map<number, number>();
+  /** The last result of rendezvous hashing, which would otherwise be repeated with every heartbeat. */
+  #assignment: { readonly inputs: string; readonly shards: ReadonlySet<number> } | undefined;
+  readonly #heldShards = new Set<number>();
+  #isRetiring = false;
+  #isAnnouncing = false;
+  /** It exists from `join` until `leave`. */
+  #subscription: Subscription | undefined;
+  readonly #timeout: Timeout;
+  #leaveCombined: (() => void) | undefined;
+  #validUntilMs = 0;
+  /** Heartbeats since the last echo. Counting them, rather than time, excuses a blocked event loop. */
+  #heartbeatsSinceEcho = 0;
+  #joinedMs = 0;
+  #claimFromMs = 0;
+
+  constructor(options: HeartbeatOptions) {
+    this.#options = options;
+    this.#timeout = new Timeout(options.clock);
+  }
+
+  join(): void {
+    const { clock, broker, address } = this.#options;
+    this.#joinedMs = clock.elapsed();
+    this.#claimFromMs = this.#joinedMs + joinResponseWaitMs;
+    void this.#skipWaitIfAlone();
+    this.#subscription = broker.subscribe(heartbeatSubject(address), ({ data }) =>
+      this.#receive(Buffer.from(data).toString()),
+    );
+    this.#send('joins');
+    this.#timeout.start(joinResponseWaitMs, () => this.#sendOwnHeartbeat());
+    if (address.storedShardCount !== undefined)
+      this.#leaveCombined = joinCombinedHeartbeats(broker, address, clock, {
+        onTick: () => this.#onTick(),
+        heartbeat: () => this.#format('lives'),
+        receive: (heartbeat) => this.#receive(heartbeat),
+      });
+  }
+
+  /** The server reports at once that a request has no subscriber. It must be sent before this process subscribes. */
+  async #skipWaitIfAlone(): Promise<void> {
+    const { broker, address, onChange } = this.#options;
+    const claimFromMs = this.#claimFromMs;
+    const isAlone = await broker
+      .request(heartbeatSubject(address), utf8(this.#format('lives')), joinResponseWaitMs)
+      .then(
+        () => false,
+        (error: unknown) => isBrokerFailure(error, 'unavailable'),
+      );
+    if (!isAlone || this.#claimFromMs !== claimFromMs || this.#subscription === undefined) return;
+    this.#claimFromMs = this.#joinedMs;
+    onChange();
+  }
+
+  /** The number of live processes that accept shards, including this one. */
+  get processCount(): number {
+    return 1 + [...this.#peers.values()].filter(({ isRetiring }) => !isRetiring).length;
+  }
+
+  /** Whether the server has echoed a recent heartbeat. If it has not, peers may take over this process's shards. */
+  get isValid(): boolean {
+    return this.#options.clock.elapsed() < this.#validUntilMs;
+  }
+
+  /** Whether the server has been unreachable for so long that this process gives up its shards. */
+  get isCutOff(): boolean {
+    return this.#heartbeatsSinceEcho * heartbeatMs >= heartbeatValidMs + silenceMaxMs;
+  }
+
+  /** Whether peers have had time to announce themselves, and to release the shards that this process should own. */
+  get mayClaim(): boolean {
+    return this.#options.clock.elapsed() >= this.#claimFromMs;
+  }
+
+  hasDied(processId: string): boolean {
+    return processId !== this.#options.processId && !this.#peers.has(processId) && !this.#departedPeers.has(processId);
+  }
+
+  /** Returns the shards that this process should own. */
+  assignedShards(): ReadonlySet<number> {
+    const { address, clock, processId, version } = this.#options;
+    const liveVersions = new Map<string, number | undefined>(this.#isRetiring ? [] : [[processId, version]]);
+    for (const [id, peer] of this.#peers)
+      if (clock.elapsed() > peer.seenMs + takeoverMs) this.#peers.delete(id);
+      else if (!peer.isRetiring) liveVersions.set(id, peer.version);
+    const inputs = `${[...liveVersions]} ${[...this.#requiredVersions]}`;
+    if (this.#assignment?.inputs !== inputs) {
+      const shards = shardNumbersOf(address);
+      const assign = address.storedShardCount === undefined ? assignByHash : assignEvenly;
+      const owners = assign({ shards, versions: liveVersions, requiredVersions: this.#requiredVersions });
+      this.#assignment = { inputs, shards: new Set(shards.filter((shard) => owners.get(shard) === processId)) };
+      for (const peer of this.#peers.values()) peer.responsiveMs = 0;
+    }
+    return this.#assignment.shards;
+  }
+
+  isHeldByPeer(shard: number): boolean {
+    return [...this.#peers.values()].some(({ held }) => held.split(',').includes(String(shard)));
+  }
+
+  /**
+   * Returns whether a shard may be taken from an owner that has not released it. Taking it too early is safe because of
+   * fencing, but it discards the work of a slow handler, which then runs again.
+   */
+  mayTakeFrom(ownerId: string, isConnected: boolean): boolean {
+    const peer = this.#peers.get(ownerId);
+    if (peer !== undefined) return peer.responsiveMs >= handoverNoticeMs;
+    // A process that has just joined may not have received a heartbeat from the owner's watchdog yet.
+    return !isConnected || this.#options.clock.elapsed() >= this.#joinedMs + takeoverMs;
+  }
+
+  /** Asks peers not to claim a shard, or allows them to again. */
+  hold(shard: number, isHeld: boolean): void {
+    if (isHeld === this.#heldShards.has(shard)) return;
+    if (isHeld) this.#heldShards.add(shard);
+    else this.#heldShards.delete(shard);
+    this.#announce();
+  }
+
+  /** Assigns all shards to the peers, while this process stays alive to finish its work. */
+  retire(): void {
+    this.#isRetiring = true;
+    this.#announce();
+  }
+
+  /** Sends one heartbeat for all changes that are made together. */
+  #announce(): void {
+    if (this.#isAnnouncing) return;
+    this.#isAnnouncing = true;
+    void Promise.resolve().then(() => {
+      this.#isAnnouncing = false;
+      if (this.#subscription !== undefined) this.#send('lives');
+    });
+  }
+
+  /** Records that a shard requires a version, and returns whether that is new information. */
+  noteRequired(shard: number, version: number): boolean {
+    if (!(shard >= 0 && shard < hashSlotCount && version > (this.#requiredVersions.get(shard) ?? 1))) return false;
+    this.#requiredVersions.set(shard, version);
+    return true;
+  }
+
+  announceRequired(shard: number, version: number): void {
+    if (!this.noteRequired(shard, version)) return;
+    this.#send('lives');
+    this.#options.onChange();
+  }
+
+  /** @param isGraceful whether peers are told, as opposed to noticing the silence */
+  leave(isGraceful: boolean): void {
+    this.#timeout.cancel();
+    this.#leaveCombined?.();
+    this.#subscription?.unsubscribe();
+    if (isGraceful && this.#subscription !== undefined) this.#send('leaves');
+    this.#subscription = undefined;
+  }
+
+  #onTick(): void {
+    this.#heartbeatsSinceEcho++;
+    // After a pause of this process, its actors must be suspended before it announces that it is alive.
+    this.#options.onChange();
+  }
+
+  #sendOwnHeartbeat(): void {
+    this.#onTick();
+    if (this.#subscription === undefined) return;
+    this.#send('lives');
+    if (this.#leaveCombined === undefined || !this.mayClaim)
+      this.#timeout.start(heartbeatMs, () => this.#sendOwnHeartbeat());
+  }
+
+  #send(kind: HeartbeatKind): void {
+    const { broker, address } = this.#options;
+    broker.publish(heartbeatSubject(address), utf8(this.#format(kind)));
+  }
+
+  #format(kind: HeartbeatKind): string {
+    const { clock, processId, version } = this.#options;
+    const required = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
+    const sentKind = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
+    const held = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
+    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${required}${held}`;
+  }
+
+  #receive(heartbeat: string): void {
+    const [kind, id = '', sentMs, version, required = '', held = ''] = heartbeat.split(' ');
+    if (id === this.#options.processId) {
+      if (kind === 'joins' || sentMs !== '0') this.#onEcho(Number(sentMs));
+      return;
+    }
+    const nowMs = this.#options.clock.elapsed();
+    const knownPeer = this.#peers.get(id);
+    if (knownPeer !== undefined && kind === 'lives' && sentMs === '0') {
+      // The time 0 marks a watchdog's heartbeat, which omits the process's holds and whether it is retiring.
+      this.#peers.set(id, { ...knownPeer, seenMs: nowMs });
+      return;
+    }
+    if (kind === 'dies') this.#peers.delete(id);
+    else if (kind === 'leaves') {
+      this.#peers.delete(id);
+      this.#departedPeers.add(id);
+    } else
+      this.#peers.set(id, {
+        seenMs: nowMs,
+        version: version === undefined ? undefined : Number(version),
+        isRetiring: kind === 'retires',
+        held,
+        responsiveMs:
+          knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),
+        respondedMs: nowMs,
+      });
+    // Peers exist, and they need time to release the shards that this process should own.
+    if (nowMs < this.#claimFromMs) this.#claimFromMs = this.#joinedMs + heartbeatMs;
+    const newRequirements = required.split(',').filter((entry) => {
+      const [shard = Number.NaN, requiredVersion = 0] = entry.split(':').map(Number);
+      return this.noteRequired(shard, requiredVersion);
+    });
+    if (kind === 'joins') this.#send('lives');
+    if (kind !== 'lives' || held !== (knownPeer?.held ?? '') || newRequirements.length > 0) this.#options.onChange();
+  }
+
+  #onEcho(sentMs: number): void {
+    const isFirstEcho = this.#validUntilMs === 0;
+    const hadExpired = !isFirstEcho && !this.isValid;
+    if (hadExpired) this.#options.onChange();
+    this.#validUntilMs = sentMs + heartbeatValidMs;
+    if (this.isValid) this.#heartbeatsSinceEcho = 0;
+    if (hadExpired && this.isValid) this.rejoin();
+    if (isFirstEcho && this.mayClaim) this.#options.onChange();
+  }
+
+  /** After an outage, this process does not know which peers are alive, so it waits for their heartbeats. */
+  rejoin(): void {
+    this.#joinedMs = this.#options.clock.elapsed();
+    this.#claimFromMs = this.#joinedMs + heartbeatMs;
+    for (const [id, peer] of this.#peers) this.#peers.set(id, { ...peer, seenMs: this.#joinedMs });
+    this.#send('joins');
+    this.#options.onChange();
+  }
+}

@@ -1,0 +1,294 @@
+/**
+ * A lease with fencing tokens (Gray and Cheriton, 1989). It elects one process for work that cannot be divided, such as
+ * running a singleton or serving deliveries. The lease is a key that its holder rewrites twice a second.
+ *
+ * - The holder stops two seconds after it *sent* the last renewal that was stored.
+ * - Others take over two and a half seconds after they *saw* the key change, which is later. Clocks therefore need not
+ *   agree, as long as they run at about the same speed.
+ * - With several replicas, nats-server before 2.9.21 may let two processes overwrite the key at the same moment. A
+ *   candidate therefore first creates a key in a second bucket, named after the previous term, which only one can do.
+ *
+ * A holder may be paused between checking its lease and writing. Each term therefore has a higher `fence` than all
+ * earlier ones: pass it with every change, or write through a `FencedWriter`.
+ *
+ * Trade-off: when the server that leads the bucket dies, no process can renew for 4 to 8 seconds, so the holder stops.
+ *
+ * Format: the key holds the JSON `{holder, id, fence, sentMs}`, where `fence` is at least the Unix time of the claim in
+ * milliseconds. The bucket `<bucket>-followers` keeps the succeeding claim under `<key>.<fence>` for a day.
+ */
+import { z } from 'zod';
+import type { BusRandom } from '../../../bus/bus.ts';
+import { randomId, utf8 } from '../../../protocol/bytes.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
+import { type Broker, type BucketOptions, isBrokerFailure } from '../../broker.ts';
+import type { FailureReporter } from '../../retry.ts';
+import type { Ballast } from '../space/ballast.ts';
+import { Bucket, type BucketEntry } from '../bucket.ts';
+
+export interface LeaseOptions {
+  readonly broker: Broker;
+  /** The bucket is created if it is missing. Several leases may share it. */
+  readonly bucket: string;
+  readonly key: string;
+  /** The name of this process, for display. */
+  readonly holder: string;
+  readonly clock: Clock;
+  readonly random: Pick<BusRandom, 'bytes'>;
+  /** The interval between renewals, 500 ms by default. The other periods are multiples of it. */
+  readonly renewalMs?: number;
+  readonly reporter?: FailureReporter;
+  /** With it, the lease can be taken and renewed in a full store. */
+  readonly ballast?: Ballast;
+  readonly onHeld?: (fence: number) => void;
+  readonly onLost?: () => void;
+}
+
+const claimSchema = z.object({
+  /** It is empty after a graceful release. */
+  holder: z.string(),
+  /** It identifies one `Lease` object, so that a restarted process does not mistake its old claim for a current one. */
+  id: z.string(),
+  fence: z.int(),
+  /** When the claim was sent, on the holder's monotonic clock. */
+  sentMs: z.number(),
+});
+type Claim = z.infer<typeof claimSchema>;
+
+interface Observation {
+  readonly claim: Claim;
+  readonly revision: number;
+  /** This process may take the lease if the key has not changed by then. */
+  readonly freeAtMs: number;
+}
+
+interface Term {
+  readonly fence: number;
+  readonly untilMs: number;
+}
+
+const defaultRenewalMs = 500;
+/** For how many renewal intervals the holder may act, and for how many the other processes wait. */
+const validIntervals = 4;
+const takeoverIntervals = 5;
+/** After this time, no process can still be competing for the same term. */
+const successorRetentionMs = 86_400_000;
+
+export class Lease {
+  /** Whether the previous holder did not release the lease. */
+  followsCrash = false;
+  readonly id: string;
+  readonly #options: LeaseOptions;
+  readonly #renewalMs: number;
+  readonly #leases: Bucket;
+  readonly #successors: Bucket;
+  #hasBuckets = false;
+  #lastObservation: Observation | undefined;
+  #term: Term | undefined;
+  readonly #timeout: Timeout;
+  readonly #termExpiry: Timeout;
+  #currentTick: Promise<void> | undefined;
+  #isClosed = false;
+
+  /** Starts competing for the lease. */
+  constructor(options: LeaseOptions) {
+    const { broker, bucket, random, renewalMs = defaultRenewalMs } = options;
+    this.#options = options;
+    this.#timeout = new Timeout(options.clock);
+    this.#termExpiry = new Timeout(options.clock);
+    this.#renewalMs = renewalMs;
+    this.id = randomId(random);
+    this.#leases = new Bucket(broker, bucket, renewalMs);
+    this.#successors = new Bucket(broker, `${bucket}-followers`, renewalMs);
+    this.#schedule(0);
+  }
+
+  static async createBuckets(broker: Broker, bucket: string, options: BucketOptions = {}): Promise<void> {
+    await broker.createBucket(bucket, options);
+    await broker.createBucket(`${bucket}-followers`, {
+      ...options,
+      allowsProvenReads: false,
+      maxAgeMs: successorRetentionMs,
+    });
+  }
+
+  /** The fencing token of the current term, or undefined if this process does not hold the lease. */
+  get fence(): number | undefined {
+    // After a pause of the process, this may be read before the expiry timer has fired.
+    return this.#term !== undefined && this.#options.clock.elapsed() < this.#term.untilMs
+      ? this.#term.fence
+      : undefined;
+  }
+
+  /** The name of the holder, as far as this process knows. */
+  get holder(): string | undefined {
+    return this.#lastObservation?.claim.holder || undefined;
+  }
+
+  /** Whether a term has not been ended yet. After a blocked event loop, it may already have expired. */
+  isInTerm(fence: number | undefined): boolean {
+    return fence !== undefined && this.#term?.fence === fence;
+  }
+
+  /** Reports that a lease object is alive but cannot renew. If it is the holder, this one waits as after a renewal. */
+  noteAlive(id: string): void {
+    const { claim, revision = 0 } = this.#lastObservation ?? {};
+    if (claim?.id === id && claim.holder !== '') this.#observe(claim, revision);
+  }
+
+  /** Stops competing, and releases the lease so that another process can take it without waiting. */
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#timeout.cancel();
+    await this.#currentTick;
+    const { fence } = this;
+    this.#endTerm();
+    if (fence === undefined) return;
+    await this.#write({ ...this.#newClaim(fence), holder: '' }).catch((error: unknown) =>
+      this.#options.reporter?.failed('lease', error),
+    );
+  }
+
+  #schedule(delayMs: number): void {
+    if (this.#isClosed) return;
+    this.#timeout.start(delayMs, () => {
+      this.#currentTick = this.#tick().then((waitMs) => this.#schedule(waitMs));
+    });
+  }
+
+  /** Returns the delay until the next tick, which retries whatever has failed. A term that is not renewed expires. */
+  async #tick(): Promise<number> {
+    const { broker, bucket, clock, reporter } = this.#options;
+    const nextMs = clock.elapsed() + this.#renewalMs;
+    let waitMs: number | undefined;
+    try {
+      if (!this.#hasBuckets) await Lease.createBuckets(broker, bucket, { timeoutMs: this.#renewalMs });
+      this.#hasBuckets = true;
+      if (this.#term === undefined) waitMs = await this.#tryAcquire();
+      else await this.#renew(this.#term.fence);
+      reporter?.succeeded('lease');
+    } catch (error) {
+      if (!isBrokerFailure(error, 'conflict')) reporter?.failed('lease', error);
+      // The server may have lost the buckets.
+      if (this.#term === undefined) this.#hasBuckets = false;
+    }
+    return waitMs ?? Math.max(0, nextMs - clock.elapsed());
+  }
+
+  async #renew(fence: number): Promise<void> {
+    const claim = this.#newClaim(fence);
+    try {
+      await this.#write(claim);
+      this.#extend(claim);
+    } catch (error) {
+      const { claim: storedClaim } = await this.#read();
+      // A renewal of this term was stored, and only its acknowledgement was lost.
+      if (storedClaim.id === this.id && storedClaim.fence === fence) this.#extend(storedClaim);
+      else if (storedClaim.fence >= fence) this.#endTerm();
+      // An older claim reappears after a power cut, and the next renewal replaces it.
+      else throw error;
+    }
+  }
+
+  /** An acknowledgement that arrives after the expiry is too late, because another process may hold the lease by now. */
+  #extend(claim: Claim): void {
+    if (this.fence === claim.fence) this.#holdTerm(claim);
+    else this.#endTerm();
+  }
+
+  /** Returns how long to wait before reading the key again. */
+  async #tryAcquire(): Promise<number> {
+    const { clock } = this.#options;
+    const readMs = clock.elapsed();
+    const { claim, freeAtMs } = await this.#read();
+    if (readMs < freeAtMs) return Math.min(freeAtMs - readMs, this.#renewalMs);
+    // The clock keeps the fence above the numbers that the servers may have lost in a power cut.
+    const ownClaim = this.#newClaim(Math.max(claim.fence + 1, Math.floor(clock.now())));
+    if (await this.#registerAsSuccessor(claim, ownClaim)) {
+      this.followsCrash = claim.holder !== '' && claim.id !== this.id;
+      await this.#write(ownClaim);
+      this.#holdTerm(ownClaim);
+    }
+    return this.#renewalMs;
+  }
+
+  /**
+   * Registers as the successor of a claim, and returns false if another process was first. That process may die before it
+   * writes the lease, so this one then waits for the last successor in the chain.
+   */
+  async #registerAsSuccessor(claim: Claim, ownClaim: Claim): Promise<boolean> {
+    const { key } = this.#options;
+    try {
+      await this.#put(this.#successors, `${key}.${claim.fence}`, ownClaim, 0);
+      return true;
+    } catch (error) {
+      if (!isBrokerFailure(error, 'conflict')) throw error;
+    }
+    let last = claim;
+    for (let next: Claim | undefined = claim; next !== undefined; ) {
+      last = next;
+      next = parseClaim(await this.#successors.get(`${key}.${last.fence}`));
+    }
+    this.#observe(last, this.#lastObservation?.revision ?? 0);
+    return false;
+  }
+
+  async #read(): Promise<Observation> {
+    const entry = await this.#leases.get(this.#options.key);
+    const revision = entry?.revision ?? 0;
+    const previousObservation = this.#lastObservation;
+    if (previousObservation?.revision === revision) return previousObservation;
+    const claim = parseClaim(entry) ?? { holder: '', id: '', fence: revision, sentMs: 0 };
+    // If the key was deleted, damaged or rolled back, a process may still hold the lease.
+    const isReleased = claim.holder === '' && claim.id !== '' && revision > (previousObservation?.revision ?? 0);
+    return this.#observe(claim, revision, isReleased || (entry === undefined && previousObservation === undefined));
+  }
+
+  async #write(claim: Claim): Promise<void> {
+    const revision = this.#lastObservation?.revision ?? 0;
+    this.#observe(claim, await this.#put(this.#leases, this.#options.key, claim, revision));
+  }
+
+  #put(bucket: Bucket, key: string, claim: Claim, revision: number): Promise<number> {
+    const put = () => bucket.put(key, utf8(JSON.stringify(claim)), revision);
+    return this.#options.ballast?.spend(put) ?? put();
+  }
+
+  #observe(claim: Claim, revision: number, isFree = false): Observation {
+    const mustWait = !isFree && claim.id !== this.id;
+    const freeAtMs = mustWait ? this.#options.clock.elapsed() + takeoverIntervals * this.#renewalMs : 0;
+    this.#lastObservation = { claim, revision, freeAtMs };
+    return this.#lastObservation;
+  }
+
+  #newClaim(fence: number): Claim {
+    return { holder: this.#options.holder, id: this.id, fence, sentMs: this.#options.clock.elapsed() };
+  }
+
+  #holdTerm({ fence, sentMs }: Claim): void {
+    const { clock, onHeld } = this.#options;
+    const previous = this.#term;
+    const untilMs = sentMs + validIntervals * this.#renewalMs;
+    this.#termExpiry.start(Math.max(0, untilMs - clock.elapsed()), () => this.#endTerm());
+    this.#term = { fence, untilMs };
+    if (previous === undefined) onHeld?.(fence);
+  }
+
+  #endTerm(): void {
+    if (this.#term === undefined) return;
+    this.#termExpiry.cancel();
+    this.#term = undefined;
+    this.#options.onLost?.();
+  }
+}
+
+const parseClaim = (entry: BucketEntry | undefined): Claim | undefined => {
+  if (entry?.value === undefined) return undefined;
+  try {
+    return claimSchema.safeParse(JSON.parse(Buffer.from(entry.value).toString())).data;
+  } catch {
+    // A damaged key counts as a claim by an unknown holder.
+    return undefined;
+  }
+};

@@ -1,0 +1,261 @@
+/** The partition port on one claimed shard. It handles the claim, and leaves the records to the layout's store. */
+import { LeaseLostError } from '../../../bus/errors.ts';
+import {
+  crashWindowMs,
+  type HungDispatch,
+  type Liveness,
+  type Partition,
+  type RecordChange,
+  type StoredRecord,
+} from '../../actorStorage.ts';
+import { type Broker, isBrokerFailure } from '../../broker.ts';
+import { type FailureReporter, retry } from '../../retry.ts';
+import { withPages } from '../../tokens.ts';
+import type { AckReceiver } from '../acks.ts';
+import { ballastOf } from '../space/ballast.ts';
+import { silenceMaxMs } from './heartbeats.ts';
+import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
+import type { ServerClock } from './serverClock.ts';
+import type { Layout, ShardStore } from '../shardStore.ts';
+import { StorageLostError } from '../watermarks.ts';
+
+/** The time that the server gets to report that a subject has no subscriber. */
+const noRespondersMs = 500;
+/** For this long after an acknowledged write was sent, no peer can have taken this process for dead. */
+const readLeaseMs = 1_500;
+
+export interface ClaimOptions extends Liveness {
+  readonly broker: Broker;
+  readonly address: ActorAddress;
+  readonly number: number;
+  /** An id for this claim alone. */
+  readonly claimId: string;
+  readonly clock: ServerClock;
+  readonly acks: AckReceiver;
+  readonly layout: Layout;
+  readonly reporter: FailureReporter;
+  /** It returns false while a peer may have taken the shard unnoticed. */
+  readonly isConfirmed: () => boolean;
+  /** Whether the shard may be taken from an owner that has not released it. */
+  readonly mayTakeFrom: (ownerId: string, isConnected: boolean) => boolean;
+  /** Whether an unacknowledged write is retried. */
+  readonly mayWrite: () => boolean;
+  /** Called when the shard has to be claimed again. */
+  readonly onLost: () => void;
+  readonly onVersionRequired: (version: number) => void;
+}
+
+export class Shard implements Partition {
+  readonly isShared = true;
+  readonly hasPages: boolean;
+  readonly hashSlotCount: number;
+  readonly number: number;
+  readonly processId: string;
+  readonly clock: ServerClock;
+  readonly fence: { readonly of: string; number: number; readonly renew: (above: number) => Promise<void> };
+  hungDispatch: HungDispatch | undefined;
+  /** The monotonic time at which the last acknowledged write was sent. Until then, the shard was certainly ours. */
+  confirmedMs = Number.NEGATIVE_INFINITY;
+  readonly #options: ClaimOptions;
+  readonly #store: ShardStore;
+  /** When this process took over from an owner that had not released the shard. */
+  #crashSeenMs = Number.NEGATIVE_INFINITY;
+  /** It is empty after a release, which a write that has waited for space must not undo. */
+  #owner: string;
+  #isPreviousOwnerConnected = false;
+  #confirming: Promise<void> | undefined;
+
+  private constructor(claim: ClaimOptions, store: ShardStore) {
+    const { number, clock, processId } = claim;
+    this.number = number;
+    // Release 0.5 would not read the pages, and it refuses a definition with a stored shard count.
+    this.hasPages = claim.address.storedShardCount !== undefined;
+    this.hashSlotCount = slotsPerShard(claim.address);
+    this.processId = processId;
+    this.clock = clock;
+    this.fence = { of: store.fenceName, number: 0, renew: (above) => this.#renewFence(above) };
+    this.#owner = processId;
+    this.#options = claim;
+    this.#store = store;
+  }
+
+  /**
+   * Fences every earlier owner, including its writes that are still in flight.
+   * @throws LeaseLostError if another process writes at the same moment, or the owner may still release it
+   * @throws StorageLostError if the stream was deleted or rolled back
+   */
+  static async claim(claim: ClaimOptions): Promise<Shard> {
+    const { layout, number, claimId, acks, processId, mayWrite, onLost } = claim;
+    const store = await layout.openShard({ number, claimId, mayWrite, onLost, sharedAcks: { acks, processId } });
+    const { previousOwner } = store;
+    const shard = new Shard(claim, store);
+    if (previousOwner !== '' && claim.hasDied(previousOwner)) await shard.#inspectCrash(previousOwner);
+    if (!claim.mayTakeFrom(previousOwner, shard.#isPreviousOwnerConnected))
+      throw new LeaseLostError(claim.address.name);
+    shard.fence.number = await shard.#claimAndMeasure();
+    await store.load();
+    return shard;
+  }
+
+  async #inspectCrash(previousOwner: string): Promise<void> {
+    const { broker, address, number } = this.#options;
+    // The server closes the connection of a dead process, so a timeout means that the process is paused or cut off.
+    const isConnected = broker.request(requestSubject(address, number), new Uint8Array(), noRespondersMs).then(
+      () => true,
+      (error: unknown) => isBrokerFailure(error, 'timeout'),
+    );
+    const hangReport = Buffer.from((await this.#store.readHung()) ?? []).toString();
+    const [processId, token = '', eventId = ''] = hangReport.split(' ');
+    if (processId === previousOwner) this.hungDispatch = { token, eventId };
+    this.#isPreviousOwnerConnected = await isConnected;
+    this.#crashSeenMs = this.clock.elapsed();
+  }
+
+  hasDied(processId: string): boolean {
+    return this.#options.hasDied(processId);
+  }
+
+  get isHeld(): boolean {
+    return !this.#store.writer.hasEnded && this.#options.isConfirmed();
+  }
+
+  get followsCrash(): boolean {
+    return this.clock.elapsed() < this.#crashSeenMs + crashWindowMs;
+  }
+
+  get mayRunElsewhere(): boolean {
+    return this.#isPreviousOwnerConnected && this.clock.elapsed() < this.#crashSeenMs + silenceMaxMs;
+  }
+
+  requireVersion(version: number): void {
+    this.#options.onVersionRequired(version);
+  }
+
+  /**
+   * Proves with a replicated write that this process still owns the shard, and returns the write's sequence number.
+   * @throws LeaseLostError if it does not
+   */
+  confirm(): Promise<number> {
+    return this.#write(ballastOf(this.#options).spend(() => this.#store.setOwner(this.#owner)));
+  }
+
+  /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
+  probe(): Promise<unknown> {
+    const store = this.#store;
+    const write = store.reserve.admit(0, () => store.setOwner(this.#owner));
+    return this.#write<unknown>(
+      write.catch((error: unknown) =>
+        isBrokerFailure(error, 'full') ? store.writer.checkNotFenced() : Promise.reject(error),
+      ),
+    );
+  }
+
+  /** Confirms the claim after an outage, in which the server may have lost data. @throws LeaseLostError, StorageLostError */
+  async revalidate(): Promise<void> {
+    await this.confirm();
+    await retry(async () => this.#store.verify?.(), {
+      clock: this.clock,
+      isWanted: () => !this.#store.writer.hasEnded && this.#options.mayWrite(),
+      isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
+    });
+  }
+
+  confirmed(): Promise<void> | undefined {
+    if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
+    this.#confirming ??= this.probe()
+      .then(() => undefined)
+      .finally(() => {
+        this.#confirming = undefined;
+      });
+    return this.#confirming;
+  }
+
+  /** Confirms the claim, and measures the server's clock again. */
+  async measureClock(): Promise<void> {
+    await this.#store.reserve.admit(0, () => this.#claimAndMeasure());
+  }
+
+  async #claimAndMeasure(): Promise<number> {
+    const sentMs = this.clock.elapsed();
+    const seq = await this.confirm();
+    const ackedMs = this.clock.elapsed();
+    const claim = await this.#store.stream.get(seq);
+    // The message is gone if a later claim has already replaced it.
+    if (claim !== undefined) this.clock.measure(claim.storedMs, sentMs, ackedMs);
+    return seq;
+  }
+
+  /** After a power cut, the server may hand out lower sequence numbers than a receiver has already seen. */
+  async #renewFence(above: number): Promise<void> {
+    try {
+      this.fence.number = Math.max(await this.confirm(), above + 1);
+    } catch (error) {
+      this.#options.reporter.failed('claim', error);
+    }
+  }
+
+  /** Stops writing, because another process may own the shard. */
+  abandon(): void {
+    this.#store.end();
+  }
+
+  /** Clears the claim, so that the next owner does not suspect a crash. */
+  async release(): Promise<void> {
+    await this.#store.finish();
+    this.#owner = '';
+    await this.confirm();
+  }
+
+  async get(token: string): Promise<StoredRecord | undefined> {
+    try {
+      return await this.#store.get(token);
+    } catch (error) {
+      if (isBrokerFailure(error, 'missing') || error instanceof StorageLostError || this.#store.writer.hasEnded)
+        this.#options.onLost();
+      throw error;
+    }
+  }
+
+  commit(changes: readonly RecordChange[]): readonly Promise<void>[] {
+    return changes.map((change) => {
+      const { data, erases } = change;
+      const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
+      const bytes = withPages(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
+      const isDeletion = data === undefined || erases;
+      return this.#write(
+        isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(bytes, commit),
+      );
+    });
+  }
+
+  erased(): Promise<void> {
+    return this.#store.erased();
+  }
+
+  dueTimes(): Promise<ReadonlyMap<string, number>> {
+    return this.#store.dueTimes();
+  }
+
+  get isRetentionApplied(): boolean {
+    return this.#store.isRetentionApplied === true;
+  }
+
+  markRetentionApplied(): void {
+    this.#store.markRetentionApplied?.().catch((error: unknown) => {
+      if (!(error instanceof LeaseLostError)) this.#options.reporter.failed('write', error);
+    });
+  }
+
+  /** Waits for a fenced write that has just been started. */
+  async #write<T>(write: Promise<T>): Promise<T> {
+    const sentMs = this.clock.elapsed();
+    try {
+      const result = await write;
+      this.confirmedMs = Math.max(this.confirmedMs, sentMs);
+      return result;
+    } catch (error) {
+      if (this.#store.writer.hasEnded) this.#options.onLost();
+      throw error;
+    }
+  }
+}

@@ -1,0 +1,52 @@
+/** Assigns shards to live processes by rendezvous hashing. All processes with the same inputs reach the same result. */
+import { toHex, utf8 } from '../../../protocol/bytes.ts';
+import { sha256 } from '../../../protocol/crypto.ts';
+
+export interface AssignmentInputs {
+  readonly shards: readonly number[];
+  /** The definition's version in each live process. Release 0.3 announces none. */
+  readonly versions: ReadonlyMap<string, number | undefined>;
+  /** The version that the records of a shard require, if it is above 1. */
+  readonly requiredVersions: ReadonlyMap<number, number>;
+}
+
+interface Candidate {
+  readonly shard: number;
+  readonly processId: string;
+  readonly hash: string;
+}
+
+const highestHashFirst = (a: Candidate, b: Candidate): number => (a.hash < b.hash ? 1 : -1);
+
+/** Returns the processes that can read a shard, or all of them if none can, with the highest hash first. */
+const rankCandidates = (shard: number, { versions, requiredVersions }: AssignmentInputs): readonly Candidate[] => {
+  const toCandidate = (processId: string) => ({ shard, processId, hash: toHex(sha256(utf8(`${processId}/${shard}`))) });
+  const candidates = Array.from(versions.keys(), toCandidate).sort(highestHashFirst);
+  const capable = candidates.filter(({ processId }, rank) => {
+    const version = versions.get(processId);
+    // A process without a version claims every shard for which it has the highest hash. Competing with it would make
+    // the shard move back and forth forever.
+    return version === undefined ? rank === 0 : version >= (requiredVersions.get(shard) ?? 1);
+  });
+  return capable.length > 0 ? capable : candidates;
+};
+
+/** Gives each shard to its highest hash, as releases up to 0.5 do. */
+export const assignByHash = (inputs: AssignmentInputs): ReadonlyMap<number, string | undefined> =>
+  new Map(inputs.shards.map((shard) => [shard, rankCandidates(shard, inputs)[0]?.processId]));
+
+/** Hashing with bounded loads. With as few shards as processes, plain hashing would leave a third of the processes idle. */
+export const assignEvenly = (inputs: AssignmentInputs): ReadonlyMap<number, string> => {
+  const { shards, versions } = inputs;
+  const candidates = shards.flatMap((shard) => rankCandidates(shard, inputs)).sort(highestHashFirst);
+  const owners = new Map<number, string>();
+  const loads = new Map<string, number>();
+  for (let loadMax = Math.floor(shards.length / versions.size); loadMax <= shards.length; loadMax++)
+    for (const { shard, processId } of candidates) {
+      const load = loads.get(processId) ?? 0;
+      if (owners.has(shard) || load >= loadMax) continue;
+      owners.set(shard, processId);
+      loads.set(processId, load + 1);
+    }
+  return owners;
+};

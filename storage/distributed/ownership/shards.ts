@@ -1,0 +1,443 @@
+/**
+ * The placement port for many processes: the records of a definition are spread over its shards, and heartbeats decide
+ * which process should own each shard.
+ *
+ * Ownership is in doubt when the server stops echoing heartbeats, or when a replicated write does not complete, as
+ * happens on the minority side of a network partition. The shards are then paused: running tasks continue, but nothing
+ * new starts and nothing is served from memory. Each shard resumes once a write has confirmed it. It is lost if a peer
+ * has claimed it, or after `silenceMaxMs`.
+ *
+ * A shard whose stream has lost data stays unclaimed, and the process that should own it refuses its requests.
+ */
+
+import type { BusRandom } from '../../../bus/bus.ts';
+import { AskTimeoutError, LeaseLostError, PayloadTooLargeError } from '../../../bus/errors.ts';
+import { randomId } from '../../../protocol/bytes.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { settlesWithin } from '../../../timing/waiting.ts';
+import type {
+  AppliedRetention,
+  JoinOptions,
+  PartitionOwner,
+  Placement,
+  RecordSource,
+  StandIn,
+  StorageObserver,
+} from '../../actorStorage.ts';
+import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../../broker.ts';
+import { AckReceiver } from '../acks.ts';
+import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
+import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf } from '../layout.ts';
+import { ServerClock } from './serverClock.ts';
+import { Shard } from './shard.ts';
+import type { Layout, LayoutContext } from '../shardStore.ts';
+import { StorageLostError, Watermarks } from '../watermarks.ts';
+
+export interface ShardsOptions extends JoinOptions {
+  readonly broker: Broker;
+  readonly address: ActorAddress;
+  readonly clock: Clock;
+  readonly random: Pick<BusRandom, 'bytes'>;
+  readonly observer: StorageObserver;
+  readonly layout: (context: LayoutContext) => Layout;
+}
+
+const requestTimeoutMs = 2_000;
+/** At this interval, a process checks with a write that it still owns the shard that it has not written for longest. */
+const probeIntervalMs = 2_000;
+const probeTimeoutMs = 2_000;
+/** The server's clock may be wrong after a boot, until it reaches a time service. */
+const clockMeasureIntervalMs = 300_000;
+
+/** During a rolling deployment, processes may outnumber shards for this long without a warning. */
+const surplusGraceMs = 10_000;
+
+interface OwnedShard {
+  readonly shard: Shard;
+  readonly requests: Subscription;
+  phase: 'active' | 'paused' | 'confirming' | 'releasing';
+  /** When the shard was last paused. */
+  pausedMs: number;
+  drained?: Promise<void> | undefined;
+  released?: Promise<void>;
+}
+
+export class Shards implements Placement {
+  readonly processId: string;
+  readonly records: RecordSource;
+  readonly #layout: Layout;
+  readonly #options: ShardsOptions;
+  readonly #acks: AckReceiver;
+  readonly #heartbeats: Heartbeats;
+  readonly #watermarks: Watermarks;
+  readonly #unsubscribeReconnect: (() => void) | undefined;
+  /** The subscriptions that refuse the requests for shards with lost data. */
+  readonly #lostShardSubscriptions = new Map<number, Subscription>();
+  readonly #clock: ServerClock;
+  readonly #claimSubscription: Subscription | undefined;
+  readonly #ownedShards = new Map<number, OwnedShard>();
+  /** When each of the claims in progress began. */
+  readonly #claimStartTimes = new Map<number, number>();
+  #measureAtMs: number;
+  #probeAtMs = 0;
+  /** When to warn that processes outnumber shards. It is undefined while they do not. */
+  #warnAtMs: number | undefined;
+  #isProbing = false;
+  #isClosed = false;
+
+  private constructor(options: ShardsOptions, watermarks: Watermarks, layout: Layout, serverClock: ServerClock) {
+    const { broker, address, clock, random, version } = options;
+    const processId = randomId(random);
+    this.processId = processId;
+    this.records = layout.records;
+    this.#layout = layout;
+    this.#watermarks = watermarks;
+    this.#options = options;
+    this.#acks = new AckReceiver(broker, baseSubject(address), processId, clock);
+    this.#clock = serverClock;
+    this.#measureAtMs = clock.elapsed() + clockMeasureIntervalMs;
+
+    this.#heartbeats = new Heartbeats({
+      broker,
+      address,
+      processId,
+      version,
+      clock,
+      onChange: () => this.#rebalance(),
+    });
+    if (!options.ownsPartitions) return;
+    this.#claimSubscription = broker.subscribe(`${baseSubject(address)}.*.claim`, (claim) => this.#onPeerClaim(claim));
+    this.#heartbeats.join();
+    // The previous server may have been cut off, so that this process has missed heartbeats and claims.
+    this.#unsubscribeReconnect = broker.onReconnect(() => {
+      this.#pauseAll();
+      this.#heartbeats.rejoin();
+    });
+  }
+
+  static async join(options: ShardsOptions): Promise<Shards> {
+    const { broker, address, clock, random, observer } = options;
+    const watermarks = new Watermarks({ broker, address, clock, reporter: observer });
+    const serverClock = new ServerClock(clock);
+    const layout = options.layout({ broker, address, random, watermarks, clock: serverClock, reporter: observer });
+    await layout.createStreams().catch(async (error: unknown) => {
+      await layout.close();
+      throw error;
+    });
+    return new Shards(options, watermarks, layout, serverClock);
+  }
+
+  get standIn(): StandIn | undefined {
+    const { broker, address, version } = this.#options;
+    const { credentials } = broker;
+    const { hungSubjects } = this.#layout;
+    return credentials && { kind: 'shared', credentials, ...address, processId: this.processId, version, hungSubjects };
+  }
+
+  get retention(): AppliedRetention {
+    const shards = Array.from(this.#ownedShards.values(), ({ shard }) => shard);
+    return {
+      isApplied: shards.every(({ isRetentionApplied }) => isRetentionApplied),
+      markApplied: () => {
+        for (const shard of shards) shard.markRetentionApplied();
+      },
+    };
+  }
+
+  hasDied(processId: string): boolean {
+    return this.#heartbeats.hasDied(processId);
+  }
+
+  owned(token: string): Shard | undefined {
+    const owned = this.#ownedShards.get(shardOf(token, this.#options.address));
+    return owned?.phase === 'active' && this.#heartbeats.isValid ? owned.shard : undefined;
+  }
+
+  partitionOf(token: string): string {
+    return String(shardOf(token, this.#options.address));
+  }
+
+  async forward(token: string, request: Uint8Array): Promise<Uint8Array> {
+    const { broker, address } = this.#options;
+    const subject = requestSubject(address, shardOf(token, address));
+    if (request.length > broker.maxPayload) throw new PayloadTooLargeError(subject, request.length, broker.maxPayload);
+    const response = await broker.request(subject, request, requestTimeoutMs).catch((error: unknown) => {
+      throw isBrokerFailure(error, 'timeout') ? this.#timeoutError : error;
+    });
+    if (response.length === 0) throw new LeaseLostError(address.name);
+    return response;
+  }
+
+  async committed(name: string): Promise<void> {
+    // Whatever the cause, the owner has already run the event, so the sender must treat the outcome as unknown.
+    await this.#acks.stored(name, requestTimeoutMs).catch(() => Promise.reject(this.#timeoutError));
+  }
+
+  get #timeoutError(): Error {
+    return new AskTimeoutError(this.#options.address.name, 'keyed', requestTimeoutMs);
+  }
+
+  async handOver(): Promise<void> {
+    this.#heartbeats.retire();
+    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#drain(owned)));
+  }
+
+  async close(): Promise<void> {
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#unsubscribeReconnect?.();
+    this.#stopRejectingRequests(() => true);
+    await this.#layout.close();
+    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#release(owned)));
+    this.#heartbeats.leave(true);
+    this.#claimSubscription?.unsubscribe();
+    this.#acks.close();
+    await this.#watermarks.close();
+  }
+
+  kill(): void {
+    this.#isClosed = true;
+    this.#heartbeats.leave(false);
+    this.#claimSubscription?.unsubscribe();
+    void this.#layout.close();
+    this.#acks.close();
+    this.#watermarks.stop();
+    this.#unsubscribeReconnect?.();
+    this.#stopRejectingRequests(() => true);
+    for (const owned of this.#ownedShards.values()) this.#dropLostShard(owned);
+  }
+
+  #rebalance(): void {
+    if (!this.#heartbeats.isValid) {
+      this.#pauseAll();
+      return;
+    }
+    const assignedShards = this.#heartbeats.assignedShards();
+    this.#stopRejectingRequests((number) => !assignedShards.has(number));
+    for (const [number, owned] of this.#ownedShards) {
+      if (owned.phase === 'paused') void this.#confirm(owned);
+      else if (owned.phase === 'active' && !assignedShards.has(number)) void this.#drain(owned);
+    }
+    if (this.#isClosed) return;
+    void this.#probe();
+    this.#checkProcessCount();
+    if (this.#heartbeats.mayClaim)
+      for (const number of assignedShards)
+        if (!this.#ownedShards.has(number) && !this.#heartbeats.isHeldByPeer(number)) void this.#claim(number);
+  }
+
+  #checkProcessCount(): void {
+    const { address, clock, observer } = this.#options;
+    const { processCount } = this.#heartbeats;
+    if (processCount <= shardCountOf(address)) this.#warnAtMs = undefined;
+    else if (this.#warnAtMs === undefined) this.#warnAtMs = clock.elapsed() + surplusGraceMs;
+    else if (clock.elapsed() >= this.#warnAtMs) {
+      this.#warnAtMs = Number.POSITIVE_INFINITY;
+      observer.tooFewShards?.(shardCountOf(address), processCount);
+    }
+  }
+
+  /**
+   * A peer that briefly took this process for dead may claim some shards, and release them again. Subscribers see a claim
+   * whether or not the stream accepts it, so a write has to decide who owns the shard.
+   */
+  #onPeerClaim({ subject, data }: IncomingMessage): void {
+    const owned = this.#ownedShards.get(Number(subject.split('.').at(-2)));
+    if (owned?.phase !== 'active' || Buffer.from(data).toString() === this.processId) return;
+    // A fenced write reports the loss of its shard.
+    owned.shard.confirm().catch((error: unknown) => {
+      if (!(error instanceof LeaseLostError)) this.#options.observer.failed('claim', error);
+    });
+  }
+
+  /**
+   * A server on the minority side still echoes heartbeats, so only a write shows whether this process can commit. The
+   * probes also visit idle shards in turn, in case a peer's claim went unnoticed while other shards stay busy.
+   */
+  async #probe(): Promise<void> {
+    const { clock, observer } = this.#options;
+    const shards = [...this.#ownedShards.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
+    const nowMs = clock.elapsed();
+    const isClockMeasurementDue = nowMs >= this.#measureAtMs;
+    const [stalestShard] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
+    if (this.#isProbing || stalestShard === undefined) return;
+    if (!isClockMeasurementDue && nowMs < Math.max(this.#probeAtMs, stalestShard.confirmedMs + probeIntervalMs)) return;
+    this.#isProbing = true;
+    this.#probeAtMs = nowMs + probeIntervalMs;
+    if (isClockMeasurementDue) this.#measureAtMs = nowMs + clockMeasureIntervalMs;
+    let isFenced = false;
+    const write = (isClockMeasurementDue ? stalestShard.measureClock() : stalestShard.probe()).catch(
+      (error: unknown) => {
+        isFenced = error instanceof LeaseLostError;
+        if (!isFenced) observer.failed('write', error);
+      },
+    );
+    if (!(await settlesWithin(clock, probeTimeoutMs, write)) || isFenced) this.#pauseAll();
+    this.#isProbing = false;
+  }
+
+  #pauseAll(): void {
+    const { clock, listener } = this.#options;
+    const { isCutOff, isValid } = this.#heartbeats;
+    for (const owned of this.#ownedShards.values()) {
+      if (isCutOff || (owned.phase === 'releasing' && !isValid)) this.#dropLostShard(owned);
+      else if (owned.phase === 'active') {
+        owned.phase = 'paused';
+        owned.pausedMs = clock.elapsed();
+        this.#reportOwnership('paused', owned);
+        listener.paused(owned.shard);
+      }
+    }
+  }
+
+  async #confirm(owned: OwnedShard): Promise<void> {
+    const { shard } = owned;
+    owned.phase = 'confirming';
+    try {
+      await shard.revalidate();
+    } catch (error) {
+      if (!(error instanceof LeaseLostError)) this.#options.observer.failed('claim', error);
+      this.#dropLostShard(owned);
+    }
+    if (this.#ownedShards.get(shard.number) !== owned) return;
+    owned.phase = this.#heartbeats.isValid ? 'active' : 'paused';
+    if (owned.phase !== 'active') return;
+    // This may be another server, with another clock.
+    this.#measureAtMs = this.#options.clock.elapsed();
+    this.#reportOwnership('resumed', owned);
+    this.#options.listener.resumed(shard);
+    // Another slow handler could pause the shard again before the next heartbeat starts its handover.
+    if (!this.#heartbeats.assignedShards().has(shard.number)) void this.#drain(owned);
+  }
+
+  /** A failed claim is repeated with the next heartbeat. */
+  async #claim(number: number): Promise<void> {
+    if (this.#claimStartTimes.has(number)) return;
+    const { broker, address, clock, random, observer, listener, version } = this.#options;
+    this.#claimStartTimes.set(number, clock.elapsed());
+    let owned: OwnedShard | undefined;
+    try {
+      const shard = await Shard.claim({
+        broker,
+        address,
+        number,
+        processId: this.processId,
+        claimId: randomId(random),
+        clock: this.#clock,
+        acks: this.#acks,
+        layout: this.#layout,
+        reporter: observer,
+        hasDied: (processId) => this.hasDied(processId),
+        mayTakeFrom: (ownerId, isConnected) => this.#heartbeats.mayTakeFrom(ownerId, isConnected),
+        isConfirmed: () => this.#heartbeats.isValid && (owned?.phase === 'active' || owned?.phase === 'releasing'),
+        mayWrite: () => this.#mayWrite(number, owned),
+        onLost: () => owned && this.#dropLostShard(owned),
+        onVersionRequired: (required) => this.#heartbeats.announceRequired(number, required),
+      });
+      observer.succeeded('claim');
+      this.#stopRejectingRequests((refusedShard) => refusedShard === number);
+      if (this.#isClosed || !this.#heartbeats.isValid) {
+        shard.abandon();
+        return;
+      }
+      const owner: PartitionOwner = {
+        processId: this.processId,
+        // A shard that is being released still answers the requests that were sent to it.
+        owned: (token) => (shardOf(token, address) === number ? shard : this.owned(token)),
+      };
+      // There is no queue group: during a handover two processes may be subscribed, and a paused one must not be the
+      // only receiver of a request.
+      const requests = broker.subscribe(requestSubject(address, number), (request) => {
+        if (shard.isHeld) listener.requested(owner, request.data, (response) => request.respond(response));
+      });
+      owned = { shard, requests, phase: 'active', pausedMs: 0 };
+      this.#ownedShards.set(number, owned);
+      this.#heartbeats.noteRequired(number, version);
+      this.#reportOwnership('acquired', owned);
+      listener.acquired(shard);
+    } catch (error) {
+      if (error instanceof StorageLostError) this.#rejectRequests(number, error);
+      // Waiting for the previous owner, or losing the race against its last write, is a normal part of a handover.
+      else if (!(error instanceof LeaseLostError) && !this.#isClosed) observer.failed('claim', error);
+    } finally {
+      this.#claimStartTimes.delete(number);
+    }
+  }
+
+  #rejectRequests(number: number, { message }: StorageLostError): void {
+    const { broker, address, listener } = this.#options;
+    if (this.#isClosed || this.#lostShardSubscriptions.has(number)) return;
+    const refuse = (request: IncomingMessage): void => request.respond(listener.refusal?.(message));
+    this.#lostShardSubscriptions.set(number, broker.subscribe(requestSubject(address, number), refuse));
+  }
+
+  #stopRejectingRequests(shouldStop: (number: number) => boolean): void {
+    for (const [number, subscription] of this.#lostShardSubscriptions) {
+      if (!shouldStop(number)) continue;
+      subscription.unsubscribe();
+      this.#lostShardSubscriptions.delete(number);
+    }
+  }
+
+  #mayWrite(number: number, owned: OwnedShard | undefined): boolean {
+    const { isValid, isCutOff } = this.#heartbeats;
+    const isWithin = (sinceMs = 0): boolean => this.#options.clock.elapsed() < sinceMs + silenceMaxMs;
+    // A claim that began on the minority side must not take the shard from its owner once it gets through.
+    const isAssigned = (): boolean => this.#heartbeats.mayClaim && this.#heartbeats.assignedShards().has(number);
+    if (owned === undefined)
+      return isValid && !this.#isClosed && isWithin(this.#claimStartTimes.get(number)) && isAssigned();
+    // A process that is handing the shard over does not wait for an unreachable server.
+    if (owned.phase === 'releasing') return isValid;
+    return !isCutOff && (owned.phase === 'active' || isWithin(owned.pausedMs));
+  }
+
+  /** Releases a shard once its running tasks have finished, and keeps peers from claiming it until then. */
+  #drain(owned: OwnedShard): Promise<void> {
+    const { shard } = owned;
+    const drain = async (): Promise<void> => {
+      this.#heartbeats.hold(shard.number, true);
+      await this.#options.listener.finishTasks?.(shard);
+      if (this.#ownedShards.get(shard.number) === owned) await this.#release(owned);
+    };
+    owned.drained ??= drain();
+    return owned.drained;
+  }
+
+  async #release(owned: OwnedShard): Promise<void> {
+    if (owned.phase === 'paused' || owned.phase === 'confirming') return this.#dropLostShard(owned);
+    owned.phase = 'releasing';
+    owned.released ??= this.#handOver(owned);
+    await owned.released;
+  }
+
+  async #handOver(owned: OwnedShard): Promise<void> {
+    const { shard, requests } = owned;
+    const { clock, listener, observer } = this.#options;
+    // Requests in flight are still answered, because their senders would otherwise wait for the timeout.
+    await settlesWithin(clock, requestTimeoutMs, requests.drain());
+    await listener.releasing(shard);
+    await shard.release().catch((error: unknown) => {
+      if (!(error instanceof LeaseLostError)) observer.failed('write', error);
+    });
+    if (this.#ownedShards.get(shard.number) !== owned) return;
+    this.#ownedShards.delete(shard.number);
+    this.#heartbeats.hold(shard.number, false);
+    shard.abandon();
+    this.#reportOwnership('released', owned);
+  }
+
+  #dropLostShard(owned: OwnedShard): void {
+    const { shard, requests, phase } = owned;
+    if (this.#ownedShards.get(shard.number) !== owned) return;
+    this.#ownedShards.delete(shard.number);
+    this.#heartbeats.hold(shard.number, false);
+    requests.unsubscribe();
+    shard.abandon();
+    this.#reportOwnership(phase === 'releasing' || this.#isClosed ? 'released' : 'lost', owned);
+    this.#options.listener.lost(shard);
+  }
+
+  #reportOwnership(change: Parameters<StorageObserver['ownershipChanged']>[0], { shard }: OwnedShard): void {
+    this.#options.observer.ownershipChanged(change, String(shard.number));
+  }
+}

@@ -1,0 +1,32 @@
+/** The stored format of a singleton on a broker: its record, and the names of its key and its inbox. */
+import { z } from 'zod';
+import { decodeCbor } from '../../../bus/codec.ts';
+import { type BucketEntry, escapeKeyPart } from '../bucket.ts';
+import type { ActorAddress } from '../layout.ts';
+
+export interface SingletonRecord {
+  /** The sequence number of the last inbox event that the entries reflect. */
+  readonly handled: number;
+  readonly entries: Readonly<Record<string, Uint8Array>>;
+}
+
+export const recordSchema = z.object({
+  fence: z.int(),
+  handled: z.int(),
+  entries: z.record(z.string(), z.instanceof(Uint8Array)),
+});
+
+export const inboxStream = ({ cluster, name }: ActorAddress): string => `isochron-${cluster}-actor-${name}`;
+export const stateKey = ({ name }: ActorAddress): string => `${escapeKeyPart(name)}.state`;
+export const inboxSubject = ({ cluster, name }: ActorAddress): string => `iso.v1.${cluster}.actor.${name}`;
+
+export const decodeSingleton = (entry: BucketEntry | undefined): SingletonRecord | undefined =>
+  entry?.value && recordSchema.parse(decodeCbor(entry.value));
+
+export const isDecodable = (entry: BucketEntry): boolean => {
+  try {
+    return decodeSingleton(entry) !== undefined;
+  } catch {
+    return false;
+  }
+};

@@ -1,0 +1,52 @@
+/**
+ * While a slow handler blocks a singleton's process, its watchdog thread sends heartbeats (jetstream/standIn.ts). The other
+ * processes then leave the lease alone. Otherwise each of them would take over in turn, and run the same event again.
+ *
+ * Format: the key `<name>.hung` of the actors bucket holds `<lease id> <token> <event id>` of the last handler that hung.
+ */
+import { fromUtf8 } from '../../../protocol/bytes.ts';
+import type { HungDispatch, StandIn } from '../../actorStorage.ts';
+import type { Broker, Subscription } from '../../broker.ts';
+import { Bucket, escapeKeyPart } from '../bucket.ts';
+import { type ActorAddress, actorsBucket, hashSlots, heartbeatSubject } from '../layout.ts';
+import type { Lease } from '../ownership/lease.ts';
+
+export class SingletonStandIn {
+  /** It is undefined if the broker cannot be reached from another thread. */
+  readonly settings: StandIn | undefined;
+  readonly #bucket: Bucket;
+  readonly #hungKey: string;
+  readonly #heartbeats: Subscription;
+
+  constructor(broker: Broker, { cluster, name }: ActorAddress, lease: Lease) {
+    const { credentials } = broker;
+    // Keyed actors with the same name must not receive these heartbeats.
+    const address = { cluster, name: `${name}.lease` };
+    this.#bucket = new Bucket(broker, actorsBucket(cluster));
+    this.#hungKey = `${escapeKeyPart(name)}.hung`;
+    const hungSubjects = hashSlots.map(() => this.#bucket.subjectOf(this.#hungKey));
+    this.settings = credentials && {
+      kind: 'shared',
+      credentials,
+      ...address,
+      processId: lease.id,
+      version: 1,
+      hungSubjects,
+    };
+    this.#heartbeats = broker.subscribe(heartbeatSubject(address), ({ data }) => {
+      const [verb, id = ''] = fromUtf8(data).split(' ');
+      if (verb === 'lives') lease.noteAlive(id);
+    });
+  }
+
+  /** Returns the last dispatch that hung. Event ids are unique, so an old one matches no event. */
+  async readHung(): Promise<HungDispatch | undefined> {
+    const { value } = (await this.#bucket.get(this.#hungKey)) ?? {};
+    const [, token = '', eventId = ''] = value === undefined ? [] : fromUtf8(value).split(' ');
+    return eventId === '' ? undefined : { token, eventId };
+  }
+
+  close(): void {
+    this.#heartbeats.unsubscribe();
+  }
+}

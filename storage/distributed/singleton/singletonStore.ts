@@ -1,0 +1,408 @@
+/** The storage of a singleton on a broker: an inbox to which any process appends, and a record that the lease holder writes. */
+import type { BusRandom } from '../../../bus/bus.ts';
+import { encodeCbor } from '../../../bus/codec.ts';
+import { LeaseLostError } from '../../../bus/errors.ts';
+import { randomId } from '../../../protocol/bytes.ts';
+import type { Clock } from '../../../timing/clock.ts';
+import { crashWindowMs, type Ownership, type StorageObserver } from '../../actorStorage.ts';
+import {
+  type Broker,
+  BrokerError,
+  isBrokerFailure,
+  messageIdHeader,
+  type NewMessage,
+  type Stream,
+  undefinedIfMissing,
+} from '../../broker.ts';
+import { consumeUntilAborted, retry } from '../../retry.ts';
+import { ballastOf } from '../space/ballast.ts';
+import { Bucket, type BucketEntry, escapeKeyPart } from '../bucket.ts';
+import { CommitHold } from '../commitHold.ts';
+import { rereadIfOutdated } from '../deposedLeader.ts';
+import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
+import { IntegrityCheck } from './integrityCheck.ts';
+import { type ActorAddress, actorsBucket } from '../layout.ts';
+import { Lease } from '../ownership/lease.ts';
+import { currentState } from '../provenRead.ts';
+import {
+  decodeSingleton,
+  inboxStream,
+  inboxSubject,
+  isDecodable,
+  type SingletonRecord,
+  stateKey,
+} from './singletonRecord.ts';
+import { SingletonStandIn } from './singletonStandIn.ts';
+import { SingletonWatcher } from './singletonWatcher.ts';
+import { StorageLostError, Watermarks } from '../watermarks.ts';
+import { FencedWriter } from '../writer.ts';
+
+export interface SingletonStoreOptions {
+  readonly broker: Broker;
+  readonly address: ActorAddress;
+  /** The name of this process, for display. */
+  readonly processName: string;
+  /** How many events may be queued. */
+  readonly capacity: number;
+  readonly clock: Clock;
+  readonly random: Pick<BusRandom, 'bytes'>;
+  readonly observer: StorageObserver;
+  readonly onAcquired: () => void;
+  readonly onLost: () => void;
+  /** Called with each committed record, whichever process wrote it. */
+  readonly onCommitted: (record: SingletonRecord) => void;
+}
+
+export interface InboxEvent {
+  readonly seq: number;
+  readonly data: Uint8Array;
+  /** The deduplication id that was passed to `enqueue`. */
+  readonly id: string;
+  /** The W3C trace context in which the event was sent. */
+  readonly traceparent?: string | undefined;
+  /** The ids of earlier events that will never be resent. Only outboxes report these, and not in releases up to 0.5. */
+  readonly settled?: readonly string[] | undefined;
+}
+
+/** The sequence number of a stored event, or the reason why there is none. */
+type EnqueueOutcome = number | 'overflow' | 'lost' | 'unknown';
+
+/** One period in which this process holds the lease. */
+export interface SingletonClaim extends Ownership {
+  readonly record: SingletonRecord;
+  /** @throws LeaseLostError */
+  commit(record: SingletonRecord): Promise<void>;
+}
+
+const settledHeader = 'Isochron-Settled';
+/** This outlasts the election of a new stream leader. */
+const enqueueTimeoutMs = 8_000;
+const openTimeoutMs = 20_000;
+
+const createInbox = ({ broker, address, capacity }: SingletonStoreOptions): Promise<void> => {
+  const config = { name: inboxStream(address), subject: inboxSubject(address), maxMessages: capacity + trimBatchSize };
+  return broker.createStream({ ...config, rejectsOverflow: true }, true);
+};
+
+export class SingletonStore {
+  readonly standIn: SingletonStandIn;
+  readonly #options: SingletonStoreOptions;
+  readonly #bucket: Bucket;
+  readonly #inbox: Stream;
+  readonly #lease: Lease;
+  readonly #trimmer: InboxTrimmer;
+  readonly #hold: CommitHold;
+  readonly #processId: string;
+  readonly #watermarks: Watermarks;
+  /** The names of the inbox and the record among the watermarks. */
+  readonly #watermarkSources: { readonly inbox: string; readonly record: string };
+  readonly #unsubscribeReconnect: () => void;
+  readonly #watcher: SingletonWatcher;
+  readonly #integrity: IntegrityCheck;
+  /** The generations of both watermarks at the last check. They change when an operator accepts a loss. */
+  #generations: string | undefined;
+
+  #lastSend: Promise<EnqueueOutcome> = Promise.resolve(0);
+  #senderId: string | undefined;
+  #sendCount = 0;
+
+  private constructor(options: SingletonStoreOptions, watermarks: Watermarks) {
+    const { broker, address, processName, clock, random, observer } = options;
+    const bucket = actorsBucket(address.cluster);
+    this.#options = options;
+    this.#bucket = new Bucket(broker, bucket);
+    this.#inbox = broker.stream(inboxStream(address));
+    this.#processId = randomId(random);
+    this.#watermarks = watermarks;
+    this.#watermarkSources = {
+      inbox: inboxStream(address),
+      record: `KV_${bucket} ${this.#bucket.subjectOf(stateKey(address))}`,
+    };
+    this.#unsubscribeReconnect = broker.onReconnect(() => this.#integrity.markUnverified());
+    this.#lease = new Lease({
+      broker,
+      bucket,
+      key: `${escapeKeyPart(address.name)}.lease`,
+      holder: processName,
+      clock,
+      random,
+      reporter: observer,
+      ballast: ballastOf(options),
+      onHeld: options.onAcquired,
+      onLost: options.onLost,
+    });
+    this.#trimmer = new InboxTrimmer(this.#inbox, {
+      clock,
+      isWanted: () => this.isHeld,
+      reporter: observer,
+      operation: 'delete',
+    });
+    this.#hold = new CommitHold(options);
+    this.standIn = new SingletonStandIn(broker, address, this.#lease);
+    this.#watcher = new SingletonWatcher(this.#bucket, options);
+    this.#watcher.start();
+    this.#integrity = new IntegrityCheck({
+      clock,
+      reporter: observer,
+      isComplete: () => this.#isDataComplete(),
+      onLost: () => {
+        if (this.#lease.fence !== undefined) options.onLost();
+      },
+      onRecovered: () => {
+        // The consumer's position may be beyond the end of a recreated bucket.
+        this.#watcher.start();
+        if (this.#lease.fence !== undefined) options.onAcquired();
+      },
+    });
+  }
+
+  /** Creates the inbox and starts competing for the lease. The process that starts last decides the capacity. */
+  static async open(options: SingletonStoreOptions): Promise<SingletonStore> {
+    const { broker, address, clock, observer } = options;
+    const watermarks = new Watermarks({ broker, address, clock, reporter: observer });
+    const mayCreate = () => watermarks.mayCreate(inboxStream(address));
+    if (await retry(mayCreate, { clock, withinMs: openTimeoutMs })) await createInbox(options);
+    await Lease.createBuckets(broker, actorsBucket(address.cluster), { allowsProvenReads: true });
+    return new SingletonStore(options, watermarks);
+  }
+
+  /** The name of the process that runs the actor, as far as this process knows. */
+  get holder(): string | undefined {
+    return this.#lease.holder;
+  }
+
+  get isHeld(): boolean {
+    return this.#lease.fence !== undefined && !this.#integrity.isLost;
+  }
+
+  /**
+   * Appends an event to the inbox, after this process's earlier ones. After `unknown`, the event may or may not be stored.
+   * @param id a deduplication id, for an event that may be sent again
+   */
+  enqueue(data: Uint8Array, id?: string, traceparent?: string, settled?: readonly string[]): Promise<EnqueueOutcome> {
+    const headers = {
+      ...(traceparent && { traceparent }),
+      ...(settled && { [settledHeader]: settled.join(' ') || '-' }),
+    };
+    const message = { data, headers };
+    // An outbox sends its events one at a time, and a resent dead letter has no order to keep.
+    if (id !== undefined) return this.#append(message, id, true);
+    const { clock, random } = this.#options;
+    const queuedMs = clock.elapsed();
+    // If several appends were in flight, the later ones would overtake one that has to be retried.
+    this.#lastSend = this.#lastSend.then(async (previousOutcome) => {
+      // During an outage, the time in the queue counts towards the timeout, so that timeouts do not add up.
+      const withinMs = previousOutcome === 'unknown' ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
+      // An append that has timed out may still arrive after later ones. The actor then drops it because of its number.
+      this.#senderId ??= randomId(random);
+      const eventId = `${this.#senderId}.${++this.#sendCount}`;
+      return withinMs > 0 ? await this.#append(message, eventId, false, withinMs) : 'unknown';
+    });
+    return this.#lastSend;
+  }
+
+  #append(
+    message: Omit<NewMessage, 'subject'>,
+    id: string,
+    mayBeStored: boolean,
+    withinMs = enqueueTimeoutMs,
+  ): Promise<EnqueueOutcome> {
+    const { address, clock, observer } = this.#options;
+    const { inbox } = this.#watermarkSources;
+    const mark = this.#watermarks.markOf(inbox);
+    const generation = this.#watermarks.generationOf(inbox);
+    const append = async (): Promise<EnqueueOutcome> => {
+      if (this.#integrity.state === 'unverified') await this.#integrity.verify();
+      if (this.#integrity.isLost) return 'lost';
+      try {
+        const write = () => this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
+        const seq = await ballastOf(this.#options).admit(message.data.length, write);
+        const isReused = seq <= mark && generation === this.#watermarks.generationOf(inbox);
+        // The actor would skip an event with a reused number, unless this is an old event that was deduplicated. The
+        // mark is raised so that this append does not make the inbox look complete.
+        this.#watermarks.note(inbox, isReused && !mayBeStored ? mark + 1 : seq);
+        if (isReused) await this.#integrity.verify();
+        return this.#integrity.isLost ? 'unknown' : seq;
+      } catch (error) {
+        if (isBrokerFailure(error, 'overflow')) return 'overflow';
+        // This is also how an append to a deleted stream fails.
+        if (isBrokerFailure(error, 'unavailable')) this.#integrity.markUnverified();
+        throw error;
+      }
+    };
+    // The retry loop has reported the error.
+    return retry(append, { clock, withinMs, reporter: observer, operation: 'enqueue' }).catch(() => 'unknown');
+  }
+
+  async #isDataComplete(): Promise<boolean> {
+    const { inbox, record } = this.#watermarkSources;
+    try {
+      const [lastSeq] = await Promise.all([this.#watermarks.verify(inbox), this.#watermarks.verify(record)]);
+      const generations = String([inbox, record].map((source) => this.#watermarks.generationOf(source)));
+      // A loss may be accepted before this process has noticed it.
+      if (generations !== (this.#generations ?? generations)) this.#integrity.markLost();
+      this.#generations = generations;
+      if (lastSeq === undefined) await createInbox(this.#options);
+      if (this.#integrity.state !== 'intact') await this.#rewind();
+      return true;
+    } catch (error) {
+      if (error instanceof StorageLostError) return false;
+      throw error;
+    }
+  }
+
+  /**
+   * After an accepted loss, new events reuse the sequence numbers of old ones. Before any is appended, the record must
+   * stop claiming that those numbers are handled.
+   */
+  async #rewind(): Promise<void> {
+    const key = stateKey(this.#options.address);
+    const entry = await this.#bucket.get(key);
+    // The claim reports a damaged record. Only a restore can replace it, and that sets `handled` itself.
+    if (entry === undefined || !isDecodable(entry)) return;
+    const record = decodeSingleton(entry) as SingletonRecord;
+    const handled = await this.#resolveLastHandled(record.handled, entry);
+    if (handled < record.handled) await this.#bucket.put(key, encodeCbor({ ...record, handled }), entry.revision);
+  }
+
+  /** Returns the sequence number of the newest event in the inbox. */
+  async lastQueued(): Promise<number> {
+    return (await currentState(this.#inbox, this.#options.clock)).lastSeq;
+  }
+
+  /**
+   * Fences the earlier holders of the lease, and reads the record.
+   * @param purpose with `replace`, the record counts as empty, so it may be damaged
+   * @throws if the lease is lost first
+   */
+  claim(purpose: 'resume' | 'replace' = 'resume'): Promise<SingletonClaim> {
+    const { clock, observer } = this.#options;
+    return retry(() => this.#claim(purpose), {
+      clock,
+      isWanted: () => this.isHeld,
+      reporter: observer,
+      operation: 'claim',
+    });
+  }
+
+  async #claim(purpose: 'resume' | 'replace'): Promise<SingletonClaim> {
+    const { address, clock, random, observer } = this.#options;
+    const { fence, followsCrash } = this.#lease;
+    const isHeld = (): boolean => fence !== undefined && this.#lease.fence === fence && !this.#integrity.isLost;
+    // A handler that has outlasted the lease may still send its commit, which is fenced, and so does not run again.
+    const mayWrite = (): boolean => this.#lease.isInTerm(fence) && !this.#integrity.isLost;
+    await this.#integrity.verify();
+    const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
+    if (!isHeld()) throw new LeaseLostError(address.name);
+    const entry = await this.#bucket.getCurrent(stateKey(address), clock);
+    const { entries = {}, handled = 0 } = decodeSingleton(purpose === 'resume' ? entry : undefined) ?? {};
+    const record = { entries, handled: await this.#resolveLastHandled(handled, entry) };
+    if (purpose === 'resume' && record.handled > handled) this.#checkRollback(entry);
+    const subject = this.#bucket.subjectOf(stateKey(address));
+    const id = randomId(random);
+    const writer = new FencedWriter(
+      { stream: this.#bucket.stream, subject, id, name: address.name, clock, reporter: observer, mayWrite },
+      entry?.revision ?? 0,
+    );
+    const commit = async (next: SingletonRecord): Promise<void> => {
+      if (!mayWrite()) throw new LeaseLostError(address.name);
+      const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
+      // The commit may use the ballast, because only handled events can be removed from a full inbox.
+      const seq = await ballastOf(this.#options).spend(() => writer.write({ subject, data }));
+      this.#watermarks.note(this.#watermarkSources.record, seq);
+      this.#trimmer.noteCommitted(next.handled);
+      this.#watermarks.note(this.#watermarkSources.inbox, next.handled);
+    };
+    this.#trimmer.reset((await this.#inbox.state()).bytes);
+    // The stored record must survive a restore that is interrupted, so a replacement fences with its own commit.
+    if (purpose === 'resume') await commit(record);
+    const claimedMs = clock.elapsed();
+    return {
+      record,
+      commit: (next) => this.#hold.run(() => commit(next)),
+      hungDispatch,
+      clock,
+      processId: this.#processId,
+      // A process that stops gracefully removes its marks, so every other id in a record belongs to a dead process.
+      hasDied: (processId) => processId !== this.#processId,
+      get isHeld() {
+        return isHeld();
+      },
+      get followsCrash() {
+        return followsCrash && clock.elapsed() < claimedMs + crashWindowMs;
+      },
+      // The lease number is at least the time of the claim, so it also grows after the server has lost data.
+      fence: { of: address.name, number: fence ?? 0, renew: async () => {} },
+    };
+  }
+
+  /**
+   * Only handled events are removed from the inbox, so a record from before their removal has been rolled back. This
+   * reveals the loss of the bucket, which takes the saved watermarks with it.
+   */
+  #checkRollback(entry: BucketEntry | undefined): void {
+    const { record } = this.#watermarkSources;
+    const isAccepted = this.#watermarks.generationOf(record) > 0 && this.#watermarks.markOf(record) === 0;
+    if (isAccepted) return;
+    this.#watermarks.note(record, (entry?.revision ?? 0) + 1);
+    throw new BrokerError('unavailable', "the singleton's record is older than its inbox");
+  }
+
+  /**
+   * After a power cut, or after the inbox was deleted, new events reuse the sequence numbers of old ones. The time of the
+   * record then tells which events it reflects.
+   */
+  async #resolveLastHandled(handled: number, entry: BucketEntry | undefined): Promise<number> {
+    const read = () => currentState(this.#inbox, this.#options.clock);
+    const { firstSeq, lastSeq } = await rereadIfOutdated(this.#options, read, (state) => state.lastSeq < handled);
+    if (entry === undefined || lastSeq >= handled) return Math.max(handled, firstSeq - 1);
+    for (let seq = lastSeq; seq >= Math.max(1, firstSeq); seq--) {
+      const event = await this.#inbox.get(seq);
+      // An event from the same millisecond as the record counts as unhandled: a duplicate is better than a loss.
+      if (event !== undefined && event.storedMs < entry.storedMs) return seq;
+    }
+    return Math.max(0, firstSeq - 1);
+  }
+
+  /** Passes each event after `handled` to `handle`, one at a time, until the signal aborts. */
+  async consume(handled: number, signal: AbortSignal, handle: (event: InboxEvent) => Promise<void>): Promise<void> {
+    let from = handled + 1;
+    const { clock, observer } = this.#options;
+    await consumeUntilAborted(signal, { clock, reporter: observer, operation: 'receive' }, async () => {
+      for await (const message of this.#inbox.follow({ from }, signal)) {
+        if (signal.aborted) return;
+        this.#trimmer.noteDelivered(message.data.length);
+        await handle({
+          seq: message.seq,
+          data: message.data,
+          id: message.header(messageIdHeader) ?? '',
+          traceparent: message.header('traceparent'),
+          settled: message.header(settledHeader)?.split(' '),
+        });
+        from = message.seq + 1;
+      }
+    });
+  }
+
+  /** Reads the record from the bucket's leader, and reports it if it is new. @throws StorageLostError, BrokerError */
+  async refresh(): Promise<void> {
+    const { address, clock } = this.#options;
+    const loss = this.#watermarks.lossOf(this.#watermarkSources.record);
+    if (loss !== undefined) throw loss;
+    const read = () => this.#bucket.getCurrent(stateKey(address), clock).catch(undefinedIfMissing);
+    this.#watcher.report(
+      await retry(read, { clock, withinMs: enqueueTimeoutMs, isWanted: () => !this.#integrity.isStopped }),
+    );
+  }
+
+  /** Releases the lease, so that another process takes over at once. */
+  async close(): Promise<void> {
+    this.#integrity.stop();
+    this.#watcher.stop();
+    this.#hold.close();
+    this.#unsubscribeReconnect();
+    this.standIn.close();
+
+    await Promise.all([this.#lease.close(), this.#watermarks.close()]);
+  }
+}

@@ -1,0 +1,176 @@
+/**
+ * Removes the bytes of deleted records from the server's disk. nats-server stores messages in files of 8 MB, and deletes
+ * a file only when all of its messages have been replaced or removed. The eraser therefore writes a little more than
+ * 8 MB of filler and then rewrites every older message, which leaves the old files empty. On a cluster, the filler also
+ * makes each server compact its Raft log.
+ *
+ * Trade-off: each run writes 9 MB. It therefore runs only after `system.forget` or many deletions, with a pause between runs.
+ */
+import type { Clock } from '../../../timing/clock.ts';
+import { Timeout } from '../../../timing/timeout.ts';
+import { settlesWithin } from '../../../timing/waiting.ts';
+import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../../broker.ts';
+import type { FailureReporter } from '../../retry.ts';
+import { type BallastContext, ballastOf } from './ballast.ts';
+import { outdatedError } from '../provenRead.ts';
+import { inParallel } from '../readAll.ts';
+
+export interface EraserOptions {
+  readonly erase: () => Promise<void>;
+  /** Returns the minimum time from the start of one run to the start of the next. */
+  readonly intervalMs: (durationMs: number) => number;
+  readonly clock: Clock;
+  readonly reporter: FailureReporter;
+}
+
+/** Marks a message as a copy of an older one. */
+export const copyHeader = 'Isochron-Copy';
+/** When the server stored the original of a copy, in Unix milliseconds. */
+const originalTimeHeader = 'Isochron-Stored';
+
+const fillerBytes = 9_000_000;
+const messageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
+/** One message of filler takes at most this share of a size limit, so that a nearly full store can be compacted. */
+const fillerShare = 1 / 50;
+const headerBytes = 1_000;
+/** How long a deletion waits for its erasure. Its reply must arrive before a forwarded request times out. */
+const waitMs = 1_500;
+
+export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'storedMs'>): number =>
+  message.header(copyHeader) === undefined ? message.storedMs : Number(message.header(originalTimeHeader));
+
+export const copyOf = (message: StoredMessage): NewMessage => {
+  const headers = Object.fromEntries(Object.entries(message.headers()).filter(([name]) => !name.startsWith('Nats-')));
+  const copyHeaders = { [originalTimeHeader]: String(originalStoredMs(message)), [copyHeader]: 'true' };
+  return { subject: message.subject, data: message.data, headers: { ...headers, ...copyHeaders } };
+};
+
+/** A rejection handler for the marker of a pending erasure. The deletion frees space, and this process still erases it. */
+export const skipMarkerIfFull = (error: unknown): void => {
+  if (!isBrokerFailure(error, 'full')) throw error;
+};
+
+/** Returns the lower of a stream's and its account's size limits. */
+export const capacityOf = async (broker: Broker, stream: Stream): Promise<number> => {
+  const [state, account] = await Promise.all([stream.state(), broker.accountUsage()]);
+  return Math.min(state.maxBytes ?? account.maxBytes, account.maxBytes);
+};
+
+export interface Filler {
+  readonly subject: string;
+  readonly firstSeq: number;
+  /** The filler ends with an empty message, which is in a new file. */
+  readonly endSeq: number;
+}
+
+/** @param replace stores a message in place of the previous one */
+export const writeFiller = async (
+  context: BallastContext,
+  stream: Stream,
+  subject: string,
+  replace: (message: NewMessage) => Promise<number>,
+): Promise<Filler> => {
+  const { broker } = context;
+  // The server accepts one message beyond its own limit, and the ballast must be able to make up for that.
+  const bytesMax = ballastOf(context).hasBeenSpent ? messageBytes.nearLimit : messageBytes.max;
+  const fittingBytes = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
+  let data = new Uint8Array(
+    Math.min(fittingBytes, broker.fileBytes ?? fittingBytes, Math.min(broker.maxPayload, bytesMax) - headerBytes),
+  );
+  let firstSeq = 0;
+  for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {
+    try {
+      const seq = await replace({ subject, data: bytesLeft > 0 ? data : new Uint8Array() });
+      if (bytesLeft <= 0) return { subject, firstSeq, endSeq: seq };
+      firstSeq ||= seq;
+      bytesLeft -= data.length;
+    } catch (error) {
+      if (!isBrokerFailure(error, 'full')) throw error;
+      // Filler must not keep a store full, even if a process that died has written it.
+      for (
+        let leftover = await stream.next(0, subject);
+        leftover !== undefined;
+        leftover = await stream.next(leftover.seq, subject)
+      )
+        await stream.remove(leftover.seq);
+      if (data.length <= messageBytes.min) throw error;
+      data = data.subarray(0, data.length >> 2);
+    }
+  }
+};
+
+/**
+ * Visits the messages that precede the end of the filler. A deposed leader may deny that further messages exist, but it
+ * skips none, so the walk is complete once it has found a later one.
+ */
+export const visitBefore = async (
+  stream: Stream,
+  { endSeq }: Filler,
+  visit: (message: StoredMessage) => Promise<unknown>,
+  concurrency = 1,
+): Promise<void> => {
+  for (let after = 0; after < endSeq; ) {
+    const batch: StoredMessage[] = [];
+    while (batch.length < concurrency && after < endSeq) {
+      const next = await stream.next(after, '>');
+      if (next === undefined) throw outdatedError();
+      after = next.seq;
+      if (after < endSeq) batch.push(next);
+    }
+    await inParallel(batch, concurrency, visit);
+  }
+};
+
+/** Schedules the runs of an erasure, one at a time. */
+export class Eraser {
+  readonly #options: EraserOptions;
+  #nextRunMs = Number.NEGATIVE_INFINITY;
+  #running: Promise<void> | undefined;
+  readonly #timeout: Timeout;
+  #isRequested = false;
+  #isClosed = false;
+
+  constructor(options: EraserOptions) {
+    this.#options = options;
+    this.#timeout = new Timeout(options.clock);
+  }
+
+  /** Waits briefly for the current run, which usually takes less than a second. */
+  async erased(): Promise<void> {
+    if (this.#running !== undefined && !this.#isRequested)
+      await settlesWithin(this.#options.clock, waitMs, this.#running);
+  }
+
+  /** Waits for the current run. A run that is still scheduled is left to the next owner. */
+  async close(): Promise<void> {
+    this.#timeout.cancel();
+    this.#isClosed = true;
+    await this.#running;
+  }
+
+  schedule(): void {
+    const { clock, reporter, erase, intervalMs } = this.#options;
+    this.#isRequested = true;
+    if (this.#isClosed || this.#running !== undefined || this.#timeout.isPending) return;
+    const run = (): void => {
+      const startMs = clock.elapsed();
+      this.#isRequested = false;
+      this.#running = erase()
+        .then(
+          () => reporter.succeeded('erase'),
+          (error: unknown) => {
+            reporter.failed('erase', error);
+            this.#isRequested = true;
+          },
+        )
+        .then(() => {
+          this.#running = undefined;
+          this.#nextRunMs = startMs + intervalMs(clock.elapsed() - startMs);
+          if (this.#isRequested) this.schedule();
+        });
+    };
+    const delayMs = this.#nextRunMs - clock.elapsed();
+    if (delayMs <= 0) run();
+    else this.#timeout.start(delayMs, run);
+  }
+}

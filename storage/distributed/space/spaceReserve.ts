@@ -1,0 +1,78 @@
+/**
+ * Admission control for the stream that a shard commits to, if it has a size limit. Deletions and claims append before
+ * they free anything, so other writes are refused while there is still room for those. `space/ballast.ts` covers other limits.
+ */
+import { coalesced } from '../../../timing/promises.ts';
+import { delay } from '../../../timing/waiting.ts';
+import { BrokerError } from '../../broker.ts';
+import { ballastOf } from './ballast.ts';
+import type { LayoutContext } from '../shardStore.ts';
+
+/** Other definitions and processes write too, so each takes only this share of the free space between two measurements. */
+const allowanceShare = 1 / 8;
+/** An estimate for the subject, the headers and the server's framing. */
+const overheadBytes = 250;
+const measureIntervalMs = { limited: 1_000, unlimited: 30_000 };
+const busyMs = 10;
+
+export const streamFullError = (stream: string): BrokerError =>
+  new BrokerError(
+    'full',
+    `the stream ${stream} has reached its maximum bytes; delete data, or raise \`nats.maxBytes\` (--max-bytes)`,
+  );
+
+export class SpaceReserve {
+  readonly #context: LayoutContext;
+  readonly #stream: string;
+  readonly #reservedShare: number;
+  #freeBytes: number | undefined;
+  /** The bytes that the last measurement may not include. */
+  #admittedBytes = 0;
+  #inFlightBytes = 0;
+  #measureAtMs = 0;
+
+  constructor(context: LayoutContext, stream: string, reservedShare: number) {
+    this.#context = context;
+    this.#stream = stream;
+    this.#reservedShare = reservedShare;
+  }
+
+  /** @throws BrokerError `full` */
+  async admit<T>(dataBytes: number, write: () => Promise<T>): Promise<T> {
+    const { clock } = this.#context;
+    const bytes = dataBytes + overheadBytes;
+    if (clock.elapsed() >= this.#measureAtMs) void this.#measure();
+    while (!this.#fits(bytes)) {
+      await this.#measure();
+      if (bytes > (this.#freeBytes ?? 0)) throw streamFullError(this.#stream);
+      if (!this.#fits(bytes)) await delay(clock, busyMs);
+    }
+    this.#admittedBytes += bytes;
+    this.#inFlightBytes += bytes;
+    try {
+      return await ballastOf(this.#context).admit(bytes, write);
+    } finally {
+      this.#inFlightBytes -= bytes;
+    }
+  }
+
+  #fits(bytes: number): boolean {
+    const freeBytes = this.#freeBytes ?? 0;
+    return this.#admittedBytes + bytes <= (this.#admittedBytes === 0 ? freeBytes : freeBytes * allowanceShare);
+  }
+
+  readonly #measure = coalesced(async (): Promise<void> => {
+    const { broker, clock } = this.#context;
+    const storedBytes = this.#admittedBytes - this.#inFlightBytes;
+    this.#measureAtMs = Number.POSITIVE_INFINITY;
+    try {
+      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await broker.stream(this.#stream).state();
+      this.#freeBytes = maxBytes * (1 - this.#reservedShare) - bytes;
+    } catch {
+      // The write reports an unreachable stream itself.
+      this.#freeBytes ??= Number.POSITIVE_INFINITY;
+    }
+    this.#admittedBytes -= storedBytes;
+    this.#measureAtMs = clock.elapsed() + measureIntervalMs[Number.isFinite(this.#freeBytes) ? 'limited' : 'unlimited'];
+  });
+}

@@ -1,0 +1,85 @@
+/**
+ * A deleted record is replaced by a tombstone, which has to stay for a while. nats-server does not record on disk that a
+ * message was replaced (`viaLimits` in `filestore.go`), so after a crash it serves the newest one that was not explicitly
+ * removed. Without the tombstone, that is the deleted record.
+ *
+ * A compaction moves the live messages to new files, as `space/secureErasure.ts` describes. One purge then makes the server
+ * delete the older files, with the tombstones and all that they hide.
+ */
+import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
+import { splitWithToken } from '../../tokens.ts';
+import { removeAll } from '../readAll.ts';
+import { capacityOf, type Filler, visitBefore } from './secureErasure.ts';
+
+/** It lets a scan of headers count the tombstones. */
+export const tombstoneHeader = 'Isochron-Deleted';
+export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
+
+/** Whether a message is a tombstone or a placeholder whose earlier versions are all in files that precede the filler's end. */
+export const isRedundant = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
+  data.length === 0 && splitWithToken(subject).at(-2) === 'of' && seq < firstSeq;
+
+/**
+ * Ends a compaction, after checking that it has moved every live message.
+ * @param copies where a purge is not safe, the tombstones were moved too, and these copies hide nothing
+ */
+export const dropTombstones = async (
+  { fencesSubjects }: Broker,
+  stream: Stream,
+  filler: Filler,
+  copies: readonly number[] = [],
+): Promise<void> => {
+  await visitBefore(stream, filler, async (message) => {
+    if (!fencesSubjects || !isRedundant(message, filler))
+      throw new BrokerError('unavailable', 'the compaction has not moved all older messages');
+  });
+  if (fencesSubjects) await stream.purge('>', filler.endSeq - 1);
+  await removeAll(stream, copies);
+};
+
+/** Fewer tombstones are not worth the filler of a compaction, unless space is limited. */
+const tombstonesMin = 5_000;
+const tombstoneBytes = 250;
+/** Tombstones take at most about this share of a size limit. */
+const limitShare = 1 / 20;
+
+/** Requests a compaction once a stream has as many new tombstones as it had messages, so its cost per deletion is constant. */
+export class TombstoneCounter {
+  readonly #stream: Stream;
+  readonly #broker: Broker;
+  readonly #compact: () => void;
+  #count = 0;
+  #threshold: Promise<number> | undefined;
+
+  constructor(broker: Broker, stream: Stream, compact: () => void) {
+    this.#stream = stream;
+    this.#broker = broker;
+    this.#compact = compact;
+  }
+
+  add(count: number): void {
+    if (count === 0) return;
+    this.#count += count;
+    this.#threshold ??= this.#measure();
+    this.#threshold.then(
+      (threshold) => {
+        if (this.#count < threshold) return;
+        this.#count = 0;
+        this.#compact();
+      },
+      // The next deletion measures again, and commits report an unreachable stream.
+      () => this.remeasure(),
+    );
+  }
+
+  /** Called after a compaction, when the stream holds only live records. */
+  remeasure(): void {
+    this.#threshold = undefined;
+  }
+
+  async #measure(): Promise<number> {
+    const { messages } = await this.#stream.state();
+    const fittingCount = ((await capacityOf(this.#broker, this.#stream)) * limitShare) / tombstoneBytes;
+    return Math.min(Math.max(tombstonesMin, messages - this.#count), fittingCount);
+  }
+}

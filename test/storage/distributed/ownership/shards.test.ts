@@ -1,0 +1,198 @@
+/** Shard ownership, reads and erasure on the in-memory broker. */
+import { expect, test, vi } from 'vitest';
+import { utf8 } from '../../../../protocol/bytes.ts';
+import type { PlacementListener, RecordChange } from '../../../../storage/actorStorage.ts';
+import { BrokerError } from '../../../../storage/broker.ts';
+import { claimSubject, heartbeatSubject, shardOf, shardStream } from '../../../../storage/distributed/layout.ts';
+import type { Shard } from '../../../../storage/distributed/ownership/shard.ts';
+import { Shards } from '../../../../storage/distributed/ownership/shards.ts';
+import { Watermarks } from '../../../../storage/distributed/watermarks.ts';
+import { RecordReader } from '../../../../storage/streamPerShard/recordReader.ts';
+import { streamPerShard } from '../../../../storage/streamPerShard/streamPerShard.ts';
+import { memoryNetwork, unobserved } from '../../../support/durable/memoryBroker.ts';
+
+const address = { cluster: 'local', name: 'counter' };
+
+/** Starts one process, and waits until it owns all shards. */
+const start = async (overrides: Partial<PlacementListener> = {}) => {
+  const network = memoryNetwork();
+  const { clock, random, server, connect, settled } = network;
+  const own = clock.clockOf();
+  const broker = connect(own);
+  const listener = {
+    acquired: vi.fn(),
+    releasing: async () => {},
+    lost: vi.fn(),
+    paused: vi.fn(),
+    resumed: vi.fn(),
+    requested: vi.fn(),
+  };
+  const options = {
+    broker,
+    address,
+    clock: own,
+    random,
+    observer: unobserved,
+    version: 1,
+    ownsPartitions: true,
+    layout: streamPerShard,
+  };
+  const shards = await settled(Shards.join({ ...options, listener: { ...listener, ...overrides } }));
+  await clock.advance(800);
+  const shardFor = (token: string) => shards.owned(token) as Shard;
+  const commit = (token: string, data: Uint8Array | undefined, more: Partial<RecordChange> = {}) =>
+    settled(Promise.all(shardFor(token).commit([{ token, data, dueMs: undefined, ...more }])));
+  const logOf = (token: string) => server.log(shardStream(address, shardOf(token)));
+  return { ...network, own, broker, listener, shards, shardFor, commit, logOf };
+};
+
+test('a record that a watcher cannot decode does not hide the next one', async () => {
+  const { clock, shards, commit } = await start();
+  const onChange = vi.fn().mockImplementationOnce(() => {
+    throw new Error('written by a later version');
+  });
+  shards.records.watch('a', onChange);
+  for (const number of [1, 2]) {
+    await commit('a', Uint8Array.of(number));
+    await clock.advance(100);
+  }
+  expect(onChange.mock.calls).toEqual([[Uint8Array.of(1)], [Uint8Array.of(2)]]);
+});
+
+test('a record is deleted only after the marker for its erasure has been stored', async () => {
+  const { server, shardFor, settled, commit, broker } = await start();
+  await commit('b', Uint8Array.of(1));
+  server.faults.isFull = true;
+  await expect(commit('b', undefined, { erases: true })).rejects.toThrow('insufficient resources');
+  expect(await settled(shardFor('b').get('b'))).toBeDefined();
+  server.faults.isFull = false;
+  const written: string[] = [];
+  broker.subscribe(`iso.v1.local.keyed.counter.${shardOf('b')}.>`, ({ subject }) => written.push(subject));
+  await commit('b', undefined, { erases: true });
+  expect(written.slice(0, 2)).toEqual([expect.stringMatching(/forgotten$/), expect.stringMatching(/of\.b$/)]);
+});
+
+test("a jump of the server's clock does not shift the timers in a process's own records", async () => {
+  const { server, own, shardFor, settled, commit } = await start();
+  const shard = shardFor('b');
+  const aheadMs = async () => (await settled(shard.get('b')))?.aheadMs;
+  const within5Ms = -1;
+  server.stepClock(3_600_000);
+  await commit('b', new Uint8Array(1), { dueMs: shard.clock.now() + 60_000 });
+  expect(await aheadMs()).toBeCloseTo(0, within5Ms);
+  own.step(-10_000);
+  expect(await aheadMs()).toBeCloseTo(0, within5Ms);
+  await settled(shard.measureClock());
+  expect(shard.clock.now()).toBeCloseTo(server.now(), within5Ms);
+  expect(await aheadMs()).toBeCloseTo(-3_600_000, within5Ms);
+});
+
+test('closing waits for the shards that are already being released', async () => {
+  const releases: (() => void)[] = [];
+  const { clock, broker, shards } = await start({ releasing: () => new Promise((resolve) => releases.push(resolve)) });
+  broker.publish(heartbeatSubject(address), utf8('joins another 0'));
+  await clock.advance(10);
+  expect(releases.length).toBeGreaterThan(0);
+  const closed = vi.fn();
+  void shards.close().then(closed);
+  await clock.advance(10);
+  for (const release of releases.slice(1)) release();
+  await clock.advance(10);
+  expect(closed).not.toHaveBeenCalled();
+  releases[0]?.();
+  await clock.advance(10);
+  expect(closed).toHaveBeenCalled();
+});
+
+test('an erasure that is still due at a release is left to the next owner, and leaves no timer', async () => {
+  const { clock, own, shards, settled, commit, logOf } = await start();
+  await commit('b', undefined, { erases: true });
+  await clock.advance(100);
+  await commit('b', undefined, { erases: true });
+  await settled(shards.close());
+  expect(own.pending()).toBe(0);
+  expect(Object.keys(logOf('b').state('>').subjects)).toContainEqual(expect.stringMatching(/forgotten$/));
+});
+
+test('after a short outage, a process resumes the shards that no peer has claimed', async () => {
+  const { clock, broker, listener, shards, logOf } = await start();
+  const counts = () => [listener.paused, listener.resumed, listener.lost].map(({ mock }) => mock.calls.length);
+  broker.link = 'down';
+  await clock.advance(3_000);
+  expect([shards.owned('a'), counts()]).toEqual([undefined, [32, 0, 0]]);
+  logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });
+  broker.link = 'majority';
+  await clock.runUntil(() => counts().join() === '32,31,1', 5_000);
+  await clock.runUntil(() => shards.owned('a') !== undefined, 2_000);
+  // A probe from before the outage may time out only now, which pauses the shards once more.
+  await clock.advance(2_000);
+  listener.paused.mockClear();
+  listener.resumed.mockClear();
+  broker.link = 'down';
+  await clock.advance(16_000);
+  expect(counts()).toEqual([32, 0, 1]);
+  await clock.advance(2_000);
+  expect(counts()).toEqual([32, 0, 33]);
+});
+
+test('a process on the minority side pauses its shards although its heartbeats are echoed', async () => {
+  const { clock, broker, shards } = await start();
+  broker.link = 'minority';
+  await clock.runUntil(() => shards.owned('a') === undefined, 5_000);
+  broker.link = 'majority';
+  await clock.runUntil(() => shards.owned('a') !== undefined, 5_000);
+  expect(shards.owned('a')?.isHeld).toBe(true);
+});
+
+test('an owner notices at once that a peer has claimed one of its shards', async () => {
+  const { clock, connect, settled, listener, shardFor } = await start();
+  const [shard, number] = [shardFor('a'), shardOf('a')];
+  const claim = { subject: claimSubject(address, number), data: utf8('another') };
+  await settled(connect().stream(shardStream(address, number)).append(claim));
+  await clock.advance(100);
+  expect(listener.lost.mock.calls).toEqual([[shard]]);
+});
+
+test('an owner that missed a claim finds it while another shard stays busy', async () => {
+  const { clock, listener, shardFor, commit, logOf } = await start();
+  const shard = shardFor('a');
+  logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });
+  while (listener.lost.mock.calls.length === 0 && clock.elapsed() < 90_000) {
+    await commit('b', Uint8Array.of(1));
+    await clock.advance(1_000);
+  }
+  expect(listener.lost.mock.calls).toEqual([[shard]]);
+});
+
+test('a scan that fails removes no live record from the index', async () => {
+  const { clock, connect, settled, commit } = await start();
+  for (const token of ['a', 'b']) await commit(token, Uint8Array.of(1));
+  const broker = connect();
+  const stream = broker.stream(shardStream(address, shardOf('a')));
+  const [open, readIndex] = [broker.stream.bind(broker), stream.readIndex.bind(stream)];
+  vi.spyOn(broker, 'stream').mockImplementation((name) =>
+    name === shardStream(address, shardOf('a')) ? stream : open(name),
+  );
+  const reader = new RecordReader(broker, address, clock, unobserved, new Watermarks({ broker, address, clock }));
+  const visitor = { set: vi.fn(), remove: vi.fn() };
+  await settled(reader.scan(visitor));
+  expect(visitor.set).toHaveBeenCalledTimes(2);
+  await commit('a', undefined);
+  vi.spyOn(stream, 'readIndex')
+    .mockImplementationOnce(readIndex)
+    .mockRejectedValueOnce(new BrokerError('timeout', 'timeout'));
+  await expect(settled(reader.scan(visitor))).rejects.toThrow('timeout');
+  expect(visitor.remove.mock.calls).toEqual([['a']]);
+  await settled(reader.scan(visitor));
+  expect(new Set(visitor.remove.mock.calls.flat())).toEqual(new Set(['a']));
+});
+
+test('state is served from memory only while a recent write proves ownership', async () => {
+  const { clock, shardFor, settled, commit, logOf } = await start();
+  const shard = shardFor('a');
+  await commit('a', Uint8Array.of(1));
+  expect(shard.confirmed()).toBeUndefined();
+  logOf('a').append({ subject: claimSubject(address, shardOf('a')), data: utf8('another') });
+  await clock.advance(1_500);
+  await expect(settled(Promise.resolve(shard.confirmed()))).rejects.toMatchObject({ code: 'LEASE_LOST' });
+});

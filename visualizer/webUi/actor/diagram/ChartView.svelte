@@ -1,0 +1,352 @@
+<script lang="ts">
+/** The interactive statechart. It highlights active states, and supports panning, zooming and keyboard navigation. */
+import { untrack } from 'svelte';
+import type { ReportedTransition } from '../../../chart/activity.ts';
+import { isTaken } from '../../../chart/activity.ts';
+import { chartSvg } from '../../../chart/chartSvg.ts';
+import type { Layout } from '../../../chart/layOut.ts';
+import ChartMarks from './ChartMarks.svelte';
+import Minimap from './Minimap.svelte';
+import type { RunningTimer } from '../timeline/readSteps.ts';
+import {
+  type Direction,
+  findNeighbour,
+  fitCamera,
+  highlightedStates,
+  isFullyVisible,
+  type Selection,
+  touchesSelection,
+  Viewport,
+} from './viewport.svelte.ts';
+
+interface Props {
+  readonly layout: Layout;
+  readonly theme: 'light' | 'dark';
+  readonly active: readonly string[];
+  /** The transitions that led to the current state. */
+  readonly taken: readonly ReportedTransition[];
+  /** The guards that selected those transitions. */
+  readonly guards: readonly (ReportedTransition & { readonly text: string })[];
+  /** The transitions to flash. Passing a new array triggers the flash. */
+  readonly flashes: readonly ReportedTransition[];
+  /** The paths of the states that the previewed event would lead to. */
+  readonly previewed: readonly string[];
+  readonly timers: readonly RunningTimer[];
+  readonly selection: Selection | undefined;
+  readonly onselect: (selection: Selection | undefined) => void;
+}
+const { layout, theme, active, taken, guards, flashes, previewed, timers, selection, onselect }: Props = $props();
+
+/** Below this scale, only state names are shown, and they are enlarged. */
+const textScale = 0.55;
+const glowMs = 300;
+
+const viewport = new Viewport(() => layout);
+let drawing = $state.raw<HTMLElement>();
+let hovered = $state.raw<Selection>();
+/** The state that receives focus from the Tab key (roving tabindex). */
+let focused = $state.raw('');
+
+const svg = $derived(chartSvg(layout, { theme }));
+const boxes = $derived(layout.boxes.filter(({ box }) => box.state !== undefined));
+const boxesByPath = $derived(new Map(boxes.map((placedBox) => [placedBox.box.state?.path ?? '', placedBox])));
+const pointedAt = $derived(hovered ?? selection);
+const isZoomedOut = $derived(viewport.camera.scale < textScale);
+
+const stateElements = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('[data-state]') ?? [])];
+const edgeElements = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('.edge') ?? [])];
+const pathOf = ({ dataset }: SVGElement): string => dataset.state ?? '';
+const edgeEnds = ({ dataset: { from = '', to = '' } }: SVGElement) => ({ from, to });
+
+// ── Highlighting ────────────────────────────────────────────────────────────
+
+$effect(() => {
+  void svg;
+  // With the role `img`, screen readers would not expose the individual states.
+  drawing?.querySelector('svg')?.setAttribute('role', 'group');
+  for (const element of stateElements()) {
+    const parentPath = pathOf(element).split('.').slice(0, -1).join('.');
+    element.setAttribute('role', 'button');
+    if (parentPath !== '') element.setAttribute('aria-description', `in ${parentPath}`);
+  }
+});
+
+$effect(() => {
+  void svg;
+  const activeStates = new Set(active);
+  for (const element of stateElements()) {
+    const path = pathOf(element);
+    const isChosen = selection?.kind === 'state' && selection.path === path;
+    element.toggleAttribute('data-active', path !== '' && activeStates.has(path));
+    element.classList.toggle('chosen', isChosen);
+    element.classList.toggle('planned', path !== '' && !activeStates.has(path) && previewed.includes(path));
+    element.setAttribute('aria-pressed', String(isChosen));
+    element.tabIndex = path === focused ? 0 : -1;
+  }
+});
+
+$effect(() => {
+  void svg;
+  const highlightedPaths = pointedAt && highlightedStates(pointedAt, [...boxesByPath.keys()], layout.links);
+  for (const element of stateElements()) {
+    const path = pathOf(element);
+    element.classList.toggle('dim', highlightedPaths?.has(path) === false && !active.includes(path));
+  }
+  for (const element of edgeElements())
+    element.classList.toggle('dim', pointedAt !== undefined && !touchesSelection(pointedAt, edgeEnds(element)));
+});
+
+$effect(() => {
+  void svg;
+  for (const element of edgeElements()) element.classList.toggle('taken', isTaken(edgeEnds(element), taken));
+});
+
+$effect(() => {
+  const lines = edgeElements().filter((element) => isTaken(edgeEnds(element), flashes));
+  // Transitions listed inside a state have no edge, so the state flashes instead.
+  const textTransitions = flashes.filter((transition) => !layout.links.some((link) => isTaken(link, [transition])));
+  const states = stateElements().filter((element) =>
+    textTransitions.some(({ from }) => from !== '' && from === pathOf(element)),
+  );
+  for (const element of [...lines, ...states]) flash(element);
+});
+
+const glowTimers = new WeakMap<Element, ReturnType<typeof setTimeout>>();
+/** A repeated flash extends the highlight, because restarting an animation would waste CPU time. */
+const flash = (element: Element): void => {
+  clearTimeout(glowTimers.get(element));
+  element.classList.add('glow');
+  glowTimers.set(
+    element,
+    setTimeout(() => element.classList.remove('glow'), glowMs),
+  );
+};
+
+// ── Viewport ────────────────────────────────────────────────────────────────
+
+/** The layout that was last fitted. A resize or a better layout is fitted again, unless the user has panned or zoomed. */
+let fittedLayout: Layout | undefined;
+
+$effect(() => {
+  if (viewport.window.width === 0 || (fittedLayout?.name === layout.name && viewport.isMoved)) return;
+  viewport.place(fitCamera(layout, viewport.window));
+  fittedLayout = layout;
+  viewport.isMoved = false;
+});
+
+$effect(() => {
+  const box = selection?.kind === 'state' ? boxesByPath.get(selection.path) : undefined;
+  if (box !== undefined) untrack(() => viewport.show(box));
+});
+
+// ── Selection ───────────────────────────────────────────────────────────────
+
+const selectionAt = (target: EventTarget | null): Selection | undefined => {
+  const element = (target as Element | null)?.closest<SVGElement>('[data-state], .edge');
+  if (!element) return undefined;
+  if (element.classList.contains('edge')) return { kind: 'line', ...edgeEnds(element) };
+  return pathOf(element) === '' ? undefined : { kind: 'state', path: pathOf(element) };
+};
+
+const onclick = (event: MouseEvent): void => {
+  if (viewport.isClick) onselect(selectionAt(event.target));
+};
+
+const onpointerover = (event: PointerEvent): void => {
+  // Touch has no hover, and hovering over a parent would highlight half of the diagram.
+  const next = viewport.isDragging || event.pointerType === 'touch' ? undefined : selectionAt(event.target);
+  const isParent = next?.kind === 'state' && (boxesByPath.get(next.path)?.box.children.length ?? 0) > 0;
+  hovered = isParent ? undefined : next;
+};
+
+const focus = (path: string | undefined): void => {
+  const box = boxesByPath.get(path ?? '');
+  if (path === undefined || box === undefined) return;
+  focused = path;
+  viewport.isMoved = true;
+  viewport.show(box);
+  stateElements()
+    .find((element) => pathOf(element) === path)
+    ?.focus({ preventScroll: true });
+};
+const towards = (direction: Direction) => (): void => focus(findNeighbour(boxes, focused, direction));
+const choose = (): void => onselect({ kind: 'state', path: focused });
+
+type Keys = Readonly<Record<string, () => void>>;
+/** These keys work wherever the focus is inside the statechart. */
+const zoomKeys: Keys = {
+  '+': viewport.zoomIn,
+  '=': viewport.zoomIn,
+  '-': viewport.zoomOut,
+  '0': viewport.fit,
+  Escape: () => onselect(undefined),
+};
+const stateKeys: Keys = {
+  Enter: choose,
+  ' ': choose,
+  ArrowUp: towards('ArrowUp'),
+  ArrowDown: towards('ArrowDown'),
+  ArrowLeft: towards('ArrowLeft'),
+  ArrowRight: towards('ArrowRight'),
+};
+const keyHandler =
+  (keys: Keys) =>
+  (event: KeyboardEvent): void => {
+    const action = event.ctrlKey || event.metaKey || event.altKey ? undefined : keys[event.key];
+    if (action === undefined) return;
+    event.preventDefault();
+    action();
+  };
+</script>
+
+<!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
+<section class="frame" aria-label="Statechart" onkeydown={keyHandler(zoomKeys)}>
+  <!-- The states in the SVG act as buttons, and their events are delegated to this element. -->
+  <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
+  <section
+    class="window"
+    aria-label="Diagram. Use Tab to reach the states, the arrow keys to move between them, + and - to zoom, and 0 to fit."
+    bind:clientWidth={null, (width) => (viewport.window = { ...viewport.window, width: width ?? 0 })}
+    bind:clientHeight={null, (height) => (viewport.window = { ...viewport.window, height: height ?? 0 })}
+    onwheel={viewport.onwheel}
+    onpointerdown={viewport.onpointerdown}
+    onpointermove={viewport.onpointermove}
+    onpointerup={viewport.onpointerup}
+    onpointercancel={viewport.onpointerup}
+    onpointerleave={() => (hovered = undefined)}
+    {onpointerover}
+    {onclick}
+    onkeydown={keyHandler(stateKeys)}
+  >
+    <div
+      class="sheet"
+      class:far={isZoomedOut}
+      bind:this={drawing}
+      style:transform={`translate(${viewport.camera.x}px, ${viewport.camera.y}px) scale(${viewport.camera.scale})`}
+    >
+      {@html svg}
+      <ChartMarks {boxes} links={layout.links} {active} {guards} {timers} {isZoomedOut} scale={viewport.camera.scale} />
+    </div>
+  </section>
+  {#if layout.isSimple}
+    <p class="note">This statechart is too large to draw arrows, so transitions are listed inside their states.</p>
+  {:else if isZoomedOut}
+    <p class="note hint">Zoom in to see the transitions.</p>
+  {/if}
+  <div class="zoom">
+    <button aria-label="Zoom in" title="Zoom in (+)" onclick={viewport.zoomIn}>+</button>
+    <button aria-label="Zoom out" title="Zoom out (-)" onclick={viewport.zoomOut}>−</button>
+    <button title="Fit to window (0)" onclick={viewport.fit}>Fit</button>
+  </div>
+  {#if viewport.window.width > 0 && !isFullyVisible(viewport.camera, layout, viewport.window)}
+    <Minimap {layout} {active} camera={viewport.camera} size={viewport.window} onmove={viewport.move} />
+  {/if}
+</section>
+
+<style>
+.frame {
+  position: relative;
+  height: 100%;
+}
+
+.window {
+  position: relative;
+  overflow: hidden;
+  height: 100%;
+  background: var(--sunken);
+  touch-action: none;
+  cursor: grab;
+  user-select: none;
+}
+
+.window:active {
+  cursor: grabbing;
+}
+
+.sheet {
+  position: absolute;
+  transform-origin: 0 0;
+}
+
+.sheet :global(svg) {
+  position: absolute;
+  /* This offsets the margin of the SVG. */
+  top: -2px;
+  left: -2px;
+  overflow: visible;
+}
+
+.sheet :global([data-state]) {
+  outline: none;
+  transition: opacity 0.15s;
+}
+
+.sheet :global([data-state]:focus-visible .box),
+.sheet :global(.chosen .box) {
+  stroke: var(--active);
+  stroke-width: 2.5;
+}
+
+/* A thicker stroke is used because a CSS filter would be repainted on every frame. */
+.sheet :global(.glow > .way),
+.sheet :global(.glow > .box) {
+  stroke: var(--active);
+  stroke-width: 4;
+}
+
+.sheet :global(.planned .box) {
+  stroke: var(--warn);
+  stroke-dasharray: 6 4;
+  stroke-width: 2.5;
+}
+
+.sheet :global(.edge),
+.sheet :global([data-state]:not([data-state=""])) {
+  cursor: pointer;
+}
+
+.note {
+  position: absolute;
+  bottom: 12px;
+  left: 12px;
+  max-width: 60%;
+  margin: 0;
+  padding: 6px 12px;
+  border: 1px solid var(--line);
+  border-radius: 6px;
+  background: var(--raised);
+  color: var(--dim);
+}
+
+.hint {
+  bottom: 4px;
+  padding: 0;
+  border: 0;
+  background: none;
+  font-size: 12px;
+  pointer-events: none;
+}
+.zoom {
+  position: absolute;
+  top: 12px;
+  right: 12px;
+  display: flex;
+  gap: 4px;
+}
+
+.zoom button {
+  min-width: 30px;
+  height: 30px;
+  padding: 0 8px;
+}
+
+.sheet :global(text),
+.sheet :global(.edge rect) {
+  transition: opacity 0.2s;
+}
+
+.far :global(svg.statechart text),
+.far :global(.edge rect) {
+  opacity: 0;
+}
+</style>

@@ -1,0 +1,72 @@
+/** Computes and caches statechart layouts. ELK runs in a web worker, so the UI stays responsive. */
+import ElkApi from 'elkjs/lib/elk-api.js';
+import type { Elk, ElkGraph } from '../../../chart/elk.ts';
+import { type Layout, layOut } from '../../../chart/layOut.ts';
+import { findSavedLayout } from '../../../chart/savedLayouts.ts';
+import type { Statechart } from '../../../chart/statechart.ts';
+
+/** A layout that takes longer than this is considered hung, even on a busy machine. */
+const layoutTimeoutMs = 120_000;
+const layoutsMax = 50;
+
+/** The build copies this worker script and its licence next to `index.html` (`scripts/elk.mjs`). */
+const elkWorkerFile = 'elk-worker.min.js';
+
+class ElkThread implements Elk {
+  // The worker is reused, because starting it takes longer than a layout does.
+  readonly #elk = new ElkApi({ workerFactory: () => new Worker(elkWorkerFile) });
+
+  layout(graph: ElkGraph): Promise<ElkGraph> {
+    return this.#elk.layout(graph) as Promise<ElkGraph>;
+  }
+
+  end(): void {
+    this.#elk.terminateWorker();
+  }
+}
+
+const layoutCache = new Map<string, Layout>();
+let thread: ElkThread | undefined;
+
+/** The worker starts after the first render, so that it is ready when a statechart is opened. */
+const startDelayMs = 500;
+const ensureThread = (): ElkThread => {
+  thread ??= new ElkThread();
+  return thread;
+};
+setTimeout(ensureThread, startDelayMs);
+
+/**
+ * Calls `show` with the first usable layout, and again with the final one. The returned function cancels the remaining
+ * attempts, so that they do not delay the next statechart.
+ * @param key the serialised definition; equal definitions share a layout
+ */
+export const requestLayout = (key: string, chart: Statechart, show: (layout: Layout) => void): (() => void) => {
+  const request = new AbortController();
+  const finish = (layout: Layout): void => {
+    if (request.signal.aborted) return;
+    layoutCache.delete(key);
+    layoutCache.set(key, layout);
+    for (const oldest of layoutCache.keys()) if (layoutCache.size > layoutsMax) layoutCache.delete(oldest);
+    show(layout);
+  };
+  const cachedLayout = layoutCache.get(key) ?? findSavedLayout(chart);
+  if (cachedLayout === undefined) void computeLayout(chart, request.signal, show).then(finish);
+  else finish(cachedLayout);
+  return () => request.abort();
+};
+
+const computeLayout = async (
+  chart: Statechart,
+  cancelled: AbortSignal,
+  onFirstLayout: (layout: Layout) => void,
+): Promise<Layout> => {
+  const usedThread = ensureThread();
+  const timeout = AbortSignal.timeout(layoutTimeoutMs);
+  const layout = await layOut(chart, usedThread, { signal: AbortSignal.any([cancelled, timeout]), onFirstLayout });
+  if (timeout.aborted && thread === usedThread) {
+    usedThread.end();
+    thread = undefined;
+  }
+  return layout;
+};

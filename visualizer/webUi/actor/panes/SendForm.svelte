@@ -1,0 +1,254 @@
+<script lang="ts">
+/** The form for sending an event. It previews the resulting state before the event is sent. */
+import { untrack } from 'svelte';
+import { errorText } from '../../../../protocol/errors.ts';
+import { stateText } from '../../../../protocol/supervisor/withoutSchemas.ts';
+import { activePaths, availableTransitions } from '../../../chart/activity.ts';
+import type { Statechart } from '../../../chart/statechart.ts';
+import type { ActorDataSource, ActorEvent, ActorInfo, EventPreview } from '../../source.ts';
+import {
+  describePossibleOutcomes,
+  type EventChoice,
+  eventChoicesOf,
+  examplePayloadOf,
+  parseEventDraft,
+} from './eventDraft.ts';
+import type { Step } from '../timeline/history.ts';
+
+interface Props {
+  readonly source: ActorDataSource;
+  readonly about: ActorInfo;
+  readonly chart: Statechart | undefined;
+  /** The current state value. */
+  readonly value: unknown;
+  readonly steps: readonly Step[];
+  readonly type: string;
+  readonly ontype: (type: string) => void;
+  /** Called with the paths of the states that the event would lead to. */
+  readonly onpreview: (paths: readonly string[]) => void;
+  readonly onsent: () => void;
+}
+const { source, about, chart, value, steps, type, ontype, onpreview, onsent }: Props = $props();
+
+/** The debounce time for preview requests while the user is typing. */
+const debounceMs = 250;
+/** The minimum time between previews, because some actors change state constantly. */
+const previewIntervalMs = 1_000;
+
+let fields = $state('{}');
+let preview = $state.raw<EventPreview>();
+let errorMessage = $state.raw('');
+let confirmation = $state.raw('');
+let isSending = $state.raw(false);
+let previewedState = $state.raw<unknown>();
+
+const transitions = $derived(chart === undefined ? [] : availableTransitions(chart, value));
+const choices = $derived(eventChoicesOf(about.operable, transitions));
+const groups = $derived([
+  { title: 'Can be sent', choices: choices.filter(({ isOperable }) => isOperable) },
+  { title: 'Internal (preview only)', choices: choices.filter(({ isOperable }) => !isOperable) },
+]);
+const isOperable = $derived(about.operable.includes(type));
+const draft = $derived(parseEventDraft(type, fields));
+const expected = $derived(describePossibleOutcomes(type, transitions));
+
+$effect(() => {
+  // If the new state ignores the event just sent, the form selects an event that it accepts.
+  const isNowIgnored = confirmation !== '' && !choices.some((choice) => choice.type === type && choice.isHandled);
+  if ((type === '' || isNowIgnored) && choices[0] !== undefined) ontype(choices[0].type);
+});
+$effect(() => {
+  fields = examplePayloadOf(
+    type,
+    untrack(() => steps),
+  );
+});
+
+let timer: ReturnType<typeof setTimeout> | undefined;
+$effect(() => {
+  const currentState = value;
+  timer ??= setTimeout(() => {
+    timer = undefined;
+    previewedState = currentState;
+  }, previewIntervalMs);
+});
+$effect(() => () => clearTimeout(timer));
+
+$effect(() => {
+  void previewedState;
+  errorMessage = '';
+  if (type === '' || !('event' in draft)) return;
+  const { event } = draft;
+  let isClosed = false;
+  const debounceTimer = setTimeout(() => {
+    source.preview(about.id, event).then(
+      (result) => {
+        if (!isClosed) show(result);
+      },
+      (error: unknown) => {
+        if (isClosed) return;
+        show(undefined);
+        errorMessage = errorText(error);
+      },
+    );
+  }, debounceMs);
+  return () => {
+    isClosed = true;
+    clearTimeout(debounceTimer);
+  };
+});
+$effect(() => () => onpreview([]));
+
+const show = (result: EventPreview | undefined): void => {
+  preview = result;
+  onpreview(result?.changed === true ? activePaths(result.value) : []);
+};
+
+const send = async (event: ActorEvent): Promise<void> => {
+  isSending = true;
+  confirmation = '';
+  errorMessage = '';
+  try {
+    await source.send(about.id, event);
+    confirmation = `${event.type} was sent.`;
+    onsent();
+  } catch (error) {
+    errorMessage = errorText(error);
+  } finally {
+    isSending = false;
+  }
+};
+const onsubmit = (submitEvent: SubmitEvent): void => {
+  submitEvent.preventDefault();
+  if ('event' in draft) void send(draft.event);
+};
+
+// ── Restarting a simulation ─────────────────────────────────────────────────
+
+let input = $state('{}');
+const restart = (submitEvent: SubmitEvent): void => {
+  submitEvent.preventDefault();
+  const inputDraft = parseEventDraft('xstate.init', `{"input": ${input}}`);
+  if ('event' in inputDraft) void send(inputDraft.event);
+  else errorMessage = inputDraft.errorMessage;
+};
+
+const choose = (next: string): void => {
+  confirmation = '';
+  ontype(next);
+};
+const titleOf = ({ type: name, isHandled }: EventChoice): string =>
+  isHandled ? name : `${name} (ignored in this state)`;
+</script>
+
+{#if choices.length === 0}
+  <p class="dim">The actor accepts no events in its current state.</p>
+{:else}
+  <form {onsubmit}>
+    <label for="event-type">Event</label>
+    <select id="event-type" value={type} onchange={({ currentTarget }) => choose(currentTarget.value)}>
+      {#each groups.filter((group) => group.choices.length > 0) as group (group.title)}
+        <optgroup label={group.title}>
+          {#each group.choices as choice (choice.type)}
+            <option value={choice.type}>{titleOf(choice)}</option>
+          {/each}
+        </optgroup>
+      {/each}
+      {#if !choices.some((choice) => choice.type === type)}
+        <option value={type}>{type} (ignored in this state)</option>
+      {/if}
+    </select>
+    <label for="event-fields">Payload (JSON)</label>
+    <textarea
+      id="event-fields"
+      rows={Math.min(12, Math.max(3, fields.split('\n').length))}
+      spellcheck="false"
+      aria-invalid={'errorMessage' in draft}
+      aria-describedby="event-outcome"
+      bind:value={fields}
+    ></textarea>
+    <div id="event-outcome" role="status">
+      {#if 'errorMessage' in draft}
+        <p class="bad">{draft.errorMessage}</p>
+      {:else if errorMessage !== ''}
+        <p class="bad">{errorMessage}</p>
+      {:else if preview?.changed === false}
+        <p>The actor would ignore this event in its current state.</p>
+      {:else if preview !== undefined}
+        <p>
+          {#if stateText(preview.value) === stateText(value)}
+            The actor would stay in <strong>{stateText(preview.value)}</strong>.
+          {:else}
+            The actor would move to <strong>{stateText(preview.value)}</strong>.
+          {/if}
+        </p>
+      {:else if expected.length > 0}
+        <p>According to the statechart, this event {expected.join(', or ')}.</p>
+      {:else}
+        <p>According to the statechart, the current state ignores this event.</p>
+      {/if}
+    </div>
+    {#if !source.mayControl}
+      <p class="note">
+        Viewers cannot send events. To log in as an operator, click <strong>viewer</strong> at the top of the page and
+        select <code>keys/operator.nk</code>.
+      </p>
+    {:else if !isOperable}
+      <p class="note">This event is internal: only other actors can send it.</p>
+    {/if}
+    <div class="end">
+      <button class="primary" disabled={!source.mayControl || !isOperable || !('event' in draft) || isSending}>
+        Send
+      </button>
+      {#if confirmation !== ''}
+        <span class="good" role="status">{confirmation}</span>
+      {/if}
+    </div>
+  </form>
+{/if}
+
+{#if about.isSimulated}
+  <details>
+    <summary>Restart with different input</summary>
+    <form onsubmit={restart}>
+      <label for="input">Input (JSON)</label>
+      <textarea id="input" rows="3" spellcheck="false" bind:value={input}></textarea>
+      <div class="end"><button>Restart</button></div>
+    </form>
+  </details>
+{/if}
+
+<style>
+details {
+  margin-top: 12px;
+}
+
+summary {
+  cursor: pointer;
+}
+
+label {
+  margin-top: 4px;
+  color: var(--dim);
+}
+
+select {
+  max-width: 100%;
+}
+
+textarea {
+  resize: vertical;
+  font: 12.5px / 1.5 var(--mono);
+}
+
+p {
+  margin: 4px 0;
+  overflow-wrap: anywhere;
+}
+
+.note {
+  padding: 8px 12px;
+  border-radius: 6px;
+  background: var(--sunken);
+}
+</style>

@@ -1,0 +1,79 @@
+/** Builds and validates the event entered in the send form, from a type and a JSON payload. */
+import { errorText } from '../../../../protocol/errors.ts';
+import type { Transition } from '../../../chart/statechart.ts';
+import type { ActorEvent } from '../../source.ts';
+import { guardText } from '../../text.ts';
+import type { Step } from '../timeline/history.ts';
+
+export type EventDraft = { readonly event: ActorEvent } | { readonly errorMessage: string };
+
+export const parseEventDraft = (type: string, fields: string): EventDraft => {
+  if (fields.trim() === '') return { event: { type } };
+  let value: unknown;
+  try {
+    value = JSON.parse(fields);
+  } catch (error) {
+    return { errorMessage: `Invalid JSON: ${errorText(error)}` };
+  }
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) {
+    return { errorMessage: 'The payload must be an object, such as {"term": 5}.' };
+  }
+  const payloadType = (value as { type?: unknown }).type;
+  if (payloadType !== undefined && payloadType !== type)
+    return { errorMessage: 'Remove "type" from the payload, and select the event type above.' };
+  return { event: { ...value, type } };
+};
+
+/** Default payloads for the results of invoked actors, which the user supplies in a simulation. */
+const defaultResultPayloads: Readonly<Record<string, object>> = {
+  'xstate.done.actor.': { output: {} },
+  'xstate.error.actor.': { error: { message: 'failed' } },
+};
+const resultPrefixOf = (type: string): string | undefined =>
+  Object.keys(defaultResultPayloads).find((prefix) => type.startsWith(prefix));
+
+/** Builds the event that a quick-send button sends. */
+export const buildQuickEvent = (type: string): ActorEvent => ({
+  type,
+  ...defaultResultPayloads[resultPrefixOf(type) ?? ''],
+});
+
+/** Returns the most recent payload of this event type, as a starting point for the form. */
+export const examplePayloadOf = (type: string, steps: readonly Step[]): string => {
+  const last = steps.findLast(({ event }) => event?.type === type)?.event;
+  const { type: _, ...fields } = last ?? buildQuickEvent(type);
+  if (Object.keys(fields).length === 0) return '{}';
+  return JSON.stringify(fields, null, 2);
+};
+
+export interface EventChoice {
+  readonly type: string;
+  readonly isOperable: boolean;
+  /** Whether the current state handles the event. */
+  readonly isHandled: boolean;
+}
+
+/**
+ * Lists the events for the form. Sendable events come first. Within each group, the events that the current state
+ * handles come first.
+ */
+export const eventChoicesOf = (
+  operable: readonly string[],
+  transitions: readonly Transition[],
+): readonly EventChoice[] => {
+  const handled = new Set(transitions.map(({ event }) => event));
+  const definedEvents = transitions.filter(({ kind }) => kind === 'event').map(({ event }) => event);
+  const types = [...new Set([...operable, ...definedEvents])].filter((type) => !type.includes('*'));
+  const choices = types.map((type) => ({ type, isOperable: operable.includes(type), isHandled: handled.has(type) }));
+  const rank = ({ isOperable, isHandled }: EventChoice): number => (isOperable ? 0 : 2) + (isHandled ? 0 : 1);
+  return choices.toSorted((a, b) => rank(a) - rank(b));
+};
+
+/** Describes the possible outcomes according to the statechart, without evaluating guards. */
+export const describePossibleOutcomes = (type: string, transitions: readonly Transition[]): readonly string[] =>
+  transitions
+    .filter(({ event }) => event === type)
+    .map((transition) => {
+      const outcome = transition.to.length === 0 ? 'does not change the state' : `leads to ${transition.to.join(', ')}`;
+      return `${outcome} ${guardText(transition)}`.trim();
+    });

@@ -1,0 +1,311 @@
+<script lang="ts">
+/** The filterable list of the events that an actor has handled. */
+import type { Statechart } from '../../../chart/statechart.ts';
+import { eventFieldsText, eventText, preciseTimeText, valueText } from '../../text.ts';
+import type { Step } from './history.ts';
+import Rows from '../Rows.svelte';
+import { createStepFilter, enteredStatesText, fieldAt, stepOutcomeOf, stripParentStates } from './readSteps.ts';
+import { type Counted, collapseRepeats } from './repeats.ts';
+
+interface Props {
+  readonly chart: Statechart | undefined;
+  readonly steps: readonly Step[];
+  /** The selected step, or undefined while the view is live. */
+  readonly selected: Step | undefined;
+  readonly onselect: (step: Step) => void;
+  /** The filter text. A word such as `.total` shows only the changes of that context field. */
+  filterText: string;
+  collapsesRepeats: boolean;
+  /** Receives the rows that match the filter. */
+  matchingRows: readonly { readonly step: Step }[];
+}
+let {
+  chart,
+  steps,
+  selected,
+  onselect,
+  filterText = $bindable(),
+  collapsesRepeats = $bindable(),
+  matchingRows = $bindable(),
+}: Props = $props();
+
+interface Row {
+  readonly step: Step;
+  readonly before: Step | undefined;
+  /** The change of the followed context field, as text. */
+  readonly change: string;
+}
+
+let isStateChangesOnly = $state(false);
+let isScrolledUp = $state(false);
+/** The steps are frozen while the user is scrolled up. */
+let visibleSteps = $state.raw<readonly Step[]>([]);
+$effect.pre(() => {
+  if (!isScrolledUp || selected !== undefined) visibleSteps = steps;
+});
+
+const filteredRows = $derived.by((): readonly Row[] => {
+  const field = /(?:^| )\.([^ ]+)/.exec(filterText)?.[1];
+  const matches = createStepFilter(filterText.replace(/(^| )\.[^ ]*/g, ' '));
+  return visibleSteps.flatMap((step, i) => {
+    const before = visibleSteps[i - 1];
+    const isStateChange = before?.snapshot.value !== step.snapshot.value;
+    if ((isStateChangesOnly && !isStateChange) || !matches(step)) return [];
+    if (field === undefined) return [{ step, before, change: '' }];
+    // Steps use structural sharing, so `===` is a deep comparison.
+    const oldValue = fieldAt(before?.snapshot.context, field);
+    const newValue = fieldAt(step.snapshot.context, field);
+    const change = `${field}: ${oldValue === undefined ? '' : `${valueText(oldValue)} → `}${valueText(newValue)}`;
+    return oldValue === newValue ? [] : [{ step, before, change }];
+  });
+});
+$effect(() => {
+  matchingRows = filteredRows;
+});
+const repeatKeyOf = ({ before, change, step }: Row): string | undefined => {
+  const { event, refusal, snapshot, source, taken } = step;
+  const isUnchanged = before?.snapshot.value === snapshot.value && before?.snapshot.status === snapshot.status;
+  if (!collapsesRepeats || !isUnchanged || change !== '') return undefined;
+  return JSON.stringify([event?.type, source, taken, refusal, step.dropped > 0]);
+};
+const rows = $derived(collapseRepeats(filteredRows, repeatKeyOf, ({ step }) => step === selected));
+/** A line below this step separates the flight recorder's steps from the live ones. */
+const lastRecorded = $derived(rows.findLast(({ step }) => step.isRecorded)?.step.number);
+const selectedRow = $derived(selected && rows.find(({ step }) => step === selected));
+
+const hide = (type: string): void => {
+  filterText = `${filterText} -${type}`.trim();
+};
+</script>
+
+<div class="filter">
+  <input
+    type="search"
+    aria-label="Filter events"
+    placeholder="Filter"
+    title="Type a word to search, -word to exclude events, or .field to follow a context field"
+    bind:value={filterText}
+  >
+  <label><input type="checkbox" bind:checked={isStateChangesOnly}> State changes</label>
+  <label title="Show an event that repeats within a state only once"
+    ><input type="checkbox" bind:checked={collapsesRepeats}>
+    Collapse</label
+  >
+</div>
+{#if rows.length === 0}
+  <p class="dim">{steps.length === 0 ? 'Waiting for the first event…' : 'No events match the filter.'}</p>
+{/if}
+<Rows
+  {rows}
+  rowHeight={26}
+  keyOf={({ step }) => step.number}
+  selected={selectedRow}
+  label="Events"
+  bind:isScrolledUp
+  onselect={({ step }) => onselect(step)}
+>
+  {#snippet row({
+    step,
+    before,
+    change,
+    count,
+  }: Counted<Row>)}
+    {@const state = enteredStatesText(before?.snapshot.value, step.snapshot.value)}
+    {@const { event, dropped, atMs } = step}
+    {@const outcome = stepOutcomeOf(chart, before, step)}
+    <div
+      class={`row ${outcome.kind}`}
+      class:chosen={step === selected}
+      class:last-recorded={step.number === lastRecorded}
+      data-step={step.number}
+    >
+      <button class="quiet" tabindex="-1" aria-current={step === selected} onclick={() => onselect(step)}>
+        <time>{preciseTimeText(atMs)}</time>
+        {#if dropped > 0}
+          <span class="warn">{dropped} skipped</span>
+        {/if}
+        <span class={event === undefined || event.type.startsWith('xstate.') ? 'inner' : 'event'}
+          >{event === undefined && step.isRecorded ? 'started' : eventText(event)}</span
+        >
+        {#if count > 1}
+          <span class="tag" title="This event occurred {count} times in this state">×{count}</span>
+        {/if}
+        {#if outcome.text !== ''}
+          <span class="outcome" title={outcome.text}>{outcome.text}</span>
+        {/if}
+        {#if change !== ''}
+          <span class="state">{change}</span>
+        {:else}
+          {#if state !== ''}
+            <span class="state entered" title={state}>→ {stripParentStates(state)}</span>
+          {/if}
+          <span class="fields">{event === undefined ? '' : eventFieldsText(event)}</span>
+        {/if}
+      </button>
+      {#if event !== undefined}
+        <button
+          class="hide"
+          tabindex="-1"
+          title="Hide {event.type}"
+          aria-label="Hide {event.type}"
+          onclick={() => hide(event.type)}
+        >
+          ×
+        </button>
+      {/if}
+    </div>
+  {/snippet}
+</Rows>
+
+<style>
+.filter {
+  display: flex;
+  gap: 8px;
+  align-items: center;
+  padding: 8px 12px;
+  border-bottom: 1px solid var(--line);
+}
+
+.filter input[type="search"] {
+  flex: 1;
+  min-width: 0;
+}
+
+label {
+  display: flex;
+  gap: 2px;
+  align-items: center;
+  color: var(--dim);
+  white-space: nowrap;
+}
+
+.row {
+  position: relative;
+  display: flex;
+  height: 100%;
+}
+
+.last-recorded {
+  border-bottom: 1px dashed var(--strong-line);
+}
+.row:hover {
+  background: var(--sunken);
+}
+
+.row.chosen {
+  background: var(--accent-ground);
+}
+
+.quiet {
+  display: flex;
+  flex: 1;
+  gap: 8px;
+  align-items: baseline;
+  overflow: hidden;
+  min-width: 0;
+  padding: 2px 12px;
+  border: 0;
+  border-radius: 0;
+  text-align: left;
+  white-space: nowrap;
+}
+
+.quiet:focus-visible {
+  outline-offset: -2px;
+}
+
+/* Right-to-left text must not reorder the rest of the row. */
+span {
+  unicode-bidi: isolate;
+}
+
+time,
+.inner,
+.fields {
+  color: var(--dim);
+}
+
+time,
+.fields {
+  font-size: 12.5px;
+}
+
+.event,
+.inner {
+  overflow: hidden;
+  min-width: 0;
+  text-overflow: ellipsis;
+}
+.event {
+  color: var(--accent);
+  font-weight: 500;
+}
+
+.state {
+  font-weight: 600;
+}
+
+.outcome {
+  overflow: hidden;
+  flex: 1000 1 0;
+  max-width: max-content;
+  min-width: 0;
+  color: var(--dim);
+  text-overflow: ellipsis;
+}
+
+.ignored .event,
+.refused .event {
+  color: var(--dim);
+  text-decoration: line-through;
+}
+
+.ignored .outcome,
+.refused .outcome {
+  color: var(--warn);
+}
+
+.failed .event,
+.failed .outcome {
+  color: var(--bad);
+}
+
+.fields,
+.state {
+  overflow: hidden;
+  min-width: 0;
+  text-overflow: ellipsis;
+}
+
+.fields {
+  flex: 1 1000 0;
+}
+/* The new state matters most, so the other parts are truncated first. */
+.entered {
+  flex: none;
+  max-width: 50%;
+}
+
+/* The button overlays the end of the row, so it takes no space. */
+.hide {
+  position: absolute;
+  top: 0;
+  right: 0;
+  height: 100%;
+  padding: 0 10px;
+  border: 0;
+  border-radius: 0;
+  background: var(--sunken);
+  color: var(--dim);
+  opacity: 0;
+}
+
+.row:hover .hide,
+.hide:focus-visible {
+  opacity: 1;
+}
+
+p {
+  margin: 12px;
+}
+</style>
