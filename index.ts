@@ -13,9 +13,6 @@
 export { IsochronError } from './protocol/errors.ts';
 export type { EngineKeys, EngineLink, KeyEngine } from './protocol/identity/keyEngine.ts';
 export { createClock } from './runtime/clock/clock.ts';
-export { now } from './runtime/core/instance/attribution.ts';
-export { callerOf, withCaller } from './runtime/core/messaging/caller.ts';
-export type { StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from './runtime/core/messaging/deadLetterQueue.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -26,6 +23,17 @@ export {
   refuse,
   type Send,
 } from './runtime/core/definition/define.ts';
+export { action, activity, task } from './runtime/core/definition/placeholder.ts';
+export type {
+  RefusalOf,
+  ReplyArguments,
+  Replying,
+  ReplyOf,
+  Requestable,
+  RequestError,
+  RequestOptions,
+  RequestOutcome,
+} from './runtime/core/definition/replies.ts';
 export {
   ActorEndedError,
   ChildStartError,
@@ -37,22 +45,20 @@ export {
   UnitNotFoundError,
   UnitStateError,
 } from './runtime/core/errors.ts';
+export { now } from './runtime/core/instance/attribution.ts';
+export type { Projection, View } from './runtime/core/machine/view.ts';
+export { callerOf, withCaller } from './runtime/core/messaging/caller.ts';
+export type { DeadLettersPage, DeadLettersQuery, StoredDeadLetter } from './runtime/core/messaging/deadLetterQueue.ts';
 export { type Fact, fact } from './runtime/core/messaging/facts.ts';
 export type { HistoryQuery, KeyedActorSummary, KeysPage, KeysQuery } from './runtime/core/messaging/keyedActors.ts';
-export { defaultMailbox, type MailboxOptions, type Overflow, type SendResult } from './runtime/core/messaging/mailbox.ts';
-export { action, activity, task } from './runtime/core/definition/placeholder.ts';
+export {
+  defaultMailbox,
+  type MailboxOptions,
+  type Overflow,
+  type SendResult,
+} from './runtime/core/messaging/mailbox.ts';
 export type { Recipient } from './runtime/core/messaging/recipient.ts';
-export type {
-  RefusalOf,
-  ReplyArguments,
-  Replying,
-  ReplyOf,
-  Requestable,
-  RequestError,
-  RequestOptions,
-  RequestOutcome,
-} from './runtime/core/definition/replies.ts';
-export type { Projection, View } from './runtime/core/machine/view.ts';
+export * from './runtime/deprecated.ts';
 export { checkStore } from './runtime/durable/admin/checkStore.ts';
 export type { CheckResult } from './runtime/durable/admin/checkStored.ts';
 export { matchStoredState, type StateMatch } from './runtime/durable/evolution/matchStored.ts';
@@ -97,13 +103,13 @@ export {
 export type {
   ActorChild,
   ActorOptions,
+  ChildHandle,
+  ChildHooks,
   ChildOptions,
+  ChildView,
   PoolDefinition,
   ProgramDefinition,
   SupervisorDefinition,
-  ChildHandle,
-  ChildHooks,
-  ChildView,
 } from './runtime/supervisor/tree.ts';
 export { actor, program, supervisor } from './runtime/supervisor/tree.ts';
 export type { BlastRadius, ChildCounts, ChildSummary } from './runtime/supervisor/views.ts';
@@ -122,9 +128,9 @@ export {
   ask,
   defineMessage,
   defineVerb,
-  type RpcCallOptions,
   type MessageType,
   type PublishOptions,
+  type RpcCallOptions,
   type RpcMethod,
   say,
 } from './runtime/system/userVerbs.ts';
@@ -135,4 +141,3 @@ export type { Log, Metrics } from './runtime/world/world.ts';
 export type { Store } from './storage/store.ts';
 export type { Clock } from './timing/clock.ts';
 export { DeadlineError, deadline, delay, every } from './timing/waiting.ts';
-export * from './runtime/deprecated.ts';

@@ -181,7 +181,10 @@ export class Client {
   }
 
   /** Checks whether a token is currently valid, and returns the reason if it is not (`verify_mat_token`). */
-  verifyToken(token: Uint8Array | Pick<Token, 'bytes'> | ServiceToken, options?: CallOptions): Promise<TokenVerification> {
+  verifyToken(
+    token: Uint8Array | Pick<Token, 'bytes'> | ServiceToken,
+    options?: CallOptions,
+  ): Promise<TokenVerification> {
     const tokenObject = ArrayBuffer.isView(token) ? { bytes: token } : token;
     return this.#ask(
       'mat.verify',

@@ -9,7 +9,7 @@ export { pilotTimes, selectSubcarriers } from '../protocol/time/featureConfig.ts
 export type { EpochReply } from '../protocol/time/verbs.ts';
 export type { MatReason } from '../protocol/tokens/mats.ts';
 export * from './client.ts';
+export * from './deprecated.ts';
 export * from './errors.ts';
 export * from './service.ts';
 export type { TokenVerifier } from './tokenVerifier.ts';
-export * from './deprecated.ts';

@@ -5,8 +5,6 @@
 
 export { IsochronError } from '../protocol/errors.ts';
 export { deadline, delay, every } from '../timing/waiting.ts';
-export { now } from './core/instance/attribution.ts';
-export { callerOf } from './core/messaging/caller.ts';
 export {
   type ActorDefinition,
   type ActorWorld,
@@ -19,13 +17,15 @@ export {
   refuse,
   type Send,
 } from './core/definition/define.ts';
-export { StartDeclinedError } from './core/errors.ts';
-export { type Fact, fact } from './core/messaging/facts.ts';
 export { action, activity, task } from './core/definition/placeholder.ts';
+export { StartDeclinedError } from './core/errors.ts';
+export { now } from './core/instance/attribution.ts';
+export { callerOf } from './core/messaging/caller.ts';
+export { type Fact, fact } from './core/messaging/facts.ts';
 export type { Recipient } from './core/messaging/recipient.ts';
+export type { OwnMessage, OwnVerb } from './deprecated.ts';
 export { transfer } from './isolation/transfer.ts';
 export { defineJob, type JobOptions, type JobRun } from './jobs/defineJob.ts';
 export type { JobDefinition } from './jobs/job.ts';
 export type { Notice } from './system/notices.ts';
 export { ask, defineMessage, defineVerb, type MessageType, type RpcMethod, say } from './system/userVerbs.ts';
-export type { OwnMessage, OwnVerb } from './deprecated.ts';

@@ -1,42 +1,34 @@
 /** The names under which `isochron/simulation` exported types up to version 0.5. */
 
 export type {
-  /** @deprecated Use `SimulationUpdate`. */
-  SimulationUpdate as News,
-} from './pool.ts';
-export type {
-  /** @deprecated Use `SimulationTask`. */
-  SimulationTask as Order,
-} from './pool.ts';
-export type {
-  /** @deprecated Use `MessageListener`. */
-  MessageListener as Ear,
-} from './cluster.ts';
-export type {
-  /** @deprecated Use `EndFault`. */
-  EndFault as Lift,
-} from './network.ts';
-export type {
-  /** @deprecated Use `ByzantineBehaviour`. */
-  ByzantineBehaviour as Deed,
-} from './scenario.ts';
-export type {
   /** @deprecated Use `HandledEvent`. */
   HandledEvent as Handled,
+  /** @deprecated Use `MessageListener`. */
+  MessageListener as Ear,
 } from './cluster.ts';
 export type {
   /** @deprecated Use `FailurePredicate`. */
   FailurePredicate as Fails,
 } from './fuzz.ts';
 export type {
-  /** @deprecated Use `ScenarioSize`. */
-  ScenarioSize as Stage,
-} from './scenarios.ts';
-export type {
-  /** @deprecated Use `ScenarioOptions`. */
-  ScenarioOptions as StagingOptions,
-} from './scenarios.ts';
+  /** @deprecated Use `EndFault`. */
+  EndFault as Lift,
+} from './network.ts';
 export type {
   /** @deprecated Use `SimulationOutcome`. */
   SimulationOutcome as Outcome,
+  /** @deprecated Use `SimulationTask`. */
+  SimulationTask as Order,
+  /** @deprecated Use `SimulationUpdate`. */
+  SimulationUpdate as News,
 } from './pool.ts';
+export type {
+  /** @deprecated Use `ByzantineBehaviour`. */
+  ByzantineBehaviour as Deed,
+} from './scenario.ts';
+export type {
+  /** @deprecated Use `ScenarioOptions`. */
+  ScenarioOptions as StagingOptions,
+  /** @deprecated Use `ScenarioSize`. */
+  ScenarioSize as Stage,
+} from './scenarios.ts';

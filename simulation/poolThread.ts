@@ -2,7 +2,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { errorText } from '../protocol/errors.ts';
 import { shrink } from './fuzz.ts';
-import type { SimulationUpdate, SimulationTask, SimulationOutcome, ThreadMessage } from './pool.ts';
+import type { SimulationOutcome, SimulationTask, SimulationUpdate, ThreadMessage } from './pool.ts';
 import { type RunResult, runScenario } from './run.ts';
 import type { Scenario } from './scenario.ts';
 import type { TraceEntry } from './trace.ts';

@@ -2,7 +2,7 @@
 import { equalBytes } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { type BlockHeader, hashBytes, noStateRoot, unlistedProposerIndex } from '../../protocol/ledger/block.ts';
-import type { BlockMetadata, BlockFormat, ChainTip } from './chain.ts';
+import type { BlockFormat, BlockMetadata, ChainTip } from './chain.ts';
 import { PeerFaultError } from './errors.ts';
 
 /**

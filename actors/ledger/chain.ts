@@ -2,7 +2,7 @@
 import type { Block, BlockHeader } from '../../protocol/ledger/block.ts';
 import type { CommitProof } from '../../protocol/ledger/certificate.ts';
 import type { StateChunk } from '../../protocol/ledger/state.ts';
-import type { SyncPeerRequest, SyncPeerReply } from '../../protocol/ledger/verbs.ts';
+import type { SyncPeerReply, SyncPeerRequest } from '../../protocol/ledger/verbs.ts';
 import type { StoreValue } from '../../storage/store.ts';
 
 export interface BlockRange {

@@ -36,7 +36,13 @@ export {
   type StateChunk,
   type StateDelta,
 } from '../../protocol/ledger/state.ts';
-export { headersMax, type SyncPeerRequest, questionSchema, type SyncPeerReply, replyBytesMax } from '../../protocol/ledger/verbs.ts';
+export {
+  headersMax,
+  questionSchema,
+  replyBytesMax,
+  type SyncPeerReply,
+  type SyncPeerRequest,
+} from '../../protocol/ledger/verbs.ts';
 export { rawDeflate } from '../../runtime/rawDeflate.ts';
 export {
   assertSyncConsistency,
@@ -52,16 +58,16 @@ export {
 } from '../../simulation/ledger/scenarios.ts';
 export {
   honest,
-  type PeerMisbehaviour,
   liar,
+  type PeerMisbehaviour,
   TestChain,
   type TestChainOptions,
   type TestPeer,
 } from '../../simulation/ledger/testChain.ts';
 export type {
   BlockAnnouncement,
-  BlockMetadata,
   BlockFormat,
+  BlockMetadata,
   ConsensusLink,
   Database,
   FrozenState,
@@ -69,6 +75,7 @@ export type {
   PeerLink,
   StateMachine,
 } from './chain.ts';
+export * from './deprecated.ts';
 export type { BlacklistReason } from './errors.ts';
 export { SyncArgumentError } from './errors.ts';
 export { KeyValueMachine } from './keyValue.ts';
@@ -100,4 +107,3 @@ export {
   type SyncState,
   type SyncStatus,
 } from './sync/syncManager.ts';
-export * from './deprecated.ts';

@@ -6,9 +6,9 @@ import type { Arguments, Handler } from '../arguments.ts';
 import { confirmRisk } from '../confirm.ts';
 import { connectServer } from '../delivery/connection.ts';
 import { create, maintainDealings, startUpgrade } from '../delivery/dealing.ts';
-import { register } from '../delivery/register.ts';
 import { log, nameBackup } from '../delivery/log.ts';
 import { formatBackupId, onlyArgument } from '../delivery/operands.ts';
+import { register } from '../delivery/register.ts';
 import { contributeParts, removeHolder, startReshare, verifyHolders } from '../delivery/resharing.ts';
 import {
   checkShares,

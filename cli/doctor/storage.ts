@@ -6,13 +6,13 @@ import { messageOf, UsageError } from '../../cluster/errors.ts';
 import type { NodeConfigJson } from '../../cluster/files/clusterFiles.ts';
 import { loginFailureText, resolveServerLogin } from '../../cluster/serverLogin.ts';
 import {
+  describeStorageProblems,
   fsyncText,
   inspectClusterStorage,
   inspectNodeStorage,
   inspectServerStorage,
   replicasText,
   type StorageReport,
-  describeStorageProblems,
   validatorsOnlyText,
 } from '../../cluster/status/storage.ts';
 import type { Context } from '../context.ts';

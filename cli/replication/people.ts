@@ -5,8 +5,8 @@ import { createShareCoordinator } from '../../replication/process/credentials.ts
 import { fetchMembers, removeRegion, type ShareMembers } from '../../replication/process/members.ts';
 import { readRegionFile, saveShareKeys } from '../../replication/process/regionFile.ts';
 import type { Arguments } from '../arguments.ts';
-import type { Context } from '../context.ts';
 import { confirm } from '../confirm.ts';
+import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { formatDuration } from '../times.ts';

@@ -1,6 +1,6 @@
 /** Tracks the running simulations and renders their progress bar. */
 
-import type { SimulationUpdate, SimulationOutcome } from '../../simulation/pool.ts';
+import type { SimulationOutcome, SimulationUpdate } from '../../simulation/pool.ts';
 import type { Paint } from '../output.ts';
 import { count, progressBar } from '../render/text.ts';
 import { formatFactor, type RunTally, speedupOf } from './results.ts';

@@ -2,8 +2,8 @@
 import type { TemporaryCluster } from '../../cluster/files/makeCluster.ts';
 import { waitForAgreement } from '../../cluster/host/runningCluster.ts';
 import { labParameters } from '../../protocol/parameters.ts';
-import type { Context } from '../context.ts';
 import { clusterEndedError, openCluster } from '../commands/cluster/upCluster.ts';
+import type { Context } from '../context.ts';
 
 export const tourValidators = ['validator-1', 'validator-2', 'validator-3', 'validator-4'] as const;
 export const tourDevice = 'device-1';

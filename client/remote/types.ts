@@ -39,7 +39,12 @@ export type RemoteOutcome<D extends Definition = Definition, Type extends string
 } & (
   | { readonly outcome: 'handled'; readonly reply: Json<ReplyOf<D, Type>>; readonly error?: undefined }
   | { readonly outcome: 'refused'; readonly reply?: undefined; readonly error?: Json<RefusalOf<D, Type>> }
-  | { readonly outcome: 'failed'; readonly reply?: undefined; readonly error?: undefined; readonly reason: DeadLetterReason }
+  | {
+      readonly outcome: 'failed';
+      readonly reply?: undefined;
+      readonly error?: undefined;
+      readonly reason: DeadLetterReason;
+    }
   | {
       readonly outcome: 'unknown';
       readonly reply?: undefined;

@@ -303,8 +303,10 @@ export const readClusterFiles = (dir: string): ClusterFiles => {
  * Returns the effective parameters of a configuration.
  * @throws FileError that identifies the parameter
  */
-export const effectiveParameters = (file: string, config: Pick<ClusterConfigJson, 'preset' | 'parameters'>): Parameters =>
-  withFileErrors(file, () => parseParameters(config.preset, config.parameters));
+export const effectiveParameters = (
+  file: string,
+  config: Pick<ClusterConfigJson, 'preset' | 'parameters'>,
+): Parameters => withFileErrors(file, () => parseParameters(config.preset, config.parameters));
 
 /**
  * Reads a seed and its public key from an nkey file. Errors never contain the seed.

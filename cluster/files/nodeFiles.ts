@@ -14,9 +14,9 @@ import type { ChildDefinition } from '../../runtime/supervisor/tree.ts';
 import { FileError } from '../errors.ts';
 import {
   checkEpochDuration,
+  effectiveParameters,
   type NodeConfigJson,
   nodeConfigSchema,
-  effectiveParameters,
   readKexKey,
   readMembership,
   readNkey,

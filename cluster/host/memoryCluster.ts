@@ -13,7 +13,7 @@ import { silentLog } from '../../runtime/observability/log/log.ts';
 import { createBurstLog } from '../../runtime/observability/log/logBurst.ts';
 import { createMetrics } from '../../runtime/observability/metrics/metrics.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ProgramDefinition, ChildHandle, ChildHooks, ChildView } from '../../runtime/supervisor/tree.ts';
+import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import type { System } from '../../runtime/system/system.ts';
 import type { Metrics, Random } from '../../runtime/world/world.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';

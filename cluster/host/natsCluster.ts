@@ -22,8 +22,8 @@ import { followMembership, startJoinedNodes, stopRemovedNodes } from './membersh
 import { readLogLevel, registerHealthResponder } from './nodeHealth.ts';
 import { defineNodeProcess, type NodeProcessOptions, StoppedNodes } from './nodeProcess.ts';
 import type { RunningCluster } from './runningCluster.ts';
-import { defineNatsProcess } from './supervisedServer.ts';
 import { openServiceProxy, type ServiceProxy } from './serviceProxy.ts';
+import { defineNatsProcess } from './supervisedServer.ts';
 
 interface NatsClusterOptions {
   readonly loadedCluster: LoadedCluster;

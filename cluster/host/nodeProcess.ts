@@ -10,7 +10,7 @@ import type { Readable } from 'node:stream';
 import { z } from 'zod';
 import { onProcessExit, processExitReason } from '../../runtime/isolation/childProcess.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ProgramDefinition, ChildHandle, ChildHooks, ChildView } from '../../runtime/supervisor/tree.ts';
+import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import { type Hang, type LivenessOptions, monitorWatchdogPipe } from '../../runtime/watchdog/liveness.ts';
 import type { Timer } from '../../timing/clock.ts';
 import { cliMainFile } from '../commandText.ts';

@@ -8,7 +8,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { sendSignal } from '../../runtime/isolation/childProcess.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
-import type { ProgramDefinition, ChildHandle, ChildHooks, ChildView } from '../../runtime/supervisor/tree.ts';
+import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import { hungAfterMsDefault, processHeartbeatMsOf } from '../../runtime/watchdog/activityBoard.ts';
 import { LivenessMonitor, type LivenessOptions } from '../../runtime/watchdog/liveness.ts';
 import type { Clock } from '../../timing/clock.ts';

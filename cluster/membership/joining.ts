@@ -10,7 +10,13 @@ import type { Random } from '../../runtime/world/world.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import { type NodeConfigJson, nodeConfigSchema, effectiveParameters, readNkey, tlsOption } from '../files/clusterFiles.ts';
+import {
+  effectiveParameters,
+  type NodeConfigJson,
+  nodeConfigSchema,
+  readNkey,
+  tlsOption,
+} from '../files/clusterFiles.ts';
 import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptiedFiles.ts';
 import { quarantineLostStore } from '../files/lostStore.ts';
 import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import type { ServerTls } from '../../bus/nats/serverConfig.ts';
 import { readText, readValidatedJson } from '../../cluster/files/read.ts';
-import { extractCompressedPublicKey, createAuthority } from '../../cluster/files/servers/certificates.ts';
+import { createAuthority, extractCompressedPublicKey } from '../../cluster/files/servers/certificates.ts';
 import { jsonText, readableFile, secretFile, writeFileAtomic, writeFilesAtomic } from '../../cluster/files/write.ts';
 import { generateNkey } from '../../protocol/identity/identity.ts';
 import type { Random } from '../../runtime/world/world.ts';
@@ -89,4 +89,5 @@ export const hostTlsOf = (dir: string): ServerTls => ({
 });
 
 /** Returns the CA's public key, which clients pin to identify this server at any address. */
-export const readCaPublicKey = (dir: string): Uint8Array => extractCompressedPublicKey(readText(tlsFile(dir, 'ca.pem')));
+export const readCaPublicKey = (dir: string): Uint8Array =>
+  extractCompressedPublicKey(readText(tlsFile(dir, 'ca.pem')));

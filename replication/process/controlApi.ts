@@ -17,6 +17,7 @@ import { pollUntil } from '../../timing/waiting.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { privateDirName } from '../messages/paths.ts';
+import type { ReplicaContext } from '../replica/context.ts';
 import { type FolderActivity, recentActivity } from '../replica/history/activity.ts';
 import { type RestoreResult, restoreVersions } from '../replica/history/restoring.ts';
 import { indexArchive } from '../replica/history/retention.ts';
@@ -27,7 +28,6 @@ import {
   type TaskContext,
 } from '../replica/history/rewinding.ts';
 import { openReplica } from '../replica/replica.ts';
-import type { ReplicaContext } from '../replica/context.ts';
 import { buildRegionStatus, type Conflict, type RegionStatus, type VersionView } from '../replica/status.ts';
 import {
   listConflicts,

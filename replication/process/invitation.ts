@@ -21,8 +21,8 @@ import { regionPattern } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { type AccessLevel, invitationCredentials, invitationLifetimeMs, toTlsUrls } from '../messages/hosting.ts';
 import { Sealer, shareKeyBytes } from '../messages/seal.ts';
-import { openReplica } from '../replica/replica.ts';
 import type { ReplicaContext } from '../replica/context.ts';
+import { openReplica } from '../replica/replica.ts';
 import { checkJoinable, regionEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator, RequestHost } from '../server/coordinator.ts';
 import { invitationPrefix, removeOldInvitations } from '../server/coordinatorEncrypted.ts';
@@ -48,7 +48,7 @@ export interface Invitation {
   readonly nats: string;
   /** Unlocks the key of an encrypted share, or derives the credentials for joining. */
   readonly secret?: Uint8Array | undefined;
-  /** The pinned CA key (`compressedPublicKeyOf`) of a server run by `isochron replicate serve`. */
+  /** The pinned CA key (`extractCompressedPublicKey`) of a server run by `isochron replicate serve`. */
   readonly authority?: Uint8Array | undefined;
 }
 

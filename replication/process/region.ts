@@ -29,9 +29,6 @@ import { isHostDirectory } from '../host/hostFile.ts';
 import { hashOf } from '../messages/content.ts';
 import type { HostState } from '../messages/hosting.ts';
 import { replicationTree } from '../replica/actors.ts';
-import { retentionKey } from '../replica/history/retention.ts';
-import { mirrorLocks } from '../replica/openDocuments.ts';
-import { openReplica } from '../replica/replica.ts';
 import {
   type ConflictStrategy,
   type CustomStrategy,
@@ -39,6 +36,9 @@ import {
   type ReplicaContext,
   type TransferProgress,
 } from '../replica/context.ts';
+import { retentionKey } from '../replica/history/retention.ts';
+import { mirrorLocks } from '../replica/openDocuments.ts';
+import { openReplica } from '../replica/replica.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
 import { replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';

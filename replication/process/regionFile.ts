@@ -30,7 +30,7 @@ const regionFileSchema = z.object({
   /** The server URLs, without credentials. Absent if the folder was set up without a key or an invitation. */
   nats: z.string().optional(),
   /**
-   * The pinned CA key (`compressedPublicKeyOf`) of an `isochron replicate serve` server, in hex. The replica
+   * The pinned CA key (`extractCompressedPublicKey`) of an `isochron replicate serve` server, in hex. The replica
    * authenticates there with its own key.
    */
   authority: z

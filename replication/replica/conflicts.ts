@@ -20,8 +20,8 @@ import type { ChangeEvent } from '../messages/change.ts';
 import { repositoryOf } from '../messages/paths.ts';
 import { conflictingVersionsOf, losersOf } from '../messages/versions.ts';
 import { closeDisposableGitConflicts } from './compat.ts';
-import type { FileRecord } from './records.ts';
 import { type ConflictSide, type ReplicaContext, strategyName } from './context.ts';
+import type { FileRecord } from './records.ts';
 
 const conflictsPerTransaction = 200;
 

@@ -3,9 +3,9 @@
  * symlink.
  */
 
+import type { FolderContext } from './context.ts';
 import type { Mask } from './disk.ts';
 import { paginate } from './pagination.ts';
-import type { FolderContext } from './context.ts';
 import type { Yielder } from './yielder.ts';
 
 /** The key under which masked paths are reported in `ReplicaContext.failures`. */

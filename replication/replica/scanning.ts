@@ -16,12 +16,12 @@ import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePiece } from '.
 import { ReplicationError } from '../messages/errors.ts';
 import { gitOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
+import type { FolderContext, ReplicaContext } from './context.ts';
 import { type DiskEntry, readAndHash } from './disk.ts';
 import { acceptMatchingDisks, heldDeletionsKey, refreshRules, reportMasks } from './exclusions.ts';
 import { packedRefsDirs, unpackBranches } from './git/repositories.ts';
 import { maintainArchive, recoverRecentLateWrites } from './history/retention.ts';
 import { paginate } from './pagination.ts';
-import type { FolderContext, ReplicaContext } from './context.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
 import { rememberDeltaBase } from './transfer/sending.ts';
 import { offerStreaming } from './transfer/streamingUpload.ts';

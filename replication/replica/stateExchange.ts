@@ -4,8 +4,8 @@ import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import { parseRegionState, type RegionState } from '../messages/regionState.ts';
-import { announceStateChange, localLocks } from './openDocuments.ts';
 import type { ReplicaContext } from './context.ts';
+import { announceStateChange, localLocks } from './openDocuments.ts';
 import { buildRegionState, isReadOnlyReplica } from './status.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 

@@ -4,13 +4,13 @@ import type { MetricTable } from '../../runtime/observability/metrics/metricsTab
 import { explainSyncFailure, remedies, simplifyErrorText } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
 import { isOnline, type RegionState } from '../messages/regionState.ts';
+import type { ReplicaContext, TransferProgress } from './context.ts';
 import type { ReftableConflict } from './git/reftables.ts';
 import type { BranchConflict } from './git/repositories.ts';
 import { archiveBytesMax, retentionMsOf } from './history/retention.ts';
 import { listOpenDocuments, type OpenDocument } from './openDocuments.ts';
 import type { StoredRejection } from './rejections.ts';
 import type { Replica } from './replica.ts';
-import type { ReplicaContext, TransferProgress } from './context.ts';
 import { listLocalPendingUploads, type PendingUpload } from './transfer/pendingUploads.ts';
 
 /** The context available to status queries. A stopped replica knows nothing about the others. */

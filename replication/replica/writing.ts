@@ -8,6 +8,7 @@ import { type ChangeEvent, detectedAtMs, type FileMetadata } from '../messages/c
 import { isLarge, takeBatch } from '../messages/content.ts';
 import { gitOrder, isGitObject, isWithin, parentOf, repositoryOf } from '../messages/paths.ts';
 import { originalPathOf } from '../messages/versions.ts';
+import type { FolderContext } from './context.ts';
 import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
 import { restoreListedTables } from './git/reftables.ts';
 import { type EvictionCandidate, evictionCandidates, evictVersions } from './history/retention.ts';
@@ -17,7 +18,6 @@ import type { DiskRecord, FileRecord, RegionRecords } from './records.ts';
 import type { Rejection } from './rejections.ts';
 import type { WrittenVersion } from './replica.ts';
 import { scheduleRescan } from './scanning.ts';
-import type { FolderContext } from './context.ts';
 import { isReadOnlyReplica } from './status.ts';
 import { ContentFetcher } from './transfer/contentFetcher.ts';
 import { peerTransferBytesMin } from './transfer/peerTransfer.ts';

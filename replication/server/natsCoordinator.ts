@@ -30,7 +30,6 @@ import { bucketConfig, Provisioner, type StreamPlan } from '../../storage/jetstr
 import { QuorumWatch } from '../../storage/jetstream/quorumWatch.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import type { AccessLevel } from '../messages/hosting.ts';
-import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './natsBlobStore.ts';
 import type {
   Announcement,
   AnnouncementKind,
@@ -52,6 +51,7 @@ import {
 } from './explain.ts';
 import { askHost } from './hostLink.ts';
 import { LanPeers, PeerListener } from './lanTransfer.ts';
+import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './natsBlobStore.ts';
 import { type PeerSource, type PeerTransferStatus, peerRequestHandler, requestFromPeer } from './peerProtocol.ts';
 
 /** Request timeout. The server may have to write to a slow disk. */

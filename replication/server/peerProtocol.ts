@@ -7,8 +7,8 @@ import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { inboxPrefixOf } from '../../storage/jetstream/connection.ts';
 import { acquirePiece, blobBytesMax, partBytes, pieceBytes, releasePiece } from '../messages/content.ts';
 import { peerInbox } from '../messages/hosting.ts';
-import { mapConcurrently, partHashOf, partOffsets } from './natsBlobStore.ts';
 import type { LanPeers, PeerListener } from './lanTransfer.ts';
+import { mapConcurrently, partHashOf, partOffsets } from './natsBlobStore.ts';
 
 /**
  * A peer's status for an offered file. `works`: it has one more piece, possibly from its own old version. `took`: it

@@ -1,13 +1,13 @@
 /** The destinations of keyed actors and singletons, which a system plugs into its supervision tree. */
 import type { AnyEventObject } from 'xstate';
-import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
+import type { RequestError } from '../core/definition/replies.ts';
 import { UnitStateError } from '../core/errors.ts';
+import type { MachineView } from '../core/machine/view.ts';
+import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { defaultMailbox, type SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
-import type { RequestError } from '../core/definition/replies.ts';
-import type { MachineView } from '../core/machine/view.ts';
 import { ChildDestination, type Destination, type DurableExtension } from '../supervisor/destination.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import type { World } from '../world/world.ts';

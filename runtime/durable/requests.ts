@@ -2,11 +2,17 @@
 
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { DeadLetterSource, EventOutcome, StoredDeadLetter, DeadLettersQuery, DeadLettersPage } from '../core/messaging/deadLetterQueue.ts';
-import type { KeyedActors, CallResult, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
-import { checkEvent } from '../core/messaging/mailbox.ts';
 import type { RequestError, RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
 import { type MachineView, publicView } from '../core/machine/view.ts';
+import type {
+  DeadLetterSource,
+  DeadLettersPage,
+  DeadLettersQuery,
+  EventOutcome,
+  StoredDeadLetter,
+} from '../core/messaging/deadLetterQueue.ts';
+import type { CallResult, KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
+import { checkEvent } from '../core/messaging/mailbox.ts';
 import { checkOptions, findOptionFaults } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { DeadLetterReason } from '../system/deadLetters.ts';

@@ -14,8 +14,8 @@ import { errorText } from '../../protocol/errors.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { now } from '../core/instance/attribution.ts';
 import { DefinitionError } from '../core/errors.ts';
+import { now } from '../core/instance/attribution.ts';
 import type { World } from '../world/world.ts';
 
 /** A cron pattern such as `0 7 * * 1`, or an ISO 8601 date. The default time zone is that of the process. */

@@ -6,8 +6,8 @@
 import type { Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { getSchema, keyedMethodSummaries, sendSchema } from '../../protocol/keyed/messages.ts';
-import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { remoteScopeOf } from '../durable/activation/requestScopes.ts';
 import { storedView } from '../durable/keyed/queries/storedActor.ts';
 import { decodeRecord, tokenOf } from '../durable/record.ts';

@@ -1,8 +1,8 @@
 /** The projection: the only way in which the state of a keyed actor reaches a caller over HTTP or NATS. */
 import type { WireView } from '../../protocol/keyed/messages.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
-import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { type MachineView, publicView } from '../core/machine/view.ts';
+import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { withoutExcepted } from '../durable/keyed/remoteViews.ts';
 import { toWire } from './json.ts';
 

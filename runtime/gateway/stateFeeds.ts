@@ -5,8 +5,8 @@
 
 import { randomId, utf8 } from '../../protocol/bytes.ts';
 import { coalesced } from '../../timing/promises.ts';
-import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { ActorSystem } from '../system/createSystem.ts';
 import { digestOf } from './json.ts';
 import { type Projecting, projectView } from './projection.ts';

@@ -234,7 +234,7 @@ class Guest {
     const inspect = () => {
       if (this.#instance === undefined) throw new UnitStateError(this.#spec.id, 'is still being started');
       return preview === undefined
-        ? { ...serializeView(this.#instance.look()), rests: this.#instance.isQuiescent() }
+        ? { ...serializeView(this.#instance.look()), isQuiescent: this.#instance.isQuiescent() }
         : this.#instance.preview(preview);
     };
     this.#port.send({ type: 'inspected', call, outcome: captureResult(inspect) });

@@ -23,18 +23,18 @@ import { DefinitionError, UnitStateError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { StartOptions } from '../core/instance/instanceParts.ts';
 import type { PersistedState } from '../core/machine/persistedState.ts';
-import { type ActorRouter, nullRouter, recordEventSource } from '../core/messaging/recipient.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import { type ActorRouter, nullRouter, recordEventSource } from '../core/messaging/recipient.ts';
 import { applyCompletionPolicy } from '../durable/state/finished.ts';
 import { decodeValue } from '../durable/state/values.ts';
 import type { EventPreview } from '../observability/preview.ts';
 import { type ExitReason, type Isolation, isAbnormal } from '../supervisor/model.ts';
-import type { ProgramContext, ChildHandle, ChildHooks, ChildView } from '../supervisor/tree.ts';
+import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../supervisor/tree.ts';
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import { guestArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from './builtModule.ts';
-import { HostWorld } from './hostWorld.ts';
 import { HostProcesses, InFlightEvents } from './guestResources.ts';
+import { HostWorld } from './hostWorld.ts';
 import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
 import type {
   CallResult,
@@ -307,8 +307,8 @@ export class IsolatedUnit implements ChildHandle {
    * Returns whether only an external event can change the state.
    * @throws UnitStateError
    */
-  async rests(): Promise<boolean> {
-    return ((await this.#inspectGuest()) as SerializedView).rests === true;
+  async isQuiescent(): Promise<boolean> {
+    return ((await this.#inspectGuest()) as SerializedView).isQuiescent === true;
   }
 
   /**

@@ -158,7 +158,7 @@ export interface SerializedView {
   readonly tags: ReadonlySet<string>;
   readonly output?: unknown;
   /** Whether only an external event can change the state. Set only in the reply to `inspect`. */
-  readonly rests?: boolean;
+  readonly isQuiescent?: boolean;
 }
 
 /** A blocking call from the guest. It is needed because a World's store, identity and addresses are synchronous. */

@@ -2,8 +2,8 @@
 import { isPromiseLike } from '../../timing/promises.ts';
 import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../core/definition/define.ts';
 import { action } from '../core/definition/placeholder.ts';
-import { post } from '../core/messaging/recipient.ts';
 import { setup } from '../core/machine/xstate.ts';
+import { post } from '../core/messaging/recipient.ts';
 import type { SerializedError } from '../isolation/messages.ts';
 import { deserializeError, serializeError } from '../isolation/serialization.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';

@@ -8,11 +8,11 @@ import { optionTable } from '../options/table.ts';
 import { type Isolation, withBackoffDefaults } from '../supervisor/model.ts';
 import {
   type ChildDefinition,
+  type ChildHandle,
+  type ChildHooks,
   type ChildOptions,
   type ProgramContext,
   program,
-  type ChildHandle,
-  type ChildHooks,
 } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import { workerDefinition } from './defineJob.ts';

@@ -8,12 +8,18 @@
 import type { Clock, Timer } from '../../timing/clock.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
 import { runUnattributed } from '../core/instance/attribution.ts';
+import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
-import { isInWatchedDispatch } from '../core/instance/watchedDispatch.ts';
 import { markedBuffersOf, transfer } from '../isolation/transfer.ts';
 import { type Backoff, backoffDelayMs, type ExitReason } from '../supervisor/model.ts';
-import { type ProgramContext, startProgram, type ChildHandle, type ChildHooks, type ChildView } from '../supervisor/tree.ts';
+import {
+  type ChildHandle,
+  type ChildHooks,
+  type ChildView,
+  type ProgramContext,
+  startProgram,
+} from '../supervisor/tree.ts';
 import { RunningJobs } from './attempts.ts';
 import { deserializeFailure, type JobReport } from './defineJob.ts';
 import { defineDurableJobs } from './durableJobs.ts';

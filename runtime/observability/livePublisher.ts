@@ -2,9 +2,9 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { eventSourceOf } from '../core/messaging/recipient.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
+import { eventSourceOf } from '../core/messaging/recipient.ts';
 import { describeExit, type ExitReason } from '../supervisor/model.ts';
 import type { World } from '../world/world.ts';
 import { toBoundedPlainData } from './plain.ts';

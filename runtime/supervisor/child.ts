@@ -8,12 +8,18 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import type { Clock, Timer } from '../../timing/clock.ts';
-import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import { StartDeclinedError, toExitReason } from '../core/errors.ts';
+import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import { Instance } from '../core/instance/instance.ts';
-import { defaultMailbox, Mailbox, type MailboxHost, resolveMailboxOptions, type Scheduler } from '../core/messaging/mailbox.ts';
 import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import {
+  defaultMailbox,
+  Mailbox,
+  type MailboxHost,
+  resolveMailboxOptions,
+  type Scheduler,
+} from '../core/messaging/mailbox.ts';
 import { createUnit } from '../isolation/isolatedUnit.ts';
 import {
   FlightRecorder,
@@ -38,11 +44,11 @@ import {
 import type { SupervisorState } from './state.ts';
 import {
   type ChildDefinition,
+  type ChildHandle,
+  type ChildHooks,
   fromTemplate,
   nameOf,
   type SupervisorDefinition,
-  type ChildHandle,
-  type ChildHooks,
 } from './tree.ts';
 
 type StartAction = Extract<SupervisorAction, { type: 'start' }>;

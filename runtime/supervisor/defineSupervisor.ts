@@ -5,8 +5,8 @@
  */
 import type { AnyStateMachine } from 'xstate';
 import { machineProblem } from '../core/definition/define.ts';
-import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
 import { eventTypesOf } from '../core/definition/machineNames.ts';
+import { DefinitionError, type DefinitionFault } from '../core/errors.ts';
 import { invalidModuleMessage, isModuleUrl } from '../isolation/builtModule.ts';
 import { findOptionFaults } from '../options/check.ts';
 import { oneOf } from '../options/rules.ts';

@@ -3,17 +3,17 @@
  * watch through this interface, whatever the kind of actor. `durable/destinations.ts` implements the last two kinds.
  */
 import type { AnyEventObject } from 'xstate';
-import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { UnitNotFoundError, UnitStateError } from '../core/errors.ts';
+import type { MachineView } from '../core/machine/view.ts';
+import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { Mailbox, SendResult } from '../core/messaging/mailbox.ts';
 import type { StoredEvent } from '../core/messaging/recipient.ts';
-import type { MachineView } from '../core/machine/view.ts';
 import { warnOnce } from '../options/warnings.ts';
 import type { Observer } from '../world/runtimeWorld.ts';
 import { describeExit, type ExitReason } from './model.ts';
-import { type ChildDefinition, noMachineMessage, type ChildHandle } from './tree.ts';
+import { type ChildDefinition, type ChildHandle, noMachineMessage } from './tree.ts';
 
 export interface Destination {
   /** The definition of the actor, or of the keyed actors that a child hosts. */

@@ -2,7 +2,12 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { UnitNotFoundError } from '../core/errors.ts';
 import { Scheduler, type SendResult } from '../core/messaging/mailbox.ts';
-import { type ActorRouter, type PoolFinder, type StoredEvent, throwRequestUnavailable } from '../core/messaging/recipient.ts';
+import {
+  type ActorRouter,
+  type PoolFinder,
+  type StoredEvent,
+  throwRequestUnavailable,
+} from '../core/messaging/recipient.ts';
 import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';

@@ -4,10 +4,10 @@
  */
 
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import { CommandRefusedError, crashFields, DefinitionError, toExitReason, UnitNotFoundError } from '../core/errors.ts';
-import { Fifo } from '../core/messaging/fifo.ts';
+import { type AttributionTarget, runAttributedTo } from '../core/instance/attribution.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import { Fifo } from '../core/messaging/fifo.ts';
 import { countRestart } from '../observability/metrics/metricsActor.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { Log } from '../world/world.ts';
@@ -36,15 +36,15 @@ import {
 import { initialState, type SupervisorState } from './state.ts';
 import {
   type ChildDefinition,
+  type ChildHandle,
+  type ChildHooks,
+  type ChildView,
   fromTemplate,
   nameOf,
   rulesOf,
   type SupervisorDefinition,
   subtreeNamesOf,
   supervisorRulesOf,
-  type ChildHandle,
-  type ChildHooks,
-  type ChildView,
 } from './tree.ts';
 import { toTreeNode, transitionsBetween, viewOf } from './views.ts';
 

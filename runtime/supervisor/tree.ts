@@ -4,13 +4,13 @@
  */
 
 import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
-import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import { type ActorDefinition, type AnyDefinition, anyDefinition } from '../core/definition/define.ts';
+import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
+import type { MachineView } from '../core/machine/view.ts';
+import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import type { MailboxOptions } from '../core/messaging/mailbox.ts';
-import type { CompletionPolicy, PersistedState } from '../core/machine/persistedState.ts';
 import type { ActorRouter, StoredEvent } from '../core/messaging/recipient.ts';
-import type { MachineView } from '../core/machine/view.ts';
 import type { RecordedStep } from '../observability/inspect/flightRecorder.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import {

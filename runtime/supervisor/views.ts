@@ -13,7 +13,7 @@ import {
   type SupervisorPhase,
 } from './model.ts';
 import type { SupervisorState } from './state.ts';
-import { type ChildDefinition, nameOf, subtreeNamesOf, type ChildHandle } from './tree.ts';
+import { type ChildDefinition, type ChildHandle, nameOf, subtreeNamesOf } from './tree.ts';
 
 // ── Phase ───────────────────────────────────────────────────────────────────
 

@@ -7,13 +7,13 @@ import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { createClock } from '../clock/clock.ts';
 import { runDueWork } from '../clock/virtualClock.ts';
 import type { ActorDefinition, ActorWorld, SendingBus } from '../core/definition/define.ts';
-import { ChildStartError, DefinitionError, UnitNotFoundError } from '../core/errors.ts';
-import type { HistoryQuery, KeysPage, KeysQuery } from '../core/messaging/keyedActors.ts';
 import type { AnyNameIfGeneric, CheckedKeys, CheckedName, StatePathOf } from '../core/definition/machineNames.ts';
 import type { AnyErrors, AnyReplies } from '../core/definition/replies.ts';
+import { ChildStartError, DefinitionError, UnitNotFoundError } from '../core/errors.ts';
 import { publicView, type View } from '../core/machine/view.ts';
 import { createActor, createMachine, requireXStateParts } from '../core/machine/xstate.ts';
 import { missingInternalsOf } from '../core/machine/xstatePrivate.ts';
+import type { HistoryQuery, KeysPage, KeysQuery } from '../core/messaging/keyedActors.ts';
 import { DeadLetterQueue } from '../durable/requests.ts';
 import { isModuleLoading } from '../isolation/builtModule.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
@@ -396,7 +396,10 @@ export class ActorSystem {
    * Starts a new child of a dynamic supervisor from its template (OTP `start_child`).
    * @throws DefinitionError, CommandRefusedError, ChildStartError
    */
-  startChild<M extends AnyStateMachine>(pool: PoolDefinition<M>, child?: PoolChildOptions<NoInfer<M>>): Promise<ActorRef<M>>;
+  startChild<M extends AnyStateMachine>(
+    pool: PoolDefinition<M>,
+    child?: PoolChildOptions<NoInfer<M>>,
+  ): Promise<ActorRef<M>>;
   /**
    * Appends a child to a supervisor and starts it (OTP `start_child`). If the start fails, the child is removed.
    * @throws DefinitionError, CommandRefusedError (`ALREADY_STARTED`, `ALREADY_PRESENT`, `NOT_ALLOWED`, `STOPPING`),

@@ -2,10 +2,10 @@
 import type { AnyEventObject, AnyStateMachine } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 import { DeadlineError } from '../../timing/waiting.ts';
-import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { stateNodesOf } from '../core/definition/machineNames.ts';
 import type { RequestOptions, RequestOutcome } from '../core/definition/replies.ts';
 import { type MachineView, publicView, type View } from '../core/machine/view.ts';
+import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkRequest, requestKeyedActor, withView } from '../durable/requests.ts';
 import type { RunningTree } from './runningTree.ts';
 import { StalledClockError, waitFor, withTimeout } from './waits.ts';

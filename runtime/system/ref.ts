@@ -1,10 +1,10 @@
 /** Actor references: typed handles with which an application reaches an actor, in any isolation and across restarts. */
 import type { AnyEventObject, AnyStateMachine, EmittedFrom, EventFromLogic } from 'xstate';
+import type { AnyErrors, AnyReplies, Requestable } from '../core/definition/replies.ts';
 import { UnitStateError } from '../core/errors.ts';
+import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import type { SendResult } from '../core/messaging/mailbox.ts';
 import type { Recipient } from '../core/messaging/recipient.ts';
-import type { AnyErrors, AnyReplies, Requestable } from '../core/definition/replies.ts';
-import { type MachineView, publicView, type View } from '../core/machine/view.ts';
 import { checkComplete } from '../isolation/serialization.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';

@@ -4,13 +4,13 @@ import type { AnyEventObject } from 'xstate';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { SlowDispatchMonitor } from '../clock/eventLoopLag.ts';
-import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
 import { UnitNotFoundError, UnitStateError, WrongNodeError } from '../core/errors.ts';
-import { FactBoard } from '../core/messaging/facts.ts';
 import { Instance } from '../core/instance/instance.ts';
+import type { MachineView } from '../core/machine/view.ts';
+import type { DeadLetterSource } from '../core/messaging/deadLetterQueue.ts';
+import { FactBoard } from '../core/messaging/facts.ts';
 import type { KeyedActors, KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import { checkEvent, type SendResult } from '../core/messaging/mailbox.ts';
-import type { MachineView } from '../core/machine/view.ts';
 import { createDurableExtension } from '../durable/destinations.ts';
 import { IsolatedUnit } from '../isolation/isolatedUnit.ts';
 import { Observers } from '../observability/observers.ts';
@@ -19,7 +19,7 @@ import type { Destination } from '../supervisor/destination.ts';
 import { Directory } from '../supervisor/directory.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import { SupervisorUnit } from '../supervisor/supervisor.ts';
-import type { SupervisorDefinition, ChildHooks } from '../supervisor/tree.ts';
+import type { ChildHooks, SupervisorDefinition } from '../supervisor/tree.ts';
 import { type BlastRadius, blastRadius } from '../supervisor/views.ts';
 import { MemoStore } from '../world/memory.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
@@ -215,7 +215,7 @@ export class RunningTree {
    * Returns whether a child is running and only a new event can change its state.
    * @throws the errors of `look`
    */
-  async rests(id: string): Promise<boolean> {
+  async isQuiescent(id: string): Promise<boolean> {
     const { mailbox, current } = this.child(id);
     if (mailbox.depth > 0 || (current?.unit?.inFlight ?? 0) > 0) return false;
     const unit = current?.unit?.machine ?? current?.unit;

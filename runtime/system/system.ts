@@ -1,8 +1,8 @@
 /** A supervision tree that can be started and stopped, together with its job pools, RPC methods and metrics. */
 
 import { deferred } from '../../timing/promises.ts';
-import { runUnattributed } from '../core/instance/attribution.ts';
 import { StartFailedError } from '../core/errors.ts';
+import { runUnattributed } from '../core/instance/attribution.ts';
 import { idPartOf } from '../durable/record.ts';
 import type { JobDefinition, Pool } from '../jobs/job.ts';
 import { createPoolHandle } from '../jobs/jobs.ts';

@@ -13,7 +13,8 @@ import { optionTable } from '../options/table.ts';
  * A verb is an RPC method: a named request with a reply, declared with `defineVerb`. `Question` and `Answer` are the
  * schemas' input types, and `Request` and `Reply` are their output types.
  */
-export interface RpcMethod<Request = unknown, Reply = unknown, Question = Request, Answer = Reply> extends CustomSubject {
+export interface RpcMethod<Request = unknown, Reply = unknown, Question = Request, Answer = Reply>
+  extends CustomSubject {
   /** The method's name, in the form `<concern>.<verb>`. */
   readonly name: string;
   readonly request?: Schema<Question, Request>;

@@ -7,8 +7,8 @@ import { Timeout } from '../../timing/timeout.ts';
 import { DeadlineError, rejectOnAbort } from '../../timing/waiting.ts';
 import { whenStalled } from '../clock/virtualClock.ts';
 import { ActorEndedError, MachineStartError, UnitStateError } from '../core/errors.ts';
-import { checkEvent } from '../core/messaging/mailbox.ts';
 import type { MachineView } from '../core/machine/view.ts';
+import { checkEvent } from '../core/messaging/mailbox.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import type { Notice } from './notices.ts';
 import type { RunningTree } from './runningTree.ts';
@@ -133,7 +133,7 @@ export const waitFor = <T>(
     let lastExit: ExitReason | undefined;
     const idleTimer = new Timeout(clock);
     const failIfIdle = async (reason: ExitReason): Promise<void> => {
-      if (await tree.rests(id).catch(() => false)) wait.fail(new ActorEndedError(id, reason));
+      if (await tree.isQuiescent(id).catch(() => false)) wait.fail(new ActorEndedError(id, reason));
       else if (!wait.isSettled) startIdleTimer(reason);
     };
     const startIdleTimer = (reason: ExitReason): void => idleTimer.start(idleTimeoutMs, () => void failIfIdle(reason));

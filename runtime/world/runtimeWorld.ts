@@ -1,9 +1,9 @@
 /** The World inside a running system, from which each actor's World is derived. */
 import type { AnyEventObject } from 'xstate';
 import type { SlowDispatchMonitor } from '../clock/eventLoopLag.ts';
-import type { FactBoard } from '../core/messaging/facts.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
+import type { FactBoard } from '../core/messaging/facts.ts';
 import type { Notices } from '../system/notices.ts';
 import type { MemoStore } from './memory.ts';
 import type { World } from './world.ts';

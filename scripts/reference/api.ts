@@ -70,6 +70,7 @@ const exportsOf = (file: string): ReadonlyMap<string, Declaration> => {
       for (const declaration of listDeclarations(statement)) declarations.set(nameOf(declaration), declaration);
     if (!ts.isExportDeclaration(statement) || statement.moduleSpecifier === undefined) continue;
     const from = join(dirname(file), (statement.moduleSpecifier as ts.StringLiteral).text);
+    if (from.endsWith('/deprecated.ts')) continue;
     const { exportClause } = statement;
     if (exportClause === undefined)
       for (const [name, declaration] of exportsOf(from)) declarations.set(name, declaration);

@@ -7,7 +7,13 @@ import { z } from 'zod';
 import { contentTypes } from '../../bus/codec.ts';
 import { discoveryKinds } from '../../bus/discovery.ts';
 import type { TopicSpec, VerbSpec } from '../../protocol/declaration.ts';
-import { getSchema, keyedMethodSummaries, outcomeSchema, sendSchema, stateSchema } from '../../protocol/keyed/messages.ts';
+import {
+  getSchema,
+  keyedMethodSummaries,
+  outcomeSchema,
+  sendSchema,
+  stateSchema,
+} from '../../protocol/keyed/messages.ts';
 import { messageTypes } from '../../protocol/messages.ts';
 import type { Role } from '../../protocol/roles.ts';
 import { exitReasonSchema, liveEnvelopeSchema, treeNodeSchema } from '../../protocol/supervisor/verbs.ts';

@@ -34,7 +34,7 @@ import {
   votedBytes,
 } from '../../protocol/ledger/certificate.ts';
 import { encodeDelta } from '../../protocol/ledger/state.ts';
-import { type SyncPeerRequest, type SyncPeerReply, replyBytesMax } from '../../protocol/ledger/verbs.ts';
+import { replyBytesMax, type SyncPeerReply, type SyncPeerRequest } from '../../protocol/ledger/verbs.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -249,7 +249,11 @@ export const honest =
   (request, from) =>
     supplier.answer(from, request);
 
-type Misbehaviour = (reply: SyncPeerReply, request: SyncPeerRequest, chain: TestChain) => SyncPeerReply | Promise<SyncPeerReply>;
+type Misbehaviour = (
+  reply: SyncPeerReply,
+  request: SyncPeerRequest,
+  chain: TestChain,
+) => SyncPeerReply | Promise<SyncPeerReply>;
 
 /** Creates a misbehaviour that alters the bytes of replies to one kind of request. */
 const tamperWith =

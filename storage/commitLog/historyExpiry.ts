@@ -2,8 +2,8 @@
 
 import { Timeout } from '../../timing/timeout.ts';
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
-import { originalStoredMs } from '../distributed/space/secureErasure.ts';
 import type { LayoutContext } from '../distributed/shardStore.ts';
+import { originalStoredMs } from '../distributed/space/secureErasure.ts';
 import { historyOf } from './names.ts';
 
 /** A segment outlives its retention by at most a tenth, within these limits. */

@@ -10,7 +10,6 @@ import { LayoutRegistry, usesCommitLog } from '../commitLog/registry.ts';
 import { retry } from '../retry.ts';
 import { streamPerShard } from '../streamPerShard/streamPerShard.ts';
 import { SharedDeadLetterLog } from './deadLetterLog.ts';
-import { forcedDeletion } from './space/forcedDeletion.ts';
 import { PurgingHistoryLog, type Retention, SharedHistoryLog } from './historyLog.ts';
 import {
   type ActorAddress,
@@ -22,6 +21,7 @@ import {
   shardStream,
 } from './layout.ts';
 import { Shards } from './ownership/shards.ts';
+import { forcedDeletion } from './space/forcedDeletion.ts';
 
 export interface SharedStorageOptions {
   readonly broker: Broker;

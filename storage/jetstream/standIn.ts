@@ -4,8 +4,8 @@
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { HungDispatch, SharedStandIn } from '../actorStorage.ts';
-import { deathNotice, watchdogHeartbeat } from '../distributed/ownership/heartbeats.ts';
 import { heartbeatSubject, shardOf } from '../distributed/layout.ts';
+import { deathNotice, watchdogHeartbeat } from '../distributed/ownership/heartbeats.ts';
 import { connectJetStream, type JetStreamOptions } from './connection.ts';
 
 export interface StandInConnection {

@@ -21,8 +21,8 @@ import {
 import { outdatedError, readProven } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { RecordTime } from '../distributed/recordTime.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
 import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import {
   dropTombstones,

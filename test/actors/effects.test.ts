@@ -28,7 +28,12 @@ import { deliveryMachine } from '../../machines/delivery.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
 import { replicationTree } from '../../replication/replica/actors.ts';
 import type { ReplicaContext } from '../../replication/replica/context.ts';
-import { type AnyDefinition, anyDefinition, defineActor, placeholdersOf } from '../../runtime/core/definition/define.ts';
+import {
+  type AnyDefinition,
+  anyDefinition,
+  defineActor,
+  placeholdersOf,
+} from '../../runtime/core/definition/define.ts';
 import { FactBoard } from '../../runtime/core/messaging/facts.ts';
 import { throwRequestUnavailable } from '../../runtime/core/messaging/recipient.ts';
 import type { Pool } from '../../runtime/jobs/job.ts';

@@ -14,7 +14,7 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { createSeededRandom } from '../../runtime/world/random.ts';
 import type { SimulatedCluster } from '../../simulation/cluster.ts';
 import { deferred } from '../../timing/promises.ts';
-import { startSimulatedCluster, settled } from '../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../support/cluster/tokens.ts';
 import { featureConfig } from '../support/protocol/messages.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { askVerb } from '../../bus/requester.ts';
 import { watchEpoch } from '../../client/epochWatch.ts';
-import { startSimulatedCluster, settled } from '../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../support/cluster/tokens.ts';
 
 test('a subscriber learns of epochs, a failover and an outage, until it unsubscribes', { tags: 'slow' }, async () => {
   const cluster = await startSimulatedCluster({ devices: 0 }, 6_000);

@@ -8,7 +8,7 @@ import { beforeAll, expect, onTestFinished, test } from 'vitest';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { createCli, linesOf } from '../support/cli.ts';
-import { writeListings, listingsOf, runListing } from '../support/pages.ts';
+import { listingsOf, runListing, writeListings } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
 import { sharedDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';

@@ -7,7 +7,7 @@ import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
 import { http } from '../../client/inspectHttp.ts';
 import type { ProgramUpdate } from '../../protocol/programs/reports.ts';
-import { stopClusters, writeListings, runListing } from '../support/pages.ts';
+import { runListing, stopClusters, writeListings } from '../support/pages.ts';
 import { root } from '../support/repository.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';

@@ -1,7 +1,7 @@
 /** Runs the README's quick start, which is the end-to-end check of a cluster failover. */
 // @module-tag nats
 import { expect, test } from 'vitest';
-import { createCli, epochOf, connectAsOperator, unitOf } from '../support/cli.ts';
+import { connectAsOperator, createCli, epochOf, unitOf } from '../support/cli.ts';
 import { blocksOf } from '../support/pages.ts';
 import { until } from '../support/until.ts';
 

@@ -20,7 +20,7 @@ import { createRandom } from '../../runtime/world/random.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import { delay } from '../../timing/waiting.ts';
 import { killBelow } from '../support/alive.ts';
-import { type Cli, createCli, connectAsOperator } from '../support/cli.ts';
+import { type Cli, connectAsOperator, createCli } from '../support/cli.ts';
 import { snapshotFolder } from '../support/faults/disks.ts';
 import { freeze } from '../support/faults/processes.ts';
 import { until } from '../support/until.ts';

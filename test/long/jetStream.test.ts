@@ -3,7 +3,7 @@ import { jetstreamManager } from '@nats-io/jetstream';
 import { expect, it } from 'vitest';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { createWithRetry, deleteMessages } from '../../storage/jetstream/jetStream.ts';
-import { createLeaseRace, openArena, createWriteRace } from '../support/cluster/contests.ts';
+import { createLeaseRace, createWriteRace, openArena } from '../support/cluster/contests.ts';
 import { startJetStream } from '../support/servers/jetStreamServer.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 import { until } from '../support/until.ts';

@@ -7,8 +7,8 @@ import { spawn } from 'node:child_process';
 import { parentPort } from 'node:worker_threads';
 import { assign, setup } from 'xstate';
 import { type ActorWorld, defineActor } from '../../runtime/core/definition/define.ts';
-import { StartDeclinedError } from '../../runtime/core/errors.ts';
 import { action, activity } from '../../runtime/core/definition/placeholder.ts';
+import { StartDeclinedError } from '../../runtime/core/errors.ts';
 
 /** The behaviour of a child's next `times` starts, or of all of them if `times` is omitted. */
 export interface Plan {

@@ -4,9 +4,9 @@
 
 import { PassThrough } from 'node:stream';
 import { type Arguments, type UntypedArguments, withDefaults } from '../../cli/arguments.ts';
-import type { Context } from '../../cli/context.ts';
 import { runCaptured } from '../../cli/commandLine.ts';
 import { run as init } from '../../cli/commands/cluster/init.ts';
+import type { Context } from '../../cli/context.ts';
 import { type CommandName, manifest } from '../../cli/manifest.ts';
 import { Output } from '../../cli/output.ts';
 import type { GlobalOptions } from '../../cluster/findCluster.ts';

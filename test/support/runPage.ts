@@ -1,7 +1,7 @@
 /** Runs the listings of a manual page. */
 import { join } from 'node:path';
 import { expect } from 'vitest';
-import { stopClusters, outputPattern, writeListings, listingsOf, pageText, runListing, writtenPages } from './pages.ts';
+import { listingsOf, outputPattern, pageText, runListing, stopClusters, writeListings, writtenPages } from './pages.ts';
 import { startJetStream } from './servers/jetStreamServer.ts';
 
 /** Returns the pages that have runnable listings. */

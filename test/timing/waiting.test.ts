@@ -1,12 +1,19 @@
-/** Tests the waiting functions that work with any clock. */
-import { AsyncLocalStorage } from 'node:async_hooks';
+
 import { describe, expect, it } from 'vitest';
-import { createClock, createSuspendMeter } from '../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { atEndOfTurn, DeadlineError, deadline, delay, every, pollUntil } from '../../timing/waiting.ts';
+import { DeadlineError, deadline, delay, every, pollUntil } from '../../timing/waiting.ts';
 
 const never = new AbortController().signal;
+
+/** Copies a clock's methods into a plain object, so that some can be overridden. */
+const portOf = (clock: Clock): Clock => ({
+  now: () => clock.now(),
+  elapsed: () => clock.elapsed(),
+  after: (delayMs, run) => clock.after(delayMs, run),
+  cancel: (timer) => clock.cancel(timer),
+  soon: (run) => clock.soon(run),
+});
 
 describe('every', () => {
   it('ticks at exact multiples of the interval from the start, without drift', async () => {

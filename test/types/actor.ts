@@ -7,8 +7,8 @@
 import { setup } from 'xstate';
 import { askVerb } from '../../bus/requester.ts';
 import { type ActorWorld, type AnswersOf, defineActor, hears, refuse } from '../../runtime/core/definition/define.ts';
-import { fact } from '../../runtime/core/messaging/facts.ts';
 import { action, activity, task } from '../../runtime/core/definition/placeholder.ts';
+import { fact } from '../../runtime/core/messaging/facts.ts';
 
 const machine = setup({
   types: {

@@ -2,7 +2,7 @@
  * Sends a request to the best peer, and fails over to the next one. Every reply is verified, and a bad reply counts
  * against its sender.
  */
-import { type SyncPeerRequest, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
+import { replyBytesMax, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { WireError } from '../../../protocol/tlv.ts';
 import { StoreError } from '../../../storage/errors.ts';
 import { deadline, delay } from '../../../timing/waiting.ts';

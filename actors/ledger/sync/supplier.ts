@@ -6,7 +6,7 @@ import { encodeBlocks } from '../../../protocol/ledger/block.ts';
 import { encodeProven, type ProvenHeader } from '../../../protocol/ledger/certificate.ts';
 import { snapshotIntervalDefault } from '../../../protocol/ledger/config.ts';
 import { chunkBytesMax, encodeChunk, encodePart } from '../../../protocol/ledger/state.ts';
-import { headersMax, type SyncPeerRequest, type SyncPeerReply, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
+import { headersMax, replyBytesMax, type SyncPeerReply, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import type { BlockStore } from '../blockStore.ts';
 import type { FrozenState, PeerId, StateMachine } from '../chain.ts';

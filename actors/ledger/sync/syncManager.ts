@@ -6,7 +6,7 @@ import type { syncMachine } from '../../../machines/sync.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { Block } from '../../../protocol/ledger/block.ts';
 import { type StrategyName, strategies } from '../../../protocol/ledger/config.ts';
-import { type SyncPeerRequest, questionSchema, type SyncPeerReply } from '../../../protocol/ledger/verbs.ts';
+import { questionSchema, type SyncPeerReply, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
 import type { View } from '../../../runtime/core/machine/view.ts';

@@ -5,8 +5,8 @@ import { type DataLoss, findDataLosses } from '../../../storage/distributed/loss
 import { JetStreamBroker } from '../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../context.ts';
 import { confirmRisk } from '../../confirm.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';

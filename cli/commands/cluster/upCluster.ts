@@ -68,7 +68,14 @@ export const openCluster = async (
       // This fallback must also work for a user without a writable home directory.
       output.message(`Other commands will not know about this cluster: ${messageOf(error)}`);
     }
-    const cluster = startMemoryCluster({ loadedCluster: files, clock, random, env, metrics: health.metrics, isServed: true });
+    const cluster = startMemoryCluster({
+      loadedCluster: files,
+      clock,
+      random,
+      env,
+      metrics: health.metrics,
+      isServed: true,
+    });
     context.onExit(() => cluster.stop());
     health.follow(cluster);
     return { cluster, health, page: null, files };

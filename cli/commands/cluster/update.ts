@@ -7,8 +7,8 @@ import { cliMainFile, commandText } from '../../../cluster/commandText.ts';
 import { messageOf } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../context.ts';
 import { confirm } from '../../confirm.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 

@@ -28,8 +28,8 @@ import { findDeniedMethods, renewPermissions } from '../../../cluster/status/sin
 import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../context.ts';
 import { confirm } from '../../confirm.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { confirmAndReplace, loadAdministrator, sign } from '../membership/signedChange.ts';
 

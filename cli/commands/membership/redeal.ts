@@ -2,8 +2,8 @@ import { type RedealResult, redealCluster } from '../../../cluster/files/nextMem
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../context.ts';
 import { confirm } from '../../confirm.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import {
   checkedSigningTime,

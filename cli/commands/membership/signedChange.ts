@@ -24,8 +24,8 @@ import { diffMemberships, type MembershipDiff } from '../../../protocol/membersh
 import type { ExtensionField, Snapshot, SnapshotFields } from '../../../protocol/membership/types.ts';
 import { issuerClockSkewMs } from '../../../protocol/membership/verify.ts';
 import type { Arguments } from '../../arguments.ts';
-import type { Context } from '../../context.ts';
 import { confirm } from '../../confirm.ts';
+import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { count } from '../../render/text.ts';
 

@@ -9,11 +9,11 @@ import { hashOf, inlineBytesMax } from '../../messages/content.ts';
 import { inlineLines, isGitInternal, tablesListSuffix } from '../../messages/gitFiles.ts';
 import { joinPath, parentOf } from '../../messages/paths.ts';
 import { losersOf } from '../../messages/versions.ts';
+import type { FolderContext } from '../context.ts';
 import { type ReadPart, tryRead } from '../disk.ts';
 import { findLocalReaders } from '../history/rewinding.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
-import type { FolderContext } from '../context.ts';
 
 export interface ReftableConflict {
   /** The git directory, such as `site/.git`. */

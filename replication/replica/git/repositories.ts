@@ -4,11 +4,11 @@ import type { ChangeEvent } from '../../messages/change.ts';
 import { hashOf, pieceBytes } from '../../messages/content.ts';
 import { isGitBranch, parentOf, pathProblem, repositoryOf } from '../../messages/paths.ts';
 import { losersOf } from '../../messages/versions.ts';
+import type { FolderContext } from '../context.ts';
 import { type Disk, type TargetFile, tryRead } from '../disk.ts';
 import { makeParents } from '../history/retention.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
-import type { FolderContext } from '../context.ts';
 
 export interface BranchConflict {
   /**

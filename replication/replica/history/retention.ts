@@ -10,10 +10,10 @@
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { parentOf } from '../../messages/paths.ts';
 import { forkCopyPath, originalPathOf } from '../../messages/versions.ts';
+import type { FolderContext, ReplicaContext } from '../context.ts';
 import { type Disk, readAndHash } from '../disk.ts';
 import { noLimit, paginate } from '../pagination.ts';
 import type { Replica } from '../replica.ts';
-import type { FolderContext, ReplicaContext } from '../context.ts';
 import { Yielder } from '../yielder.ts';
 import type { OldVersion } from './history.ts';
 

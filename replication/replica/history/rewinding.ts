@@ -7,11 +7,11 @@
 import type { Clock } from '../../../timing/clock.ts';
 import { detectedAtMs, type FileMetadata } from '../../messages/change.ts';
 import { isWithin, joinPath, repositoryOf } from '../../messages/paths.ts';
+import type { ReplicaContext } from '../context.ts';
 import { type Disk, type DiskEntry, type ReadPart, readAndHash } from '../disk.ts';
 import { paginate } from '../pagination.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
-import type { ReplicaContext } from '../context.ts';
 import { Yielder } from '../yielder.ts';
 
 export interface RestoreRequest {

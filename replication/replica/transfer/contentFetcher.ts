@@ -4,8 +4,8 @@ import type { FileMetadata } from '../../messages/change.ts';
 import { decodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import { isOnline } from '../../messages/regionState.ts';
-import { copyToStaging, type ReadPart, readAndHash, tryRead } from '../disk.ts';
 import type { Concurrency, FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
+import { copyToStaging, type ReadPart, readAndHash, tryRead } from '../disk.ts';
 import { Yielder } from '../yielder.ts';
 import { streamingStageName } from './streamingUpload.ts';
 

@@ -15,8 +15,8 @@ import { ReplicationError } from '../../messages/errors.ts';
 import type { RegionState } from '../../messages/regionState.ts';
 import { addVersion, type Versions } from '../../messages/versions.ts';
 import { removeOldInvitations } from '../../server/coordinatorEncrypted.ts';
-import { type ReceivedChanges, validateReceived } from '../replica.ts';
 import type { GarbageCollectionPlan, ReplicaContext } from '../context.ts';
+import { type ReceivedChanges, validateReceived } from '../replica.ts';
 import { openRegionMessage } from './receiving.ts';
 
 const collectIntervalMsDefault = 3_600_000;

@@ -9,9 +9,9 @@ import { verifyBody } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordinator.ts';
 import { checkNotEncrypted } from '../../server/coordinatorEncrypted.ts';
+import { type ReplicaContext, strategyName } from '../context.ts';
 import { clockConfirmedKey } from '../history/retention.ts';
 import { clockSkewMaxMs, type ReceivedChanges, type StreamPosition } from '../replica.ts';
-import { type ReplicaContext, strategyName } from '../context.ts';
 import { checkHostDisk, exchangeState, refreshHostState } from '../stateExchange.ts';
 import { isReadOnlyReplica } from '../status.ts';
 

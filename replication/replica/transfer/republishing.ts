@@ -7,8 +7,8 @@
  * write any file anyway. Trade-off: a new replica sees the republisher as the file's author.
  */
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
-import { serverLostKey } from '../replica.ts';
 import type { ReplicaContext } from '../context.ts';
+import { serverLostKey } from '../replica.ts';
 import { fetchLiveVersions } from './garbageCollection.ts';
 
 /**

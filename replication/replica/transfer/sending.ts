@@ -27,10 +27,10 @@ import {
   takeBatch,
 } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
+import { hasDisk, type ReplicaContext } from '../context.ts';
 import { tryRead } from '../disk.ts';
 import { type QueuedChange, retryMaxMs } from '../outgoingQueue.ts';
 import { clockSkewMaxMs } from '../replica.ts';
-import { hasDisk, type ReplicaContext } from '../context.ts';
 import { Yielder } from '../yielder.ts';
 import { mapInOrder, runTransfer } from './contentFetcher.ts';
 import { isRemovalPlanned } from './garbageCollection.ts';

@@ -18,7 +18,7 @@ import type { Bus, BusMessage, BusRequest } from '../../../bus/bus.ts';
 import type { Topic } from '../../../protocol/topics.ts';
 import type { GivenReply, Verb, VerbRequest } from '../../../protocol/verbs.ts';
 import { checkRenamedStates } from '../../durable/evolution/stateNames.ts';
-import { type ScheduleTime, checkSchedules, type Times, type TimesIn } from '../../durable/schedules.ts';
+import { checkSchedules, type ScheduleTime, type Times, type TimesIn } from '../../durable/schedules.ts';
 import {
   checkMisplacedOptions,
   checkRestoreOptions,
@@ -34,7 +34,9 @@ import type { ActorRuntimeInfo, HandlerBinding, HandlerBuilder, Schema } from '.
 import type { MemoStore } from '../../world/memory.ts';
 import type { ProgramWorld } from '../../world/programWorld.ts';
 import { DefinitionError } from '../errors.ts';
+import { supportedXState } from '../machine/xstate.ts';
 import type { Fact, FactReader } from '../messaging/facts.ts';
+import type { PoolFinder, Recipient } from '../messaging/recipient.ts';
 import {
   type ActorNameOf,
   type CheckedKeys,
@@ -48,9 +50,7 @@ import {
   withChildMachines,
 } from './machineNames.ts';
 import { type Placeholder, type PlaceholderKind, placeholderKind } from './placeholder.ts';
-import type { PoolFinder, Recipient } from '../messaging/recipient.ts';
 import type { AnyErrors, AnyReplies, DeclaredError, ReplyFunctions, Replying, Requestable } from './replies.ts';
-import { supportedXState } from '../machine/xstate.ts';
 
 /**
  * The sending half of the bus, which effects may use. Subscriptions are declared in the actor's definition instead

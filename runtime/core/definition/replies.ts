@@ -1,8 +1,8 @@
 /** The types of requests to keyed actors: what a definition replies, what a caller may ask for, and what it receives. */
 import type { AnyStateMachine, EventFromLogic, InputFrom } from 'xstate';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
-import type { StatePathOf } from './machineNames.ts';
 import type { View } from '../machine/view.ts';
+import type { StatePathOf } from './machineNames.ts';
 
 /** Why a request was refused or has failed. It is plain data, so that it can be stored and sent as JSON. */
 export interface RequestError {

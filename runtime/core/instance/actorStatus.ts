@@ -9,8 +9,8 @@ import type { ChildHooks } from '../../supervisor/tree.ts';
 import { board } from '../../watchdog/activityBoard.ts';
 import type { Log, World } from '../../world/world.ts';
 import { type AnyDefinition, factsPublishedBy, type PublishedFact } from '../definition/define.ts';
-import type { FactBoard } from '../messaging/facts.ts';
 import type { MachineView } from '../machine/view.ts';
+import type { FactBoard } from '../messaging/facts.ts';
 
 export class ActorStatus {
   readonly #world: Pick<World, 'clock'> & { readonly facts: FactBoard };

@@ -19,12 +19,15 @@ import type { ExitReason } from '../../supervisor/model.ts';
 import type { ChildHandle, ChildHooks, ChildView } from '../../supervisor/tree.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Observer, RuntimeWorld } from '../../world/runtimeWorld.ts';
+import type { AnyDefinition } from '../definition/define.ts';
+import { crashFields, PreviewError, toExitReason } from '../errors.ts';
+import type { Effects, EngineHost } from '../machine/engine.ts';
+import type { PersistedState } from '../machine/persistedState.ts';
+import type { MachineView } from '../machine/view.ts';
+import { markScheduled, validateEvent } from '../messaging/validateEvent.ts';
 import { ActorStatus } from './actorStatus.ts';
 import { dispatchAttributedTo, runAttributedTo } from './attribution.ts';
 import { DeferredEvents } from './deferredEvents.ts';
-import type { AnyDefinition } from '../definition/define.ts';
-import type { Effects, EngineHost } from '../machine/engine.ts';
-import { crashFields, PreviewError, toExitReason } from '../errors.ts';
 import {
   createParts,
   createSaver,
@@ -33,11 +36,8 @@ import {
   type InstanceParts,
   type StartOptions,
 } from './instanceParts.ts';
-import type { PersistedState } from '../machine/persistedState.ts';
 import type { HeldResources, Scope, ScopeOwner } from './scope.ts';
 import { type Subscriber, Subscriptions } from './subscriptions.ts';
-import { markScheduled, validateEvent } from '../messaging/validateEvent.ts';
-import type { MachineView } from '../machine/view.ts';
 
 /**
  * The lifecycle of an instance:

@@ -6,15 +6,15 @@ import { slotsFor } from '../../durable/state/taskSlots.ts';
 import type { ChildHooks } from '../../supervisor/tree.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Log } from '../../world/world.ts';
-import { runAttributedTo } from './attribution.ts';
 import { type AnyDefinition, checkEffects } from '../definition/define.ts';
-import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import { UnitStateError } from '../errors.ts';
+import { type Effects, Engine, type EngineHost, withBoundEffects } from '../machine/engine.ts';
 import type { PersistedState } from '../machine/persistedState.ts';
+import type { MachineView } from '../machine/view.ts';
 import { type ActorRouter, createRecipients, nullRouter } from '../messaging/recipient.ts';
+import { runAttributedTo } from './attribution.ts';
 import { Scope, type ScopeOwner } from './scope.ts';
 import type { Subscriber, SubscriberParts } from './subscriptions.ts';
-import type { MachineView } from '../machine/view.ts';
 
 export interface InstanceParts extends Omit<SubscriberParts, 'world'> {
   /** Undefined if the definition has no code that needs a World. */

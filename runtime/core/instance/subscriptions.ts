@@ -20,13 +20,13 @@ import {
   validateBySchema,
 } from '../../system/userVerbs.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
-import { type AttributionTarget, runAttributedTo, runUnattributed } from './attribution.ts';
 import { type ActorWorld, type AnyDefinition, type HearsEntry, type Refusal, refuse } from '../definition/define.ts';
-import type { Engine } from '../machine/engine.ts';
 import { DefinitionError, UnitStateError } from '../errors.ts';
-import { recordEventSource } from '../messaging/recipient.ts';
-import type { Scope } from './scope.ts';
+import type { Engine } from '../machine/engine.ts';
 import type { MachineView } from '../machine/view.ts';
+import { recordEventSource } from '../messaging/recipient.ts';
+import { type AttributionTarget, runAttributedTo, runUnattributed } from './attribution.ts';
+import type { Scope } from './scope.ts';
 
 type AnyReceiver = (message: BusMessage, snapshot: MachineView) => ReceiverResult;
 type AnyRequestHandler = (snapshot: MachineView, request: BusRequest, runtimeInfo: ActorRuntimeInfo) => unknown;
@@ -191,7 +191,11 @@ export class Subscriptions {
   }
 
   /** Serves a verb. If the handler throws, the caller gets an error reply and the actor keeps running. */
-  #serveVerb(verb: string, answer: AnyRequestHandler | AnyEventBasedHandler, verbOptions: Partial<RpcMethod> = {}): void {
+  #serveVerb(
+    verb: string,
+    answer: AnyRequestHandler | AnyEventBasedHandler,
+    verbOptions: Partial<RpcMethod> = {},
+  ): void {
     const handle = (request: BusRequest): unknown => {
       if (typeof answer !== 'function') return this.#handleViaEvent(verb, answer, request);
       const stateMs = this.#subscriber.stateMs();

@@ -35,10 +35,10 @@ import type { TaskSlots } from '../../durable/state/taskSlots.ts';
 import { type EventPreview, previewEvent } from '../../observability/preview.ts';
 import { board } from '../../watchdog/activityBoard.ts';
 import { type AnyDefinition, placeholdersOf } from '../definition/define.ts';
-import { guardedCopyOf } from './guardedMachine.ts';
 import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
+import { guardedCopyOf } from './guardedMachine.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
 import {

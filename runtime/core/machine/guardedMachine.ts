@@ -6,8 +6,8 @@ import type { AnyStateMachine } from 'xstate';
 import { originalMachines } from '../../durable/state/actorSources.ts';
 import { isStorable } from '../../durable/state/values.ts';
 import { warnOnce } from '../../options/warnings.ts';
-import { deepCopy } from './deepCopy.ts';
 import { isMachine, stateNodesOf } from '../definition/machineNames.ts';
+import { deepCopy } from './deepCopy.ts';
 import { mapLogicOfChildren, replaceInlineParts } from './xstatePrivate.ts';
 
 /**

@@ -3,10 +3,10 @@ import type { AnyEventObject } from 'xstate';
 import type { HistoryStep, PendingWork } from '../../../protocol/supervisor/verbs.ts';
 import type { Liveness } from '../../../storage/actorStorage.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
-import type { EventOutcome, StoredDeadLetters } from './deadLetterQueue.ts';
 import type { AnyDefinition } from '../definition/define.ts';
-import type { StoredEvent } from './recipient.ts';
 import type { MachineView, Projection } from '../machine/view.ts';
+import type { EventOutcome, StoredDeadLetters } from './deadLetterQueue.ts';
+import type { StoredEvent } from './recipient.ts';
 
 /**
  * The keyed (virtual) actors of one definition, wherever they run. `token` is a key's encoded form, used in ids and

@@ -17,8 +17,8 @@ import type { ActorMeters } from '../../observability/metrics/metricsActor.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { TraceContext, Tracing } from '../../world/world.ts';
 import { runUnattributed } from '../instance/attribution.ts';
-import { Fifo } from './fifo.ts';
 import { isInWatchedDispatch } from '../instance/watchedDispatch.ts';
+import { Fifo } from './fifo.ts';
 
 /**
  * What happens when a mailbox is full. With `reject`, the new message becomes a dead letter. With `dropOldest`, the

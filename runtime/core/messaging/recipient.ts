@@ -3,8 +3,8 @@
 import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
 import type { JobDefinition, Pool } from '../../jobs/job.ts';
-import { checkEvent, type SendResult } from './mailbox.ts';
 import type { Requestable, RequestOptions, RequestOutcome } from '../definition/replies.ts';
+import { checkEvent, type SendResult } from './mailbox.ts';
 
 /** The address of another actor. The actor may run in another thread or process, or may not be running at all. */
 export interface Recipient<M extends AnyStateMachine = AnyStateMachine> {

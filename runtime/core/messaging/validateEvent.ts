@@ -4,8 +4,8 @@ import { errorText } from '../../../protocol/errors.ts';
 import { isPromiseLike } from '../../../timing/promises.ts';
 import { validateBySchema } from '../../system/userVerbs.ts';
 import type { Log } from '../../world/world.ts';
-import { callerOf, withCaller } from './caller.ts';
 import type { AnyDefinition } from '../definition/define.ts';
+import { callerOf, withCaller } from './caller.ts';
 
 const scheduledEvents = new WeakSet<AnyEventObject>();
 

@@ -15,14 +15,14 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetterLog } from '../../../storage/actorStorage.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
 import { retry } from '../../../storage/retry.ts';
+import { UnitStateError } from '../../core/errors.ts';
 import type {
+  DeadLettersPage,
+  DeadLettersQuery,
   FailedEvent,
   StoredDeadLetter,
-  DeadLettersQuery,
-  DeadLettersPage,
   StoredDeadLetters,
 } from '../../core/messaging/deadLetterQueue.ts';
-import { UnitStateError } from '../../core/errors.ts';
 import { toBoundedPlainData } from '../../observability/plain.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { World } from '../../world/world.ts';
@@ -32,7 +32,14 @@ import { decodeValue, encodeValue, isStorable } from '../state/values.ts';
 /** Tags a final state from which a resent dead letter restarts the actor, as it does for a failed job. */
 export const restartableTag = 'mayBeginAnew';
 
-const storedReasons: ReadonlySet<DeadLetterReason> = new Set(['crashed', 'hung', 'deadly', 'invalid', 'failed', 'overflow']);
+const storedReasons: ReadonlySet<DeadLetterReason> = new Set([
+  'crashed',
+  'hung',
+  'deadly',
+  'invalid',
+  'failed',
+  'overflow',
+]);
 const internalTypePattern = /^(?:xstate|invoke)\./;
 const defaultLimit = 100;
 /** A page must fit into one message. */
@@ -157,7 +164,13 @@ const encodeEvent = (event: AnyEventObject, limit: number): unknown => {
   return { ...(toBoundedPlainData(event, summaryBytesMax).value as object), type: event.type };
 };
 
-const decodeDeadLetter = ({ number, data }: { readonly number: number; readonly data: Uint8Array }): StoredDeadLetter => {
+const decodeDeadLetter = ({
+  number,
+  data,
+}: {
+  readonly number: number;
+  readonly data: Uint8Array;
+}): StoredDeadLetter => {
   const {
     event,
     isInternal: isMarked,

@@ -281,7 +281,10 @@ const totalBytes = (steps: readonly Uint8Array[]): number => steps.reduce((sum, 
  * Returns all retained steps, oldest first.
  * @param stored the history entry of the record
  */
-export const decodeSteps = (stored: StoreValue | undefined, segments: readonly Uint8Array[]): readonly HistoryStep[] => {
+export const decodeSteps = (
+  stored: StoreValue | undefined,
+  segments: readonly Uint8Array[],
+): readonly HistoryStep[] => {
   const { data } = serializedHistorySchema.safeParse(stored);
   if (data === undefined) return [];
   const segmentSteps = segments.flatMap((part) => decrypt(data.key, part));

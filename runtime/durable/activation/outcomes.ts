@@ -18,7 +18,9 @@ export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcom
 };
 
 export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): readonly EventOutcome[] =>
-  reasons === undefined ? answer : answer.map((isHandled, i) => (reasons[i] as DeadLetterReason | undefined) ?? isHandled);
+  reasons === undefined
+    ? answer
+    : answer.map((isHandled, i) => (reasons[i] as DeadLetterReason | undefined) ?? isHandled);
 
 /** The first character of the sender id. */
 const senderPrefixes = { request: '#', letter: '!' } as const;

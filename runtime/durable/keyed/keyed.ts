@@ -16,12 +16,12 @@ import { optionTable } from '../../options/table.ts';
 import { type Shutdown, withBackoffDefaults } from '../../supervisor/model.ts';
 import {
   type ChildDefinition,
+  type ChildHandle,
+  type ChildHooks,
   type ChildOptions,
   type ProgramContext,
   program,
   rulesOf,
-  type ChildHandle,
-  type ChildHooks,
 } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
 import { tasksMsOf } from './draining.ts';

@@ -4,8 +4,8 @@ import { isStoreError } from '../../../storage/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import { canHavePages, pageToken } from '../../../storage/tokens.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
+import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import { Activation, type CommitDetails, effectiveDueMs } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
@@ -29,9 +29,9 @@ import type { DrainableActor } from './draining.ts';
 import { preloadMs } from './dueTimes.ts';
 import { KeyedMachine, type MachineHost } from './keyedMachine.ts';
 import { encodeError } from './pendingReply.ts';
+import { laterVersionText } from './queries/storedActor.ts';
 import type { RecordLoader } from './recordLoader.ts';
 import type { BatchResult } from './rpc.ts';
-import { laterVersionText } from './queries/storedActor.ts';
 
 export interface KeyedHost extends MachineHost {
   /** The id of the supervised child, `<process>/<name>`. */

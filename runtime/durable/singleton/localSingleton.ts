@@ -10,10 +10,10 @@ import { isOwnKey, LocalSingletonStore, singletonNameOf } from '../../../storage
 import { checksumBytes, valueBytesMax } from '../../../storage/entries.ts';
 import { retry } from '../../../storage/retry.ts';
 import type { Store } from '../../../storage/store.ts';
-import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import { UnitStateError } from '../../core/errors.ts';
-import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { MachineView } from '../../core/machine/view.ts';
+import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import type { ChildHandle, ChildView } from '../../supervisor/tree.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import type { PendingRecord } from '../activation/actorRecord.ts';

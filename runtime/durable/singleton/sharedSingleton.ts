@@ -6,20 +6,24 @@ import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { Broker } from '../../../storage/broker.ts';
 import type { SingletonRecord } from '../../../storage/distributed/singleton/singletonRecord.ts';
-import type { InboxEvent, SingletonClaim, SingletonStore } from '../../../storage/distributed/singleton/singletonStore.ts';
+import type {
+  InboxEvent,
+  SingletonClaim,
+  SingletonStore,
+} from '../../../storage/distributed/singleton/singletonStore.ts';
 import { singletonNameOf } from '../../../storage/embedded/singletonStore.ts';
 import { checksumBytes, decodeEntry, entryFromCbor } from '../../../storage/entries.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { deferred } from '../../../timing/promises.ts';
 import { deadline } from '../../../timing/waiting.ts';
-import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import { toExitReason, UnitStateError } from '../../core/errors.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
-import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import { type MachineView, viewOfStored } from '../../core/machine/view.ts';
+import type { DeadLetterSource, EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
+import type { StoredEvent } from '../../core/messaging/recipient.ts';
 import { currentCarrier } from '../../observability/traceCarrier.ts';
 import type { ExitReason } from '../../supervisor/model.ts';
-import type { ProgramContext, ChildHandle, ChildView } from '../../supervisor/tree.ts';
+import type { ChildHandle, ChildView, ProgramContext } from '../../supervisor/tree.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';

@@ -12,11 +12,11 @@ import { optionTable } from '../../options/table.ts';
 import {
   type ActorOptions,
   type ChildDefinition,
+  type ChildHandle,
+  type ChildHooks,
   type ProgramContext,
   program,
   rulesOf,
-  type ChildHandle,
-  type ChildHooks,
 } from '../../supervisor/tree.ts';
 import { tasksMsOf } from '../keyed/draining.ts';
 import { hasBroker } from '../openStorage.ts';

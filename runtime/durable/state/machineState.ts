@@ -2,7 +2,13 @@ import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from '
 import type { Clock } from '../../../timing/clock.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
 import type { InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/machine/persistedState.ts';
-import { type DelayedSend, delayedSendsOf, logicOf, parentActorOf, runningActorsOf } from '../../core/machine/xstatePrivate.ts';
+import {
+  type DelayedSend,
+  delayedSendsOf,
+  logicOf,
+  parentActorOf,
+  runningActorsOf,
+} from '../../core/machine/xstatePrivate.ts';
 import { sourceOfChild } from './actorSources.ts';
 import {
   type CapturedChild,

@@ -16,8 +16,8 @@ import type {
 } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import { InterruptedError } from '../../core/errors.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
+import { InterruptedError } from '../../core/errors.ts';
 import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
 import { createActor, getInitialSnapshot } from '../../core/machine/xstate.ts';
 import {

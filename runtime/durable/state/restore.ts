@@ -4,8 +4,8 @@
  */
 import type { AnyStateMachine, MachineContext } from 'xstate';
 import { backoffMs } from '../../../timing/backoff.ts';
-import { DefinitionError } from '../../core/errors.ts';
 import { eventTypesOf, stateNodesOf, withChildMachines } from '../../core/definition/machineNames.ts';
+import { DefinitionError } from '../../core/errors.ts';
 import type { DelayedEvent, PersistedState, RetryState } from '../../core/machine/persistedState.ts';
 import type { RenamedStates } from '../evolution/stateNames.ts';
 

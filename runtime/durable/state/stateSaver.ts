@@ -5,8 +5,8 @@
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
-import type { Engine } from '../../core/machine/engine.ts';
 import { DefinitionError } from '../../core/errors.ts';
+import type { Engine } from '../../core/machine/engine.ts';
 import type { PersistedState } from '../../core/machine/persistedState.ts';
 import type { ActorPath } from './actorRefs.ts';
 import { type CapturedState, differOnlyIn } from './capturedState.ts';

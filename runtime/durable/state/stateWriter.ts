@@ -1,7 +1,13 @@
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { hasEventlessTransitions, isMachine } from '../../core/definition/machineNames.ts';
-import type { DelayedEvent, InvokedWork, PersistedState, RetryState, TaskFailure } from '../../core/machine/persistedState.ts';
+import type {
+  DelayedEvent,
+  InvokedWork,
+  PersistedState,
+  RetryState,
+  TaskFailure,
+} from '../../core/machine/persistedState.ts';
 import {
   entryOrderOf,
   hasOnErrorIn,

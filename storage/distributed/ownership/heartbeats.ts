@@ -19,9 +19,9 @@ import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import type { Broker, Subscription } from '../../broker.ts';
 import { isBrokerFailure } from '../../broker.ts';
-import { heartbeatMs, joinCombinedHeartbeats } from './combinedHeartbeats.ts';
 import type { ActorAddress } from '../layout.ts';
 import { hashSlotCount, heartbeatSubject, shardNumbersOf } from '../layout.ts';
+import { heartbeatMs, joinCombinedHeartbeats } from './combinedHeartbeats.ts';
 import { assignByHash, assignEvenly } from './shardAssignment.ts';
 
 /** A process may act for this long after it sent the last heartbeat that the server echoed. */

@@ -23,8 +23,8 @@ import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import { type Broker, type BucketOptions, isBrokerFailure } from '../../broker.ts';
 import type { FailureReporter } from '../../retry.ts';
-import type { Ballast } from '../space/ballast.ts';
 import { Bucket, type BucketEntry } from '../bucket.ts';
+import type { Ballast } from '../space/ballast.ts';
 
 export interface LeaseOptions {
   readonly broker: Broker;

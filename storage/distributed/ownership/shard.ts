@@ -12,12 +12,12 @@ import { type Broker, isBrokerFailure } from '../../broker.ts';
 import { type FailureReporter, retry } from '../../retry.ts';
 import { withPages } from '../../tokens.ts';
 import type { AckReceiver } from '../acks.ts';
-import { ballastOf } from '../space/ballast.ts';
-import { silenceMaxMs } from './heartbeats.ts';
 import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
-import type { ServerClock } from './serverClock.ts';
 import type { Layout, ShardStore } from '../shardStore.ts';
+import { ballastOf } from '../space/ballast.ts';
 import { StorageLostError } from '../watermarks.ts';
+import { silenceMaxMs } from './heartbeats.ts';
+import type { ServerClock } from './serverClock.ts';
 
 /** The time that the server gets to report that a subject has no subscriber. */
 const noRespondersMs = 500;

@@ -26,12 +26,12 @@ import type {
 } from '../../actorStorage.ts';
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../../broker.ts';
 import { AckReceiver } from '../acks.ts';
-import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
 import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf } from '../layout.ts';
-import { ServerClock } from './serverClock.ts';
-import { Shard } from './shard.ts';
 import type { Layout, LayoutContext } from '../shardStore.ts';
 import { StorageLostError, Watermarks } from '../watermarks.ts';
+import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
+import { ServerClock } from './serverClock.ts';
+import { Shard } from './shard.ts';
 
 export interface ShardsOptions extends JoinOptions {
   readonly broker: Broker;

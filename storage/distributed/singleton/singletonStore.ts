@@ -15,15 +15,17 @@ import {
   undefinedIfMissing,
 } from '../../broker.ts';
 import { consumeUntilAborted, retry } from '../../retry.ts';
-import { ballastOf } from '../space/ballast.ts';
 import { Bucket, type BucketEntry, escapeKeyPart } from '../bucket.ts';
 import { CommitHold } from '../commitHold.ts';
 import { rereadIfOutdated } from '../deposedLeader.ts';
-import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
-import { IntegrityCheck } from './integrityCheck.ts';
 import { type ActorAddress, actorsBucket } from '../layout.ts';
 import { Lease } from '../ownership/lease.ts';
 import { currentState } from '../provenRead.ts';
+import { ballastOf } from '../space/ballast.ts';
+import { StorageLostError, Watermarks } from '../watermarks.ts';
+import { FencedWriter } from '../writer.ts';
+import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
+import { IntegrityCheck } from './integrityCheck.ts';
 import {
   decodeSingleton,
   inboxStream,
@@ -34,8 +36,6 @@ import {
 } from './singletonRecord.ts';
 import { SingletonStandIn } from './singletonStandIn.ts';
 import { SingletonWatcher } from './singletonWatcher.ts';
-import { StorageLostError, Watermarks } from '../watermarks.ts';
-import { FencedWriter } from '../writer.ts';
 
 export interface SingletonStoreOptions {
   readonly broker: Broker;

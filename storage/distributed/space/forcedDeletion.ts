@@ -6,8 +6,8 @@
 import type { ActorStorage } from '../../actorStorage.ts';
 import { isBrokerFailure } from '../../broker.ts';
 import type { FailureReporter } from '../../retry.ts';
-import { type BallastContext, ballastOf } from './ballast.ts';
 import { dueMsOf, unreadableRecord } from '../layout.ts';
+import { type BallastContext, ballastOf } from './ballast.ts';
 
 type LocateRecord = (token: string) => { readonly stream: string; readonly subject: string };
 

@@ -11,9 +11,9 @@ import { Timeout } from '../../../timing/timeout.ts';
 import { settlesWithin } from '../../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type Stream } from '../../broker.ts';
 import type { FailureReporter } from '../../retry.ts';
-import { type BallastContext, ballastOf } from './ballast.ts';
 import { outdatedError } from '../provenRead.ts';
 import { inParallel } from '../readAll.ts';
+import { type BallastContext, ballastOf } from './ballast.ts';
 
 export interface EraserOptions {
   readonly erase: () => Promise<void>;

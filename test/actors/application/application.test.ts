@@ -12,7 +12,7 @@ import { defineVerb } from '../../../runtime/system/userVerbs.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { runScenario } from '../../../simulation/run.ts';
 import { parseScenario } from '../../../simulation/scenario.ts';
-import { ask, grant, startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { ask, grant, settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const recorder = defineActor({
   name: 'recorder',
@@ -146,7 +146,10 @@ test('an escalation stops only the application', async () => {
 });
 
 test('the name of every built-in actor is reserved', { tags: 'slow' }, async () => {
-  const cluster = await startSimulatedCluster({ actors, validators: 3, ledger: true, air: true, radio: () => 'sim:' }, 0);
+  const cluster = await startSimulatedCluster(
+    { actors, validators: 3, ledger: true, air: true, radio: () => 'sim:' },
+    0,
+  );
   const names = cluster
     .system('validator-1')
     .tree()

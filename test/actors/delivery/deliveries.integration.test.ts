@@ -26,7 +26,7 @@ import { combineShares } from '../../../protocol/delivery/share.ts';
 import type { IsochronError } from '../../../protocol/errors.ts';
 import { nkeyOf } from '../../../protocol/identity/identity.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { createSharedCli, mainFile, connectAsOperator } from '../../support/cli.ts';
+import { connectAsOperator, createSharedCli, mainFile } from '../../support/cli.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';
 import { until } from '../../support/until.ts';

@@ -11,7 +11,7 @@ import { x25519Agree } from '../../../protocol/crypto.ts';
 import { deriveFeatureKeys } from '../../../protocol/identity/featureKeys.ts';
 import type { KeyMaterialReply } from '../../../protocol/identity/verbs.ts';
 import { quantiseVector } from '../../../protocol/radio/quantise.ts';
-import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const example = fileURLToPath(new URL('../../../examples/key-engine.mjs', import.meta.url));

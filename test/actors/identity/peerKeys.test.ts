@@ -5,7 +5,7 @@ import { Client } from '../../../client/client.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
-import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const wanted = { deviceMac: '020100000001', epoch: 2 };
 const featureVector = Array.from({ length: 64 }, (_, at) => Math.sin(at));

@@ -14,7 +14,7 @@ import { anyDefinition } from '../../../runtime/core/definition/define.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import type { SimulatedCluster, SimulationOptions } from '../../../simulation/cluster.ts';
 import type { StoreValue } from '../../../storage/store.ts';
-import { grant, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
+import { grant, settled, startSimulatedCluster, verdict } from '../../support/cluster/tokens.ts';
 
 const deviceMac = '060000000001';
 const keyOf = (fill: number): string => toHex(x25519Public(new Uint8Array(32).fill(fill)));

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 import { askVerb } from '../../../bus/requester.ts';
 import type { LedgerStatus } from '../../../protocol/ledger/verbs.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { createCli, connectAsOperator } from '../../support/cli.ts';
+import { connectAsOperator, createCli } from '../../support/cli.ts';
 import { killOften } from '../../support/cluster/ledgerKills.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { until } from '../../support/until.ts';

@@ -3,7 +3,7 @@
 import { expect, test } from 'vitest';
 import { leaderFact } from '../../../actors/facts.ts';
 import { type RoundReply, viewsPerTerm } from '../../../protocol/ledger/verbs.ts';
-import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 test('a validator makes promises only to the elected leader, for a view of its term', async () => {
   const cluster = await startSimulatedCluster({ ledger: true, devices: 0 }, 3_000);

@@ -15,7 +15,7 @@ import { SimulatedOperator } from '../../../simulation/operator.ts';
 import { runScenario } from '../../../simulation/run.ts';
 import { parseScenario } from '../../../simulation/scenario.ts';
 import { roundSteps } from '../../../simulation/steps.ts';
-import { ask, startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { ask, settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const survivor = 'validator-1';
 const lost = 'validator-2';

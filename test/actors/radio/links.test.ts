@@ -17,7 +17,7 @@ import { LinkHistory } from '../../../protocol/radio/history.ts';
 import type { Verb } from '../../../protocol/verbs.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
 import { localApiOf } from '../../../simulation/invariants/keys.ts';
-import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 const epochMs = 5_000;
 const walking = 'sim:?seed=5';

@@ -16,7 +16,7 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { LogFields } from '../../../runtime/world/world.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const epochMs = 5_000;

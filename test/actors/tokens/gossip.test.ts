@@ -13,7 +13,16 @@ import { silentLog } from '../../../runtime/observability/log/log.ts';
 import type { Log, LogFields } from '../../../runtime/world/world.ts';
 import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cluster.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
-import { ask, claimOf, installKeys, grant, keysOf, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
+import {
+  ask,
+  claimOf,
+  grant,
+  installKeys,
+  keysOf,
+  settled,
+  startSimulatedCluster,
+  verdict,
+} from '../../support/cluster/tokens.ts';
 
 const [first, second, third] = ['validator-1', 'validator-2', 'validator-3'] as const;
 const validators = (options: Partial<SimulationOptions> = {}) => startSimulatedCluster({ devices: 0, ...options });

@@ -10,7 +10,16 @@ import type { MatReply } from '../../../protocol/tokens/verbs.ts';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { silentLog } from '../../../runtime/observability/log/log.ts';
 import type { SimulatedCluster } from '../../../simulation/cluster.ts';
-import { ask, claimOf, installKeys, grant, keysOf, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
+import {
+  ask,
+  claimOf,
+  grant,
+  installKeys,
+  keysOf,
+  settled,
+  startSimulatedCluster,
+  verdict,
+} from '../../support/cluster/tokens.ts';
 
 const [first, second, third, device] = ['validator-1', 'validator-2', 'validator-3', 'device-1'] as const;
 const clusters = new Map<number, Promise<SimulatedCluster>>();
@@ -117,7 +126,9 @@ describe('a token', () => {
   test('can be granted and revoked by operators, whom the audit log records', async () => {
     const lines: object[] = [];
     const info = (action: string, fields?: object) => void (action === 'audit' && lines.push({ ...fields }));
-    const cluster = await startSimulatedCluster({ log: () => ({ ...silentLog, info, child: () => ({ ...silentLog, info }) }) });
+    const cluster = await startSimulatedCluster({
+      log: () => ({ ...silentLog, info, child: () => ({ ...silentLog, info }) }),
+    });
     const { mat } = await grant(cluster, first);
     await ask(cluster, second, 'mat.revoke', { matId: mat.matId, by: 'eve@desk/7' });
     expect(lines).toMatchObject([

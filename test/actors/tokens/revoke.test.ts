@@ -11,7 +11,7 @@ import { localApiOf } from '../../../simulation/invariants/keys.ts';
 import { treeOf } from '../../support/cluster/clusterViews.ts';
 import { requestRevocation } from '../../support/cluster/revocation.ts';
 import { filled, macOf, startMs, TestNode } from '../../support/cluster/testNode.ts';
-import { ask, startSimulatedCluster, settled, verdict } from '../../support/cluster/tokens.ts';
+import { ask, settled, startSimulatedCluster, verdict } from '../../support/cluster/tokens.ts';
 
 const peers = ['validator-1', 'validator-3'];
 const emptyList = { tokens: [], last: 0, more: false };

@@ -7,7 +7,7 @@ import { connectNats } from '../../../bus/nats/transport.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { type BusUnderTest, busContract, contractCluster, contractVerbs } from '../../support/contracts/busContract.ts';
-import type { Lift } from '../../support/faults/lift.ts';
+import type { EndFault } from '../../support/faults/lift.ts';
 import { type Relay, relayTo } from '../../support/faults/relay.ts';
 import { startTestServer, type TestServer } from '../../support/servers/natsServer.ts';
 
@@ -63,7 +63,7 @@ describe('NatsBus', () => {
     connectCuttable: async (node, role, options) => {
       const relay = await relayTo(server.url);
       relays.push(relay);
-      let lift: Lift | undefined;
+      let lift: EndFault | undefined;
       const cut = async () => {
         lift = relay.cut();
       };

@@ -101,7 +101,10 @@ describe('a NATS bus and its server', () => {
     const away = waitForStatus(node, 'reconnecting');
     await other.down();
     await away;
-    expect(await waitForStatus(node, 'connected')).toEqual({ type: 'connected', server: own.url.replace('nats://', '') });
+    expect(await waitForStatus(node, 'connected')).toEqual({
+      type: 'connected',
+      server: own.url.replace('nats://', ''),
+    });
   });
 
   it('a node that switches servers serves requests only on the new one', async () => {
@@ -118,7 +121,10 @@ describe('a NATS bus and its server', () => {
     // The last call wins.
     node.reconnect([before.url]);
     node.reconnect([after.url]);
-    expect(await waitForStatus(node, 'connected')).toEqual({ type: 'connected', server: after.url.replace('nats://', '') });
+    expect(await waitForStatus(node, 'connected')).toEqual({
+      type: 'connected',
+      server: after.url.replace('nats://', ''),
+    });
     await node.flush();
     expect(await there.ask('validator-1', 'test.echo', { n: 1 })).toEqual({ n: 1 });
     await expect(here.ask('validator-1', 'test.echo')).rejects.toMatchObject({ code: 'NO_RESPONDERS' });

@@ -4,7 +4,7 @@ import { IsochronError } from '../../../protocol/errors.ts';
 import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
-import type { Lift } from '../../support/faults/lift.ts';
+import type { EndFault } from '../../support/faults/lift.ts';
 import { freeze } from '../../support/faults/processes.ts';
 import { type ChaosCluster, findNodeProcess, findServerProcess, type Process } from './cluster.ts';
 import { type ChaosFault, type ChaosPlan, endOf } from './plan.ts';
@@ -103,7 +103,7 @@ export class ChaosFaults {
 }
 
 const withoutNote =
-  (lift: Lift = () => {}): (() => string) =>
+  (lift: EndFault = () => {}): (() => string) =>
   () => {
     lift();
     return '';

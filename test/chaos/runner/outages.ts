@@ -12,7 +12,7 @@ import { delay } from '../../../timing/waiting.ts';
 import { noHosts } from '../../support/cluster/hosts.ts';
 import { wrongClockArgs } from '../../support/faults/clocks.ts';
 import { fillDisk } from '../../support/faults/disks.ts';
-import type { Lift } from '../../support/faults/lift.ts';
+import type { EndFault } from '../../support/faults/lift.ts';
 import { firingAlerts } from './alerts.ts';
 import { ChaosError } from './cluster.ts';
 import { type NodeName, Site, serverOf } from './site.ts';
@@ -20,7 +20,7 @@ import { type NodeName, Site, serverOf } from './site.ts';
 interface Outage {
   readonly what: string;
   /** Causes the outage. Returns a function that ends it, or nothing if it cannot be undone. */
-  readonly begin: (site: Site, leader: NodeName) => Promise<Lift | undefined> | Lift | undefined;
+  readonly begin: (site: Site, leader: NodeName) => Promise<EndFault | undefined> | EndFault | undefined;
   /** Patterns that the indicators must match. `{head}` is replaced with the leader at the start of the outage. */
   readonly expected: Readonly<Partial<Record<Indicator, string>>>;
   /** A false diagnosis that no output may contain. */

@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { cliMainFile } from '../../../cluster/commandText.ts';
 import { sendSignal } from '../../../runtime/isolation/childProcess.ts';
 import { type Host, makeHost } from '../../support/cluster/hosts.ts';
-import type { Lift } from '../../support/faults/lift.ts';
+import type { EndFault } from '../../support/faults/lift.ts';
 import { freeze } from '../../support/faults/processes.ts';
 
 const addresses = {

@@ -17,7 +17,7 @@ import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { sharedCluster } from '../../support/cluster/clusterFiles.ts';
-import { recordingLog, type Line } from '../../support/runtime/runtime.ts';
+import { type Line, recordingLog } from '../../support/runtime/runtime.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const made = sharedCluster();

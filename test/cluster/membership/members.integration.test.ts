@@ -8,7 +8,7 @@ import { add } from '../../../cli/commands/membership/membershipChange.ts';
 import { readAdministrator, signNextMembership } from '../../../cluster/files/nextMembership.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import { type Cli, createCli, connectAsOperator, pidsOf, unitOf } from '../../support/cli.ts';
+import { type Cli, connectAsOperator, createCli, pidsOf, unitOf } from '../../support/cli.ts';
 import { argumentsOf, commandContext, initCluster } from '../../support/commandContext.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { requireNatsServer } from '../../support/servers/natsServer.ts';

@@ -23,7 +23,7 @@ import { createVirtualClock, type VirtualClock } from '../../../runtime/clock/vi
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { childOf, epochOf, nowMs, treeOf } from '../../support/cluster/clusterViews.ts';
 import { envelopeOf } from '../../support/cluster/membership.ts';
-import { startSimulatedCluster, settled } from '../../support/cluster/tokens.ts';
+import { settled, startSimulatedCluster } from '../../support/cluster/tokens.ts';
 
 type Answers = Readonly<Record<string, unknown>>;
 

@@ -11,7 +11,7 @@ import {
 } from '../../../replication/disk/ignore.ts';
 import { scanChanged } from '../../../replication/replica/scanning.ts';
 import { createSeededRandom, integerBelow } from '../../../runtime/world/random.ts';
-import { clock, createMemoryServer, createMember, createPair } from '../../support/replication/members.ts';
+import { clock, createMember, createMemoryServer, createPair } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Returns the paths that are ignored. A trailing `/` marks a directory. */

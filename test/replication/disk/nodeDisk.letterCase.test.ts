@@ -3,7 +3,7 @@ import fs, { readdirSync, readFileSync, renameSync, writeFileSync } from 'node:f
 import { syncBuiltinESMExports } from 'node:module';
 import { basename, dirname, join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { createMemoryServer, exchange, createMember } from '../../support/replication/members.ts';
+import { createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 /** Resolves a path as a case-insensitive file system would. */

@@ -22,7 +22,10 @@ import { until } from '../../support/until.ts';
 const cli = createSharedCli();
 const pathOf = (name: string): string => join(cli.root, name);
 
-const serve = async (name: string, ...options: readonly string[]): Promise<{ server: RunningCommand; line: string }> => {
+const serve = async (
+  name: string,
+  ...options: readonly string[]
+): Promise<{ server: RunningCommand; line: string }> => {
   const args = ['replicate', 'serve', pathOf(name), '--address', '127.0.0.1', '--json', ...options];
   const server = cli.start(args);
   return { server, line: String((await server.line('line')).line) };

@@ -16,7 +16,7 @@ import { checkFolder } from '../../../replication/process/region.ts';
 import { type RegionFile, resolveHostedServers } from '../../../replication/process/regionFile.ts';
 import { createIdentity } from '../../../runtime/world/identity.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';
-import { clock, createMemoryServer, exchange, type Member, createMember } from '../../support/replication/members.ts';
+import { clock, createMember, createMemoryServer, exchange, type Member } from '../../support/replication/members.ts';
 import type { MemoryServer } from '../../support/replication/memoryServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { treeOf } from '../../support/trees.ts';
@@ -115,7 +115,10 @@ it('a member removed from an encrypted share cannot read new data, and its messa
         random,
       ),
   });
-  const carl = personOf(meeting, 'carl', { shareKey: joining.regionFile.shareKey, oldKeys: joining.regionFile.oldKeys });
+  const carl = personOf(meeting, 'carl', {
+    shareKey: joining.regionFile.shareKey,
+    oldKeys: joining.regionFile.oldKeys,
+  });
   await exchange(carl, anna, carl);
   expect(treeOf(carl.folder)).toEqual(treeOf(anna.folder));
 });

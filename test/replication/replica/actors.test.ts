@@ -6,7 +6,7 @@ import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { replicationTree } from '../../../replication/replica/actors.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
-import { clock, createMemoryServer, exchange, createMember } from '../../support/replication/members.ts';
+import { clock, createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 it.each(['replication', 'folder', 'conflictResolver'])(

@@ -2,7 +2,7 @@
 import { expect, it, vi } from 'vitest';
 import { contentlessMetadata } from '../../../replication/messages/change.ts';
 import { createConflictEffects, resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
-import { createMemoryServer, exchange, createMember, write } from '../../support/replication/members.ts';
+import { createMember, createMemoryServer, exchange, write } from '../../support/replication/members.ts';
 
 /** Returns a replica that has edited these files, and then received later deletions of them. */
 const replicaWithConflicts = async (...paths: readonly string[]) => {

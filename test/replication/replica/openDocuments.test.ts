@@ -6,7 +6,7 @@ import { expect, it } from 'vitest';
 import { DiskLockFiles } from '../../../replication/disk/lockFiles.ts';
 import { isLockOf, parseLockOwner } from '../../../replication/messages/lockFiles.ts';
 import { buildRegionStatus } from '../../../replication/replica/status.ts';
-import { clock, exchange, type Member, createPair } from '../../support/replication/members.ts';
+import { clock, createPair, exchange, type Member } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const libreOffice = (host: string): string =>

@@ -15,20 +15,20 @@ import { join as pathOf } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { pieceBytes } from '../../../replication/messages/content.ts';
+import type { FolderContext } from '../../../replication/replica/context.ts';
 import type { QueuedChange } from '../../../replication/replica/outgoingQueue.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../replication/replica/context.ts';
 import { pushQueued } from '../../../replication/replica/transfer/sending.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { wrongClock } from '../../support/faults/clocks.ts';
 import { diskError, failDisk } from '../../support/faults/disks.ts';
 import {
   clock,
+  createMember,
   createMemoryServer,
+  createPair,
   exchange,
   type Member,
-  createMember,
-  createPair,
   resolvingPair,
   write,
 } from '../../support/replication/members.ts';

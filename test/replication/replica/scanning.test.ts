@@ -17,13 +17,13 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { expect, it } from 'vitest';
+import type { FolderContext } from '../../../replication/replica/context.ts';
 import type { Disk } from '../../../replication/replica/disk.ts';
 import { scanAll } from '../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../replication/replica/context.ts';
 import { listConflicts } from '../../../replication/replica/versionQueries.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { diskError } from '../../support/faults/disks.ts';
-import { clock, exchange, type Member, createPair, resolvingPair } from '../../support/replication/members.ts';
+import { clock, createPair, exchange, type Member, resolvingPair } from '../../support/replication/members.ts';
 import { treeOf } from '../../support/trees.ts';
 
 const write = (folder: string, path: string, text = path): void => {

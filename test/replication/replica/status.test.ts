@@ -1,8 +1,8 @@
 /** Tests the output of `isochron replicate status` for running and stopped replicas. */
 import { expect, it } from 'vitest';
 import { statusLines } from '../../../cli/replication/statusText.ts';
-import { openReplica } from '../../../replication/replica/replica.ts';
 import type { TransferProgress } from '../../../replication/replica/context.ts';
+import { openReplica } from '../../../replication/replica/replica.ts';
 import { buildRegionStatus, trackProgress } from '../../../replication/replica/status.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { tablesIn } from '../../support/replication/members.ts';

@@ -7,7 +7,7 @@ import { type FileMetadata, toWire } from '../../../replication/messages/change.
 import type { FolderContext } from '../../../replication/replica/context.ts';
 import { applyPendingWrites } from '../../../replication/replica/writing.ts';
 import { changeOf, fileOf } from '../../support/replication/changes.ts';
-import { createMemoryServer, createMember } from '../../support/replication/members.ts';
+import { createMember, createMemoryServer } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 
 const setUp = () => {

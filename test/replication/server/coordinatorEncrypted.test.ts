@@ -20,11 +20,11 @@ import { collectGarbage } from '../../../replication/replica/transfer/garbageCol
 import { createSeededRandom } from '../../../runtime/world/random.ts';
 import {
   clock,
+  createMember,
   createMemoryServer,
+  createPair,
   exchange,
   type Member,
-  createMember,
-  createPair,
 } from '../../support/replication/members.ts';
 import type { MemoryServer } from '../../support/replication/memoryServer.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

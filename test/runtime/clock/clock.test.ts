@@ -3,9 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { describe, expect, it } from 'vitest';
 import { createClock, createSuspendMeter } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
-import type { Clock } from '../../../timing/clock.ts';
-import { atEndOfTurn, DeadlineError, deadline, delay, every } from '../../../timing/waiting.ts';
-
+import { atEndOfTurn, delay, } from '../../../timing/waiting.ts';
 
 /** Intercepts uncaught exceptions while `work` runs, so that they do not reach the test runner. */
 const whileCatching = async (caught: (error: Error) => void, work: () => Promise<void>): Promise<void> => {
@@ -19,15 +17,6 @@ const whileCatching = async (caught: (error: Error) => void, work: () => Promise
     for (const listener of listeners) process.on('uncaughtException', listener);
   }
 };
-
-/** Copies a clock's methods into a plain object, so that some can be overridden. */
-const portOf = (clock: Clock): Clock => ({
-  now: () => clock.now(),
-  elapsed: () => clock.elapsed(),
-  after: (delayMs, run) => clock.after(delayMs, run),
-  cancel: (timer) => clock.cancel(timer),
-  soon: (run) => clock.soon(run),
-});
 
 describe('the sleep meter', () => {
   const machine = () => {
@@ -233,4 +222,3 @@ describe('the real clock', () => {
     expect(seen).toContain('timer of a');
   });
 });
-

@@ -1,8 +1,8 @@
 /** Scheduled events, in virtual time. */
 import { expect, test } from 'vitest';
 import { assign, type EventFromLogic, setup } from 'xstate';
-import { now } from '../../../runtime/core/instance/attribution.ts';
 import { defineActor } from '../../../runtime/core/definition/define.ts';
+import { now } from '../../../runtime/core/instance/attribution.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { timesOf } from '../../../runtime/durable/schedules.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';

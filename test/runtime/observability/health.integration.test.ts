@@ -6,7 +6,14 @@ import { join } from 'node:path';
 import { beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import { type Cli, createCli, createSharedCli, connectAsOperator, type RunningCommand, unitOf } from '../../support/cli.ts';
+import {
+  type Cli,
+  connectAsOperator,
+  createCli,
+  createSharedCli,
+  type RunningCommand,
+  unitOf,
+} from '../../support/cli.ts';
 import { initCluster } from '../../support/commandContext.ts';
 import { type ExpositionFamily, parseExposition } from '../../support/exposition.ts';
 import { until } from '../../support/until.ts';

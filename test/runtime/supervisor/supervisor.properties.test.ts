@@ -8,10 +8,10 @@ import { CommandRefusedError } from '../../../runtime/core/errors.ts';
 import type { SupervisorUnit } from '../../../runtime/supervisor/supervisor.ts';
 import {
   type ChildDefinition,
+  type ChildHooks,
   type ChildOptions,
   program,
   supervisor,
-  type ChildHooks,
 } from '../../../runtime/supervisor/tree.ts';
 import { crash, type GroupOptions, group, killed, shutdown, supervise } from '../../support/web/programs.ts';
 

@@ -1,7 +1,7 @@
 /** Tests the supervisor behaviour that otp.test.ts, decide.test.ts and supervisor.properties.test.ts do not cover. */
 import { expect, test } from 'vitest';
-import { currentUnit } from '../../../runtime/core/instance/attribution.ts';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
+import { currentUnit } from '../../../runtime/core/instance/attribution.ts';
 import type { Instance } from '../../../runtime/core/instance/instance.ts';
 import { supervisorMachine } from '../../../runtime/supervisor/views.ts';
 import { type Place, troubled } from '../../support/cluster/troubled.ts';

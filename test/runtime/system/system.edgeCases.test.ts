@@ -4,12 +4,12 @@ import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { setup } from 'xstate';
 import { type ActorWorld, defineActor } from '../../../runtime/core/definition/define.ts';
-import { UnitNotFoundError } from '../../../runtime/core/errors.ts';
 import { action } from '../../../runtime/core/definition/placeholder.ts';
+import { UnitNotFoundError } from '../../../runtime/core/errors.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { actorMeters } from '../../../runtime/observability/metrics/metricsActor.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
-import { actor, type ChildDefinition, program, supervisor, type ChildHooks } from '../../../runtime/supervisor/tree.ts';
+import { actor, type ChildDefinition, type ChildHooks, program, supervisor } from '../../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { ProcessLifetime } from '../../../runtime/system/processExit.ts';
 import { createActorRef } from '../../../runtime/system/ref.ts';
@@ -265,7 +265,7 @@ test('waitFor releases its subscriptions on success, error and timeout', async (
     notices: { hear: hold },
     byKey: () => undefined,
     downFor: () => undefined,
-    rests: async () => true,
+    isQuiescent: async () => true,
   } as unknown as System;
   await createActorRef(refs, 'one').waitFor(() => true);
   await expect(createActorRef(refs, 'nobody').waitFor(() => true)).rejects.toThrow(UnitNotFoundError);

@@ -12,7 +12,10 @@ import { SimulatedCluster, type SimulationOptions } from '../../../simulation/cl
 import { watchThreadPool } from '../threadPool.ts';
 
 /** Starts a cluster and runs it, by default until it has a leader and all nodes are synchronised. */
-export const startSimulatedCluster = async (options: Partial<SimulationOptions> = {}, forMs = 20_000): Promise<SimulatedCluster> => {
+export const startSimulatedCluster = async (
+  options: Partial<SimulationOptions> = {},
+  forMs = 20_000,
+): Promise<SimulatedCluster> => {
   const cluster = await SimulatedCluster.create({ seed: 1, preset: 'lab', ...options });
   cluster.startAll();
   await cluster.clock.advance(forMs);

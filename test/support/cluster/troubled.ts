@@ -4,8 +4,8 @@
  */
 import { assign, setup } from 'xstate';
 import { type ActorWorld, anyDefinition, defineActor, hears, refuse } from '../../../runtime/core/definition/define.ts';
-import { fact } from '../../../runtime/core/messaging/facts.ts';
 import { action, activity, task } from '../../../runtime/core/definition/placeholder.ts';
+import { fact } from '../../../runtime/core/messaging/facts.ts';
 import { every } from '../../../timing/waiting.ts';
 
 export const places = [

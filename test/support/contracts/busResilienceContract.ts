@@ -7,7 +7,16 @@ import type { BusMessage, BusRefusal, BusStatus, Frame } from '../../../bus/bus.
 import { type BusOptions, outboxMessagesMax } from '../../../bus/core.ts';
 import { timerLagMaxMs } from '../../../bus/inbound.ts';
 import type { Role } from '../../../protocol/roles.ts';
-import { type BusUnderTest, code, createHeldHandler, inbox, prefix, spin, waitForStatus, text } from './busContractSupport.ts';
+import {
+  type BusUnderTest,
+  code,
+  createHeldHandler,
+  inbox,
+  prefix,
+  spin,
+  text,
+  waitForStatus,
+} from './busContractSupport.ts';
 
 export const busResilienceContract = (fixture: () => BusUnderTest): void => {
   const connect = (node: string, role: Role, options?: Partial<BusOptions>) => fixture().connect(node, role, options);

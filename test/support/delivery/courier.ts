@@ -4,7 +4,12 @@
  */
 import { assign, setup } from 'xstate';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
-import { type ActorDefinition, type ActorWorld, anyDefinition, defineActor } from '../../../runtime/core/definition/define.ts';
+import {
+  type ActorDefinition,
+  type ActorWorld,
+  anyDefinition,
+  defineActor,
+} from '../../../runtime/core/definition/define.ts';
 import { activity, task } from '../../../runtime/core/definition/placeholder.ts';
 import type { Store } from '../../../storage/store.ts';
 import { runInstance, type TestWorld } from '../runtime/runtime.ts';

@@ -13,7 +13,7 @@ import { MemoryBrokerServer } from '../broker/brokerServer.ts';
 import '../../../storage/distributed/actorStorage.ts';
 import '../../../storage/distributed/namespaces.ts';
 import '../../../storage/distributed/singleton/singletonStore.ts';
-import { recordingLog, type Line } from '../runtime/runtime.ts';
+import { type Line, recordingLog } from '../runtime/runtime.ts';
 
 export const storageKinds = ['a local store', 'a broker'] as const;
 export type StorageKind = (typeof storageKinds)[number];

@@ -2,7 +2,7 @@
 import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { readDiskSpace } from '../../../cluster/files/diskSpace.ts';
-import type { Lift } from './lift.ts';
+import type { EndFault } from './lift.ts';
 
 const messages = {
   ENOSPC: 'no space left on device',
@@ -16,7 +16,7 @@ export const diskError = (code: keyof typeof messages = 'ENOSPC'): Error =>
   Object.assign(new Error(`${code}: ${messages[code]}`), { code });
 
 /** Makes every call of one method of a disk or store fail, until the fault is lifted. */
-export const failDisk = <T extends object>(disk: T, name: keyof T, error = diskError()): Lift => {
+export const failDisk = <T extends object>(disk: T, name: keyof T, error = diskError()): EndFault => {
   const descriptor = Object.getOwnPropertyDescriptor(disk, name);
   const value = (): never => {
     throw error;
@@ -29,7 +29,7 @@ export const failDisk = <T extends object>(disk: T, name: keyof T, error = diskE
 };
 
 /** Fills the file system that contains `folder`. Use it only on a small file system that the test created. */
-export const fillDisk = (folder: string): Lift => {
+export const fillDisk = (folder: string): EndFault => {
   const filler = join(folder, 'filler');
   try {
     writeFileSync(filler, Buffer.alloc(readDiskSpace(folder).free + 1_048_576));

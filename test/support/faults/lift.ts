@@ -1,5 +1,5 @@
 /**
- * Conventions for fault injection. A lasting fault is a function that starts it and returns a `Lift`, which ends it.
+ * Conventions for fault injection. A lasting fault is a function that starts it and returns a `EndFault`, which ends it.
  * Add a new fault to the file for its target: disks, clocks, processes, writes, the network (relay.ts) or a nats-server
  * (server.ts). offices.ts and answers.ts provide a workload to run under faults, and check its results.
  *

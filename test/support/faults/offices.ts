@@ -16,7 +16,7 @@ import { startJetStream } from '../servers/jetStreamServer.ts';
 import { type CleanupHook, temporaryDirectory } from '../temporary.ts';
 import { until } from '../until.ts';
 import { Acknowledgements, type OfficeReport } from './answers.ts';
-import type { Lift } from './lift.ts';
+import type { EndFault } from './lift.ts';
 import { freeze } from './processes.ts';
 import { relayTo } from './relay.ts';
 
@@ -54,7 +54,7 @@ const runPrograms = async (count: number, args: readonly string[], onReport: (re
       return open(index, nodeArgs);
     },
     deaths: (): number => deaths,
-    freeze: (index: number): Lift => freeze(running[index]?.pid),
+    freeze: (index: number): EndFault => freeze(running[index]?.pid),
     /** Sends a command to the process selected by `number`. */
     tell: (number: number, command: object): void => {
       const office = running[number % count];

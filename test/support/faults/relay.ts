@@ -6,7 +6,7 @@ import { connect, createServer, type Server, type Socket } from 'node:net';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import type { Lift } from './lift.ts';
+import type { EndFault } from './lift.ts';
 
 /**
  * The effects on traffic. With `mixedMs`, each reply gets a random delay of up to that length, which reorders replies.

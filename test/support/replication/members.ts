@@ -6,15 +6,15 @@ import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { hashOf } from '../../../replication/messages/content.ts';
 import type { ScannedFile } from '../../../replication/replica/comparing.ts';
 import { resolveAllConflicts } from '../../../replication/replica/conflicts.ts';
-import { mirrorRemoteLocks } from '../../../replication/replica/openDocuments.ts';
-import { openReplica } from '../../../replication/replica/replica.ts';
-import { scanAll } from '../../../replication/replica/scanning.ts';
 import {
   type ConflictStrategy,
   createReplicaContext,
   type FolderContext,
   type ReplicaContext,
 } from '../../../replication/replica/context.ts';
+import { mirrorRemoteLocks } from '../../../replication/replica/openDocuments.ts';
+import { openReplica } from '../../../replication/replica/replica.ts';
+import { scanAll } from '../../../replication/replica/scanning.ts';
 import { exchangeState } from '../../../replication/replica/stateExchange.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../replication/replica/transfer/receiving.ts';
 import { republish } from '../../../replication/replica/transfer/republishing.ts';
@@ -53,7 +53,12 @@ export const tablesIn =
  * Creates a replica. Without a folder it stores only metadata. If its actors run, `tablesClock` must be their virtual
  * clock.
  */
-export const createMember = (name: string, server: MemoryServer, folder?: string, tablesClock = createClock()): Member => {
+export const createMember = (
+  name: string,
+  server: MemoryServer,
+  folder?: string,
+  tablesClock = createClock(),
+): Member => {
   const busOptions = { cluster: 'files', node: name, role: 'validator', clock, random } as const;
   const bus = new MemoryHub({ clock }).connect(busOptions);
   const replica = openReplica(name, tablesIn(tablesClock), clock, folder !== undefined);

@@ -6,9 +6,9 @@ import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { assign, setup } from 'xstate';
 import { defineActor, hears } from '../../../dist/runtime/core/definition/define.js';
+import { action, activity } from '../../../dist/runtime/core/definition/placeholder.js';
 import { StartDeclinedError } from '../../../dist/runtime/core/errors.js';
 import { fact } from '../../../dist/runtime/core/messaging/facts.js';
-import { action, activity } from '../../../dist/runtime/core/definition/placeholder.js';
 import { every } from '../../../dist/timing/waiting.js';
 
 const ask = fact('test.ask');

@@ -20,7 +20,7 @@ import type { Observer, RuntimeWorld } from '../../../runtime/world/runtimeWorld
 import type { World } from '../../../runtime/world/world.ts';
 import { createMemoryStore } from '../../../storage/memory/store.ts';
 import { until } from '../until.ts';
-import { recordingLog, type Line } from './runtime.ts';
+import { type Line, recordingLog } from './runtime.ts';
 
 export { isAlive } from '../alive.ts';
 

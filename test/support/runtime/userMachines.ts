@@ -5,8 +5,8 @@
 import { type AnyEventObject, type AnyStateMachine, assign, createMachine, setup } from 'xstate';
 import type { AnyDefinition } from '../../../runtime/core/definition/define.ts';
 import { type ActorWorld, anyDefinition, defineActor, hears } from '../../../runtime/core/definition/define.ts';
-import { fact } from '../../../runtime/core/messaging/facts.ts';
 import { action, activity, task } from '../../../runtime/core/definition/placeholder.ts';
+import { fact } from '../../../runtime/core/messaging/facts.ts';
 import { every } from '../../../timing/waiting.ts';
 import type { TestWorld } from './runtime.ts';
 

@@ -6,7 +6,7 @@ import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
-import type { Lift } from '../faults/lift.ts';
+import type { EndFault } from '../faults/lift.ts';
 import { relayTo } from '../faults/relay.ts';
 import { until } from '../until.ts';
 import { killWithThisProcess } from './jetStreamServer.ts';
@@ -138,7 +138,7 @@ export const relayedRoutes = async (ports: readonly number[]) => {
     routesFrom: (index: number) =>
       links.filter(({ from }) => from === index).map(({ relay }) => `127.0.0.1:${relay.port}`),
     /** `cut` resets the server's routes, and `hold` drops their packets silently. */
-    isolate: (index: number, how: 'cut' | 'hold'): Lift => {
+    isolate: (index: number, how: 'cut' | 'hold'): EndFault => {
       const lifts = links.filter(({ from, to }) => from === index || to === index).map(({ relay }) => relay[how]());
       return () => {
         for (const lift of lifts) lift();
@@ -168,7 +168,7 @@ export const partitionedCluster = async (directory: string, config = '', jetStre
   });
   return {
     servers,
-    isolate: (server: ClusterServer, how: 'cut' | 'hold'): Lift => relays.isolate(servers.indexOf(server), how),
+    isolate: (server: ClusterServer, how: 'cut' | 'hold'): EndFault => relays.isolate(servers.indexOf(server), how),
     close: async (): Promise<void> => {
       await Promise.all(servers.map((server) => server.stop()));
       await relays.close();

@@ -7,10 +7,10 @@ import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { SupervisorUnit } from '../../../runtime/supervisor/supervisor.ts';
 import {
   type ChildDefinition,
-  type ChildOptions,
-  program,
   type ChildHandle,
   type ChildHooks,
+  type ChildOptions,
+  program,
 } from '../../../runtime/supervisor/tree.ts';
 import { MemoStore } from '../../../runtime/world/memory.ts';
 import { type TestWorld, testWorld } from '../runtime/runtime.ts';

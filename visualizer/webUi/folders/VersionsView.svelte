@@ -178,7 +178,8 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         </p>
         <p class="dim">
           {changeText(version)}
-          <time datetime={new Date(version.untilMs).toISOString()}>{dateTimeText(version.untilMs)}</time> ·
+          <time datetime={new Date(version.untilMs).toISOString()}>{dateTimeText(version.untilMs)}</time>
+          ·
           {fileSizeText(version.size)}{version.isHere ? '' : ' · on other computers'}
         </p>
       </div>

@@ -2,9 +2,9 @@
 /** Lists the runs of an actor's program, and compares the actor's steps between two runs. */
 import { onMount } from 'svelte';
 import { errorText } from '../../../protocol/errors.ts';
+import Rows from '../actor/Rows.svelte';
 import type { Step } from '../actor/timeline/history.ts';
 import { StepHistory } from '../actor/timeline/history.ts';
-import Rows from '../actor/Rows.svelte';
 import { enteredStatesText } from '../actor/timeline/readSteps.ts';
 import type { PageAddress } from '../address.svelte.ts';
 import type { ActorDataSource, ProgramRun } from '../source.ts';

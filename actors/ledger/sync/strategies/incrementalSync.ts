@@ -4,8 +4,8 @@ import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import type { DownloadedRange } from '../download.ts';
 import { type PeerReply, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun } from '../syncRun.ts';
-import { createSharedEffects, requireData } from './sharedEffects.ts';
 import { DownloadSession } from './downloadSession.ts';
+import { createSharedEffects, requireData } from './sharedEffects.ts';
 
 export const defineIncrementalSync = (getRun: GetSyncRun) =>
   defineActor({

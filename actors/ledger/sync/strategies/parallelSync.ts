@@ -10,8 +10,8 @@ import type { BlockRange } from '../../chain.ts';
 import type { DownloadedRange } from '../download.ts';
 import { deriveSignal, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun, SyncRun } from '../syncRun.ts';
-import { createSharedEffects, requireData } from './sharedEffects.ts';
 import { DownloadSession } from './downloadSession.ts';
+import { createSharedEffects, requireData } from './sharedEffects.ts';
 
 /** The downloaded ranges, keyed by their first height. */
 type RangeBuffer = Map<number, DownloadedRange>;

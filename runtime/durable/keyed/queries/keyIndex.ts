@@ -10,8 +10,8 @@ import type { RecordVisitor } from '../../../../storage/actorStorage.ts';
 import { isPageToken } from '../../../../storage/tokens.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
 import { DefinitionError } from '../../../core/errors.ts';
-import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
 import { matchesState } from '../../../core/machine/xstate.ts';
+import type { KeyedActorSummary, KeyStatus, KeysPage, KeysQuery } from '../../../core/messaging/keyedActors.ts';
 import { createListReader } from './storedActor.ts';
 
 const defaultLimit = 1_000;
@@ -163,7 +163,10 @@ const topLevelStates = (value: unknown): readonly string[] => {
   return regions.flatMap(([region, childValue]) => topLevelStates(childValue).map((state) => `${region}.${state}`));
 };
 
-const sortByLastEvent = (actors: readonly KeyedActorSummary[], order: 'oldest' | 'newest'): readonly KeyedActorSummary[] => {
+const sortByLastEvent = (
+  actors: readonly KeyedActorSummary[],
+  order: 'oldest' | 'newest',
+): readonly KeyedActorSummary[] => {
   const sign = order === 'oldest' ? 1 : -1;
   return actors.toSorted((a, b) => sign * ((a.atMs ?? 0) - (b.atMs ?? 0)));
 };

@@ -4,9 +4,9 @@ import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
 import type { StoreValue } from '../../../../storage/store.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
-import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
 import type { PersistedState } from '../../../core/machine/persistedState.ts';
 import { type MachineView, type VisibleState, viewOfStored } from '../../../core/machine/view.ts';
+import type { KeyStatus } from '../../../core/messaging/keyedActors.ts';
 import { type Finding, findBlocker } from '../../evolution/findings.ts';
 import {
   type MatchedDefinition,

@@ -4,8 +4,14 @@ import type { HistoryStep } from '../../../../protocol/supervisor/verbs.ts';
 import type { HistoryLog, RecordSource } from '../../../../storage/actorStorage.ts';
 import { coalesced } from '../../../../timing/promises.ts';
 import type { AnyDefinition } from '../../../core/definition/define.ts';
-import type { HistoryQuery, InspectedActor, KeysPage, KeysQuery, StoredActors } from '../../../core/messaging/keyedActors.ts';
 import type { MachineView } from '../../../core/machine/view.ts';
+import type {
+  HistoryQuery,
+  InspectedActor,
+  KeysPage,
+  KeysQuery,
+  StoredActors,
+} from '../../../core/messaging/keyedActors.ts';
 import { decodeSteps, historySuffix } from '../../activation/history.ts';
 import { findBlocker } from '../../evolution/findings.ts';
 import { decodeRecord } from '../../record.ts';

@@ -16,8 +16,8 @@ import {
   blockAt,
   createTestNetwork,
   honest,
-  type PeerMisbehaviour,
   liar,
+  type PeerMisbehaviour,
   TestChain,
   type TestPeer,
 } from '../../../../simulation/ledger/testChain.ts';

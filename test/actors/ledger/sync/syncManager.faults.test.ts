@@ -5,7 +5,7 @@ import type { PeerId } from '../../../../actors/ledger/chain.ts';
 import { PendingHeaders } from '../../../../actors/ledger/sync/pendingHeaders.ts';
 import { encodeProven } from '../../../../protocol/ledger/certificate.ts';
 import { encodeChunk, encodeDelta, KeyValueState } from '../../../../protocol/ledger/state.ts';
-import { type SyncPeerReply, replyBytesMax } from '../../../../protocol/ledger/verbs.ts';
+import { replyBytesMax, type SyncPeerReply } from '../../../../protocol/ledger/verbs.ts';
 import { rawDeflate } from '../../../../runtime/rawDeflate.ts';
 import {
   createTestSyncManager,
@@ -14,7 +14,7 @@ import {
 } from '../../../../simulation/ledger/scenarios.ts';
 import { honest, liar, TestChain, type TestPeer } from '../../../../simulation/ledger/testChain.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
-import { recordingLog, type Line } from '../../../support/runtime/runtime.ts';
+import { type Line, recordingLog } from '../../../support/runtime/runtime.ts';
 
 const small = { strategySwitchThreshold: 0, blockBatchSize: 20 } as const;
 const honestPeers = (chain: TestChain, ...names: readonly PeerId[]) =>

@@ -6,7 +6,7 @@ import { beforeAll, describe, expect, it } from 'vitest';
 import { kill } from '../../../../cli/commands/actors/control.ts';
 import { run as send } from '../../../../cli/commands/actors/send.ts';
 import { isAlive } from '../../../support/alive.ts';
-import { createSharedCli, linesOf, connectAsOperator } from '../../../support/cli.ts';
+import { connectAsOperator, createSharedCli, linesOf } from '../../../support/cli.ts';
 import { argumentsOf, commandContext, initCluster } from '../../../support/commandContext.ts';
 import { freeze } from '../../../support/faults/processes.ts';
 import { until } from '../../../support/until.ts';

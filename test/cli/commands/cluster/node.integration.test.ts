@@ -15,7 +15,14 @@ import { findFreePorts } from '../../../../cluster/host/ports.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
 import { openStore } from '../../../../storage/sqlite/store.ts';
-import { type Cli, createCli, epochOf, mainFile, connectAsOperator, type RunningCommand } from '../../../support/cli.ts';
+import {
+  type Cli,
+  connectAsOperator,
+  createCli,
+  epochOf,
+  mainFile,
+  type RunningCommand,
+} from '../../../support/cli.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { requireNatsServer } from '../../../support/servers/natsServer.ts';
 import { until } from '../../../support/until.ts';

@@ -8,7 +8,7 @@ import type { Bus } from '../../../../bus/bus.ts';
 import type { ClusterRecord } from '../../../../cluster/findCluster.ts';
 import { findFreePorts } from '../../../../cluster/host/ports.ts';
 import { createRandom } from '../../../../runtime/world/random.ts';
-import { waitForExits, type Cli, createCli, epochOf, connectAsOperator, pidsOf, unitOf } from '../../../support/cli.ts';
+import { type Cli, connectAsOperator, createCli, epochOf, pidsOf, unitOf, waitForExits } from '../../../support/cli.ts';
 import { writeCertificate } from '../../../support/cluster/certificate.ts';
 import { initCluster } from '../../../support/commandContext.ts';
 import { requireNatsServer } from '../../../support/servers/natsServer.ts';

@@ -19,22 +19,22 @@ import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts'
 import type { RegionState } from '../../../../replication/messages/regionState.ts';
 import { replicationTree } from '../../../../replication/replica/actors.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
+import type { FolderContext } from '../../../../replication/replica/context.ts';
 import type { Disk } from '../../../../replication/replica/disk.ts';
 import { restoreVersions } from '../../../../replication/replica/history/restoring.ts';
 import { retentionKey } from '../../../../replication/replica/history/retention.ts';
 import { previewRestore, type RestoreRequest } from '../../../../replication/replica/history/rewinding.ts';
 import { scanAll } from '../../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { listOldVersions, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../../runtime/world/programWorld.ts';
 import {
   clock,
+  createMember,
   createMemoryServer,
+  createPair,
   exchange,
   type Member,
-  createMember,
-  createPair,
 } from '../../../support/replication/members.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { treeOf } from '../../../support/trees.ts';

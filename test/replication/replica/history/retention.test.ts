@@ -17,12 +17,12 @@ import { utf8 } from '../../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
 import { hashOf } from '../../../../replication/messages/content.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
+import type { FolderContext } from '../../../../replication/replica/context.ts';
 import type { Replica } from '../../../../replication/replica/replica.ts';
 import { scanChanged } from '../../../../replication/replica/scanning.ts';
-import type { FolderContext } from '../../../../replication/replica/context.ts';
 import { listOldVersions, loadConflict, resolveManually } from '../../../../replication/replica/versionQueries.ts';
 import { diskError } from '../../../support/faults/disks.ts';
-import { exchange, createPair } from '../../../support/replication/members.ts';
+import { createPair, exchange } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 /** Opens a file once, as an application would, and returns a function that appends to it. */

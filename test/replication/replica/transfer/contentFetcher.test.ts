@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
-import { exchange, createPair } from '../../../support/replication/members.ts';
+import { createPair, exchange } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 test('content that was damaged on the server is not written to the folder', async () => {

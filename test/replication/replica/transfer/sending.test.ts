@@ -14,12 +14,12 @@ import { fetchMessages, joinShare, mergeFetchedChanges } from '../../../../repli
 import { pushQueued } from '../../../../replication/replica/transfer/sending.ts';
 import { handleAnnouncement, prefetch } from '../../../../replication/replica/transfer/streamingDownload.ts';
 import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
-import { mapConcurrently } from '../../../../replication/server/natsBlobStore.ts';
 import type { Coordinator } from '../../../../replication/server/coordinator.ts';
+import { mapConcurrently } from '../../../../replication/server/natsBlobStore.ts';
 import { peerRequestHandler, requestFromPeer } from '../../../../replication/server/peerProtocol.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
 import { reportFreeBlocks } from '../../../support/replication/freeSpace.ts';
-import { clock, createMemoryServer, exchange, createMember, createPair } from '../../../support/replication/members.ts';
+import { clock, createMember, createMemoryServer, createPair, exchange } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 /** A clock with real elapsed time, but with the virtual date that the replicas and the server share. */

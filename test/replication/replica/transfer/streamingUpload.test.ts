@@ -4,15 +4,15 @@ import { closeSync, openSync, renameSync, writeFileSync, writeSync } from 'node:
 import { join as pathOf } from 'node:path';
 import { expect, it } from 'vitest';
 import { pieceBytes } from '../../../../replication/messages/content.ts';
-import { scanAll } from '../../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../../replication/replica/context.ts';
+import { scanAll } from '../../../../replication/replica/scanning.ts';
 import { createPeerSource } from '../../../../replication/replica/transfer/peerTransfer.ts';
 import { fetchMessages, mergeFetchedChanges } from '../../../../replication/replica/transfer/receiving.ts';
 import { pushQueued } from '../../../../replication/replica/transfer/sending.ts';
 import { handleAnnouncement, prefetch } from '../../../../replication/replica/transfer/streamingDownload.ts';
 import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
 import { createClock } from '../../../../runtime/clock/clock.ts';
-import { exchange, type Member, createPair, clock as virtual } from '../../../support/replication/members.ts';
+import { createPair, exchange, type Member, clock as virtual } from '../../../support/replication/members.ts';
 import { treeOf } from '../../../support/trees.ts';
 
 const count = 12;

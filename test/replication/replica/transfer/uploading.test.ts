@@ -5,8 +5,8 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { statusLines } from '../../../../cli/replication/statusText.ts';
 import { pieceBytes } from '../../../../replication/messages/content.ts';
 import { ReplicationError } from '../../../../replication/messages/errors.ts';
-import { scanAll } from '../../../../replication/replica/scanning.ts';
 import type { FolderContext } from '../../../../replication/replica/context.ts';
+import { scanAll } from '../../../../replication/replica/scanning.ts';
 import { exchangeState, publishStopped } from '../../../../replication/replica/stateExchange.ts';
 import { buildRegionStatus } from '../../../../replication/replica/status.ts';
 import { ContentFetcher, mapInOrder } from '../../../../replication/replica/transfer/contentFetcher.ts';
@@ -16,7 +16,7 @@ import { fetchMessages, mergeFetchedChanges } from '../../../../replication/repl
 import { pushQueued } from '../../../../replication/replica/transfer/sending.ts';
 import { processPendingUploads } from '../../../../replication/replica/transfer/uploading.ts';
 import { applyPendingWrites } from '../../../../replication/replica/writing.ts';
-import { clock, exchange, type Member, createMember, createPair } from '../../../support/replication/members.ts';
+import { clock, createMember, createPair, exchange, type Member } from '../../../support/replication/members.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { unpainted } from '../../../support/terminal.ts';
 import { treeOf } from '../../../support/trees.ts';

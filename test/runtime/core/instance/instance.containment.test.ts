@@ -8,7 +8,13 @@ import { anyDefinition, defineActor } from '../../../../runtime/core/definition/
 import type { Instance } from '../../../../runtime/core/instance/instance.ts';
 import { actor } from '../../../../runtime/supervisor/tree.ts';
 import { breakFact, type Place, troubled } from '../../../support/cluster/troubled.ts';
-import { expectNothingLeft, nothing, runInstance, type TestWorld, testWorld } from '../../../support/runtime/runtime.ts';
+import {
+  expectNothingLeft,
+  nothing,
+  runInstance,
+  type TestWorld,
+  testWorld,
+} from '../../../support/runtime/runtime.ts';
 import { triggerEvent, type UserMachine, userMachines } from '../../../support/runtime/userMachines.ts';
 import { atOnce, supervise } from '../../../support/web/programs.ts';
 

@@ -3,9 +3,9 @@
 import { describe, expect, test } from 'vitest';
 import { setup } from 'xstate';
 import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
+import { action, activity } from '../../../../runtime/core/definition/placeholder.ts';
 import { DefinitionError } from '../../../../runtime/core/errors.ts';
 import type { Instance } from '../../../../runtime/core/instance/instance.ts';
-import { action, activity } from '../../../../runtime/core/definition/placeholder.ts';
 import { breakFact, type Place, places, troubled } from '../../../support/cluster/troubled.ts';
 import { boom, expectNothingLeft, runInstance, type TestWorld, testWorld } from '../../../support/runtime/runtime.ts';
 

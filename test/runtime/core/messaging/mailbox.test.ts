@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { assign, setup } from 'xstate';
 import { type ActorDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { Mailbox, Scheduler } from '../../../../runtime/core/messaging/mailbox.ts';
 import { action } from '../../../../runtime/core/definition/placeholder.ts';
+import { Mailbox, Scheduler } from '../../../../runtime/core/messaging/mailbox.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildOptions } from '../../../../runtime/supervisor/tree.ts';
 import { type ActorSystem, createSystem } from '../../../../runtime/system/createSystem.ts';

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import { type AnyStateMachine, assign, createMachine, fromPromise, raise, setup } from 'xstate';
 import { type ActorWorld, defineActor } from '../../../../runtime/core/definition/define.ts';
-import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import { task } from '../../../../runtime/core/definition/placeholder.ts';
+import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import { fieldsSignatureOf } from '../../../../runtime/durable/evolution/contextFields.ts';
 import { matchFinalState, matchStoredState } from '../../../../runtime/durable/evolution/matchStored.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';

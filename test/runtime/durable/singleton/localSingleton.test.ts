@@ -2,8 +2,8 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { createMachine, setup } from 'xstate';
 import { type AnyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { StartDeclinedError } from '../../../../runtime/core/errors.ts';
 import { action } from '../../../../runtime/core/definition/placeholder.ts';
+import { StartDeclinedError } from '../../../../runtime/core/errors.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildDefinition } from '../../../../runtime/supervisor/tree.ts';

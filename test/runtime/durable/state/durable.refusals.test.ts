@@ -11,8 +11,8 @@ import {
   type CourierRestore,
   courier,
   courierDurable,
-  startIncarnation,
   onStore,
+  startIncarnation,
 } from '../../../support/delivery/courier.ts';
 import { testWorld } from '../../../support/runtime/runtime.ts';
 

@@ -2,8 +2,8 @@
 import { expect, test, vi } from 'vitest';
 import { type AnyStateMachine, assign, sendParent, sendTo, setup, spawnChild } from 'xstate';
 import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import { task } from '../../../../runtime/core/definition/placeholder.ts';
+import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import type { DurableOptions } from '../../../../runtime/durable/state/restore.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../../runtime/supervisor/tree.ts';

@@ -4,11 +4,11 @@ import { describe, expect, test, vi } from 'vitest';
 import { createMachine, fromPromise, setup } from 'xstate';
 import type { AnyDefinition } from '../../../../runtime/core/definition/define.ts';
 import { anyDefinition, defineActor } from '../../../../runtime/core/definition/define.ts';
-import { fact } from '../../../../runtime/core/messaging/facts.ts';
 import { Instance } from '../../../../runtime/core/instance/instance.ts';
+import { fact } from '../../../../runtime/core/messaging/facts.ts';
 import { restoredDelayMs } from '../../../../runtime/durable/state/restore.ts';
 import { MemoStore } from '../../../../runtime/world/memory.ts';
-import { courier, startIncarnation, type Run } from '../../../support/delivery/courier.ts';
+import { courier, type Run, startIncarnation } from '../../../support/delivery/courier.ts';
 import { runInstance, testWorld } from '../../../support/runtime/runtime.ts';
 
 describe('a durable actor resumes', () => {

@@ -11,8 +11,8 @@ import {
   setup,
   spawnChild,
 } from 'xstate';
-import { InterruptedError } from '../../../../runtime/core/errors.ts';
 import { activity } from '../../../../runtime/core/definition/placeholder.ts';
+import { InterruptedError } from '../../../../runtime/core/errors.ts';
 import { kinds, restartable } from '../../../support/durable/restarts.ts';
 
 /** A promise actor whose calls the test settles. */

@@ -1,8 +1,8 @@
 /** The exact times at which heartbeats expire and shards may be taken, on a network without latency. */
 import { expect, test } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
-import { deathNotice, Heartbeats, watchdogHeartbeat } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import { hashSlotCount, heartbeatSubject } from '../../../../storage/distributed/layout.ts';
+import { deathNotice, Heartbeats, watchdogHeartbeat } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
 
 const address = { cluster: 'local', name: 'order' };

@@ -2,8 +2,8 @@
 import { beforeEach, expect, test } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import type { NodeClock, VirtualClock } from '../../../../runtime/clock/virtualClock.ts';
-import { Heartbeats } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import { hashSlotCount, heartbeatSubject } from '../../../../storage/distributed/layout.ts';
+import { Heartbeats } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import type { MemoryBroker } from '../../../support/broker/broker.ts';
 import { memoryNetwork } from '../../../support/durable/memoryBroker.ts';
 

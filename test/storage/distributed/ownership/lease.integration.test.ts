@@ -10,7 +10,7 @@ import { Lease, type LeaseOptions } from '../../../../storage/distributed/owners
 import { JetStreamBroker } from '../../../../storage/jetstream/broker.ts';
 import { connectJetStream } from '../../../../storage/jetstream/connection.ts';
 import type { Clock } from '../../../../timing/clock.ts';
-import { createLeaseRace, openArena, createWriteRace } from '../../../support/cluster/contests.ts';
+import { createLeaseRace, createWriteRace, openArena } from '../../../support/cluster/contests.ts';
 import { startTestServer, type TestServer } from '../../../support/servers/natsServer.ts';
 import { until } from '../../../support/until.ts';
 

@@ -2,8 +2,8 @@
 import { expect, test, vi } from 'vitest';
 import { utf8 } from '../../../../protocol/bytes.ts';
 import type { PlacementListener } from '../../../../storage/actorStorage.ts';
-import { watchdogHeartbeat } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import { claimSubject, hashSlotCount, heartbeatSubject, shardStream } from '../../../../storage/distributed/layout.ts';
+import { watchdogHeartbeat } from '../../../../storage/distributed/ownership/heartbeats.ts';
 import { Shards } from '../../../../storage/distributed/ownership/shards.ts';
 import { streamPerShard } from '../../../../storage/streamPerShard/streamPerShard.ts';
 import { memoryNetwork, unobserved } from '../../../support/durable/memoryBroker.ts';

@@ -5,9 +5,9 @@ import type { ReportedTransition } from '../../../chart/activity.ts';
 import { isTaken } from '../../../chart/activity.ts';
 import { chartSvg } from '../../../chart/chartSvg.ts';
 import type { Layout } from '../../../chart/layOut.ts';
+import type { RunningTimer } from '../timeline/readSteps.ts';
 import ChartMarks from './ChartMarks.svelte';
 import Minimap from './Minimap.svelte';
-import type { RunningTimer } from '../timeline/readSteps.ts';
 import {
   type Direction,
   findNeighbour,

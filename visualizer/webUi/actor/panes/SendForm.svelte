@@ -6,6 +6,7 @@ import { stateText } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions } from '../../../chart/activity.ts';
 import type { Statechart } from '../../../chart/statechart.ts';
 import type { ActorDataSource, ActorEvent, ActorInfo, EventPreview } from '../../source.ts';
+import type { Step } from '../timeline/history.ts';
 import {
   describePossibleOutcomes,
   type EventChoice,
@@ -13,7 +14,6 @@ import {
   examplePayloadOf,
   parseEventDraft,
 } from './eventDraft.ts';
-import type { Step } from '../timeline/history.ts';
 
 interface Props {
   readonly source: ActorDataSource;

@@ -5,8 +5,8 @@ import Search from '../../Search.svelte';
 import type { ActorDataSource } from '../../source.ts';
 import { eventFieldsText, preciseTimeText } from '../../text.ts';
 import type { ActorRow } from '../../tree/rows.ts';
-import type { Step } from './history.ts';
 import Rows from '../Rows.svelte';
+import type { Step } from './history.ts';
 import {
   enteredStatesText,
   participantsOf,

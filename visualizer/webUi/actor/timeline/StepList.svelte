@@ -2,8 +2,8 @@
 /** The filterable list of the events that an actor has handled. */
 import type { Statechart } from '../../../chart/statechart.ts';
 import { eventFieldsText, eventText, preciseTimeText, valueText } from '../../text.ts';
-import type { Step } from './history.ts';
 import Rows from '../Rows.svelte';
+import type { Step } from './history.ts';
 import { createStepFilter, enteredStatesText, fieldAt, stepOutcomeOf, stripParentStates } from './readSteps.ts';
 import { type Counted, collapseRepeats } from './repeats.ts';
 

@@ -5,7 +5,11 @@ import { assign, setup } from 'xstate';
 import { defineActor } from '../../../../../runtime/core/definition/define.ts';
 import { findBlocker } from '../../../../../runtime/durable/evolution/findings.ts';
 import { KeyIndex } from '../../../../../runtime/durable/keyed/queries/keyIndex.ts';
-import { createListReader, matchRecord, toStoredActor } from '../../../../../runtime/durable/keyed/queries/storedActor.ts';
+import {
+  createListReader,
+  matchRecord,
+  toStoredActor,
+} from '../../../../../runtime/durable/keyed/queries/storedActor.ts';
 import { decodeRecord, encodeRecord, type KeyedRecord, tokenOf } from '../../../../../runtime/durable/record.ts';
 import { encodeEntry } from '../../../../../storage/entries.ts';
 
