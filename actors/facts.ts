@@ -135,7 +135,7 @@ export class NotSynchronizedError extends IsochronError {
 }
 
 /** A request refers to an epoch that is not currently accepted. */
-export class EpochNotToleratedError extends IsochronError {
+class EpochNotToleratedError extends IsochronError {
   constructor(epoch: number, toleratedEpochs: readonly number[]) {
     super(
       'EPOCH_NOT_TOLERATED',

@@ -16,7 +16,7 @@ const dottedNamePattern = /^[\w:-]{1,128}\.[\w:-]{1,128}$/;
 const actorPattern = /^[\w:-]{1,128}(\/[\w:-]{1,128}){0,7}$/;
 
 /** @throws BusNameError unless `text` matches `[a-z0-9-]{1,32}` */
-export const checkName = (field: string, text: string): string => {
+const checkName = (field: string, text: string): string => {
   if (!isName(text)) throw new BusNameError(field, text, '[a-z0-9-]{1,32}');
   return text;
 };

@@ -38,7 +38,7 @@ export interface UdpOptions extends UdpAddress {
 }
 
 /** Another process is using the UDP port. */
-export class AirUnavailableError extends IsochronError {
+class AirUnavailableError extends IsochronError {
   constructor({ address, port }: UdpAddress, cause: Error) {
     super('AIR_UNAVAILABLE', 503, `cannot listen for datagrams on ${address}:${port}: ${cause.message}`, {
       cause,

@@ -9,6 +9,10 @@ export type {
   TokenVerification as Verdict,
 } from './client.ts';
 export type {
+  /** @deprecated Use `ClientCredentials`. */
+  ClientCredentials as ClientLogin,
+} from './login.ts';
+export type {
   /** @deprecated Use `ServiceCall`. */
   ServiceCall as ServiceQuestion,
 } from './service.ts';

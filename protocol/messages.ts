@@ -346,7 +346,6 @@ export type Gossip = Body<'gossip'> & Signed;
 export type GossipDigest = Body<'gossip_digest'> & Signed;
 export type MatFields = Body<'mat'>;
 export type Mat = MatFields & Signed;
-export type Presence = Body<'presence'> & Signed;
 
 export const writeBody = (message: UnsignedMessage): void => {
   writeFields(message as UnsignedMessage & Readonly<Record<string, unknown>>, bodyLayouts[message.type] as Layout);

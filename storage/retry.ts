@@ -24,7 +24,7 @@ export interface RetryOptions {
 }
 
 /** Whether a retry may succeed without any change to the request. */
-export const isTransient = (error: unknown): boolean => !isBrokerFailure(error, 'rejected');
+const isTransient = (error: unknown): boolean => !isBrokerFailure(error, 'rejected');
 
 /** Exponential backoff. It is capped low, because a failover takes only seconds and callers are waiting. */
 export const retryDelayMs = (retries: number): number => backoffMs(retries, { minMs: 50, maxMs: 500, factor: 1.5 });

@@ -241,7 +241,7 @@ interface ServerKey extends Pick<KeySigner, 'publicKey' | 'signAside'> {
 const signingKeyLifetimeMs: number = 30 * dayMs;
 
 /** Replies signed with a rotated key stay valid for this long, because they may still be in transit. */
-export const overlapMs: number = dayMs;
+const overlapMs: number = dayMs;
 
 const nonceBytes = 12;
 

@@ -42,7 +42,7 @@ import { announceKeys, cacheKeys } from './peerKeys.ts';
 const nonceBytes = 16;
 
 /** The two ends of a link derived different keys. One of them is an impostor, or has different channel bits. */
-export class KeysDifferError extends IsochronError {
+class KeysDifferError extends IsochronError {
   constructor(validator: string, field: string) {
     super('KEYS_DIFFER', 409, `${validator} and this device derived different keys (${field} differs)`, {
       details: { validator, field },

@@ -66,7 +66,7 @@ interface ProposerOptions {
 type BlockFailure = 'NO_QUORUM' | 'BEHIND';
 
 /** A round did not finalise a block. Nothing is lost, and the next round retries. */
-export class RoundError extends IsochronError {
+class RoundError extends IsochronError {
   declare readonly code: BlockFailure;
 
   constructor(code: BlockFailure, message: string) {

@@ -34,7 +34,7 @@ interface PeerStatus {
 
 const connectedStates: ReadonlySet<PeerState> = new Set(['here', 'busy']);
 
-export class PeerTable {
+class PeerTable {
   readonly #peers = new Map<string, PeerStatus>();
   /** The highest sequence number that this node may have used in a heartbeat. */
   #heartbeatSeq = 0;

@@ -82,7 +82,7 @@ export const until = async (description: string, condition: () => boolean | Prom
 };
 
 /** Connects to the server, retrying until it is listening. */
-export const connectTo = async (servers: string, node: string) => {
+const connectTo = async (servers: string, node: string) => {
   for (let tries = 0; ; tries++) {
     try {
       return await connectJetStream({ servers, node });

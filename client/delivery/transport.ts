@@ -209,7 +209,7 @@ export interface RetryOptions {
 
 export const retryDefaults: RetryOptions = { retries: 5, totalMs: 300_000 };
 
-export const classifyFailure = (error: unknown): FailureKind => {
+const classifyFailure = (error: unknown): FailureKind => {
   if (!(error instanceof IsochronError)) return 'refused';
   if (unavailableCodes.has(error.code)) return 'away';
   const isTemporary = error.status >= 500 || error.status === tooManyRequestsStatus || error.status === timeoutStatus;

@@ -279,7 +279,7 @@ export const formatNameList = (names: readonly string[]): string => {
 /** The smallest clock difference that is reported. Smaller differences are harmless. */
 const reportedSkewMsMin = 5_000;
 
-export const thisMachineLabel = 'this machine';
+const thisMachineLabel = 'this machine';
 
 /** Lists the machines, including this one, whose clock differs from the majority. */
 export const findSkewedClocks = ({ nodes }: Pick<ClusterView, 'nodes'>) => {

@@ -6,16 +6,6 @@
  * bundle the whole library as WebAssembly. Such files are rejected with the command that converts them.
  */
 
-export type NumericArray =
-  | Int8Array
-  | Uint8Array
-  | Int16Array
-  | Uint16Array
-  | Int32Array
-  | Uint32Array
-  | Float32Array
-  | Float64Array;
-
 /** An array that was read. In column order the first dimension changes fastest. */
 export interface SavedArray {
   readonly name: string;

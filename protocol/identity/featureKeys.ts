@@ -61,7 +61,7 @@ export interface FeatureKeys {
 export type DeriveKeys = (linkSecret: Uint8Array, bits: FeatureBits, context: KeyContext) => FeatureKeys;
 
 export const derivationVersion = 1;
-export const pseudonymBytes = 12;
+const pseudonymBytes = 12;
 
 const labels = {
   features: utf8('isochron/S'),

@@ -106,7 +106,7 @@ export const ledgerParametersSchema = syncConfigSchema.omit({
 });
 
 /** A setting is invalid. `details.field` identifies it. */
-export class SyncConfigError extends IsochronError {
+class SyncConfigError extends IsochronError {
   constructor(field: string, message: string) {
     super('SYNC_CONFIG_INVALID', 400, `${field}: ${message}`, { details: { field } });
   }

@@ -33,7 +33,7 @@ export interface JoinRequest {
 }
 
 /** The join request is incomplete, damaged or not signed by its own member key. */
-export class JoinRequestError extends IsochronError {
+class JoinRequestError extends IsochronError {
   constructor(field: string, message: string, cause?: unknown) {
     super('JOIN_REQUEST_INVALID', 400, `${field}: ${message}`, { cause, details: { field } });
   }

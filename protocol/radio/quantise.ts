@@ -92,7 +92,7 @@ export const unpackBits = (packed: Uint8Array, count: number): Bits =>
   Uint8Array.from({ length: count }, (_, i) => ((packed[i >> 3] ?? 0) >> (7 - (i & 7))) & 1);
 
 /** A raw feature vector cannot be quantised. */
-export class FeatureVectorError extends IsochronError {
+class FeatureVectorError extends IsochronError {
   constructor(message: string) {
     super('FEATURE_VECTOR_INVALID', 400, `feature vector: ${message}`);
   }

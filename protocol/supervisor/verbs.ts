@@ -230,7 +230,6 @@ export const liveEnvelopeSchema = z.looseObject({
     .optional()
     .describe('The transitions taken for this event, including `always` transitions and those for raised events.'),
 });
-export type LiveEnvelope = z.infer<typeof liveEnvelopeSchema>;
 
 /** One step in a keyed actor's history, in the format of the inspection stream. */
 const historyStepSchema = z.object({

@@ -133,9 +133,9 @@ const checksumBytes = 8;
 
 const keysOffset = magic.length + 4;
 /** The byte offset of the index within a share. */
-export const indexAt = keysOffset - 1;
+const indexAt = keysOffset - 1;
 /** The byte offset of the secret within a share. */
-export const secretAt = keysOffset + 32;
+const secretAt = keysOffset + 32;
 
 interface ShareHeader {
   /** Number of validators that must sign together. */

@@ -93,7 +93,7 @@ export const partOffsets = (size: number, step = partBytes): readonly number[] =
 
 /** Length of a part hash, enough to avoid collisions. The hash of the whole blob is verified as well. */
 const partHashBytes = 16;
-export const partHashChars = 22;
+const partHashChars = 22;
 export const partHashOf = (content: Uint8Array, offset: number): string =>
   Buffer.from(sha256(content.subarray(offset, offset + partBytes)).subarray(0, partHashBytes)).toString('base64url');
 

@@ -5,7 +5,7 @@
 import { IsochronError } from '../../protocol/errors.ts';
 
 /** An actor in a thread or process tried to access a value that only inline actors can share. */
-export class MemoryApartError extends IsochronError {
+class MemoryApartError extends IsochronError {
   constructor(name: string) {
     const advice = 'publish it as a fact, or run the actor inline';
     super(

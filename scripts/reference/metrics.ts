@@ -48,7 +48,7 @@ export const metricsPage = (): string =>
     '',
     'Generated from the metric definitions by `npm run docs`. See [Monitoring](health.md#probes) for how to enable the endpoint.',
     '',
-    'Durations are in seconds. A counter starts at 0 if its label values are known at startup; otherwise, a series appears with its first increment. The [alert rules](../../deploy/alerts.yaml) handle both cases. Cardinality is bounded: a label has at most 64 values and a metric at most 1,024 series, and the rest are counted as `other`. ' +
+    'Durations are in seconds. A counter starts at 0 if its label values are known at startup; otherwise, a series appears with its first increment. The [alert rules](../deploy/alerts.yaml) handle both cases. Cardinality is bounded: a label has at most 64 values and a metric at most 1,024 series, and the rest are counted as `other`. ' +
       `Per-actor gauges report the ${topChildrenMax} highest values at each scrape and combine the rest as \`other\`, so their series can come and go.`,
     '',
     '## Runtime metrics',

@@ -40,7 +40,7 @@ It also listens on a TCP port if \`service\` in its isochron.json specifies one.
 hex, variable-size ones are base64, and times are Unix milliseconds.
 `;
 
-export const openApiDocument = (): JsonObject => ({
+const openApiDocument = (): JsonObject => ({
   openapi: '3.1.0',
   info: { title: 'Isochron local HTTP API', version: 'v1', description, license: { name: 'Apache-2.0' } },
   servers: [{ url: 'http://localhost', description: 'The Unix socket. For TCP, add the port.' }],

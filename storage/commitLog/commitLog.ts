@@ -1,7 +1,8 @@
 /** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
 import { CommitHold } from '../distributed/commitHold.ts';
 import { shardNumbersOf } from '../distributed/layout.ts';
-import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
+import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
 import { PairErasure } from './erasure.ts';
 import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';

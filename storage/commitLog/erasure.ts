@@ -8,7 +8,7 @@
 import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import type { ActorAddress } from '../distributed/layout.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
 import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { retry } from '../retry.ts';

@@ -2,7 +2,7 @@
 
 import { Timeout } from '../../timing/timeout.ts';
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { originalStoredMs } from '../distributed/space/secureErasure.ts';
 import { historyOf } from './names.ts';
 

@@ -1,7 +1,7 @@
 /** Checkpoints the log of a shard that no process owns, for a secure erasure or a migration. */
 
 import { randomId } from '../../protocol/bytes.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { LogShard } from './logShard.ts';
 import { pairOf } from './names.ts';

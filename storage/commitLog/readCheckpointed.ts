@@ -1,7 +1,7 @@
 /** The head of a shard's log names its last checkpoint, so a record is current if its replica has that checkpoint. */
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { currentLast, readProven } from '../distributed/provenRead.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
 import type { LogEntry } from './logEntry.ts';
 import type { ShardNames } from './names.ts';
 

@@ -1,10 +1,10 @@
 /** Reads the headers of all checkpointed records, for shards whose due index has to be rebuilt. */
 
 import { dueMsOf, shardCountOf } from '../distributed/layout.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { readAll } from '../distributed/readAll.ts';
 import type { Timestamp } from '../distributed/recordTime.ts';
 import { timestampOf } from '../distributed/recordTime.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
 import { tombstoneHeader } from '../distributed/space/tombstones.ts';
 import { splitWithToken } from '../tokens.ts';
 import { recordFilter, recordsOf } from './names.ts';

@@ -43,9 +43,9 @@ export class LayoutUnavailableError extends IsochronError {
 export const unsafeServerText =
   'a cluster of nats-server before 2.10 cannot fence the writers of a commit log. Upgrade the servers';
 
-export const laterVersionText = 'it was written by a later version of Isochron';
+const laterVersionText = 'it was written by a later version of Isochron';
 
-export const unfinishedMigrationText = 'its migration has not finished. Run `isochron migrate` again';
+const unfinishedMigrationText = 'its migration has not finished. Run `isochron migrate` again';
 
 /** Release 0.5 opens only the state `ready`, which implies 32 shards. */
 export const readyState = (shardCount: number | undefined): string =>

@@ -10,9 +10,9 @@
 
 import { isBrokerFailure } from '../broker.ts';
 import { hashSlots, shardNumbersOf } from '../distributed/layout.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { currentView, outdatedError } from '../distributed/provenRead.ts';
 import { inParallel } from '../distributed/readAll.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
 import { encodeEntry, sealed } from './logEntry.ts';

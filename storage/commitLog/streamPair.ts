@@ -1,7 +1,7 @@
 /** What the shards of one definition share if they are in the same pair of a log stream and a record stream. */
 
 import { coalesced } from '../../timing/promises.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import { CommitLimiter } from './commitLimiter.ts';
 import { logsOf } from './names.ts';

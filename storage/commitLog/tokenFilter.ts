@@ -5,8 +5,8 @@
 import { crc32 } from 'node:zlib';
 import type { Stream } from '../broker.ts';
 import { hashSlotCount } from '../distributed/layout.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { listSubjects } from '../distributed/provenRead.ts';
-import type { LayoutContext } from '../distributed/shardStore.ts';
 import type { LogTail } from './logTail.ts';
 import type { ShardNames } from './names.ts';
 import { pairNumbers, tokenIn } from './names.ts';

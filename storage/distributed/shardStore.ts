@@ -3,26 +3,11 @@
  * `storage/streamPerShard/streamPerShard.ts` is the layout of versions 0.3 and 0.4, and `../commitLog/` is the current one.
  */
 
-import type { BusRandom } from '../../bus/bus.ts';
-import type { Clock } from '../../timing/clock.ts';
 import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
-import type { Broker, Stream } from '../broker.ts';
-import type { FailureReporter } from '../retry.ts';
+import type { Stream } from '../broker.ts';
 import type { CommitHold } from './commitHold.ts';
-import type { ActorAddress } from './layout.ts';
 import type { SpaceReserve } from './space/spaceReserve.ts';
-import type { Watermarks } from './watermarks.ts';
 import type { FencedWriter, FencedWriterOptions } from './writer.ts';
-
-export interface LayoutContext {
-  readonly broker: Broker;
-  readonly address: ActorAddress;
-  /** It follows the server's time once a shard has been claimed. */
-  readonly clock: Clock;
-  readonly random: Pick<BusRandom, 'bytes'>;
-  readonly reporter: FailureReporter;
-  readonly watermarks: Watermarks;
-}
 
 /** The stored data of one definition, as one process uses it. */
 export interface Layout {

@@ -25,7 +25,7 @@ const nearlyFullFraction = 0.9;
 /** A follower that is further behind than this is catching up, and is not merely a few writes late. */
 const lagMax = 1_000;
 
-export const replicationProblemOf = (
+const replicationProblemOf = (
   { cluster, config }: Pick<StreamInfo, 'cluster' | 'config'>,
   expectedReplicas: number,
 ): string | undefined => {

@@ -18,10 +18,11 @@ import {
   shardStream,
   shardSubject,
 } from '../distributed/layout.ts';
+import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError, readProven } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
 import { RecordTime } from '../distributed/recordTime.ts';
-import type { Layout, LayoutContext, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
+import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
 import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import {

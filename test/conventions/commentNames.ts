@@ -1,9 +1,10 @@
 /** Finds comments that cite, in backticks, an identifier or a source file that does not exist. */
 import { parseSync } from 'rolldown/utils';
 import type { Source } from '../support/repository.ts';
+import externalNamesByOrigin from './externalNames.json' with { type: 'json' };
 
-/** Names that comments cite from other software or from earlier releases, and that no code here contains. */
-const externalNames: ReadonlySet<string> = new Set([]);
+/** Names that comments cite from other software or as examples, and that no code here contains. */
+const externalNames: ReadonlySet<string> = new Set(Object.values(externalNamesByOrigin).flat());
 
 const identifierPattern = /[A-Za-z_$][\w$]*/g;
 /** Matches `name`, `#name`, `object.member` and `name()`. Other code spans are commands, values or expressions. */

@@ -25,7 +25,7 @@ export const f = () => import('../actors/f.ts'); // noRestrictedImports
 export { g } from 'node:crypto'; // noRestrictedImports
 export { h } from 'xstate'; // noRestrictedImports`,
   'machines/a.ts': `
-export { a } from '../runtime/core/placeholder.ts';
+export { a } from '../runtime/core/definition/placeholder.ts';
 export { b } from 'xstate';
 export { c } from '../runtime/ref.ts'; // noRestrictedImports`,
   'runtime/a.ts': `

@@ -205,7 +205,7 @@ export const connectAsOperator = (dir: string, nats: string, cluster = 'lab'): P
 /** Replies normally take milliseconds, but the timeout must allow for a loaded machine. */
 const replyTimeoutMs = 10_000;
 
-export const treeOf = async (operator: Bus): Promise<TreeNode> =>
+const treeOf = async (operator: Bus): Promise<TreeNode> =>
   treeNodeSchema.parse(await operator.ask('host', 'supervisor.tree', {}, { timeoutMs: replyTimeoutMs }));
 
 export const epochOf = async (operator: Bus, node: string) =>

@@ -99,7 +99,7 @@ export const writeListings = (listings: readonly Listing[], folder = temporaryDi
  * Runs Node in a directory and returns its output.
  * @throws if the process fails
  */
-export const runNode = async (folder: string, ...args: readonly string[]): Promise<string> =>
+const runNode = async (folder: string, ...args: readonly string[]): Promise<string> =>
   (await promisify(execFile)(process.execPath, args, { cwd: folder })).stdout;
 
 /** Uses a separate state directory, so that a page's commands find only its own clusters. */
@@ -116,7 +116,7 @@ const environmentOf = (folder: string, env: Readonly<Record<string, string>>): N
 const tsc = join(root, 'node_modules', 'typescript-7', 'bin', 'tsc');
 
 /** Type-checks listings in strict mode, and compiles each `.mts` file to `.mjs`. */
-export const emitTypes = (folder: string, ...names: readonly string[]): Promise<string> =>
+const emitTypes = (folder: string, ...names: readonly string[]): Promise<string> =>
   runNode(folder, tsc, '--strict', '--module', 'nodenext', '--target', 'es2023', '--types', 'node', ...names);
 
 /** Runs one listing and returns its output. */

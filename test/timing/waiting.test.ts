@@ -1,4 +1,3 @@
-
 import { describe, expect, it } from 'vitest';
 import { createVirtualClock } from '../../runtime/clock/virtualClock.ts';
 import type { Clock } from '../../timing/clock.ts';

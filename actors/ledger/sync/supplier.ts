@@ -15,7 +15,7 @@ import type { KnownSets } from '../validatorSets.ts';
 import { PeerLimiters } from './bandwidth.ts';
 
 /** Default bandwidth budget per peer, which is about half of a gigabit link. */
-export const peerBytesPerSecond = 50_000_000;
+const peerBytesPerSecond = 50_000_000;
 const recentSnapshotCount = 2;
 /** Maximum number of snapshots. Older ones are retained while peers are downloading them. */
 const snapshotsMax = 4;

@@ -233,7 +233,7 @@ const pushSigned = async (context: Context, args: Arguments<'membership'>): Prom
  * authorisation is also renewed for a year.
  * @throws FileError or UsageError if the expiry date would not change
  */
-export const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
   const nextMembership = sign(context, membership, loadAdministrator(context, args, membership), {});
   const { files, present } = membership;

@@ -34,7 +34,7 @@ const itemSchema = z.object({
 const trailerSchema = z.object({ end: z.int() });
 
 /** The file is not a backup of actors, or it is damaged or truncated. */
-export class BackupInvalidError extends IsochronError {
+class BackupInvalidError extends IsochronError {
   constructor(file: string, line: number, why: string) {
     super('BACKUP_INVALID', 422, `${file}:${line}: ${why}`, { details: { file, line } });
   }

@@ -16,7 +16,7 @@ import type { RenamedStates } from '../evolution/stateNames.ts';
  * - `restart`: after its full delay.
  */
 export type RestorePolicy = 'deadline' | 'remaining' | 'restart';
-export const restorePolicies: readonly string[] = ['deadline', 'remaining', 'restart'] satisfies RestorePolicy[];
+const restorePolicies: readonly string[] = ['deadline', 'remaining', 'restart'] satisfies RestorePolicy[];
 
 /** How an actor's state is stored. */
 export interface DurableOptions {

@@ -27,7 +27,8 @@ import type {
 import { type Broker, type IncomingMessage, isBrokerFailure, type Subscription } from '../../broker.ts';
 import { AckReceiver } from '../acks.ts';
 import { type ActorAddress, baseSubject, requestSubject, shardCountOf, shardOf } from '../layout.ts';
-import type { Layout, LayoutContext } from '../shardStore.ts';
+import type { LayoutContext } from '../layoutContext.ts';
+import type { Layout } from '../shardStore.ts';
 import { StorageLostError, Watermarks } from '../watermarks.ts';
 import { Heartbeats, silenceMaxMs } from './heartbeats.ts';
 import { ServerClock } from './serverClock.ts';

@@ -10,7 +10,7 @@ export interface SingletonRecord {
   readonly entries: Readonly<Record<string, Uint8Array>>;
 }
 
-export const recordSchema = z.object({
+const recordSchema = z.object({
   fence: z.int(),
   handled: z.int(),
   entries: z.record(z.string(), z.instanceof(Uint8Array)),

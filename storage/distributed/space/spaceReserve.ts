@@ -5,7 +5,7 @@
 import { coalesced } from '../../../timing/promises.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { BrokerError } from '../../broker.ts';
-import type { LayoutContext } from '../shardStore.ts';
+import type { LayoutContext } from '../layoutContext.ts';
 import { ballastOf } from './ballast.ts';
 
 /** Other definitions and processes write too, so each takes only this share of the free space between two measurements. */

@@ -91,7 +91,7 @@ export class Site {
   }
 
   /** Connects hosts to the near or the far bridge. There is no link between the two bridges. */
-  plug(to: 'near' | 'far', ...names: readonly HostName[]): Lift {
+  plug(to: 'near' | 'far', ...names: readonly HostName[]): EndFault {
     for (const name of names) this.#switch?.run(`ip link set ${name} master ${to} up`);
     return () => void this.plug('near', ...names);
   }
@@ -112,7 +112,7 @@ export class Site {
   }
 
   /** Starts a copy of a node's disk on the host `on`, as if a cloned machine were switched on. */
-  startCopy(name: NodeName, on: HostName): Lift {
+  startCopy(name: NodeName, on: HostName): EndFault {
     const folder = join(this.root, 'machines', 'copy');
     cpSync(this.folder(name), folder, { recursive: true, filter: (path) => !path.endsWith('.sock') });
     const child = this.host(on).start(process.execPath, [cliMainFile, 'node', folder]);
@@ -123,13 +123,13 @@ export class Site {
   }
 
   /** Kills every process on the host with SIGKILL, so that none can shut down gracefully. */
-  cutPower(name: NodeName): Lift {
+  cutPower(name: NodeName): EndFault {
     this.#running.delete(name);
     for (const pid of pidsOn(this.host(name))) sendSignal(pid, 'SIGKILL');
     return () => this.start(name);
   }
 
-  freeze(name: NodeName): Lift {
+  freeze(name: NodeName): EndFault {
     return freeze(this.#running.get(name)?.pid);
   }
 

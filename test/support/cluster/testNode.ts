@@ -47,7 +47,7 @@ import { createSeededRandom } from '../../../runtime/world/random.ts';
 import { createMemoryStore, type MemoryStore } from '../../../storage/memory/store.ts';
 import { settled } from './tokens.ts';
 
-export const genesisMs = Date.UTC(2026, 0, 1);
+const genesisMs = Date.UTC(2026, 0, 1);
 /** Every node starts at this time, two seconds into epoch 10 of the `lab` preset. */
 export const startMs = genesisMs + 52_000;
 

@@ -34,7 +34,7 @@ type Break = { readonly type: 'break'; readonly place: Place };
 type Event = Break | { type: 'tick' } | { type: 'heartbeat' } | { type: 'heard' } | { type: 'mended' };
 
 export const breakFact = fact<number>('test.break');
-export const poisonFact = fact<boolean>('test.poison');
+const poisonFact = fact<boolean>('test.poison');
 
 const fail = (): never => {
   throw new Error('boom');

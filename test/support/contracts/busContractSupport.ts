@@ -27,7 +27,7 @@ export interface BusUnderTest {
   readonly maxPayload: number;
 }
 
-export const verb = (spec: Partial<VerbSpec> = {}): VerbSpec => ({
+const verb = (spec: Partial<VerbSpec> = {}): VerbSpec => ({
   summary: 'For tests.',
   request: z.looseObject({}),
   reply: z.unknown(),

@@ -90,7 +90,7 @@ const recordsIn = (store: Store) =>
   [...store.keys('actor.'), ...store.keys('keyed')].map((key) => [key, store.get(key)]);
 
 /** Returns undefined if the machine finishes or fails before the edit. */
-export const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> => {
+const compareAcrossEdit = async (seed: number): Promise<EditResult | undefined> => {
   const deployed = new Map<string, Edit>();
   const plain = plainRunner(seed, (draft) => {
     makeRealistic(draft);

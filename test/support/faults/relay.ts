@@ -128,22 +128,22 @@ export class Relay {
     return `nats://127.0.0.1:${this.port}`;
   }
 
-  slow(delayMs: number): Lift {
+  slow(delayMs: number): EndFault {
     return this.#begin('delayMs', delayMs);
   }
 
   /** Limits the bandwidth. */
-  narrow(bytesPerMs: number): Lift {
+  narrow(bytesPerMs: number): EndFault {
     return this.#begin('msPerByte', 1 / bytesPerMs);
   }
 
   /** Simulates a stalled server or a silent network outage. Connections stay open, but no data passes. */
-  hold(): Lift {
+  hold(): EndFault {
     return this.#begin('isHeld');
   }
 
   /** Drops all replies while the server still executes the requests. Lifting the fault closes all connections. */
-  loseAnswers(): Lift {
+  loseAnswers(): EndFault {
     const lift = this.#begin('isUnanswered');
     return () => {
       lift();
@@ -152,14 +152,14 @@ export class Relay {
   }
 
   /** Closes all connections, and closes each new one immediately. */
-  cut(): Lift {
+  cut(): EndFault {
     const lift = this.#begin('isCut');
     this.#endAll();
     return lift;
   }
 
   /** Reorders replies. It applies only to new connections, so the current ones are closed. */
-  mixAnswers(withinMs: number): Lift {
+  mixAnswers(withinMs: number): EndFault {
     this.#endAll();
     return this.#begin('mixedMs', withinMs);
   }
@@ -184,7 +184,7 @@ export class Relay {
     for (const pipe of this.#pipes) pipe.end();
   }
 
-  #begin(effect: Effect, strength = 1): Lift {
+  #begin(effect: Effect, strength = 1): EndFault {
     const fault = [effect, strength] as const;
     this.#faults.add(fault);
     return () => {

@@ -6,9 +6,9 @@ import type { CsiFormat } from '../../../hardware/ports.ts';
 import { pack, packBits } from './pack.ts';
 
 /** The expected 8-bit value at each position. */
-export const realAt = (receiver: number, transmitter: number, index: number): number =>
+const realAt = (receiver: number, transmitter: number, index: number): number =>
   ((index * 7 + transmitter * 31 + receiver * 57) % 199) - 99;
-export const imaginaryAt = (receiver: number, transmitter: number, index: number): number =>
+const imaginaryAt = (receiver: number, transmitter: number, index: number): number =>
   ((index * 11 + transmitter * 17 + receiver * 41) % 193) - 96;
 
 export interface Shape {

@@ -18,7 +18,7 @@ export const joined = (parts: readonly Float32Array[]): Float32Array => {
 };
 
 /** Returns a source that yields the blocks in order, starting at sample 0. */
-export const sourceOf = (parts: readonly (Float32Array | Partial<SampleBlock>)[]): SampleSource => ({
+const sourceOf = (parts: readonly (Float32Array | Partial<SampleBlock>)[]): SampleSource => ({
   open: async () => ({ centerHz: 0, rateHz, gainDb: undefined }),
   tune: async () => ({ centerHz: 0, rateHz, gainDb: undefined }),
   async *stream() {

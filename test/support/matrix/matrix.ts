@@ -32,7 +32,7 @@ const programs = ['singleton', 'job', 'durable job'];
 const count: Row = { works: [1, largest], refused: [0, 1.5, notANumber, infinity, '1'] };
 const overflow: Row = { works: ['reject', 'dropOldest', 'backpressure'], refused: ['drop'] };
 
-export const optionRows: Rows = {
+const optionRows: Rows = {
   name: { works: ['renamed'], refused: ['', 'a/b'] },
   input: { works: [{ amount: 10n ** 24n, bytes: Buffer.of(1) }] },
   restart: { works: ['permanent', 'transient', 'temporary'], refused: ['always'] },
@@ -62,7 +62,7 @@ export const optionRows: Rows = {
   runsHere: { works: [true, false], warns: [1] },
 };
 
-export const pathsOf = (rules: OptionRules): string[] =>
+const pathsOf = (rules: OptionRules): string[] =>
   Object.entries(rules).flatMap(([name, { fields }]) =>
     fields ? pathsOf(fields).map((path) => `${name}.${path}`) : name,
   );

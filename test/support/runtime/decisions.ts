@@ -1,7 +1,6 @@
 /** Child specs and exit reasons for the tests of the supervision rules. */
 import type { ChildRules } from '../../../runtime/supervisor/model.ts';
 
-export const crash = { type: 'error', code: 'CRASH', message: 'boom' } as const;
 export const shutdown = { type: 'shutdown' } as const;
 
 export const child = (id: string, rules: Partial<ChildRules> = {}): ChildRules => ({

@@ -162,7 +162,7 @@ export interface UserMachine {
   readonly definition: (injection: Injection, running: Running) => AnyDefinition;
 }
 
-export const peerFact = fact<string>('session.peer');
+const peerFact = fact<string>('session.peer');
 const lineFact = fact<string>('session.line');
 
 const effectsOf = (machine: AnyStateMachine, injection: Injection, running: Running) => (world: ActorWorld) => {

@@ -5,7 +5,7 @@
 import { crcOf } from '../../../../storage/entries.ts';
 
 /** This is a multiple of the size of a request's row, so that no row spans two pages. */
-export const pageBytes = 8_184;
+const pageBytes = 8_184;
 /** A longer tail costs more in every commit, and a shorter one rewrites its page more often. */
 const tailBytesMax = 512;
 const noBytes = new Uint8Array();

@@ -29,7 +29,7 @@ import { checkpointViolations, dueIndexViolations, violationsOf } from './invari
 import { BankProcess, type Environment } from './process.ts';
 
 /** The longest wait is that of a starting process whose request to create a stream was lost, which takes 30 s. */
-export const recoveryMs = 60_000;
+const recoveryMs = 60_000;
 const workloadMs = 15_000;
 const operationCount = 50;
 const faultsMax = 8;

@@ -43,7 +43,7 @@ export const parseCondition = (text: string): Condition => {
   };
 };
 
-export class ConditionError extends Error {}
+class ConditionError extends Error {}
 
 // ── Tokenizer ───────────────────────────────────────────────────────────────
 

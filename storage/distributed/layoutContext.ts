@@ -1,0 +1,18 @@
+/** What a stored layout needs from its process. */
+
+import type { BusRandom } from '../../bus/bus.ts';
+import type { Clock } from '../../timing/clock.ts';
+import type { Broker } from '../broker.ts';
+import type { FailureReporter } from '../retry.ts';
+import type { ActorAddress } from './layout.ts';
+import type { Watermarks } from './watermarks.ts';
+
+export interface LayoutContext {
+  readonly broker: Broker;
+  readonly address: ActorAddress;
+  /** It follows the server's time once a shard has been claimed. */
+  readonly clock: Clock;
+  readonly random: Pick<BusRandom, 'bytes'>;
+  readonly reporter: FailureReporter;
+  readonly watermarks: Watermarks;
+}
