@@ -4,7 +4,7 @@
  */
 import { encodeCbor } from '../bus/codec.ts';
 import { CborItem } from './cborItem.ts';
-import { longLived } from './slabs.ts';
+import { longLived, type SlabAllocator } from './slabs.ts';
 
 const negativeMajor = 0x20;
 const bytesMajor = 0x40;
@@ -174,7 +174,7 @@ const takeResult = (result: Uint8Array, headerBytes: number): Uint8Array => {
  * `CborItem` is copied. The result may be a view of a larger buffer.
  * @param headerBytes the result begins with this many bytes for the caller to fill in
  */
-export const encodePlain = (value: unknown, headerBytes = 0, slabs = longLived): Uint8Array => {
+export const encodePlain = (value: unknown, headerBytes = 0, slabs: SlabAllocator = longLived): Uint8Array => {
   encodingCount++;
   isStrict = false;
   return takeResult(slabs.allocate(write(headerBytes, value, 0)), headerBytes);

@@ -1,6 +1,6 @@
 /** Small byte arrays share slabs, because allocating an `ArrayBuffer` costs as much as encoding a record. */
 
-class SlabAllocator {
+export class SlabAllocator {
   readonly #slabBytes: number;
   #slab: ArrayBufferLike = new ArrayBuffer(0);
   #freeBytes = 0;

@@ -50,6 +50,7 @@ const optionRows: Rows = {
   heapMb: { works: [64], warns: ['64', notANumber], refused: [0, -1] },
   hungAfterMs: { works: [infinity, largest], warns: ['600000'], refused: [0, 200, notANumber] },
   capacity: count,
+  shards: { works: [2, 32], refused: [0, 3, 64, notANumber] },
   workers: { works: [1], refused: [0, notANumber, infinity] },
   'queue.capacity': count,
   'queue.overflow': overflow,
