@@ -157,5 +157,5 @@ test.each(['nats://127.0.0.1:1', {}, null])('createSystem explains that `nats: %
 test('createSystem validates a tree that was not created by `defineSupervisor`', async () => {
   const tree = { name: 'app', strategy: 'no', intensity: 1, periodMs: 1, autoShutdown: 'never', children: [] };
   await expect(createSystem({ tree: tree as never })).rejects.toThrow('strategy must be one of');
-  await expect(createSystem({} as never)).rejects.toThrow('create the tree with defineSupervisor()');
+  await expect(createSystem({} as never)).rejects.toThrow('children must be a list');
 });
