@@ -35,12 +35,19 @@ export const fact = <T>(name: string, options: FactOptions<T> = {}): Fact<T> => 
   return { name, same, orphaned };
 };
 
+/** Dates, maps, sets and other class instances can hold data that their keys do not show. */
+const isComparableByKeys = (value: unknown): value is Readonly<Record<string, unknown>> => {
+  if (typeof value !== 'object' || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return prototype === Object.prototype || prototype === null || Array.isArray(value) || value instanceof Uint8Array;
+};
+
 const shallowEqual = (a: unknown, b: unknown): boolean => {
   if (Object.is(a, b)) return true;
-  if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
+  if (!isComparableByKeys(a) || !isComparableByKeys(b) || Array.isArray(a) !== Array.isArray(b)) return false;
   const keys = Object.keys(a);
   if (keys.length !== Object.keys(b).length) return false;
-  return keys.every((key) => Object.is((a as Record<string, unknown>)[key], (b as Record<string, unknown>)[key]));
+  return keys.every((key) => Object.hasOwn(b, key) && Object.is(a[key], b[key]));
 };
 
 type FactListener = (value: unknown) => void;

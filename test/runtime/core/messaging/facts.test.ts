@@ -22,6 +22,22 @@ test('a late subscriber receives the retained value and every later one', () => 
   expect(board.get(level)).toBe(4);
 });
 
+test.each([
+  ['dates', new Date(1), new Date(2)],
+  ['maps', new Map([['a', 1]]), new Map([['a', 2]])],
+  ['sets', new Set([1]), new Set([2])],
+  ['kinds of container', [], {}],
+  ['keys', { a: undefined }, { b: 1 }],
+])('values with different %s are both published', (_, first, second) => {
+  const anything = fact<unknown>('test.anything');
+  const board = new FactBoard();
+  const received: unknown[] = [];
+  board.hear(anything, (value) => received.push(value));
+  board.state(anything, first);
+  board.state(anything, second);
+  expect(received).toEqual([first, second]);
+});
+
 test('a shallowly equal value is not published again', () => {
   const place = fact<{ readonly x: number; readonly y: number } | null>('test.place');
   const board = new FactBoard();
