@@ -56,7 +56,7 @@ const gcmKey = (key: Uint8Array): Uint8Array => (key.length === 16 ? key : asser
 export const ed25519Public = (seed: Uint8Array): Uint8Array => ed25519.getPublicKey(assertBytes(seed, 32, 'seed'));
 
 export const createSigner = (seed: Uint8Array): KeySigner => {
-  const keyCopy = assertBytes(seed, 32, 'seed').slice();
+  const keyCopy = Uint8Array.from(assertBytes(seed, 32, 'seed'));
   const sign = (message: Uint8Array): Uint8Array => ed25519.sign(message, keyCopy);
   return { publicKey: ed25519Public(keyCopy), sign, signAside: async (message) => sign(message) };
 };
@@ -100,7 +100,7 @@ export const x25519Agree = (secret: Uint8Array, publicKey: Uint8Array): Uint8Arr
 };
 
 export const createAgreer = (secret: Uint8Array): Agreer => {
-  const keyCopy = assertBytes(secret, 32, 'secret').slice();
+  const keyCopy = Uint8Array.from(assertBytes(secret, 32, 'secret'));
   return { publicKey: x25519Public(keyCopy), agree: (publicKey) => x25519Agree(keyCopy, publicKey) };
 };
 

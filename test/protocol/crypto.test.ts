@@ -15,6 +15,16 @@ const implementations = [
 ] as const satisfies readonly (readonly [string, typeof native])[];
 
 describe.each(implementations)('%s', (_name, crypto) => {
+  it('keeps its own copy of a secret that is passed as a Buffer', () => {
+    const secret = Buffer.alloc(32, 7);
+    const signer = crypto.createSigner(secret);
+    const agreer = crypto.createAgreer(secret);
+    const useKeys = () => [signer.sign(utf8('abc')), agreer.agree(agreer.publicKey)];
+    const expected = useKeys();
+    secret.fill(0);
+    expect(useKeys()).toEqual(expected);
+  });
+
   it('computes the SHA-512 of "abc" incrementally (FIPS 180-4)', () => {
     const hash = crypto.createSha512();
     for (const part of ['a', '', 'bc']) hash.update(utf8(part));
