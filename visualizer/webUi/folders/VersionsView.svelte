@@ -32,6 +32,8 @@ const groupSizeMin = 10;
 let name = $state('');
 let versions = $state.raw<readonly VersionView[]>();
 let errorMessage = $state('');
+/** Separate from `errorMessage`, which every reload of the list clears. */
+let restoreError = $state('');
 let progressText = $state('');
 let isBusy = $state(false);
 /** The expanded groups, and the version being viewed. */
@@ -43,6 +45,7 @@ let viewed = $state.raw<{
 }>();
 
 const versionKey = ({ path, untilMs }: VersionView): string => `${untilMs} ${path}`;
+const alertText = $derived([...new Set([restoreError, errorMessage || folder.errorMessage])].join('\n').trim());
 const keptMs = $derived(folder.status?.versions.keptMs ?? 0);
 
 interface Group {
@@ -90,7 +93,7 @@ $effect(() => {
 
 const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>, 'ask'>): Promise<void> => {
   isBusy = true;
-  errorMessage = '';
+  restoreError = '';
   progressText = 'Restoring…';
   try {
     const { coming, failed, newer, removed, restored, same } = await folder.ask({ ask: 'restore', ...request });
@@ -105,10 +108,10 @@ const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>
       .filter(([files]) => files > 0)
       .map(([files, outcome]) => `${countText(files, 'file')} ${outcome}`)
       .join(', ');
-    errorMessage = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${reason}`).join('\n');
+    restoreError = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${reason}`).join('\n');
   } catch (error) {
     progressText = '';
-    errorMessage = (error as Error).message;
+    restoreError = (error as Error).message;
   }
   isBusy = false;
   await folder.refresh();
@@ -178,7 +181,8 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         </p>
         <p class="dim">
           {changeText(version)}
-          <time datetime={new Date(version.untilMs).toISOString()}>{dateTimeText(version.untilMs)}</time> ·
+          <time datetime={new Date(version.untilMs).toISOString()}>{dateTimeText(version.untilMs)}</time>
+          ·
           {fileSizeText(version.size)}{version.isHere ? '' : ' · on other computers'}
         </p>
       </div>
@@ -240,8 +244,8 @@ const commonFolder = (batch: readonly VersionView[]): string =>
     {/if}
     <span class="good space" role="status">{progressText}</span>
   </div>
-  {#if errorMessage !== '' || folder.errorMessage !== ''}
-    <p class="bad reasons" role="alert">{escapeControlChars(errorMessage || folder.errorMessage, '\n')}</p>
+  {#if alertText !== ''}
+    <p class="bad reasons" role="alert">{escapeControlChars(alertText, '\n')}</p>
   {/if}
   {#if versions?.length === 0}
     <section class="panel empty">
