@@ -77,12 +77,13 @@ export class ClusterWatch {
     // If the poll fails, the last view stays on screen and is marked as stale.
     const suspension = new SuspendDetector();
     const latestView = await this.#gatherer.gather({ trees: true, elections: true }).catch(() => undefined);
+    const wasSuspended = suspension.end();
     const failures = [latestView?.hostTrouble, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];
     const hasTimeout = failures.some((failure) => failure?.code === 'ASK_TIMEOUT');
     // Timeouts that occurred while the tab was suspended do not mean that nodes are down.
     const isReliable =
       latestView !== undefined &&
-      !(suspension.end() && hasTimeout) &&
+      !(wasSuspended && hasTimeout) &&
       (!hasTimeout || (await this.#bus.isServerReachable()));
     const view = isReliable ? latestView : undefined;
     if (this.#closed) return;
