@@ -36,9 +36,9 @@ $effect(() => {
 
 /** Returns the deepest folder that contains all paths, or an empty string for the root. */
 const commonFolder = (paths: readonly string[]): string => {
-  const [first = '', ...others] = paths.map((path) => path.split('/').slice(0, -1));
-  const names = [...first].filter((name, at) => others.every((segments) => segments[at] === name));
-  return names.join('/');
+  const [first = [], ...others] = paths.map((path) => path.split('/').slice(0, -1));
+  const mismatchIndex = first.findIndex((name, index) => others.some((segments) => segments[index] !== name));
+  return (mismatchIndex < 0 ? first : first.slice(0, mismatchIndex)).join('/');
 };
 const activityText = ({ count: fileCount, paths, what }: FolderActivity): string => {
   const [first = ''] = paths;
