@@ -1,5 +1,5 @@
 /** Effects of `machines/sync.ts`, which finds the chain tip and chooses a strategy. */
-import { type SyncInput, type SyncPause, syncMachine } from '../../../machines/sync.ts';
+import { type StrategyParams, type SyncInput, type SyncPause, syncMachine } from '../../../machines/sync.ts';
 import {
   type ActorWorld,
   type AnswersOf,
@@ -43,6 +43,14 @@ const defineSync = (
     effects: (world) => {
       const run = getRun(world);
       const { consensus, store, blocks, config } = run.context;
+      const cancelStrategy = ({ strategy }: StrategyParams): void => {
+        run.activeStrategy = null;
+        if (strategy !== null) world.actor(strategyActors[strategy]).send({ type: 'strategy.reset' });
+        // Fast sync may have handed its remaining blocks to parallel sync.
+        if (strategy === 'fast') world.actor(strategyActors.parallel).send({ type: 'strategy.reset' });
+      };
+      // If this actor was restarted alone, the strategy that it had started is still running.
+      cancelStrategy({ strategy: run.activeStrategy });
       return {
         pollPeers: ({ requestedHeight }, signal) =>
           run.failures.track(signal, () => run.pollPeers(requestedHeight, signal)),
@@ -50,12 +58,7 @@ const defineSync = (
           if (strategy === null) return;
           world.actor(strategyActors[strategy]).send({ type: 'strategy.start', ...run.startStrategy(strategy) });
         },
-        cancelStrategy: ({ strategy }) => {
-          run.activeStrategy = null;
-          if (strategy !== null) world.actor(strategyActors[strategy]).send({ type: 'strategy.reset' });
-          // Fast sync may have handed its remaining blocks to parallel sync.
-          if (strategy === 'fast') world.actor(strategyActors.parallel).send({ type: 'strategy.reset' });
-        },
+        cancelStrategy,
         pauseConsensus: ({ targetHeight }) => {
           if (targetHeight === null || targetHeight - blocks.height > config.maxBehindBlocks) consensus?.pause();
         },

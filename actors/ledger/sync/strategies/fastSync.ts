@@ -3,7 +3,7 @@ import { fastSyncMachine } from '../../../../machines/fastSync.ts';
 import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import { findOffers, SnapshotDownload, type SnapshotOffer } from '../snapshots.ts';
 import type { GetSyncRun } from '../syncRun.ts';
-import { createSharedEffects, requireData } from './sharedEffects.ts';
+import { createSharedEffects, failInterruptedAttempt, requireData } from './sharedEffects.ts';
 
 export const defineFastSync = (getRun: GetSyncRun) =>
   defineActor({
@@ -15,6 +15,7 @@ export const defineFastSync = (getRun: GetSyncRun) =>
     },
     effects: (world) => {
       const run = getRun(world);
+      failInterruptedAttempt(world, run, 'fast');
       const { context, failures } = run;
       let provenOffers: readonly SnapshotOffer[] = [];
       let download: SnapshotDownload | undefined;

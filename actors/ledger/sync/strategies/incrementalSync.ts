@@ -4,8 +4,8 @@ import { defineActor } from '../../../../runtime/core/definition/define.ts';
 import type { DownloadedRange } from '../download.ts';
 import { type PeerReply, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun } from '../syncRun.ts';
-import { createSharedEffects, requireData } from './sharedEffects.ts';
 import { DownloadSession } from './downloadSession.ts';
+import { createSharedEffects, failInterruptedAttempt, requireData } from './sharedEffects.ts';
 
 export const defineIncrementalSync = (getRun: GetSyncRun) =>
   defineActor({
@@ -14,6 +14,7 @@ export const defineIncrementalSync = (getRun: GetSyncRun) =>
     input: (world) => ({ attemptsMax: getRun(world).context.config.retryAttempts }),
     effects: (world) => {
       const run = getRun(world);
+      failInterruptedAttempt(world, run, 'incremental');
       const { context, failures, transfer } = run;
       const session = new DownloadSession<BlockEvent>(failures);
       let reply: PeerReply<DownloadedRange> | undefined;

@@ -10,8 +10,8 @@ import type { BlockRange } from '../../chain.ts';
 import type { DownloadedRange } from '../download.ts';
 import { deriveSignal, requestFromBestPeer, verifyReply } from '../fetch.ts';
 import type { GetSyncRun, SyncRun } from '../syncRun.ts';
-import { createSharedEffects, requireData } from './sharedEffects.ts';
 import { DownloadSession } from './downloadSession.ts';
+import { createSharedEffects, failInterruptedAttempt, requireData } from './sharedEffects.ts';
 
 /** The downloaded ranges, keyed by their first height. */
 type RangeBuffer = Map<number, DownloadedRange>;
@@ -62,6 +62,7 @@ export const defineParallelSync = (getRun: GetSyncRun) =>
     },
     effects: (world) => {
       const run = getRun(world);
+      failInterruptedAttempt(world, run, 'parallel');
       const { failures } = run;
       const session = new DownloadSession<RangeEvent>(failures);
       const buffer: RangeBuffer = new Map();

@@ -7,6 +7,19 @@ import type { BlockRange } from '../../chain.ts';
 import { noPeerError } from '../failure.ts';
 import type { SyncRun } from '../syncRun.ts';
 
+/**
+ * Fails the current attempt if it depends on a strategy whose actor is only now starting, so that `sync` retries. An
+ * operator can stop or restart one actor alone, which loses its work and any `strategy.start` sent in the meantime.
+ */
+export const failInterruptedAttempt = (
+  world: ActorWorld,
+  { activeStrategy }: SyncRun,
+  strategy: StrategyName,
+): void => {
+  const isNeeded = activeStrategy === strategy || (activeStrategy === 'fast' && strategy === 'parallel');
+  if (isNeeded) world.actor('sync').send({ type: 'strategy.ended', strategy: activeStrategy, code: 'CRASH' });
+};
+
 export const createSharedEffects = (world: ActorWorld, run: SyncRun, strategy: StrategyName) => {
   const { context, failures } = run;
   const reportResult = ({ code }: StrategyResult): void => {
