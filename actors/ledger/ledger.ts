@@ -15,7 +15,7 @@ import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.t
 import { ClusterLedger, type Notify } from './clusterLedger.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
 import { acceptRecovery, describeNextSet } from './recovery.ts';
-import { dropLedger, isStateAtLastBlock } from './sync/context.ts';
+import { dropLedger, findLedgerDamage } from './sync/context.ts';
 import { type SyncHandlers, syncActors } from './sync/sync.ts';
 
 /**
@@ -152,10 +152,11 @@ const defineLedger = (getLedger: GetLedger) =>
  * @throws StoreError if the disk fails
  */
 const openLedger = (world: NodeActorWorld, notify: Notify): ClusterLedger => {
-  let reason = 'the state does not match the last block';
+  let reason: string | undefined;
   try {
     const ledger = new ClusterLedger(world, notify);
-    if (isStateAtLastBlock(ledger.context)) return ledger;
+    reason = findLedgerDamage(ledger.context);
+    if (reason === undefined) return ledger;
   } catch (error) {
     if (!(error instanceof IsochronError) || error instanceof StoreError) throw error;
     reason = error.message;

@@ -150,11 +150,20 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
   };
 };
 
-export const isStateAtLastBlock = ({
-  blocks: { last: lastError },
-  state,
-}: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
-  lastError === undefined || state === undefined || equalBytes(lastError.stateRoot, state.root);
+export const isStateAtLastBlock = ({ blocks: { last }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
+  last === undefined || state === undefined || equalBytes(last.stateRoot, state.root);
+
+/** Lists the entries, including corrupt ones, that exist only if the ledger has had a chain tip. */
+const listChainKeys = (store: SyncContext['store']): readonly string[] =>
+  ['ledger.blocks.', 'ledger.first', 'ledger.last', 'ledger.proven'].flatMap((prefix) => store.keys(prefix));
+
+/** Returns the reason why a stored ledger has to be dropped, or undefined if it is usable. */
+export const findLedgerDamage = (context: Pick<SyncContext, 'blocks' | 'state' | 'store'>): string | undefined => {
+  const { blocks, store } = context;
+  // Without its tip the chain looks new, so block 1 would be applied to the state of a later block.
+  if (blocks.last === undefined && listChainKeys(store).length > 0) return 'the chain tip is missing';
+  return isStateAtLastBlock(context) ? undefined : 'the state does not match the last block';
+};
 
 /** The store key that records whether a validator's ledger is stopped or halted. */
 export const pauseKey = 'ledger.paused';
@@ -165,5 +174,9 @@ export const pauseKey = 'ledger.paused';
  */
 export const dropLedger = ({ store, log }: Pick<SyncContext, 'store' | 'log'>, reason: string): void => {
   log.error('ledger_damaged', { reason });
-  for (const key of store.keys('ledger.')) if (key !== votesKey && key !== pauseKey) store.delete(key);
+  const chainKeys = new Set(listChainKeys(store));
+  for (const key of store.keys('ledger.'))
+    if (key !== votesKey && key !== pauseKey && !chainKeys.has(key)) store.delete(key);
+  // These entries are deleted last, so that the damage is found again if a crash interrupts the deletion.
+  for (const key of chainKeys) store.delete(key);
 };

@@ -6,7 +6,7 @@ import type { syncMachine } from '../../../machines/sync.ts';
 import { errorText, IsochronError } from '../../../protocol/errors.ts';
 import type { Block } from '../../../protocol/ledger/block.ts';
 import { type StrategyName, strategies } from '../../../protocol/ledger/config.ts';
-import { type SyncPeerRequest, questionSchema, type SyncPeerReply } from '../../../protocol/ledger/verbs.ts';
+import { questionSchema, type SyncPeerReply, type SyncPeerRequest } from '../../../protocol/ledger/verbs.ts';
 import { syncManagerOptions } from '../../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
 import type { View } from '../../../runtime/core/machine/view.ts';
@@ -22,7 +22,14 @@ import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
 import { blockBytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnounced } from './apply.ts';
-import { type ChainOptions, createContext, dropLedger, isStateAtLastBlock, type SyncContext } from './context.ts';
+import {
+  type ChainOptions,
+  createContext,
+  dropLedger,
+  findLedgerDamage,
+  isStateAtLastBlock,
+  type SyncContext,
+} from './context.ts';
 import { handlePeerError } from './fetch.ts';
 import { type BlockSource, importBlocks } from './fill.ts';
 import type { SyncProgress } from './progress.ts';
@@ -384,14 +391,15 @@ export class SyncManager {
   }
 }
 
-/** Opens the chain. If the state does not match the last block, both are dropped and fetched again from the peers. */
+/** Opens the chain. If it is damaged, its blocks and state are dropped and fetched again from the peers. */
 const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
   const { state } = options;
   const open = (): SyncContext =>
     createContext({ ...options, state: typeof state === 'function' ? state(world.store) : state }, world);
   const chainContext = open();
-  if (isStateAtLastBlock(chainContext) || typeof state !== 'function') return chainContext;
-  dropLedger(world, 'the state does not match the last block');
+  const damage = findLedgerDamage(chainContext);
+  if (damage === undefined || typeof state !== 'function') return chainContext;
+  dropLedger(world, damage);
   return open();
 };
 
