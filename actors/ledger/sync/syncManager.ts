@@ -22,7 +22,14 @@ import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
 import { blockBytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnounced } from './apply.ts';
-import { type ChainOptions, createContext, dropLedger, isStateAtLastBlock, type SyncContext } from './context.ts';
+import {
+  type ChainOptions,
+  createContext,
+  dropLedger,
+  findLedgerDamage,
+  isStateAtLastBlock,
+  type SyncContext,
+} from './context.ts';
 import { handlePeerError } from './fetch.ts';
 import { type BlockSource, importBlocks } from './fill.ts';
 import type { SyncProgress } from './progress.ts';
@@ -384,14 +391,15 @@ export class SyncManager {
   }
 }
 
-/** Opens the chain. If the state does not match the last block, both are dropped and fetched again from the peers. */
+/** Opens the chain. If it is damaged, its blocks and state are dropped and fetched again from the peers. */
 const openChain = (options: SyncManagerOptions, world: World): SyncContext => {
   const { state } = options;
   const open = (): SyncContext =>
     createContext({ ...options, state: typeof state === 'function' ? state(world.store) : state }, world);
   const chainContext = open();
-  if (isStateAtLastBlock(chainContext) || typeof state !== 'function') return chainContext;
-  dropLedger(world, 'the state does not match the last block');
+  const damage = findLedgerDamage(chainContext);
+  if (damage === undefined || typeof state !== 'function') return chainContext;
+  dropLedger(world, damage);
   return open();
 };
 
