@@ -4,6 +4,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
+import { deferred } from '../../../timing/promises.ts';
 import type { Arguments } from '../../../cli/arguments.ts';
 import { parseCommandLine } from '../../../cli/commandLine.ts';
 import { run as replay } from '../../../cli/commands/replay.ts';
@@ -193,15 +194,18 @@ it('a failure that is still being shrunk on Ctrl-C is reported with the shortest
     result: await runScenario(parseScenario({ durationMs: 1_000, network: { loss: 1 }, seed: 3 })),
     shortest: parseScenario({ durationMs: 777, seed: 3 }),
   };
+  const shrinking = deferred<void>();
   const pool: ScenarioRunner = {
-    run: (_order, onNews) => {
-      onNews?.({ virtualMs: 1_000, failed });
+    run: (_task, onUpdate) => {
+      onUpdate?.({ virtualMs: 1_000, failed });
+      shrinking.resolve();
       return new Promise(() => {});
     },
     close: async () => {},
   };
   const { context, terminal, release } = commandContext();
   void sim(context, argsOf('--seed', '3', '--runs', '5', '--jobs', '1'), () => pool);
+  await shrinking.promise;
   await release();
   const text = terminal.text();
   expect(text).toMatch(/^seed 3 violated an invariant: some time after all faults there is one head/);
