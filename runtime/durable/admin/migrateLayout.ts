@@ -1,5 +1,6 @@
 /** Moves keyed actors and durable jobs on a NATS server to the commit log, and changes their shard counts. */
 import { standaloneClusterName } from '../../../bus/findProcesses.ts';
+import { IsochronError } from '../../../protocol/errors.ts';
 import { findUnmigrated, type MigratedCounts, migrate } from '../../../storage/commitLog/migration.ts';
 import { readyState, registeredStates, reshardingTarget } from '../../../storage/commitLog/registry.ts';
 import { reshard } from '../../../storage/commitLog/resharding.ts';
@@ -36,11 +37,14 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
       if (shards === undefined) return reshardingTarget(states.get(name));
       return states.get(name) === readyState(shards) ? undefined : shards;
     };
-    const addresses = [...new Set([...unmigrated, ...states.keys()])]
+    const selectedNames = [...new Set([...unmigrated, ...states.keys()])]
       .sort()
-      .filter((name) => unmigrated.includes(name) || newShardCount(name) !== undefined)
       .filter((name) => actor === undefined || withoutNamespace(name) === actor)
-      .filter((name) => namespace === undefined || namespaceOf(name) === namespace)
+      .filter((name) => namespace === undefined || namespaceOf(name) === namespace);
+    if (actor !== undefined && selectedNames.length === 0)
+      throw new IsochronError('NOT_FOUND', 404, `the server has no keyed actors or durable jobs named '${actor}'`);
+    const addresses = selectedNames
+      .filter((name) => unmigrated.includes(name) || newShardCount(name) !== undefined)
       .map((name) => ({ cluster: standaloneClusterName, name }));
     const [running] = addresses.length === 0 ? [] : await findRunningActors(broker, addresses, clock);
     if (running !== undefined) throw new ActorsRunningError(server, running);

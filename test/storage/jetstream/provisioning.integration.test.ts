@@ -190,6 +190,8 @@ test('the documented permissions are enough for actors, folders and the CLI, wit
   expect((await cli.call('restore', 'shop.backup', servers, '--replace', ...login)).stdout).toContain('2 actors');
   expect((await cli.call('accept-loss', servers, ...login)).stdout).toContain('No lost data');
   expect((await cli.call('migrate', servers, ...login)).stdout).toContain('nothing to migrate');
+  const misspelt = await cli.call('migrate', servers, '--shards', '8', '--actor', 'ordr', ...login);
+  expect(misspelt.stderr).toContain("no keyed actors or durable jobs named 'ordr'");
   await syncFolders(cli, ...login);
 });
 
