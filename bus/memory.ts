@@ -49,7 +49,7 @@ interface Subscription {
   readonly tokens: readonly string[];
   readonly queue: string | undefined;
   readonly handler: FrameHandler;
-  isOpen: boolean;
+  open: boolean;
 }
 
 /** An in-memory NATS server. It calls `link` once for each message and receiver. */
@@ -112,7 +112,7 @@ export class MemoryHub {
     this.#subscriptions.add(subscription);
     this.#routes.add(subscription);
     return () => {
-      subscription.isOpen = false;
+      subscription.open = false;
       this.#subscriptions.delete(subscription);
       this.#routes.delete(subscription);
     };
@@ -251,7 +251,7 @@ class MemoryTransport implements Transport {
   }
 
   subscribe(pattern: string, queue: string | undefined, handler: FrameHandler, lasting = false): Unsubscribe {
-    const subscription = { transport: this, tokens: pattern.split('.'), queue, handler, isOpen: true };
+    const subscription = { transport: this, tokens: pattern.split('.'), queue, handler, open: true };
     const unsubscribe = this.#hub.subscribe(subscription);
     if (!lasting) this.#inboundSubscriptions.add(unsubscribe);
     return () => {
@@ -261,7 +261,7 @@ class MemoryTransport implements Transport {
   }
 
   deliver(subscription: Subscription, frame: Frame): void {
-    if (this.connected && subscription.isOpen) subscription.handler(frame);
+    if (this.connected && subscription.open) subscription.handler(frame);
   }
 
   flush(): Promise<void> {

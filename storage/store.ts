@@ -53,6 +53,8 @@ export interface Store {
   /** Writes all entries atomically. */
   putAll(entries: Readonly<Record<string, StoreValue>>): void;
   delete(key: string): void;
+  /** @internal Deletes all entries atomically. It is faster than repeated `delete` calls. */
+  deleteAll?(keys: readonly string[]): void;
   /** @internal Writes and deletes entries atomically. */
   writeAll?(entries: Readonly<Record<string, StoreValue>>, deletedKeys: readonly string[]): void;
   /** @internal Like `get`, but returns `ifDamaged` for a corrupt entry, which otherwise counts as missing. */

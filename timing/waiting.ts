@@ -48,16 +48,12 @@ export const every = (clock: Clock, intervalMs: number, run: (tick: number) => v
   arm();
 };
 
-/**
- * Resolves after `delayMs`, or rejects with the signal's reason if the signal aborts first.
- * @throws RangeError (as a rejection) for an invalid delay
- */
-export const delay = async (
+const startAbortableTimer = (
   clock: Pick<Clock, 'after' | 'cancel'>,
   delayMs: number,
   signal?: AbortSignal,
 ): Promise<void> =>
-  await new Promise((resolve, reject) => {
+  new Promise((resolve, reject) => {
     if (signal?.aborted) return reject(signal.reason);
     const abort = (): void => {
       clock.cancel(timer);
@@ -71,6 +67,13 @@ export const delay = async (
   });
 
 /**
+ * Resolves after `delayMs`, or rejects with the signal's reason if the signal aborts first.
+ * @throws RangeError (as a rejection) for an invalid delay
+ */
+export const delay = async (clock: Clock, delayMs: number, signal?: AbortSignal): Promise<void> =>
+  await startAbortableTimer(clock, delayMs, signal);
+
+/**
  * Resolves after `delayMs`, or when the signal aborts, for loops that check the signal themselves.
  * @throws RangeError (as a rejection) for an invalid delay
  */
@@ -79,7 +82,7 @@ export const sleepUnlessAborted = (
   delayMs: number,
   signal: AbortSignal,
 ): Promise<void> =>
-  delay(clock, delayMs, signal).catch((error: unknown) => {
+  startAbortableTimer(clock, delayMs, signal).catch((error: unknown) => {
     if (!signal.aborted) throw error;
   });
 
@@ -156,7 +159,7 @@ interface PollOptions {
  * `undefined` if a check fails after the timeout has passed.
  */
 export const pollUntil = async <T>(
-  clock: Pick<Clock, 'after' | 'cancel' | 'elapsed'>,
+  clock: Clock,
   check: () => T | false | undefined | Promise<T | false | undefined>,
   { intervalMs, timeoutMs, signal }: PollOptions,
 ): Promise<T | undefined> => {

@@ -35,7 +35,7 @@ export class GuestOutbox {
   /** Whether the receiver is durable and the event can be stored. */
   accepts(id: string, event: AnyEventObject): boolean {
     return (
-      isStorable(event) && callHost(this.port, { port: 'router', method: 'outboxAddress', args: [id] }) !== undefined
+      isStorable(event) && callHost(this.port, { port: 'router', method: 'lastingPlace', args: [id] }) !== undefined
     );
   }
 

@@ -92,7 +92,7 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return child?.hasKeys === true ? child : undefined;
   }
 
-  outboxAddress(id: string): string | undefined {
+  lastingPlace(id: string): string | undefined {
     const { name, key } = parseActorId(id);
     if (key === undefined) return this.#durableKinds.get(id) === 'singleton' ? name : undefined;
     return this.#durableKinds.get(this.idOf(name)) === 'keyed' ? `${name}/${key}` : undefined;

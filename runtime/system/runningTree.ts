@@ -59,7 +59,7 @@ export class RunningTree {
       memory: this.memory,
       observerOf: (id) => this.watching.observerOf(id),
       notices: { hear: (id, listener) => this.notices.hear(id, listener) },
-      dispatchHooks: namesHolders ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
+      holders: namesHolders ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
       isStopping: () => this.isStopping,
       self: undefined,
       actor: undefined,
@@ -215,7 +215,7 @@ export class RunningTree {
    * Returns whether a child is running and only a new event can change its state.
    * @throws the errors of `look`
    */
-  async isQuiescent(id: string): Promise<boolean> {
+  async rests(id: string): Promise<boolean> {
     const { mailbox, current } = this.child(id);
     if (mailbox.depth > 0 || (current?.unit?.inFlight ?? 0) > 0) return false;
     const unit = current?.unit?.machine ?? current?.unit;

@@ -133,7 +133,7 @@ export const waitFor = <T>(
     let lastExit: ExitReason | undefined;
     const idleTimer = new Timeout(clock);
     const failIfIdle = async (reason: ExitReason): Promise<void> => {
-      if (await tree.isQuiescent(id).catch(() => false)) wait.fail(new ActorEndedError(id, reason));
+      if (await tree.rests(id).catch(() => false)) wait.fail(new ActorEndedError(id, reason));
       else if (!wait.isSettled) startIdleTimer(reason);
     };
     const startIdleTimer = (reason: ExitReason): void => idleTimer.start(idleTimeoutMs, () => void failIfIdle(reason));

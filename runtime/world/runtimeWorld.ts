@@ -29,7 +29,7 @@ export interface RuntimeWorld extends World {
    * Times each dispatch, to identify actors that block the event loop. Absent if the watchdog does this, or if it is
    * disabled.
    */
-  readonly dispatchHooks?: Pick<SlowDispatchMonitor, 'begins' | 'ends'> | undefined;
+  readonly holders?: Pick<SlowDispatchMonitor, 'begins' | 'ends'> | undefined;
   /**
    * These fields are set per actor. Declaring them here makes the copy much faster, because the object's shape stays
    * the same.

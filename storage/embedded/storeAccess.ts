@@ -14,7 +14,8 @@ export const writeAll = (
     return;
   }
   store.putAll(entries);
-  for (const key of deletedKeys) store.delete(key);
+  if (deletedKeys.length > 0 && store.deleteAll !== undefined) store.deleteAll(deletedKeys);
+  else for (const key of deletedKeys) store.delete(key);
 };
 
 export const deleteAll = (store: Store, keys: readonly string[]): void => {

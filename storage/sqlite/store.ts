@@ -148,7 +148,11 @@ class SqliteStore implements Store {
   }
 
   delete(key: string): void {
-    this.writeAll({}, [key]);
+    this.deleteAll([key]);
+  }
+
+  deleteAll(keys: readonly string[]): void {
+    this.writeAll({}, keys);
   }
 
   writeAll(entries: Readonly<Record<string, StoreValue>>, deletedKeys: readonly string[]): void {

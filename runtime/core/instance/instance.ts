@@ -558,8 +558,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   // ── Dispatch and exit ─────────────────────────────────────────────────────
 
   #beginDispatch(): void {
-    const { dispatchHooks } = this.#environment.world;
-    if (this.#depth++ === 0 && dispatchHooks !== undefined) this.#dispatchStartMs = dispatchHooks.begins();
+    const { holders } = this.#environment.world;
+    if (this.#depth++ === 0 && holders !== undefined) this.#dispatchStartMs = holders.begins();
     this.#status.enter();
   }
 
@@ -567,7 +567,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #endDispatch(): void {
     this.#status.leave();
     if (--this.#depth > 0) return;
-    this.#environment.world.dispatchHooks?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.handling);
+    this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.handling);
     if (this.#saver !== undefined && this.#isHealthy) this.#save(this.#saver);
     if (this.#isHealthy) this.#hooks.dispatched?.();
     this.#parts.engine.cause = undefined;

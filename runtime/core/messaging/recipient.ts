@@ -42,7 +42,7 @@ export interface ActorRouter {
    * Returns the location-independent address that `bring` uses to reach an actor. Only actors that outlive their
    * process (keyed actors and singletons) have such an address.
    */
-  outboxAddress?(id: string): string | undefined;
+  lastingPlace?(id: string): string | undefined;
   /**
    * Delivers outbox events in order. Returns for each event whether it was handled, or undefined if the outcome is
    * unknown and the event must be retried.

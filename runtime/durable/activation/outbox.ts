@@ -96,7 +96,7 @@ export class Outbox {
   reach(effect: () => string | undefined): ActorRouter {
     const { reach: router } = this.#options;
     const send = (id: string, event: AnyEventObject) => {
-      const to = router.outboxAddress?.(id);
+      const to = router.lastingPlace?.(id);
       // A task bypasses the outbox, unless its event would overtake one that an action has sent.
       const isStored = to !== undefined && (effect() === '' || this.#hasPendingFor(to));
       return (isStored && this.#add(to, event, effect() === undefined)) || router.send(id, event);
@@ -105,7 +105,7 @@ export class Outbox {
       const jobPool = (router.pool as PoolFinder)(job, name);
       const run: typeof jobPool.run = async (input, options = {}) => {
         const { id } = options;
-        const to = id && effect() === '' && router.outboxAddress?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
+        const to = id && effect() === '' && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
         if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), false);
         // If the actor has moved to another process, its code here must not continue with the result.
         return this.#isClosed ? new Promise(() => {}) : jobPool.run(input, options);
@@ -114,7 +114,7 @@ export class Outbox {
     };
     const request: ActorRouter['request'] = async (id, event, options) => {
       // A request bypasses the outbox, so it waits for the events that it would overtake.
-      const to = router.outboxAddress?.(id);
+      const to = router.lastingPlace?.(id);
       await Promise.all(
         [...this.#entries, ...this.#uncommitted].filter((entry) => entry.to === to).map((entry) => entry.answer),
       );
@@ -126,7 +126,7 @@ export class Outbox {
       request,
       idOf: (name) => router.idOf(name),
       idOfOwn: (name, own) => router.idOfOwn(name, own),
-      outboxAddress: (id) => router.outboxAddress?.(id),
+      lastingPlace: (id) => router.lastingPlace?.(id),
       send,
       ...(router.pool && { pool }),
     };

@@ -10,7 +10,7 @@ import type { Log } from '../../world/world.ts';
 
 const board = new DispatchBoard();
 
-type DispatchHooks = NonNullable<RuntimeWorld['dispatchHooks']>;
+type DispatchHooks = NonNullable<RuntimeWorld['holders']>;
 
 export class HangWatchdog {
   readonly #unit: string;

@@ -248,7 +248,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       clock: partition.clock,
       store: this.stored.store,
       observerOf: () => record.history?.observe,
-      dispatchHooks: host.hangWatch.createDispatchHooks(host.world.dispatchHooks, token, () => this.#currentDispatch),
+      holders: host.hangWatch.createDispatchHooks(host.world.holders, token, () => this.#currentDispatch),
     };
     try {
       const input = this.#input ?? this.stored.input;

@@ -141,10 +141,10 @@ export class SingletonActor implements Runner, ChildHooks {
   start(): void {
     const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
     const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
-    const { dispatchHooks: outerHooks } = site.world;
-    const dispatchHooks =
+    const { holders: outerHooks } = site.world;
+    const holders =
       hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
-    const world = { ...site.world, bus, dispatchHooks, ...worldFor(this.record.store) };
+    const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
     const reach = this.record.outbox.reach(() => this.#runningEffect);
     const create = (): void => {
       try {

@@ -124,7 +124,9 @@ const outages: readonly Outage[] = [
 ];
 
 const blackholeRouteCommands = (change: 'add' | 'del'): string =>
-  [second, third].map((name) => `ip route ${change} blackhole ${new URL(serverOf(name)).hostname}`).join(';');
+  ([second, third] as const)
+    .map((name) => `ip route ${change} blackhole ${new URL(serverOf(name)).hostname}`)
+    .join(';');
 
 // ── Reading the indicators ──────────────────────────────────────────────────
 

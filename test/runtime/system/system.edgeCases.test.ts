@@ -265,7 +265,7 @@ test('waitFor releases its subscriptions on success, error and timeout', async (
     notices: { hear: hold },
     byKey: () => undefined,
     downFor: () => undefined,
-    isQuiescent: async () => true,
+    rests: async () => true,
   } as unknown as System;
   await createActorRef(refs, 'one').waitFor(() => true);
   await expect(createActorRef(refs, 'nobody').waitFor(() => true)).rejects.toThrow(UnitNotFoundError);

@@ -64,19 +64,19 @@ describe('the activity board', () => {
 test('the innermost blocking dispatch is logged at most once in ten seconds', () => {
   let nowMs = 0;
   const lines: unknown[] = [];
-  const dispatchHooks = new SlowDispatchMonitor(
+  const holders = new SlowDispatchMonitor(
     { elapsed: () => nowMs } as Clock,
     {
       warn: (action: string, { actor, event, lateMs }: never) => lines.push([action, actor, event, lateMs]),
     } as unknown as Log,
   );
   const hold = (ms: number): void => {
-    const outer = dispatchHooks.begins();
-    const inner = dispatchHooks.begins();
+    const outer = holders.begins();
+    const inner = holders.begins();
     nowMs += ms;
-    dispatchHooks.ends(inner, 'a/one', 'idle', { type: 'hash' });
+    holders.ends(inner, 'a/one', 'idle', { type: 'hash' });
     nowMs += 40;
-    dispatchHooks.ends(outer, 'a', '', undefined);
+    holders.ends(outer, 'a', '', undefined);
   };
   hold(150);
   hold(700);

@@ -53,7 +53,7 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
   const receiver = { isUp: true, attempts: [] as string[] };
   const reach: ActorRouter = {
     ...nullRouter,
-    outboxAddress: (id) => id,
+    lastingPlace: (id) => id,
     bring: async (_, events) => {
       receiver.attempts.push(...events.map(({ event, origin }) => `${event.type} ${origin.number}`));
       return events.map(() => receiver.isUp || undefined);

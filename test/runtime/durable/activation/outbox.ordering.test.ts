@@ -10,7 +10,7 @@ const setUp = (overrides: Partial<ActorRouter> = {}) => {
   const sent: string[] = [];
   const reach: ActorRouter = {
     ...nullRouter,
-    outboxAddress: (id) => id,
+    lastingPlace: (id) => id,
     bring: async (_, events) => {
       sent.push(...events.map(({ event }) => event.type));
       return events.map(() => true);

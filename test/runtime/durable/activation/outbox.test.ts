@@ -291,7 +291,7 @@ test('an event sent on reaching the final state survives a crash later in the sa
       idOf: (name: string) => `node/${name}`,
       idOfOwn: () => 'node/stock/a',
       send: () => false,
-      outboxAddress: () => 'stock/a',
+      lastingPlace: () => 'stock/a',
       bring: async (_: string, events: readonly unknown[]) => {
         count += events.length;
         return events.map(() => true);
