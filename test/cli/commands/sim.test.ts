@@ -4,7 +4,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { deferred } from '../../../timing/promises.ts';
 import type { Arguments } from '../../../cli/arguments.ts';
 import { parseCommandLine } from '../../../cli/commandLine.ts';
 import { run as replay } from '../../../cli/commands/replay.ts';
@@ -27,6 +26,7 @@ import { parseScenario } from '../../../simulation/scenario.ts';
 import { namedScenarios, scenarioNamed } from '../../../simulation/scenarios.ts';
 import type { TraceEntry } from '../../../simulation/trace.ts';
 import { TraceWriter } from '../../../simulation/traceFile.ts';
+import { deferred } from '../../../timing/promises.ts';
 import { argumentsOf, commandContext } from '../../support/commandContext.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 import { unpainted } from '../../support/terminal.ts';
