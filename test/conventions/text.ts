@@ -12,8 +12,11 @@ interface Rule {
   readonly isViolation?: (match: string, path: string) => boolean;
 }
 
+/** The links in a page generator are relative to the page that it writes. */
+const baseFolderOf = (path: string): string => (path.startsWith('scripts/reference/') ? 'docs' : dirname(path));
+
 const isMissing = (document: string, path: string): boolean =>
-  ![root, join(root, dirname(path))].some((folder) => existsSync(join(folder, document)));
+  ![root, join(root, baseFolderOf(path))].some((folder) => existsSync(join(folder, document)));
 
 const rules: readonly Rule[] = [
   {
