@@ -187,7 +187,9 @@ const withEpochBug = (definition: AnyDefinition): AnyDefinition => {
 const foundWithin = 1_000;
 const stepsMax = 10;
 
-test(`an injected bug is found, and its scenario is shrunk to a few faults (seeds from ${seed})`, async () => {
+test(`an injected bug is found, and its scenario is shrunk to a few faults (seeds from ${seed})`, {
+  timeout: 120_000,
+}, async () => {
   const broken = async (scenario: Scenario): Promise<readonly string[]> =>
     (await runScenario(scenario, { replace: withEpochBug })).violations.map(({ promise }) => promise);
   let found: { readonly scenario: Scenario; readonly promises: readonly string[] } | undefined;

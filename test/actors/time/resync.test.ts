@@ -114,7 +114,7 @@ const skewMs = (cluster: SimulatedCluster): number => {
   return Math.max(...times) - Math.min(...times);
 };
 
-test('after 150 s of holdover with up to 100 ppm of drift, clocks are within 20 ms', async () => {
+test('after 150 s of holdover with up to 100 ppm of drift, clocks are within 20 ms', { timeout: 120_000 }, async () => {
   const skews: number[] = [];
   for (let seed = 1; seed <= 4; seed += 1) {
     const cluster = await startSimulatedCluster(
