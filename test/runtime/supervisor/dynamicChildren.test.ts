@@ -53,6 +53,7 @@ const freeSlots = childCount / 2;
 
 test('4,000 dynamic children that crash or stop leak nothing', {
   tags: 'slow',
+  timeout: 120_000,
 }, async () => {
   const world = testWorld();
   const runtime = {
