@@ -142,12 +142,14 @@ export const runNodeChecks = (
   { dir, server }: NodeResources,
 ): readonly HealthCheck[] => {
   const members = system.facts.get(membersFact);
+  // A node without a data directory owns none of the files that its process has open.
+  const fileLoss = dir === undefined ? undefined : findAnyFileLoss();
   const commonChecks = [
     checkTree(system.tree()),
     checkMember(system, members),
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),
-    checkDisk(world.store.failure ?? findAnyFileLoss(), dir),
+    checkDisk(world.store.failure ?? fileLoss, dir),
     // The node works without its server, but the cluster can then tolerate one fewer server failure.
     ...(server === undefined
       ? []
