@@ -64,15 +64,15 @@ export const logActions: Readonly<Record<string, Meanings>> = {
     ['singleton_taken singleton_lost', 'This process started or stopped running a [singleton](singletons.md).'],
     [
       'ownership_changed',
-      'This process acquired, released, lost, paused or resumed a shard or a lease, as `change` says.',
+      'This process acquired, released, lost, paused or resumed a shard or a lease. The `change` field says which.',
     ],
     [
       'too_few_shards shard_count_differs',
-      'A definition has more processes than [shards](nats.md#sharding), or its option `shards` differs from the stored count.',
+      'A definition has more processes than [shards](nats.md#sharding), or its `shards` option differs from the stored count.',
     ],
     [
       'storage_failed storage_recovered',
-      'A background `operation` of durable actors began to fail, or succeeded again.',
+      'A background storage operation, named in `operation`, started failing or is working again.',
     ],
     [
       'storage_lost',
@@ -80,7 +80,7 @@ export const logActions: Readonly<Record<string, Meanings>> = {
     ],
     [
       'quorum_lost quorum_regained',
-      'This process left a `server` that [cannot reach a quorum](guarantees.md#partitions-between-nats-servers), or can commit again.',
+      'This process disconnected from a `server` that [cannot reach a quorum](guarantees.md#partitions-between-nats-servers), or can commit again.',
     ],
     ['event_hung event_given_up', 'A [poison message](guarantees.md#poison-messages) became a dead letter.'],
     ['events_dropped', 'A shutdown ended while `count` events to keyed actors were still unacknowledged.'],
@@ -99,7 +99,10 @@ export const logActions: Readonly<Record<string, Meanings>> = {
       'under_replicated',
       "A JetStream stream has fewer `replicas` than intended. `reason` contains the server's explanation.",
     ],
-    ['server_outdated', 'This `version` of nats-server has the data loss `risk` that version `needs` fixes.'],
+    [
+      'server_outdated',
+      'This version of nats-server can lose data. `risk` describes how, and `needs` gives the version to upgrade to.',
+    ],
     ['state_mismatch', 'An actor resumed, although part of its stored state may not match its machine.'],
     ['state_recoverable', 'A stored state was set aside, and `durable.recover` can restore it.'],
     ['state_recovered', 'The actor continues from a state that was set aside, or that `recover` chose.'],
@@ -108,7 +111,6 @@ export const logActions: Readonly<Record<string, Meanings>> = {
     ['output_not_stored', 'An actor finished, but its output could not be stored. `why` gives the reason.'],
     ['workflow_repeats', 'A durable actor finished and is starting over, because no restart policy was set.'],
     ['restore_failed', "An actor's stored state could not be restored. `why` gives the reason."],
-    ['event_given_up', 'A keyed actor failed to handle `event`, which will not be retried.'],
   ],
   Storage: [
     ['folder_not_synced', "The folder in this validator's configuration could not be opened, so it is not synced."],
@@ -128,7 +130,7 @@ export const logActions: Readonly<Record<string, Meanings>> = {
     ['servers_found', 'The node could not reach any known server, and discovered new addresses.'],
     [
       'nats_server_missing nats_server_started',
-      "This validator's NATS server failed to start for `reason`, or is now running.",
+      "This validator's NATS server failed to start (see `reason`), or is now running.",
     ],
     [
       'jetstream_server_added jetstream_server_removed',

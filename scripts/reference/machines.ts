@@ -1,7 +1,7 @@
 /** Generates docs/machines.md from the machine definitions. */
 import { allMachines } from '../../cli/allMachines.ts';
 import { flattenStates, readStatechart, type State, type Statechart } from '../../visualizer/chart/statechart.ts';
-import { describeEvents } from '../machineEvents.ts';
+import { describeEvents } from './machineEvents.ts';
 import { rolesSection } from './roles.ts';
 
 export const charts: readonly Statechart[] = Object.entries(allMachines).map(([name, { config }]) =>

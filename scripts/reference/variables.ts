@@ -4,8 +4,7 @@ export const variables: Readonly<Record<string, string>> = {
   ISOCHRON_NATS: 'The URL of the NATS server. Equivalent to `--nats`.',
   NATS_URL:
     'Used if `ISOCHRON_NATS` is not set. It can contain credentials, as in `tls://user:password@nats.example.com`.',
-  NATS_CREDS:
-    'A `.creds` file for [your own NATS servers](production.md#credentials-and-tls). Equivalent to `--creds`.',
+  NATS_CREDS: 'A `.creds` file for [your own NATS servers](nats.md#credentials-and-tls). Equivalent to `--creds`.',
   NATS_NKEY: 'A file with an nkey seed. Used if `NATS_CREDS` is not set.',
   NATS_USER: 'The NATS user, unless the URL contains credentials.',
   NATS_PASSWORD: 'The password of `NATS_USER`.',

@@ -1,7 +1,7 @@
 /** Checks that docs/machines.md matches the machine definitions. */
 import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { describeEvents } from '../../scripts/machineEvents.ts';
+import { describeEvents } from '../../scripts/reference/machineEvents.ts';
 import { machinesPage } from '../../scripts/reference/machines.ts';
 import { readStatechart } from '../../visualizer/chart/statechart.ts';
 

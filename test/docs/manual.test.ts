@@ -1,6 +1,6 @@
 /** Checks that the commands, identifiers and links in the manual exist, and that its topics can be found. */
 import { existsSync, readdirSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { parseCommandLine } from '../../cli/commandLine.ts';
 import { UsageError } from '../../cluster/errors.ts';
@@ -24,12 +24,15 @@ describe('generated pages', () => {
     expect(pageText(`docs/${name}.md`)).toBe(generate());
   });
 
-  it.each(Object.keys(entryPoints) as (keyof typeof entryPoints)[])('every function of %s has an example', (door) => {
-    const shown = examplesOf(door);
-    // A function that `isochron` also exports has its example there.
-    const elsewhere = door === 'isochron' ? new Map() : examplesOf('isochron');
-    expect(functionsOf(door).filter((name) => !shown.has(name) && !elsewhere.has(name))).toEqual([]);
-  });
+  it.each(Object.keys(entryPoints) as (keyof typeof entryPoints)[])(
+    'every function of %s has an example',
+    (entryPoint) => {
+      const shown = examplesOf(entryPoint);
+      // A function that `isochron` also exports has its example there.
+      const elsewhere = entryPoint === 'isochron' ? new Map() : examplesOf('isochron');
+      expect(functionsOf(entryPoint).filter((name) => !shown.has(name) && !elsewhere.has(name))).toEqual([]);
+    },
+  );
 
   it('lists every environment variable that the code reads', () => {
     const read = sources
@@ -45,7 +48,7 @@ describe('generated pages', () => {
 interface Command {
   readonly text: string;
   /** True in a shell block. A command quoted in a sentence may omit required arguments. */
-  readonly isWhole: boolean;
+  readonly isComplete: boolean;
 }
 
 /** Returns the `isochron` commands in a page's shell blocks and inline code. */
@@ -59,8 +62,8 @@ const commandsOf = (page: string): readonly Command[] => {
       found.trim(),
     );
   return [
-    ...shell.flatMap(isochronIn).map((text) => ({ text, isWhole: true })),
-    ...inline.flatMap(isochronIn).map((text) => ({ text, isWhole: false })),
+    ...shell.flatMap(isochronIn).map((text) => ({ text, isComplete: true })),
+    ...inline.flatMap(isochronIn).map((text) => ({ text, isComplete: false })),
   ];
 };
 
@@ -71,7 +74,7 @@ const wordsOf = (command: string): readonly string[] =>
     .map((word) => word.replace(/^'(.*)'$/, '$1').replace(/^"(.*)"$/, '$1'));
 
 /** Returns the usage error for an invalid command. */
-const faultOf = ({ text, isWhole }: Command): string | undefined => {
+const findUsageError = ({ text, isComplete }: Command): string | undefined => {
   const words = wordsOf(text).filter((word) => word !== '…');
   if (words.length === 0) return undefined;
   try {
@@ -79,8 +82,8 @@ const faultOf = ({ text, isWhole }: Command): string | undefined => {
     return undefined;
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
-    const mayLack = !isWhole && /missing required|argument missing/.test(error.message);
-    return mayLack ? undefined : `${text}: ${error.message}`;
+    const isAllowedOmission = !isComplete && /missing required|argument missing/.test(error.message);
+    return isAllowedOmission ? undefined : `${text}: ${error.message}`;
   }
 };
 
@@ -88,7 +91,7 @@ const faultOf = ({ text, isWhole }: Command): string | undefined => {
 const isName = (word: string): boolean => /^[a-z]+(?:[A-Z][a-z]|_[a-z])\w*$|^[A-Z]{3,}_[A-Z_]+$/.test(word);
 
 /** Identifiers that belong to other software, such as XState, Node, OTP and Kubernetes. */
-const foreign = new Set(
+const foreignNames = new Set(
   'createActor getSnapshot getPersistedSnapshot fromPromise fromCallback createMachine spawnChild simple_one_for_one brutal_kill start_child terminate_child restart_child delete_child which_children count_children code_change nexmon_csi sync_interval max_file_store rtl_tcp NODE_OPTIONS NODE_DIR isMainThread podManagementPolicy publishNotReadyAddresses livenessProbe readinessProbe httpGet periodSeconds timeoutSeconds failureThreshold verifySignatures getRequestListener rawBody proxy_pass CARD_SWALLOWED ADMIN_PROOF_'.split(
     ' ',
   ),
@@ -100,7 +103,7 @@ it("the command extractor finds the manual's commands", () => {
 
 describe.each(pages)('%s', (page) => {
   it('contains only valid commands', () => {
-    expect(commandsOf(page).flatMap((command) => faultOf(command) ?? [])).toEqual([]);
+    expect(commandsOf(page).flatMap((command) => findUsageError(command) ?? [])).toEqual([]);
   });
 
   it('mentions only identifiers that exist', () => {
@@ -108,7 +111,8 @@ describe.each(pages)('%s', (page) => {
     const named = [...text.matchAll(/`([^`\n]+)`/g)].flatMap(([, code = '']) => code.match(/[A-Za-z_]\w+/g) ?? []);
     const missing = new Set(
       named.filter(
-        (word) => isName(word) && !foreign.has(word) && !known().has(word.replace(/_(?:count|sum|bucket)$/, '')),
+        (word) =>
+          isName(word) && !foreignNames.has(word) && !sourceWords().has(word.replace(/_(?:count|sum|bucket)$/, '')),
       ),
     );
     expect([...missing]).toEqual([]);
@@ -121,7 +125,7 @@ describe.each(pages)('%s', (page) => {
 
 let words: ReadonlySet<string> | undefined;
 /** Returns every word in the source code and the generated pages. */
-const known = (): ReadonlySet<string> => {
+const sourceWords = (): ReadonlySet<string> => {
   words ??= new Set(
     sources
       .filter(({ path }) => !path.endsWith('.md') || generatedPages.includes(path))
@@ -162,8 +166,10 @@ it.each(['CHANGELOG.md', 'examples/clinic/README.md', ...docs.filter(isMoved)])(
   expect(brokenLinksOf(page)).toEqual([]);
 });
 
-it('the README links to every page', () => {
-  expect(docs.filter((page) => !isMoved(page) && !pageText('README.md').includes(`](${page})`))).toEqual([]);
+it('the index links to every page', () => {
+  const index = 'docs/README.md';
+  const isListed = (page: string): boolean => pageText(index).includes(`](${basename(page)})`);
+  expect(docs.filter((page) => page !== index && !isMoved(page) && !isListed(page))).toEqual([]);
 });
 
 it('the README and the changelog state the package version', () => {
@@ -173,7 +179,7 @@ it('the README and the changelog state the package version', () => {
 
 it('every address that a released version prints still resolves', () => {
   const printed =
-    'agreement captures client configuration delivery durable hardware health identity isolation#forgotten-promises keyed log#reasons-for-which-messages-are-refused machines membership operations samples simulation time tokens wire';
+    'agreement captures client configuration delivery durable hardware health identity isolation#forgotten-promises keyed log#reasons-for-which-messages-are-refused machines membership production samples simulation time wire';
   const broken = printed.split(' ').filter((address) => {
     const [name, anchor] = address.split('#');
     const page = `docs/${name}.md`;

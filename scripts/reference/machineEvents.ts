@@ -1,8 +1,8 @@
 /** Reads the descriptions of a statechart's events from the doc comments in its source, for docs/machines.md. */
 import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { flattenStates, type Statechart } from '../visualizer/chart/statechart.ts';
-import { repositoryRoot } from './repositoryRoot.ts';
+import { flattenStates, type Statechart } from '../../visualizer/chart/statechart.ts';
+import { repositoryRoot } from '../repositoryRoot.ts';
 
 /** The statecharts that are not in `machines/<name>.ts`. */
 const sourceFiles: Readonly<Record<string, string>> = {
