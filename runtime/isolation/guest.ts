@@ -19,6 +19,7 @@ import { toPlainData } from '../observability/plain.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 import type { ChildHooks } from '../supervisor/tree.ts';
 import { installCrashHandlers } from '../system/strayErrors.ts';
+import { board } from '../watchdog/activityBoard.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
 import { guestArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
 import { GuestOutbox } from './guestOutbox.ts';
@@ -219,6 +220,8 @@ class Guest {
   }
 
   #deliver(event: AnyEventObject, isResent = false): void {
+    // Node.js runs no timer between queued messages, so without this call a long backlog would count as a hang.
+    board.recordProgress();
     this.#isHandling = true;
     const isHandled = isResent ? this.#instance?.redeliver(event) : this.#instance?.deliver(event);
     if (isHandled === false && this.#spec.isTransactional && this.#isHandling) this.#port.send({ type: 'unhandled' });

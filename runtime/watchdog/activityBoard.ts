@@ -59,6 +59,11 @@ export class ActivityBoard {
 
   beat(isDebugged = false): void {
     Atomics.store(this.#ints, isDebuggedCell, isDebugged ? 1 : 0);
+    this.recordProgress();
+  }
+
+  /** Counts as a heartbeat, for a thread that is working normally but cannot run its heartbeat timer. */
+  recordProgress(): void {
     Atomics.add(this.#ints, heartbeatCountCell, 1);
   }
 

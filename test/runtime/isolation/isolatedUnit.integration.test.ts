@@ -310,6 +310,17 @@ describe.concurrent.each(isolations)('in a %s', (isolation) => {
     await second.exited();
   });
 
+  test('an actor is not killed as hung while it works through a backlog that outlasts the timeout', async () => {
+    const run = start(isolation, { hungAfterMs });
+    // Each event blocks for 600 ms, and events that arrive before the start are handled without a pause.
+    for (let count = 0; count < 7; count++) run.do('busy');
+    run.do('log');
+    await until('an empty mailbox', () => run.unit.inFlight === 0 || undefined);
+    run.unit.stop();
+    expect(await run.exited()).toEqual({ type: 'shutdown' });
+    expect(run.lines('deed_done')).toHaveLength(1);
+  });
+
   test('a busy actor is logged and a hung actor is killed, and both log lines name the cause', async () => {
     const run = start(isolation, { hungAfterMs });
     await run.up();

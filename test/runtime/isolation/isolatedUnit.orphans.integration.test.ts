@@ -11,8 +11,6 @@ import { until } from '../../support/until.ts';
 
 const parentFile = fileURLToPath(new URL('../../support/runtime/isolatedParent.mjs', import.meta.url));
 
-/** The `unshare` options for running as PID 1, as in a container. This works only on Linux, and not on every system. */
-
 interface Parent {
   readonly child: ChildProcess;
   readonly lines: Readonly<Record<string, unknown>>[];
@@ -67,13 +65,14 @@ describe('a frozen process', () => {
 
   /** Starts a monitored actor. The returned function freezes it, and resolves when it has been killed as hung. */
   const startAnother = async () => {
-    const one = start('process', { hungAfterMs });
+    const run = start('process', { hungAfterMs });
+    await run.up();
     // The log line names the blocking actor, which shows that the watchdog is running.
-    expect(await one.busy()).toMatchObject({ fields: { actor: 'node-1/doer' } });
+    expect(await run.busy()).toMatchObject({ fields: { actor: 'node-1/doer' } });
     return async (): Promise<void> => {
-      freeze(one.unit.view().pid);
-      expect(await one.exited()).toEqual({ type: 'hung' });
-      const { fields } = await one.logged('unit_hung');
+      freeze(run.unit.view().pid);
+      expect(await run.exited()).toEqual({ type: 'hung' });
+      const { fields } = await run.logged('unit_hung');
       expect(Number(fields.heldMs)).toBeGreaterThanOrEqual(hungAfterMs);
     };
   };
