@@ -74,7 +74,7 @@ export const cliPage = (): string =>
     '',
     'A command that needs confirmation asks whenever stdin is a terminal, even if its output is redirected. Without a terminal it proceeds, unless the next line of stdin is `n` or `no` and arrives within half a second (on Linux, within a minute if another command is piped directly into this one). Scripts should pass `--yes`, which leaves stdin unread. Commands that can expose or destroy a secret or stored data require it.',
     '',
-    "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. IPv4 addresses with leading zeros are rejected, because some programs read them as octal.",
+    "Control characters in names are printed as `\\u001b`, and in suggested commands as `$'\\033'`, which bash and zsh understand. An IPv4 address with a part such as `010` is rejected, because some programs read that part as octal.",
     '',
     '## Global options',
     '',

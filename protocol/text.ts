@@ -149,24 +149,16 @@ export const padBase64 = (base64: string): string => base64.padEnd(4 * Math.ceil
  */
 const dottedQuad = /(?<![\w.-])\d{1,4}(?:\.\d{1,4}){3}(?![\w-]|\.\w|[^,]*@)/g;
 
-const findLeadingZerosProblem = (text: string, isAmbiguous: (part: string) => boolean): string | undefined => {
+/**
+ * Describes the expected form if `text` contains an IPv4 address that differs in octal and decimal, and otherwise
+ * returns undefined. The parts `001` to `007` are accepted, because they have the same value in both.
+ */
+export const octalAddressProblem = (text: string): string | undefined => {
+  const isAmbiguous = (part: string): boolean => part.startsWith('0') && Number(part) > 7;
   const address = text.match(dottedQuad)?.find((candidate) => candidate.split('.').some(isAmbiguous));
   if (address === undefined) return undefined;
   return `an IPv4 address without leading zeros (${address} is ambiguous, because some programs read 010 as octal 8)`;
 };
-
-/**
- * Describes the expected form if `text` contains an IPv4 address with leading zeros, and otherwise returns undefined.
- */
-export const leadingZerosProblem = (text: string): string | undefined =>
-  findLeadingZerosProblem(text, (part) => /^0\d/.test(part));
-
-/**
- * Like `leadingZerosProblem`, but for addresses that versions up to 0.4 may have stored. It accepts `001` to `007`,
- * which are equal in octal and decimal, so that a working configuration still loads.
- */
-export const octalAddressProblem = (text: string): string | undefined =>
-  findLeadingZerosProblem(text, (part) => part.startsWith('0') && Number(part) > 7);
 
 // ── Text for a terminal ─────────────────────────────────────────────────────
 

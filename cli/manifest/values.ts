@@ -1,7 +1,7 @@
 /** The kinds of values that arguments and options take, and their parsers. */
 import { messageOf, UsageError } from '../../cluster/errors.ts';
 import { readMac, senderMacProblem } from '../../protocol/bytes.ts';
-import { leadingZerosProblem, parseJson } from '../../protocol/text.ts';
+import { octalAddressProblem, parseJson } from '../../protocol/text.ts';
 import { parseDuration } from '../times.ts';
 
 export type Value = string | number | boolean | readonly string[];
@@ -61,7 +61,7 @@ export const parseValue = (spec: ValueSpec | undefined, text: string): { value: 
     default: {
       // An empty string often comes from an unset shell variable, and as a path it would mean the current directory.
       if (text === '') return { expected: 'at least one character' };
-      const expected = addressPlaceholder.test(spec?.placeholder ?? '') ? leadingZerosProblem(text) : undefined;
+      const expected = addressPlaceholder.test(spec?.placeholder ?? '') ? octalAddressProblem(text) : undefined;
       return expected === undefined ? { value: text } : { expected };
     }
   }

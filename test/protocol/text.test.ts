@@ -11,7 +11,7 @@ import { inlineScreen } from '../../cli/terminal.ts';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { natsUrl } from '../../cluster/files/clusterFiles.ts';
 import { parseMultiaddr } from '../../protocol/membership/multiaddr.ts';
-import { leadingZerosProblem } from '../../protocol/text.ts';
+import { octalAddressProblem } from '../../protocol/text.ts';
 import { renderUnitFile } from '../../replication/process/service.ts';
 
 const special = [...'\u001b\u0007\r\n\t\u007f\u009b\u202e\u2028\ufffe \'"`\\$%;,=+-@!*#~1aé😀'];
@@ -172,10 +172,14 @@ describe('a spreadsheet', () => {
 describe('an IPv4 address with leading zeros', () => {
   it.each([
     ['init', 'lab', '--nats', 'nats://127.0.0.010:4222'],
-    ['replicate', 'serve', '--address', '192.168.001.005'],
+    ['replicate', 'serve', '--address', '192.168.001.015'],
     ['delivery', 'request', 'id', '--server', 'https://010.0.0.1:7410'],
   ])('is rejected by %s %s %s', (...words) => {
     expect(() => parseCommandLine(words)).toThrow(/without leading zeros/);
+  });
+
+  it('is accepted on the command line if octal and decimal agree, as in version 0.4', () => {
+    expect(() => parseCommandLine(['init', 'lab', '--nats', 'nats://127.0.0.001:4222'])).not.toThrow();
   });
 
   it('is rejected in stored settings only if octal and decimal differ', () => {
@@ -184,8 +188,8 @@ describe('an IPv4 address with leading zeros', () => {
     expect(natsUrl.safeParse('nats://127.0.0.001:4222').success).toBe(true);
   });
 
-  it.each(['nats://10.0.0.100:4222', 'tls://01.02.03.04.example.com', 'nats://user:01.02.03.04@host'])(
+  it.each(['nats://10.0.0.100:4222', 'tls://010.02.03.04.example.com', 'nats://user:010.02.03.04@host'])(
     'is not found in %s',
-    (url) => expect(leadingZerosProblem(url)).toBeUndefined(),
+    (url) => expect(octalAddressProblem(url)).toBeUndefined(),
   );
 });
