@@ -42,7 +42,7 @@ it('JetStream retains all data while validators leave and rejoin', async () => {
   await change('remove', 'validator-2');
   await peersAre(system, 'validator-3', 'validator-3-spare-6', 'validator-3-spare-7');
   await until('a new stream', () => add('after', 3).then(() => true));
-  const { streams } = await jetstreamManager(store);
+  const { streams } = await until('a JetStream leader', () => jetstreamManager(store));
   for (const name of ['before-1', 'before-2', 'before-3', 'after']) {
     const kept = await until(name, async () => (await streams.getMessage(name, { seq: 1 })) ?? undefined);
     expect(kept.string()).toBe('kept');

@@ -82,6 +82,8 @@ test.each(mixed)('a retry is applied once if the owner is %s and another process
   const server = await startJetStream(temporaryDirectory());
   onTestFinished(() => server.down());
   const nats = { servers: server.url };
+  // As in a real upgrade, the old version creates the definition. It cannot open one that this version created.
+  await (await start('old', { nats, name: 'owner' })).system.stop();
   const owner = await start(first, { nats, name: 'owner' });
   const other = await start(second, { nats, name: 'other' }, false);
   expect([await owner.remote('a'), await other.remote('a'), await other.remote('b'), await owner.remote('b')]).toEqual([
