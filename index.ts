@@ -113,13 +113,9 @@ export type {
 } from './runtime/supervisor/tree.ts';
 export { actor, program, supervisor } from './runtime/supervisor/tree.ts';
 export type { BlastRadius, ChildCounts, ChildSummary } from './runtime/supervisor/views.ts';
-export {
-  ActorSystem,
-  type CreateSystemOptions,
-  createSystem,
-  type PoolChildOptions,
-  type StopOptions,
-} from './runtime/system/createSystem.ts';
+export { ActorSystem, type PoolChildOptions, type StopOptions } from './runtime/system/actorSystem.ts';
+export { createSystem } from './runtime/system/createSystem.ts';
+export type { CreateSystemOptions } from './runtime/system/createSystemOptions.ts';
 export type { DeadLetterReason, RecentDeadLetters } from './runtime/system/deadLetters.ts';
 export type { DeadLetterNotice, EndedNotice, Notice, StartedNotice } from './runtime/system/notices.ts';
 export type { ActorRef } from './runtime/system/ref.ts';

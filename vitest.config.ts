@@ -39,7 +39,7 @@ class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number =>
       longFilePattern.test(moduleId) || heapTestPattern.test(moduleId) ? 0 : 1;
-    // A worker is reused only if the next file belongs to the same project.
+    // Keep each project's files together, because Vitest reuses a worker only within a project.
     return (await super.sort(files)).sort((a, b) => a.project.name.localeCompare(b.project.name) || rank(a) - rank(b));
   }
 }

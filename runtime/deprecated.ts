@@ -37,7 +37,7 @@ export type {
 export type {
   /** @deprecated Use `PoolChildOptions`. */
   PoolChildOptions as PoolChild,
-} from './system/createSystem.ts';
+} from './system/actorSystem.ts';
 export type {
   /** @deprecated Use `DeadLetterReason`. */
   DeadLetterReason as DeadReason,

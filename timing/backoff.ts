@@ -8,7 +8,7 @@ interface BackoffPolicy {
   readonly factor?: number;
 }
 
-/** Keeps the power finite, because an infinite power times a `minMs` of zero is NaN. */
+/** Caps the exponent. Otherwise the power could overflow to Infinity, which gives NaN when `minMs` is zero. */
 const exponentMax = 64;
 
 /** Returns the delay before the next retry, given the number of earlier retries. */

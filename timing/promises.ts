@@ -18,19 +18,22 @@ export const deferred = <T>(): Deferred<T> => {
   return { promise, resolve: (value) => resolve(value) };
 };
 
-/** Returns a function whose calls share runs. Each call gets the result of a run that starts after it, and runs never overlap. */
+/**
+ * Coalesces concurrent calls of `run`. Runs never overlap, and all calls that arrive during one run share the next run,
+ * so no caller gets a result that was computed before its call.
+ */
 export const coalesced = <T>(run: () => Promise<T>): (() => Promise<T>) => {
-  let next: Promise<T> | undefined;
-  let previous: Promise<unknown> = Promise.resolve();
+  let nextRun: Promise<T> | undefined;
+  let previousRun: Promise<unknown> = Promise.resolve();
   return () => {
-    if (next !== undefined) return next;
-    const started = previous.then(() => {
-      next = undefined;
+    if (nextRun !== undefined) return nextRun;
+    const queuedRun = previousRun.then(() => {
+      nextRun = undefined;
       return run();
     });
-    next = started;
-    // The callers receive the error through `started`.
-    previous = started.catch(() => undefined);
-    return started;
+    nextRun = queuedRun;
+    // Callers receive an error through `queuedRun`. The following run only needs to know that this one has ended.
+    previousRun = queuedRun.catch(() => undefined);
+    return queuedRun;
   };
 };

@@ -10,8 +10,10 @@ import type { Clock, Timer } from './clock.ts';
 /** An operation timed out. `details.limitMs` holds the timeout. */
 export class DeadlineError extends IsochronError {
   /** @param note is appended to the message */
-  constructor(what: string, limitMs: number, note = '') {
-    super('DEADLINE_EXCEEDED', 504, `${what} did not finish within ${limitMs} ms${note}`, { details: { limitMs } });
+  constructor(operation: string, limitMs: number, note = '') {
+    super('DEADLINE_EXCEEDED', 504, `${operation} did not finish within ${limitMs} ms${note}`, {
+      details: { limitMs },
+    });
   }
 }
 
@@ -33,19 +35,19 @@ export const every = (clock: Clock, intervalMs: number, run: (tick: number) => v
   const startMs = clock.elapsed();
   let tick = 0;
   let timer: Timer;
-  const arm = (): void => {
-    // Rounding may place the current tick slightly in the future, but it must not run twice.
+  const scheduleNextTick = (): void => {
+    // Skip missed ticks, but always advance by at least one, so that a rounding error cannot repeat the current tick.
     tick = Math.max(tick + 1, Math.floor((clock.elapsed() - startMs) / intervalMs) + 1);
     timer = clock.after(Math.max(0, startMs + tick * intervalMs - clock.elapsed()), () => {
       try {
         run(tick);
       } finally {
-        if (!signal.aborted) arm();
+        if (!signal.aborted) scheduleNextTick();
       }
     });
   };
   signal.addEventListener('abort', () => clock.cancel(timer), { once: true });
-  arm();
+  scheduleNextTick();
 };
 
 const startAbortableTimer = (
@@ -105,17 +107,17 @@ export const deadline = async <T>(
   options: DeadlineOptions = {},
 ): Promise<T> => {
   warnAboutUnknownOptions('deadline', options, deadlineOptions);
-  const { what = 'work', signal } = options;
+  const { what: operation = 'work', signal } = options;
   signal?.throwIfAborted();
   const controller = new AbortController();
-  const stop = (): void => controller.abort(signal?.reason);
-  const timer = clock.after(limitMs, () => controller.abort(new DeadlineError(what, limitMs)));
-  signal?.addEventListener('abort', stop, { once: true });
+  const forwardAbort = (): void => controller.abort(signal?.reason);
+  const timer = clock.after(limitMs, () => controller.abort(new DeadlineError(operation, limitMs)));
+  signal?.addEventListener('abort', forwardAbort, { once: true });
   try {
     return await Promise.race([work(controller.signal), rejectOnAbort(controller.signal)]);
   } finally {
     clock.cancel(timer);
-    signal?.removeEventListener('abort', stop);
+    signal?.removeEventListener('abort', forwardAbort);
   }
 };
 
@@ -140,11 +142,11 @@ export const settlesWithin = (
 ): Promise<boolean> =>
   new Promise((resolve) => {
     const timer = clock.after(limitMs, () => resolve(false));
-    const end = (): void => {
+    const onSettled = (): void => {
       clock.cancel(timer);
       resolve(true);
     };
-    work.then(end, end);
+    work.then(onSettled, onSettled);
   });
 
 interface PollOptions {

@@ -30,12 +30,13 @@ export const checkDelay = (delayMs: number): void => {
  * Creates a wall clock with sub-millisecond precision by interpolating with the monotonic clock. It stays within one
  * millisecond of `Date.now`, even when the wall clock jumps or is slewed.
  */
-const createWallTime = (wall: () => number, monotonic: () => number): (() => number) => {
-  let offset = wall() - monotonic();
+const createWallTime = (readWallMs: () => number, readMonotonicMs: () => number): (() => number) => {
+  let offset = readWallMs() - readMonotonicMs();
   return () => {
-    const floor = wall();
-    const elapsed = monotonic();
-    offset = Math.min(Math.max(offset, floor - elapsed), floor + msFractionMax - elapsed);
+    const wallMs = readWallMs();
+    const elapsed = readMonotonicMs();
+    // Adjust the offset only as far as needed to keep the result within the wall clock's current millisecond.
+    offset = Math.min(Math.max(offset, wallMs - elapsed), wallMs + msFractionMax - elapsed);
     return elapsed + offset;
   };
 };
@@ -74,7 +75,7 @@ class RealTimer {
 /** The operating system's clocks, all in milliseconds. */
 export interface TimeSources {
   readonly wall: () => number;
-  /** On Linux, it stops while the machine is suspended. */
+  /** The monotonic clock. On Linux, it stops while the machine is suspended. */
   readonly monotonic: () => number;
   /** The time since boot, including time spent suspended. */
   readonly uptime: () => number;
@@ -90,20 +91,20 @@ const msPerSecond = 1_000;
  * clock diverge, the uptime shows whether the machine was suspended or the clock was set.
  */
 export const createSuspendMeter = ({
-  wall,
-  monotonic,
+  wall: readWallMs,
+  monotonic: readMonotonicMs,
   uptime: readUptime,
 }: TimeSources): ((monotonicMs?: number) => number) => {
-  const uptimeOffsetMs = readUptime() - monotonic();
-  let wallOffsetMs = wall() - monotonic();
-  let sleptMs = 0;
-  return (monotonicMs = monotonic()) => {
-    const currentOffsetMs = wall() - monotonicMs;
-    if (Math.abs(currentOffsetMs - wallOffsetMs) < suspendMsMin) return sleptMs;
+  const uptimeOffsetMs = readUptime() - readMonotonicMs();
+  let wallOffsetMs = readWallMs() - readMonotonicMs();
+  let totalSuspendedMs = 0;
+  return (monotonicMs = readMonotonicMs()) => {
+    const currentOffsetMs = readWallMs() - monotonicMs;
+    if (Math.abs(currentOffsetMs - wallOffsetMs) < suspendMsMin) return totalSuspendedMs;
     wallOffsetMs = currentOffsetMs;
-    const suspendedMs = readUptime() - monotonic() - uptimeOffsetMs;
-    if (suspendedMs - sleptMs >= suspendMsMin) sleptMs = suspendedMs;
-    return sleptMs;
+    const suspendedMs = readUptime() - readMonotonicMs() - uptimeOffsetMs;
+    if (suspendedMs - totalSuspendedMs >= suspendMsMin) totalSuspendedMs = suspendedMs;
+    return totalSuspendedMs;
   };
 };
 
@@ -126,16 +127,16 @@ class RealClock implements Clock {
     monotonic: () => performance.now(),
     uptime: () => uptime() * msPerSecond,
   });
-  readonly #shiftMs: number;
+  readonly #originOffsetMs: number;
   readonly #immediates: (() => void)[] = [];
 
   constructor(originMs: number | undefined) {
-    this.#shiftMs = originMs === undefined ? 0 : systemMonotonicMs() - originMs - performance.now();
+    this.#originOffsetMs = originMs === undefined ? 0 : systemMonotonicMs() - originMs - performance.now();
   }
 
   elapsed(): number {
     const monotonicMs = performance.now();
-    return monotonicMs + this.#shiftMs + this.#suspendedMs(monotonicMs);
+    return monotonicMs + this.#originOffsetMs + this.#suspendedMs(monotonicMs);
   }
 
   after(delayMs: number, run: () => void): Timer {
@@ -154,8 +155,8 @@ class RealClock implements Clock {
   }
 
   /**
-   * The callbacks of one turn share a `setImmediate`. Node runs microtasks between two of those, and nats.js flushes its
-   * socket in a microtask, so each message would otherwise cost a system call.
+   * Batches all callbacks of one event loop turn into one `setImmediate`. Node runs microtasks between separate
+   * immediates, and nats.js flushes its socket in a microtask, so each message would otherwise cost a system call.
    */
   immediate(run: () => void): void {
     if (this.#immediates.push(run) === 1) setImmediate(() => runEach(this.#immediates.splice(0)));

@@ -1,13 +1,10 @@
 /**
- * Measures event loop lag, and identifies the inline actors that cause it. The lag comes from libuv's histogram
- * (`perf_hooks.monitorEventLoopDelay`), which is sampled inside the loop, so a blocked loop is only reported
- * afterwards.
+ * Measures event loop lag with libuv's histogram (`perf_hooks.monitorEventLoopDelay`). The histogram is sampled inside
+ * the loop, so a blocked loop is only reported afterwards.
  */
 import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
-import { busyAfterMs } from '../watchdog/activityBoard.ts';
-import type { Log } from '../world/world.ts';
 
 /** The sampling interval. It resolves noticeable delays at the cost of 50 wake-ups per second. */
 const resolutionMs = 20;
@@ -32,18 +29,18 @@ export interface LoopLagMeter {
 export const measureLoopLag = (clock: Clock): LoopLagMeter => {
   const histogram = monitorEventLoopDelay({ resolution: resolutionMs });
   histogram.enable();
-  let previousLag = lagOf(histogram);
-  let sinceMs = clock.elapsed();
+  let previousLag = toLoopLag(histogram);
+  let windowStartMs = clock.elapsed();
   const rotateWindow = (): void => {
-    if (clock.elapsed() - sinceMs < windowMs) return;
-    previousLag = lagOf(histogram);
-    sinceMs = clock.elapsed();
+    if (clock.elapsed() - windowStartMs < windowMs) return;
+    previousLag = toLoopLag(histogram);
+    windowStartMs = clock.elapsed();
     histogram.reset();
   };
   return {
     read: () => {
-      const currentLag = lagOf(histogram);
-      const lag = worstOf(previousLag, currentLag);
+      const currentLag = toLoopLag(histogram);
+      const lag = maxLag(previousLag, currentLag);
       rotateWindow();
       return lag;
     },
@@ -82,7 +79,7 @@ const noLag: LoopLag = { mean: 0, p50: 0, p99: 0, max: 0 };
 /**
  * Converts the histogram to lag. It records the full interval between ticks, so the sampling interval is subtracted.
  */
-const lagOf = (histogram: IntervalHistogram): LoopLag => {
+const toLoopLag = (histogram: IntervalHistogram): LoopLag => {
   if (histogram.count === 0) return noLag;
   const toLagMs = (ns: number): number => Math.max(0, ns / nsPerMs - resolutionMs);
   const { mean, max } = histogram;
@@ -94,51 +91,9 @@ const lagOf = (histogram: IntervalHistogram): LoopLag => {
   };
 };
 
-const worstOf = (a: LoopLag, b: LoopLag): LoopLag => ({
+const maxLag = (a: LoopLag, b: LoopLag): LoopLag => ({
   mean: Math.max(a.mean, b.mean),
   p50: Math.max(a.p50, b.p50),
   p99: Math.max(a.p99, b.p99),
   max: Math.max(a.max, b.max),
 });
-
-// ── Actors that block the event loop ───────────────────────────────────────────
-
-/** Each combination of actor and event is logged at most once in this period. */
-const logIntervalMs = 10_000;
-/** Maximum number of actor and event combinations that are tracked for rate limiting. */
-const rateLimitKeysMax = 1_000;
-
-/**
- * Logs inline actors that block the event loop, as the watchdog does for threads and processes. It reads the clock
- * twice per dispatch, so it is enabled only for systems with a logger.
- */
-export class SlowDispatchMonitor {
-  readonly #clock: Clock;
-  readonly #log: Log;
-  readonly #lastLoggedMs = new Map<string, number>();
-  /** The time already attributed to an actor. Dispatches can nest, for example when one starts a child. */
-  #attributedMs = 0;
-
-  constructor(clock: Clock, log: Log) {
-    this.#clock = clock;
-    this.#log = log;
-  }
-
-  /** Marks the start of a dispatch. Pass the result to `ends`. */
-  begins(): number {
-    return this.#clock.elapsed() - this.#attributedMs;
-  }
-
-  ends(startMs: number, actor: string, state: string, event: { readonly type: string } | undefined): void {
-    const lateMs = this.#clock.elapsed() - this.#attributedMs - startMs;
-    if (lateMs <= busyAfterMs) return;
-    this.#attributedMs += lateMs;
-    const logFields = { actor, state, event: event?.type ?? '' };
-    const reason = `${actor} ${logFields.event}`.trimEnd();
-    const nowMs = this.#clock.elapsed();
-    if (nowMs - (this.#lastLoggedMs.get(reason) ?? -Infinity) < logIntervalMs) return;
-    if (this.#lastLoggedMs.size >= rateLimitKeysMax) this.#lastLoggedMs.clear();
-    this.#lastLoggedMs.set(reason, nowMs);
-    this.#log.warn('loop_busy', { reason, ...logFields, lateMs: Math.round(lateMs) });
-  }
-}

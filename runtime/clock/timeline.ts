@@ -3,6 +3,7 @@
  * of a simulation. The order depends only on the calls made, so every run is reproducible.
  */
 import { AsyncResource } from 'node:async_hooks';
+import { type QueuedTimer, TimerQueue } from './timerQueue.ts';
 
 /**
  * Maximum number of callbacks at one instant. Exceeding it indicates an infinite loop, such as a zero-delay timer that
@@ -66,7 +67,7 @@ export const createCallback = (owner: CallbackOwner, run: () => void): ClockCall
   isCancelled: false,
 });
 
-const macrotask = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const nextMacrotask = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
 export class TimeLine {
   readonly timers = new TimerQueue<VirtualTimer>();
@@ -76,7 +77,7 @@ export class TimeLine {
   #insertionCount = 0;
   #isAdvancing = false;
   #callbacksThisInstant = 0;
-  /** Whether callbacks that are due run by themselves while nobody advances the time. */
+  /** Whether callbacks that are already due run automatically, without a call that advances the time. */
   runsDueWork = false;
   #isStepScheduled = false;
   #advanceCount = 0;
@@ -123,11 +124,8 @@ export class TimeLine {
   /** Runs one round of due work in a later turn of the event loop, without moving the time. */
   #scheduleStep(): void {
     if (!this.runsDueWork || this.#isAdvancing || this.#isStepScheduled) return;
-    if (
-      this.#immediateCallbacks.length === 0 &&
-      (this.timers.peek()?.dueMs ?? Number.POSITIVE_INFINITY) > this.elapsedMs
-    )
-      return;
+    const nextDueMs = this.timers.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
+    if (this.#immediateCallbacks.length === 0 && nextDueMs > this.elapsedMs) return;
     this.#isStepScheduled = true;
     setImmediate(() => {
       this.#isStepScheduled = false;
@@ -142,7 +140,10 @@ export class TimeLine {
     });
   }
 
-  /** Calls `run` once nobody has advanced the time for `realMs` real milliseconds. Returns a function that cancels. */
+  /**
+   * Calls `run` once virtual time has not advanced for `realMs` real milliseconds. Returns a function that cancels the
+   * check.
+   */
   whenStalled(realMs: number, run: () => void): () => void {
     let lastAdvanceCount = this.#advanceCount;
     const timer = setInterval(() => {
@@ -217,7 +218,7 @@ export class TimeLine {
   async #settle(): Promise<void> {
     do {
       this.#runImmediateCallbacks();
-      await macrotask();
+      await nextMacrotask();
     } while (this.#immediateCallbacks.length > 0);
   }
 
@@ -244,7 +245,7 @@ export class TimeLine {
   }
 
   #call(callback: ClockCallback): void {
-    const { owner, scope, run } = callback;
+    const { owner, scope: asyncResource, run } = callback;
     if (owner.isHalted || callback.isCancelled) return;
     if (owner.overdueCallbacks !== undefined) {
       owner.overdueCallbacks.push(callback);
@@ -256,102 +257,6 @@ export class TimeLine {
         `more than ${callbacksPerInstantMax} callbacks at ${this.elapsedMs} ms: a timer keeps rescheduling itself with zero delay`,
       );
     }
-    scope.runInAsyncScope(runGuarded, undefined, run, this.#onThrow);
-  }
-}
-
-// ── The timer queue ────────────────────────────────────────────────────────────
-
-interface QueuedTimer {
-  /** The due time on the timeline. */
-  readonly dueMs: number;
-  /** The insertion order, which breaks ties between equal due times. */
-  readonly order: number;
-  /** The timer's index in the heap, or -1 if it is not queued. Only the queue sets it. */
-  heapIndex: number;
-}
-
-const isBefore = (a: QueuedTimer, b: QueuedTimer): boolean =>
-  a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.order < b.order);
-
-/**
- * An indexed binary heap of timers, ordered by due time and then by insertion. Cancelling a timer removes it in
- * O(log n).
- */
-export class TimerQueue<T extends QueuedTimer> {
-  readonly #heap: T[] = [];
-
-  get size(): number {
-    return this.#heap.length;
-  }
-
-  peek(): T | undefined {
-    return this.#heap[0];
-  }
-
-  add(timer: T): void {
-    this.#heap.push(timer);
-    this.#siftUp(timer, this.#heap.length - 1);
-  }
-
-  /** Removes and returns the next timer. */
-  shift(): T | undefined {
-    const first = this.#heap[0];
-    if (first) this.remove(first);
-    return first;
-  }
-
-  /** Does nothing when `timer` is not queued. */
-  remove(timer: T): void {
-    const { heapIndex } = timer;
-    if (heapIndex < 0) return;
-    timer.heapIndex = -1;
-    const last = this.#heap.pop();
-    if (last === undefined || last === timer) return;
-    this.#siftUp(last, heapIndex);
-    this.#siftDown(last, last.heapIndex);
-  }
-
-  /** Removes every timer that `matches` and returns them by due time. */
-  removeWhere(matches: (timer: T) => boolean): readonly T[] {
-    const matchingTimers = this.#heap.filter(matches).sort((a, b) => (isBefore(a, b) ? -1 : 1));
-    for (const timer of matchingTimers) this.remove(timer);
-    return matchingTimers;
-  }
-
-  #put(timer: T, heapIndex: number): void {
-    this.#heap[heapIndex] = timer;
-    timer.heapIndex = heapIndex;
-  }
-
-  #siftUp(timer: T, from: number): void {
-    let heapIndex = from;
-    while (heapIndex > 0) {
-      const parentIndex = (heapIndex - 1) >> 1;
-      const parent = this.#heap[parentIndex];
-      if (parent === undefined || !isBefore(timer, parent)) break;
-      this.#put(parent, heapIndex);
-      heapIndex = parentIndex;
-    }
-    this.#put(timer, heapIndex);
-  }
-
-  #siftDown(timer: T, from: number): void {
-    let heapIndex = from;
-    for (;;) {
-      const childIndex = this.#firstChild(heapIndex);
-      const child = this.#heap[childIndex];
-      if (child === undefined || !isBefore(child, timer)) break;
-      this.#put(child, heapIndex);
-      heapIndex = childIndex;
-    }
-    this.#put(timer, heapIndex);
-  }
-
-  #firstChild(heapIndex: number): number {
-    const leftIndex = 2 * heapIndex + 1;
-    const left = this.#heap[leftIndex];
-    const right = this.#heap[leftIndex + 1];
-    return left !== undefined && right !== undefined && isBefore(right, left) ? leftIndex + 1 : leftIndex;
+    asyncResource.runInAsyncScope(runGuarded, undefined, run, this.#onThrow);
   }
 }

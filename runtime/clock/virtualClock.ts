@@ -164,15 +164,18 @@ class LocalClock implements NodeClock, CallbackOwner {
   }
 }
 
-/** Makes a virtual clock run callbacks without a delay by itself, so that a test can await them. Other clocks do anyway. */
+/**
+ * Makes a virtual clock run zero-delay callbacks automatically, so that a test can await their results without
+ * advancing the time. It has no effect on a real clock.
+ */
 export const runDueWork = (clock: Clock): void => {
   const timeline = LocalClock.timelineOf(clock);
   if (timeline !== undefined) timeline.runsDueWork = true;
 };
 
 /**
- * Calls `run` if the clock is virtual, and nobody has advanced it for `realMs` real milliseconds. Its timeouts would never
- * expire then. Returns a function that cancels.
+ * Calls `run` if the clock is virtual and has not been advanced for `realMs` real milliseconds, which suggests that its
+ * timeouts will never expire. Returns a function that cancels the check.
  */
 export const whenStalled = (clock: Clock, realMs: number, run: () => void): (() => void) =>
   LocalClock.timelineOf(clock)?.whenStalled(realMs, run) ?? (() => {});
@@ -211,9 +214,9 @@ export interface VirtualClock extends NodeClock {
   advanceSync(byMs: number): void;
   /**
    * Fires timers one by one until `predicate` returns true, and resolves with the elapsed virtual milliseconds.
-   * @throws Error if that does not happen within `limitMs`; `what` describes the condition in the message
+   * @throws Error if that does not happen within `limitMs`; `conditionName` describes the condition in the message
    */
-  runUntil(predicate: () => boolean, limitMs: number, what?: string): Promise<number>;
+  runUntil(predicate: () => boolean, limitMs: number, conditionName?: string): Promise<number>;
   /** Runs all `soon` callbacks, promises and timers that are due now. */
   settle(): Promise<void>;
   /** Returns the number of pending timers of all clocks on the timeline. */
@@ -246,7 +249,7 @@ class TimelineClock extends LocalClock implements VirtualClock {
     this.#timeline.moveSync(this.#timeline.elapsedMs + byMs);
   }
 
-  async runUntil(predicate: () => boolean, limitMs: number, what = 'the condition'): Promise<number> {
+  async runUntil(predicate: () => boolean, limitMs: number, conditionName = 'the condition'): Promise<number> {
     checkDelay(limitMs);
     const startMs = this.#timeline.elapsedMs;
     let isSatisfied = false;
@@ -254,7 +257,7 @@ class TimelineClock extends LocalClock implements VirtualClock {
       isSatisfied = predicate();
       return isSatisfied;
     });
-    if (!isSatisfied) throw new Error(`${what} did not come true within ${limitMs} virtual ms`);
+    if (!isSatisfied) throw new Error(`${conditionName} did not come true within ${limitMs} virtual ms`);
     return this.#timeline.elapsedMs - startMs;
   }
 
@@ -267,8 +270,8 @@ class TimelineClock extends LocalClock implements VirtualClock {
   }
 
   untilNext(): number | undefined {
-    const next = this.#timeline.timers.peek();
-    return next && next.dueMs - this.#timeline.elapsedMs;
+    const nextTimer = this.#timeline.timers.peek();
+    return nextTimer && nextTimer.dueMs - this.#timeline.elapsedMs;
   }
 
   clockOf({ offsetMs = 0, driftPpm = 0 }: NodeClockOptions = {}): NodeClock {

@@ -1,4 +1,7 @@
-/** The runtime's error classes. Errors that callers handle differently have different classes. */
+/**
+ * The runtime's error classes. Errors that callers handle differently have different classes. "Unit" in a class name
+ * means a supervised child.
+ */
 import { errorText, IsochronError } from '../../protocol/errors.ts';
 import { redactedErrorText } from '../observability/log/redact.ts';
 import { type CommandRejection, describeExit, type ExitReason } from '../supervisor/model.ts';
@@ -23,15 +26,17 @@ export class DefinitionError extends IsochronError {
     message: string,
     faults: readonly DefinitionFault[] = [{ path: field, message }],
   ) {
-    const texts = faults.map((fault) => `${fault.path} ${fault.message}`);
-    super('DEFINITION_INVALID', 500, `${actor}: ${texts.join('; ')}`, { details: { actor, field, faults: texts } });
+    const faultMessages = faults.map((fault) => `${fault.path} ${fault.message}`);
+    super('DEFINITION_INVALID', 500, `${actor}: ${faultMessages.join('; ')}`, {
+      details: { actor, field, faults: faultMessages },
+    });
     this.faults = faults;
   }
 
   /** Combines the `faults` of a definition into one error. Pass at least one fault. */
   static of(name: string, faults: readonly DefinitionFault[]): DefinitionError {
-    const [first = { path: '', message: '' }] = faults;
-    return new DefinitionError(name, first.path, first.message, faults);
+    const [firstFault = { path: '', message: '' }] = faults;
+    return new DefinitionError(name, firstFault.path, firstFault.message, faults);
   }
 }
 
@@ -105,11 +110,12 @@ export class UnitStateError extends IsochronError {
 
 /** The machine of a keyed actor throws when it starts, so retrying a read would only repeat the crash. */
 export class MachineStartError extends UnitStateError {
+  /** The error text of the failed start. */
   readonly why: string;
 
-  constructor(id: string, why: string) {
-    super(id, `failed to start: ${why}`);
-    this.why = why;
+  constructor(id: string, reason: string) {
+    super(id, `failed to start: ${reason}`);
+    this.why = reason;
   }
 }
 
@@ -159,8 +165,8 @@ export class ChildStartError extends IsochronError {
  * without running, and this does not count as a failure.
  */
 export class StartDeclinedError extends IsochronError {
-  constructor(why: string) {
-    super('START_DECLINED', 503, why);
+  constructor(reason: string) {
+    super('START_DECLINED', 503, reason);
   }
 }
 

@@ -1,4 +1,7 @@
-/** What `authorize` is asked, and how its result is interpreted. Anything unexpected denies the access. */
+/**
+ * The argument and the result of the application's `authorize` callback for `httpHandler`. Any unexpected result denies
+ * access.
+ */
 import type { AnyEventObject } from 'xstate';
 import { IsochronError } from '../../protocol/errors.ts';
 
@@ -13,8 +16,9 @@ export type Access<Name extends string = string> = {
 );
 
 /**
- * A result of `authorize` that allows the access, and identifies the caller. The shared stream then carries the
- * actor's state, so the decision must not rely on middleware that checks the actor's URL.
+ * A result of `authorize` that allows the access and identifies the caller. It also lets the caller receive the actor's
+ * state over the multiplexed event stream, which has a different URL. The decision therefore must not rely on
+ * middleware that checks the actor's own URL.
  */
 export interface AccessGrant {
   /**

@@ -4,6 +4,9 @@
  * The stream is conflated: it holds only the newest unsent state of each subscription, and produces messages only when the
  * connection asks for them. A slow subscriber therefore skips states instead of filling a queue. Each message is a whole
  * state whose id is a hash, so a client can resume on any process, and no log of past messages is needed.
+ *
+ * A stream serves either one actor or, as a "shared" stream, many subscriptions at once. An audience is a label from
+ * `authorize`, such as a role, that selects which parts of a state a subscriber sees.
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -11,16 +14,20 @@ import { every } from '../../timing/waiting.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { SharedState, StateFeeds } from './stateFeeds.ts';
 
-/** Proxies commonly close a connection that is idle for 60 seconds, and clients detect a dead one by the silence. */
+/**
+ * The heartbeat interval. Heartbeats stop proxies from closing an idle connection, and let clients detect a dead one.
+ */
 export const heartbeatMs = 10_000;
 /** The first message tells `EventSource` how soon to reconnect, and makes servers flush the response headers. */
 const openingMessage = 'retry: 500\n\n';
 const heartbeatMessage = ':\n\n';
-/** No further state is added to a chunk of this size, which bounds what a stalled connection holds. */
-const chunkBytes = 65_536;
+/**
+ * Once a chunk reaches this size, no more states are added to it. This bounds the memory used by a stalled connection.
+ */
+const chunkBytesMax = 65_536;
 
 export interface Subscription {
-  /** The position in the request for a shared stream. It is undefined in the stream of a single actor. */
+  /** The subscription's position in the request that opened a shared stream. Undefined in a single-actor stream. */
   readonly index: number | undefined;
   readonly audience: string | undefined;
   /** The client only learns that the state has changed, and must read it from the actor's own URL. */
@@ -43,76 +50,78 @@ export interface StreamOptions {
 
 export class EventStream {
   readonly #options: StreamOptions;
-  readonly #ended = new AbortController();
+  readonly #endController = new AbortController();
   /** The functions that end the active subscriptions. */
   readonly #unsubscribers = new Map<Subscription, () => void>();
   readonly #unsentStates = new Map<Subscription, SharedState>();
   readonly #sentIds = new Map<Subscription, string>();
   #unsentText = openingMessage;
-  #wake: (() => void) | undefined;
+  #wakeReader: (() => void) | undefined;
   #isCancelled = false;
 
   constructor(options: StreamOptions) {
     const { clock, signals, lifetimeMs, onEnd } = options;
     this.#options = options;
-    const expiry = clock.after(lifetimeMs, this.end);
+    const expiryTimer = clock.after(lifetimeMs, this.end);
     const sendHeartbeat = (): void => {
       this.#unsentText ||= heartbeatMessage;
-      this.#wake?.();
+      this.#wakeReader?.();
     };
-    every(clock, heartbeatMs, sendHeartbeat, this.#ended.signal);
+    every(clock, heartbeatMs, sendHeartbeat, this.#endController.signal);
     for (const signal of signals) signal.addEventListener('abort', this.end);
-    this.#ended.signal.addEventListener('abort', () => {
-      for (const leave of this.#unsubscribers.values()) leave();
-      clock.cancel(expiry);
+    this.#endController.signal.addEventListener('abort', () => {
+      for (const unsubscribe of this.#unsubscribers.values()) unsubscribe();
+      clock.cancel(expiryTimer);
       for (const signal of signals) signal.removeEventListener('abort', this.end);
       onEnd();
-      this.#wake?.();
+      this.#wakeReader?.();
     });
     if (signals.some(({ aborted }) => aborted)) this.end();
   }
 
   /** Ends the stream after its unsent messages. */
-  readonly end = (): void => this.#ended.abort();
+  readonly end = (): void => this.#endController.abort();
 
   /**
    * Sends an actor's current state, which is `null` if the key has none, and then its changes.
    * @throws if the state cannot be read. The caller must then reject the subscription or end the stream.
    */
   async follow(target: KeyedActorTarget, subscription: Subscription): Promise<void> {
-    if (this.#ended.signal.aborted) return;
+    if (this.#endController.signal.aborted) return;
     let hasState = false;
     const onState = (state: SharedState): void => {
       hasState = true;
       this.#unsentStates.set(subscription, state);
-      this.#wake?.();
+      this.#wakeReader?.();
     };
-    // Subscribing comes before reading, so that no change falls between the two.
-    const { read, leave } = this.#options.feeds.join(target, { onState, onInterrupted: this.end });
-    this.#unsubscribers.set(subscription, leave);
-    const current = await read();
-    // A projection that fails on the first state must give an error, and not a stream that ends at once.
-    current(subscription.audience);
-    if (!hasState) onState(current);
+    // Subscribe before reading, so that no change is missed in between.
+    const { read, unsubscribe } = this.#options.feeds.subscribe(target, { onState, onInterrupted: this.end });
+    this.#unsubscribers.set(subscription, unsubscribe);
+    const encodeCurrentState = await read();
+    // Encode the first state now, so that a failing projection causes an error response instead of an empty stream.
+    encodeCurrentState(subscription.audience);
+    if (!hasState) onState(encodeCurrentState);
   }
 
-  /** Ends one subscription. The stream of a single actor has no error messages, so it ends as a whole. */
+  /**
+   * Ends one subscription with an error message. A single-actor stream cannot carry errors, so it is closed instead.
+   */
   reject(subscription: Subscription, error: unknown): void {
     const description = JSON.stringify(this.#options.describeError(error));
     this.#unsubscribers.get(subscription)?.();
     this.#unsentStates.delete(subscription);
     if (subscription.index === undefined) this.end();
     else this.#unsentText += `event: error ${subscription.index}\ndata: ${description}\n\n`;
-    this.#wake?.();
+    this.#wakeReader?.();
   }
 
   async pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
     while (!this.#isCancelled) {
       const chunk = this.#takeChunk();
       if (chunk.length > 0) return controller.enqueue(chunk);
-      if (this.#ended.signal.aborted) return controller.close();
+      if (this.#endController.signal.aborted) return controller.close();
       await new Promise<void>((resolve) => {
-        this.#wake = resolve;
+        this.#wakeReader = resolve;
       });
     }
   }
@@ -126,7 +135,7 @@ export class EventStream {
     const parts: Uint8Array[] = [];
     let bytes = 0;
     for (const [subscription, state] of this.#unsentStates) {
-      if (bytes >= chunkBytes) break;
+      if (bytes >= chunkBytesMax) break;
       this.#unsentStates.delete(subscription);
       for (const part of this.#encodeUpdate(subscription, state)) {
         parts.push(part);

@@ -1,4 +1,6 @@
-/** The rules that HTTP and NATS share for an event from outside: what is accepted, and what the caller may learn. */
+/**
+ * Validates events from remote callers and converts their outcomes to replies, for both the HTTP and the NATS gateway.
+ */
 import type { AnyEventObject } from 'xstate';
 import { BadRequestError } from '../../bus/errors.ts';
 import { errorText, IsochronError } from '../../protocol/errors.ts';
@@ -42,7 +44,8 @@ export const checkExternalEvent = async (
 };
 
 /**
- * Returns what the caller may see of a result. The error of a failure is left out, because it may describe the server.
+ * Converts a request's outcome for a remote caller. The error of a `failed` outcome is omitted, because it may reveal
+ * server internals.
  * @throws IsochronError if the failure is the caller's mistake, such as a reused id
  */
 export const toWireOutcome = (
@@ -61,7 +64,10 @@ export const toWireOutcome = (
   return view === undefined ? wireOutcome : { ...wireOutcome, view };
 };
 
-/** Returns the projected state of a result. If the projection fails, the caller must still learn the outcome. */
+/**
+ * Returns the resulting state as the caller may see it. An error from the application's `project` function is only
+ * logged, because the caller still needs the outcome.
+ */
 export const viewOfOutcome = (
   { actors, key }: KeyedActorTarget,
   result: RequestOutcome,

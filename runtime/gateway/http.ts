@@ -16,7 +16,7 @@ import { requestKeyedActor } from '../durable/requests.ts';
 import { carrierOfHeaders } from '../observability/traceCarrier.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
-import type { ActorSystem } from '../system/createSystem.ts';
+import type { ActorSystem } from '../system/actorSystem.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import { type Access, type AccessGrant, grantOf } from './access.ts';
 import type { EventStream, Subscription } from './eventStream.ts';
@@ -52,7 +52,7 @@ const defaultBodyBytesMax = 65_536;
 /** The body limit of a subscribe request. It fits the maximum number of subscriptions with the longest keys. */
 const subscribeBytesMax = 1_048_576;
 /** A shared stream authorises and reads this many subscriptions at a time, because each may be a database query. */
-const parallelSubscriptions = 32;
+const subscribeConcurrency = 32;
 const notFoundMessage = 'the path must end in /<actor>/<key>, where <actor> is a name that was passed to `httpHandler`';
 
 /**
@@ -99,7 +99,7 @@ class HttpHandler {
       const target = { request, ...parseActorAddress(request, this.#options.basePath) };
       if (request.method === 'POST' && `${target.actor}/${target.key}` === sharedStreamPath)
         return await this.#subscribeToMany(request);
-      const definition = this.#definitionOf(target);
+      const definition = this.#requireDefinition(target);
       if (request.method === 'POST') return await this.#send(definition, target);
       if (request.method === 'GET') return await this.#read(definition, target);
       throw new IsochronError('METHOD_NOT_ALLOWED', 405, 'use GET to read an actor, or POST to send it an event');
@@ -109,7 +109,7 @@ class HttpHandler {
   }
 
   /** @throws IsochronError if the actor is not exposed, or the key is invalid */
-  #definitionOf({ actor, key }: RequestTarget): AnyDefinition {
+  #requireDefinition({ actor, key }: RequestTarget): AnyDefinition {
     const definition = this.#definitions.get(actor);
     if (definition === undefined) throw new IsochronError('NOT_FOUND', 404, notFoundMessage);
     checkKey(definition, key);
@@ -120,16 +120,17 @@ class HttpHandler {
     const { request, key } = target;
     const id = requestIdOf(request);
     const rawEvent = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
-    // `authorize` must not see a forged caller either.
+    // Strip any caller identity that the client put into the event, before `authorize` sees it.
     const event = withCaller(rawEvent, undefined);
     const { caller } = await this.#requireAccess({ ...target, action: 'send', event });
     await checkExternalEvent(definition, event);
+    // A caller may be allowed to send but not to read. The response then omits the state.
     const readGrant = await this.#requireAccess({ ...target, action: 'read' }).catch((error: unknown) =>
       error instanceof IsochronError ? undefined : Promise.reject(error),
     );
     const { result, view } = await this.#withActor(definition, key, async (actor) => {
       const send = () => requestKeyedActor(actor, event, { id }, remoteScopeOf(caller));
-      const result = await this.#inTraceOf(request, send);
+      const result = await this.#withCallerTrace(request, send);
       return {
         result,
         view: readGrant && viewOfOutcome(actor, result, this.#system.internals.world.log, readGrant.audience),
@@ -147,8 +148,8 @@ class HttpHandler {
     const { audience } = await this.#requireAccess({ ...target, action: 'read' });
     if (wantsEventStream(request)) return this.#subscribe(definition, target, audience);
     const view = await this.#withActor(definition, key, async ({ actors, token }) => {
-      const stored = await actors.reading.peek(token);
-      return stored && projectView(actors, stored, audience);
+      const storedView = await actors.reading.peek(token);
+      return storedView && projectView(actors, storedView, audience);
     });
     if (view === undefined) throw new NoStateError(actor, key);
     return jsonResponse(200, view);
@@ -166,26 +167,30 @@ class HttpHandler {
     return streamResponse(stream);
   }
 
-  /** All calls of `authorize` precede the response, because a framework may end its request context there. */
+  /**
+   * Opens one stream for many actors. Every subscription is authorised before the response starts, because a framework
+   * may discard its request context at that point.
+   */
   async #subscribeToMany(request: Request): Promise<Response> {
     const { subscriptions } = await this.#readBody(request, subscribeSchema, subscribeBytesMax);
-    const allowed: (Subscription & { readonly definition: AnyDefinition; readonly key: string })[] = [];
-    const denied: (Subscription & { readonly error: unknown })[] = [];
-    await inParallel([...subscriptions.entries()], parallelSubscriptions, async ([index, { actor, key, lastId }]) => {
+    const allowedSubscriptions: (Subscription & { readonly definition: AnyDefinition; readonly key: string })[] = [];
+    const deniedSubscriptions: (Subscription & { readonly error: unknown })[] = [];
+    await inParallel([...subscriptions.entries()], subscribeConcurrency, async ([index, { actor, key, lastId }]) => {
       try {
-        const definition = this.#definitionOf({ request, actor, key });
+        const definition = this.#requireDefinition({ request, actor, key });
         const { caller, audience } = await this.#requireAccess({ request, actor, key, action: 'read' });
-        // An application that returns `true` may rely on a check of the actor's URL, which this request has not passed.
-        allowed.push({ index, lastId, audience, definition, key, hidesState: caller === undefined });
+        // If `authorize` returned only `true`, the application may rely on middleware that checks the actor's own URL.
+        // This request bypassed that URL, so it gets change notifications without the state.
+        allowedSubscriptions.push({ index, lastId, audience, definition, key, hidesState: caller === undefined });
       } catch (error) {
-        denied.push({ index, lastId, audience: undefined, error });
+        deniedSubscriptions.push({ index, lastId, audience: undefined, error });
       }
     });
-    const stream = this.#openStream(request, allowed.length);
-    for (const subscription of denied) stream.reject(subscription, subscription.error);
+    const stream = this.#openStream(request, allowedSubscriptions.length);
+    for (const subscription of deniedSubscriptions) stream.reject(subscription, subscription.error);
     // A caller without any access must not occupy a stream.
-    if (allowed.length === 0) stream.end();
-    void inParallel(allowed, parallelSubscriptions, async (subscription) => {
+    if (allowedSubscriptions.length === 0) stream.end();
+    void inParallel(allowedSubscriptions, subscribeConcurrency, async (subscription) => {
       try {
         await this.#withActor(subscription.definition, subscription.key, (actor) => stream.follow(actor, subscription));
       } catch (error) {
@@ -206,7 +211,7 @@ class HttpHandler {
   }
 
   /** Continues the caller's trace, unless the server's own instrumentation has already started a span. */
-  #inTraceOf<T>({ headers }: Request, run: () => T): T {
+  #withCallerTrace<T>({ headers }: Request, run: () => T): T {
     const { tracing } = this.#system.internals.world;
     if (tracing === undefined || tracing.traceparent() !== undefined) return run();
     return tracing.within(carrierOfHeaders(headers), run);
@@ -225,9 +230,9 @@ class HttpHandler {
     key: string,
     call: (actor: KeyedActorTarget) => Promise<T>,
   ): Promise<T> {
-    const { byKey, stopping } = this.#system.internals;
+    const { byKey: resolveKeyed, stopping } = this.#system.internals;
     try {
-      return await call(byKey(definition, key));
+      return await call(resolveKeyed(definition, key));
     } catch (error) {
       if (error instanceof IsochronError && error.code === 'REPLY_EXPIRED') throw error;
       if (!stopping.aborted) this.#logFailure(error);

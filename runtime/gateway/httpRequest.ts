@@ -1,3 +1,4 @@
+/** Parses and validates the path, the headers and the JSON body of a request to `httpHandler`. */
 import { decodeFrame } from '../../bus/codec.ts';
 import { BadRequestError } from '../../bus/errors.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -5,9 +6,9 @@ import { requestIdSchema } from '../../protocol/keyed/messages.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
 
-/** A client that takes longer than this to send its body would hold memory without limit. */
+/** The time allowed for receiving a request body, so that a slow client cannot hold memory indefinitely. */
 const bodyTimeoutMs = 10_000;
-const bodyReadMessage =
+const bodyAlreadyReadMessage =
   'a middleware such as express.json() has already read the request body: exclude this route from it, or pass the body on';
 
 /**
@@ -20,15 +21,16 @@ export const parseActorAddress = (
   basePath: string | undefined,
 ): { readonly actor: string; readonly key: string } => {
   const { pathname, searchParams } = new URL(url);
-  const [actor = '', ...keyParts] = segmentsOf(pathname, basePath).map(decodeSegment);
+  const [actor = '', ...keyParts] = actorPathSegments(pathname, basePath).map(decodeSegment);
   const key = keyParts.join('/');
-  // A proxy that decodes and normalises the path can turn a key with slashes into the address of another actor.
+  // The client may repeat the key in the query. A mismatch means that a proxy has decoded and normalised the path,
+  // which could redirect a key with slashes to another actor.
   if ((searchParams.get('actor-key') ?? key) !== key)
     throw new BadRequestError('path', 'was changed by a proxy: forward it without decoding, or set `basePath`');
   return { actor, key };
 };
 
-const segmentsOf = (pathname: string, basePath: string | undefined): readonly string[] => {
+const actorPathSegments = (pathname: string, basePath: string | undefined): readonly string[] => {
   if (basePath === undefined) return pathname.split('/').slice(-2);
   const prefix = basePath.endsWith('/') ? basePath : `${basePath}/`;
   return pathname.startsWith(prefix) ? pathname.slice(prefix.length).split('/') : [];
@@ -61,8 +63,9 @@ export const readJson = async (request: Request, bytesMax: number, clock: Clock)
   if (declaredBytes > bytesMax) throw payloadTooLargeError(bytesMax);
   const data = await readBody(request, bytesMax, clock);
   if (data.length > 0) return decodeFrame({ data }, 'json');
-  // A middleware that reads Node's request, rather than the `Request` made from it, leaves `bodyUsed` false.
-  if (declaredBytes > 0) throw new TypeError(bodyReadMessage);
+  // A declared body has arrived empty, so a middleware has consumed Node's underlying request, which `bodyUsed` does
+  // not show.
+  if (declaredBytes > 0) throw new TypeError(bodyAlreadyReadMessage);
   throw new BadRequestError('body', 'is empty, or a middleware has already read it');
 };
 
@@ -71,16 +74,16 @@ const payloadTooLargeError = (limit: number): IsochronError =>
 
 /** Counts the bytes as they arrive, because a chunked body declares no length. */
 const readBody = async ({ body, bodyUsed }: Request, bytesMax: number, clock: Clock): Promise<Uint8Array> => {
-  if (bodyUsed) throw new TypeError(bodyReadMessage);
+  if (bodyUsed) throw new TypeError(bodyAlreadyReadMessage);
   if (body === null) return new Uint8Array();
   const reader = body.getReader();
   const readAll = async (): Promise<Uint8Array> => {
     const chunks: Uint8Array[] = [];
     let bytes = 0;
-    for (let read = await reader.read(); !read.done; read = await reader.read()) {
-      bytes += read.value.length;
+    for (let readResult = await reader.read(); !readResult.done; readResult = await reader.read()) {
+      bytes += readResult.value.length;
       if (bytes > bytesMax) throw payloadTooLargeError(bytesMax);
-      chunks.push(read.value);
+      chunks.push(readResult.value);
     }
     return Buffer.concat(chunks);
   };
@@ -90,7 +93,8 @@ const readBody = async ({ body, bodyUsed }: Request, bytesMax: number, clock: Cl
     if (cause instanceof IsochronError && cause.status === 413) throw cause;
     throw new IsochronError('BODY_INCOMPLETE', 408, `the body did not arrive within ${bodyTimeoutMs} ms`, { cause });
   } finally {
-    // Cancelling the body would make some servers close the connection before the error response is sent.
+    // Only release the body. Cancelling it would make some servers close the connection before the error response is
+    // sent.
     reader.releaseLock();
   }
 };

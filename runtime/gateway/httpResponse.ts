@@ -31,7 +31,7 @@ export const errorResponse = ({ status, error }: ReturnType<typeof describeError
   const headers: Record<string, string> = {};
   if (status === 405) headers.allow = 'GET, POST';
   if (error.code === 'OVERLOADED') headers['retry-after'] = String(overloadRetrySeconds);
-  // A client that retried on the same connection would never reach another process.
+  // Close the connection during a shutdown, so that the client's retry can reach another process.
   if (isStopping) headers.connection = 'close';
   return jsonResponse(status, { error }, headers);
 };

@@ -5,13 +5,15 @@
 import { toHex, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 
-/** The value must have no cycles or functions, which holds for everything that has been through the store. */
+/**
+ * Converts a value to JSON-compatible data. It must have no cycles or functions, which is true of every stored value.
+ */
 export const toWire = (value: unknown): unknown => {
   if (typeof value === 'bigint') return String(value);
   if (typeof value !== 'object' || value === null) return value ?? null;
   if (value instanceof Uint8Array) return toHex(value);
   if (value instanceof Date) return value.toJSON();
-  // An error's stack, cause and other fields may describe the server, so they stay here.
+  // Omit an error's stack, cause and other fields, which may reveal server internals.
   if (value instanceof Error) return { name: value.name, message: value.message };
   if (Array.isArray(value) || value instanceof Map || value instanceof Set) return Array.from(value, toWire);
   const fields = Object.entries(value).filter(([, field]) => field !== undefined);

@@ -2,6 +2,8 @@
  * The NATS interface of keyed actors, which `keyed(definition, { subject })` enables. Every process serves
  * `<subject>.send` and `<subject>.get` in one queue group, and routes each request to the owner of its key. Only the owner
  * publishes on `<subject>.changed.<token>`, so subscribers need no lease and get no duplicates from other processes.
+ *
+ * The owner is the process that currently runs an actor, and the token is the actor's key, encoded for a subject.
  */
 import type { Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
@@ -34,7 +36,7 @@ export const serveKeyed = (actors: KeyedActors, subject: string, { bus, log }: W
       },
       { subject: `${subject}.${method}`, summary: keyedMethodSummaries[method] },
     );
-  const releases = [
+  const unsubscribers = [
     serve('send', sendSchema, async ({ key, event, id }, token) => {
       await checkExternalEvent(definition, event);
       const actor = { actors, token, key };
@@ -44,7 +46,7 @@ export const serveKeyed = (actors: KeyedActors, subject: string, { bus, log }: W
     serve('get', getSchema, async ({ key }, token) => stateMessage(actors, key, await actors.reading.peek(token))),
   ];
   return () => {
-    for (const release of releases.splice(0)) release();
+    for (const release of unsubscribers.splice(0)) release();
   };
 };
 

@@ -1,7 +1,10 @@
-/** Counts and limits the open event streams of a system. All its handlers share them, because they share its memory. */
+/**
+ * Counts and limits open event streams. The counts are per system rather than per HTTP handler, because the limits
+ * protect the memory of the whole process.
+ */
 import { setMaxListeners } from 'node:events';
 import { IsochronError } from '../../protocol/errors.ts';
-import type { ActorSystem } from '../system/createSystem.ts';
+import type { ActorSystem } from '../system/actorSystem.ts';
 import { EventStream, type StreamOptions } from './eventStream.ts';
 import { StateFeeds } from './stateFeeds.ts';
 
@@ -29,8 +32,8 @@ interface StreamRequest extends Pick<StreamOptions, 'describeError'> {
 class OpenStreams {
   readonly #system: ActorSystem;
   readonly #feeds: StateFeeds;
-  #streams = 0;
-  #subscriptions = 0;
+  #streamCount = 0;
+  #subscriptionCount = 0;
 
   constructor(system: ActorSystem) {
     this.#system = system;
@@ -43,34 +46,34 @@ class OpenStreams {
   open({ subscriptions, signal, describeError }: StreamRequest, limits: StreamLimits): EventStream {
     const { streamsMax = defaultStreamsMax, subscriptionsMax = defaultSubscriptionsMax } = limits;
     const { world, stopping } = this.#system.internals;
-    if (this.#streams >= streamsMax || this.#subscriptions + subscriptions > subscriptionsMax) {
+    if (this.#streamCount >= streamsMax || this.#subscriptionCount + subscriptions > subscriptionsMax) {
       world.metrics.count('http_streams_refused_total');
       throw new IsochronError('OVERLOADED', 503, 'this process has too many subscribers; retry the request');
     }
-    this.#count(1, subscriptions);
+    this.#adjustCounts(1, subscriptions);
     return new EventStream({
       clock: world.clock,
       feeds: this.#feeds,
       lifetimeMs: limits.reauthorizeMs ?? defaultReauthorizeMs,
       signals: [signal, stopping],
       describeError,
-      onEnd: () => this.#count(-1, -subscriptions),
+      onEnd: () => this.#adjustCounts(-1, -subscriptions),
     });
   }
 
-  #count(streams: number, subscriptions: number): void {
+  #adjustCounts(streams: number, subscriptions: number): void {
     const { metrics } = this.#system.internals.world;
-    this.#streams += streams;
-    this.#subscriptions += subscriptions;
-    metrics.gauge('http_streams', this.#streams);
-    metrics.gauge('http_subscriptions', this.#subscriptions);
+    this.#streamCount += streams;
+    this.#subscriptionCount += subscriptions;
+    metrics.gauge('http_streams', this.#streamCount);
+    metrics.gauge('http_subscriptions', this.#subscriptionCount);
   }
 }
 
-const bySystem = new WeakMap<ActorSystem, OpenStreams>();
+const openStreamsBySystem = new WeakMap<ActorSystem, OpenStreams>();
 
 export const openStreamsOf = (system: ActorSystem): OpenStreams => {
-  const streams = bySystem.get(system) ?? new OpenStreams(system);
-  bySystem.set(system, streams);
+  const streams = openStreamsBySystem.get(system) ?? new OpenStreams(system);
+  openStreamsBySystem.set(system, streams);
   return streams;
 };

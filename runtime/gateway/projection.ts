@@ -1,4 +1,7 @@
-/** The projection: the only way in which the state of a keyed actor reaches a caller over HTTP or NATS. */
+/**
+ * Applies the `project` option, which selects the parts of a keyed actor's state that remote callers see. Every state
+ * that is sent over HTTP or NATS passes through this file.
+ */
 import type { WireView } from '../../protocol/keyed/messages.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
 import { type MachineView, publicView } from '../core/machine/view.ts';
@@ -14,7 +17,8 @@ export const projectView = (
   view: Omit<MachineView, 'error'>,
   audience?: string,
 ): WireView => {
-  // Even a stored state has these fields if it was written before they were excluded.
+  // Remove the fields in `durable.except`. A stored state still has them if it was written before they were listed
+  // there.
   const storedView = withoutExcepted({ ...view, error: undefined }, definition);
   const projection = project === undefined ? storedView : project(publicView(storedView), audience);
   if (typeof projection !== 'object' || projection === null || isPromiseLike(projection) || !('context' in projection))

@@ -1,19 +1,23 @@
 /**
- * Fans the states of keyed actors out to event streams. All subscribers of an actor share one watch and their reads, and a
- * state is encoded once for each audience, when the first connection is ready for it.
+ * Fans the states of keyed actors out to event streams. All subscribers of one actor share a feed, which observes the
+ * actor once and coalesces their reads. Each state is encoded lazily, once per audience (the role that selects what a
+ * subscriber may see).
  */
 
 import { randomId, utf8 } from '../../protocol/bytes.ts';
 import { coalesced } from '../../timing/promises.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
-import type { ActorSystem } from '../system/createSystem.ts';
+import type { ActorSystem } from '../system/actorSystem.ts';
 import { digestOf } from './json.ts';
 import { type Projecting, projectView } from './projection.ts';
 
 interface EncodedState {
   readonly id: string;
-  /** Like `id`, but salted, so that it cannot confirm a guess of the state. Only this process computes the same one. */
+  /**
+   * A salted form of `id` for clients that may not see the state, who could otherwise test guesses against the hash.
+   * The salt differs between processes.
+   */
   readonly opaqueId: string;
   /** The `id` and `data` fields of a server-sent event. */
   readonly message: Uint8Array;
@@ -22,31 +26,35 @@ interface EncodedState {
 /** Returns one state as an audience sees it. @throws if the projection fails */
 export type SharedState = (audience: string | undefined) => EncodedState;
 
-const shareState = (actors: Projecting, salt: string, view: Omit<MachineView, 'error'> | undefined): SharedState => {
-  const byAudience = new Map<string | undefined, EncodedState>();
+const createStateEncoder = (
+  actors: Projecting,
+  salt: string,
+  view: Omit<MachineView, 'error'> | undefined,
+): SharedState => {
+  const statesByAudience = new Map<string | undefined, EncodedState>();
   return (requestedAudience) => {
     const audience = actors.project === undefined ? undefined : requestedAudience;
-    const cachedState = byAudience.get(audience);
+    const cachedState = statesByAudience.get(audience);
     if (cachedState !== undefined) return cachedState;
-    // JSON has no raw line breaks, so the state's text cannot start a field of its own.
+    // JSON contains no raw line breaks, so the state cannot inject fields into the server-sent event.
     const json = JSON.stringify(view === undefined ? null : projectView(actors, view, audience));
     const id = digestOf(json);
-    const encoded = { id, opaqueId: digestOf(`${salt} ${id}`), message: utf8(`id: ${id}\ndata: ${json}\n\n`) };
-    byAudience.set(audience, encoded);
-    return encoded;
+    const encodedState = { id, opaqueId: digestOf(`${salt} ${id}`), message: utf8(`id: ${id}\ndata: ${json}\n\n`) };
+    statesByAudience.set(audience, encodedState);
+    return encodedState;
   };
 };
 
 export interface FeedListener {
   onState(state: SharedState): void;
-  /** The supervised child of the actors has exited, and its watch with it. The listener must leave. */
+  /** Called when the child that hosts the actor has exited. No more states follow, so the listener must unsubscribe. */
   onInterrupted(): void;
 }
 
 interface Feed {
   readonly listeners: Set<FeedListener>;
   readonly read: () => Promise<SharedState>;
-  readonly releases: readonly (() => void)[];
+  readonly unsubscribers: readonly (() => void)[];
 }
 
 export class StateFeeds {
@@ -59,32 +67,35 @@ export class StateFeeds {
     this.#secret = randomId(system.internals.world.random);
   }
 
-  /** Reports the changes of an actor until `leave` is called. `read` returns a state that is current at its call. */
-  join(target: KeyedActorTarget, listener: FeedListener): Pick<Feed, 'read'> & { readonly leave: () => void } {
-    const name = `${target.actors.definition.name}/${target.token}`;
-    const feed = this.#feeds.get(name) ?? this.#open(target, `${this.#secret} ${name}`);
-    this.#feeds.set(name, feed);
+  /** Reports the changes of an actor until `unsubscribe` is called. `read` returns a state that is current at its call. */
+  subscribe(
+    target: KeyedActorTarget,
+    listener: FeedListener,
+  ): Pick<Feed, 'read'> & { readonly unsubscribe: () => void } {
+    const feedKey = `${target.actors.definition.name}/${target.token}`;
+    const feed = this.#feeds.get(feedKey) ?? this.#open(target, `${this.#secret} ${feedKey}`);
+    this.#feeds.set(feedKey, feed);
     feed.listeners.add(listener);
-    const leave = (): void => {
+    const unsubscribe = (): void => {
       if (!feed.listeners.delete(listener) || feed.listeners.size > 0) return;
-      this.#feeds.delete(name);
-      for (const release of feed.releases) release();
+      this.#feeds.delete(feedKey);
+      for (const release of feed.unsubscribers) release();
     };
-    return { read: feed.read, leave };
+    return { read: feed.read, unsubscribe };
   }
 
   #open({ actors, token, key }: KeyedActorTarget, salt: string): Feed {
     const listeners = new Set<FeedListener>();
     const unsubscribers = [
       this.#system.actor(actors.definition, key).subscribe((view) => {
-        const state = shareState(actors, salt, view);
+        const state = createStateEncoder(actors, salt, view);
         for (const listener of listeners) listener.onState(state);
       }),
       this.#system.actor(actors.definition.name).onNotice(({ type }) => {
         if (type === 'ended') for (const listener of listeners) listener.onInterrupted();
       }),
     ];
-    const read = coalesced(async () => shareState(actors, salt, await actors.reading.peek(token)));
-    return { listeners, read, releases: unsubscribers };
+    const read = coalesced(async () => createStateEncoder(actors, salt, await actors.reading.peek(token)));
+    return { listeners, read, unsubscribers };
   }
 }

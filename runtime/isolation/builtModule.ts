@@ -1,6 +1,8 @@
 /**
  * Locates and loads the module that exports an isolated actor's definition. The thread or process runs compiled
  * JavaScript, even if the parent application runs from TypeScript source, as the tests do.
+ *
+ * That thread or process is called the guest.
  */
 import { existsSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';

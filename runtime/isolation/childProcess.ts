@@ -8,48 +8,50 @@ import { toExitReason } from '../core/errors.ts';
 import type { ExitReason } from '../supervisor/model.ts';
 
 /** How long to keep reading a process's pipes after its exit. Another process may still hold them open. */
-const drainMs = 500;
+const drainTimeoutMs = 500;
 
 /** Sends a signal to a process, or to its group with `-pid`. Returns false if there is no such process. */
 export const sendSignal = (pid: number, signal: NodeJS.Signals): boolean => {
   try {
     return process.kill(pid, signal);
   } catch {
+    // The process has already exited, or is not ours to signal.
     return false;
   }
 };
 
 /**
- * Calls `onExit` once, after the process has exited and its output has been read, or if it failed to spawn. `reasonOf`
+ * Calls `onExit` once, after the process has exited and its output has been read, or if it failed to spawn. `getExitReason`
  * is called at that point, so that it can use the last output.
  */
 export const onProcessExit = (
   child: ChildProcess,
   clock: Clock,
-  reasonOf: (code: number | null, signal: string | null) => ExitReason,
+  getExitReason: (code: number | null, signal: string | null) => ExitReason,
   onExit: (reason: ExitReason) => void,
 ): void => {
-  const end = (reason: ExitReason): void => {
+  const reportExit = (reason: ExitReason): void => {
     for (const stream of child.stdio ?? []) stream?.destroy();
     if (child.connected) child.disconnect();
     onExit(reason);
   };
   child.on('error', ({ message }) => {
     // For a running child, this only means that a signal or a message did not reach it.
-    if (child.pid === undefined) end({ type: 'error', code: 'SPAWN', message });
+    if (child.pid === undefined) reportExit({ type: 'error', code: 'SPAWN', message });
   });
   child.once('exit', (code, signal) => {
+    // Wait for the standard streams to close, and for the IPC channel if there is one.
     let openChannels = child.connected ? 2 : 1;
     const finish = (): void => {
       openChannels = 0;
       clock.cancel(drainTimer);
-      end(reasonOf(code, signal));
+      reportExit(getExitReason(code, signal));
     };
     const onChannelClosed = (): void => {
       openChannels--;
       if (openChannels === 0) finish();
     };
-    const drainTimer = clock.after(drainMs, finish);
+    const drainTimer = clock.after(drainTimeoutMs, finish);
     child.once('close', onChannelClosed);
     if (child.connected) child.once('disconnect', onChannelClosed);
   });
@@ -90,7 +92,8 @@ const outOfMemoryPattern = /heap out of memory|Fatal \w+ (?:OOM|out of memory)|A
 
 /** Derives the exit reason of an actor's process that did not report one. */
 export const guestProcessExitReason = (code: number | null, signal: string | null, stderrTail: string): ExitReason => {
-  const aborted = signal === 'SIGABRT' || signal === 'SIGTRAP' || signal === 'SIGILL' || abortExitCodes.includes(code);
-  if (aborted && outOfMemoryPattern.test(stderrTail)) return { type: 'outOfMemory' };
+  const wasAborted =
+    signal === 'SIGABRT' || signal === 'SIGTRAP' || signal === 'SIGILL' || abortExitCodes.includes(code);
+  if (wasAborted && outOfMemoryPattern.test(stderrTail)) return { type: 'outOfMemory' };
   return actorExitReason(code, signal, stderrTail.trim().split('\n').at(-1) ?? '');
 };

@@ -10,17 +10,17 @@ export type TypeNote = readonly [value: object, encodedError?: unknown];
 
 export const noteTypes = (message: object): readonly TypeNote[] => {
   const notes: TypeNote[] = [];
-  // Iterating over a set also visits what is added meanwhile, and ends cycles.
+  // A set serves as the work queue: iteration also visits objects that are added later, and visits each only once.
   const objects = new Set<object>([message]);
   for (const value of objects) {
     if (Buffer.isBuffer(value)) notes.push([value]);
     else if (value instanceof Error) notes.push([value, encodeValue(value, 'error')]);
-    else for (const part of partsOf(value)) if (typeof part === 'object' && part !== null) objects.add(part);
+    else for (const part of childValuesOf(value)) if (typeof part === 'object' && part !== null) objects.add(part);
   }
   return notes;
 };
 
-const partsOf = (value: object): Iterable<unknown> => {
+const childValuesOf = (value: object): Iterable<unknown> => {
   if (Array.isArray(value) || value instanceof Set || value instanceof Map) return value;
   return ArrayBuffer.isView(value) ? [] : Object.values(value);
 };
@@ -33,7 +33,8 @@ export const restoreTypes = (notes: readonly TypeNote[]): void => {
 };
 
 const repairError = (clone: object, original: Error): void => {
-  // The accessors of a `DOMException`, and that of a stack in newer versions of Node.js, work only on their own object.
+  // Copy values instead of accessors. The getters of a `DOMException`, and of `stack` in newer versions of Node.js,
+  // fail on any other object.
   Object.setPrototypeOf(clone, original instanceof DOMException ? Error.prototype : Object.getPrototypeOf(original));
   for (const name of ['name', 'message', ...Object.getOwnPropertyNames(original)]) {
     const enumerable = Object.prototype.propertyIsEnumerable.call(original, name);

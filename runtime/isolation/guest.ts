@@ -1,12 +1,11 @@
 /**
- * The guest runs one isolated incarnation inside its thread or process. It is an ordinary `Instance` that reaches its
- * World and its supervisor by sending messages to the host.
+ * The guest is the worker thread or child process that runs one incarnation (one run) of an isolated actor. The host is
+ * the thread that runs its supervisor. The guest runs an ordinary `Instance`, whose World (the injected environment)
+ * and supervisor hooks are proxies that send messages to the host (messages.ts).
  */
 
-import { channel } from 'node:diagnostics_channel';
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
-import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import { DefinitionError, StartDeclinedError, toExitReason, UnitStateError } from '../core/errors.ts';
@@ -23,6 +22,7 @@ import { board } from '../watchdog/activityBoard.ts';
 import { startHeartbeat, startWatchdog } from '../watchdog/watchdog.ts';
 import { guestArgument, registeredDefinitions, withLoadingFlag } from './builtModule.ts';
 import { GuestOutbox } from './guestOutbox.ts';
+import { GuestProcesses } from './guestSubprocesses.ts';
 import { callHost, createGuestWorld, type GuestWorld } from './guestWorld.ts';
 import { type GuestPort, type GuestSpec, guestWatchFd, type ToGuest } from './messages.ts';
 import { captureResult, deserializeError, PendingCalls, serializeView } from './serialization.ts';
@@ -52,14 +52,14 @@ class Guest {
   readonly #eventsBeforeStart: AnyEventObject[] = [];
   #instance: Instance | undefined;
   #isStopping = false;
-  #isWatched: boolean;
+  #isObserved: boolean;
   /** Whether an event is being handled and has not been acknowledged to the host yet. */
   #isHandling = false;
   #hasExited = false;
 
   constructor(spec: GuestSpec, port: GuestPort) {
     this.#spec = spec;
-    this.#isWatched = spec.watched;
+    this.#isObserved = spec.watched;
     this.#port = port;
     this.#outbox = spec.isTransactional ? new GuestOutbox(spec.id, port) : undefined;
     this.#guestWorld = createGuestWorld(spec, this.#outbox?.port ?? port);
@@ -117,7 +117,7 @@ class Guest {
       idOf: (name) => prefix + name,
       // Only the host knows whether the second argument is a key or the name of a child.
       idOfOwn: (...args) => callHost(this.#port, { port: 'router', method: 'idOfOwn', args }) as string,
-      send: (to, event) => this.#calls.make((call) => this.#send(call, to, event)) as Promise<boolean>,
+      send: (to, event) => this.#calls.make((callId) => this.#send(callId, to, event)) as Promise<boolean>,
       post: (to, event) => {
         // Piggyback the acknowledgement on this message, so that the host wakes up only once.
         this.#port.send({ type: 'send', id: to, event, handled: this.#isHandling });
@@ -126,9 +126,9 @@ class Guest {
     };
   }
 
-  #send(call: number, id: string, event: AnyEventObject): void {
-    if (this.#outbox?.accepts(id, event)) this.#outbox.add(call, id, event, this.#instance?.isDispatching === true);
-    else this.#port.send({ type: 'send', call, id, event });
+  #send(callId: number, id: string, event: AnyEventObject): void {
+    if (this.#outbox?.accepts(id, event)) this.#outbox.add(callId, id, event, this.#instance?.isDispatching === true);
+    else this.#port.send({ type: 'send', call: callId, id, event });
   }
 
   #createHooks(): ChildHooks {
@@ -141,7 +141,7 @@ class Guest {
       undelivered: (event, reason, cause) => this.#sendUndelivered(event, reason, cause),
       dispatched: () => this.#outbox?.flush(),
       discarded: () => {
-        for (const { call } of this.#outbox?.discard() ?? []) this.#calls.answered(call, { value: false });
+        for (const { call: callId } of this.#outbox?.discard() ?? []) this.#calls.answered(callId, { value: false });
       },
       applied: () => {
         if (this.#isHandling) port.send({ type: 'applied' });
@@ -188,7 +188,7 @@ class Guest {
         this.#instance?.stop();
         break;
       case 'watch':
-        this.#isWatched = message.on;
+        this.#isObserved = message.on;
         this.#updateObserver();
         break;
       case 'inspect':
@@ -230,17 +230,17 @@ class Guest {
   }
 
   #updateObserver(): void {
-    this.#instance?.watch(this.#isWatched ? this.#guestWorld.observer : undefined);
+    this.#instance?.watch(this.#isObserved ? this.#guestWorld.observer : undefined);
   }
 
-  #inspect({ call, preview }: Extract<ToGuest, { readonly type: 'inspect' }>): void {
+  #inspect({ call: callId, preview }: Extract<ToGuest, { readonly type: 'inspect' }>): void {
     const inspect = () => {
       if (this.#instance === undefined) throw new UnitStateError(this.#spec.id, 'is still being started');
       return preview === undefined
         ? { ...serializeView(this.#instance.look()), isQuiescent: this.#instance.isQuiescent() }
         : this.#instance.preview(preview);
     };
-    this.#port.send({ type: 'inspected', call, outcome: captureResult(inspect) });
+    this.#port.send({ type: 'inspected', call: callId, outcome: captureResult(inspect) });
   }
 
   // ── Exit ──────────────────────────────────────────────────────────────────
@@ -309,70 +309,3 @@ const importModule = async (module: string, name: string): Promise<object> => {
     throw new DefinitionError(name, 'module', `${module} threw ${errorText(error)}`);
   }
 };
-
-// ── Processes that the actor starts ─────────────────────────────────────────
-
-/** How long to wait for killed subprocesses to exit. */
-const exitTimeoutMs = 500;
-
-interface StartedProcess extends NodeJS.EventEmitter {
-  kill(signal: 'SIGKILL'): boolean;
-}
-
-/**
- * Tracks the actor's subprocesses, reports them to the host, and kills them when the actor exits. If the guest cannot
- * kill them, the host does.
- */
-class GuestProcesses {
-  readonly #port: GuestPort;
-  readonly #clock: Clock;
-  readonly #running = new Map<number, StartedProcess>();
-  #onAllExited = (): void => {};
-
-  constructor(port: GuestPort, clock: Clock) {
-    this.#port = port;
-    this.#clock = clock;
-    channel('child_process').subscribe((message) =>
-      this.#track((message as { readonly process: StartedProcess }).process),
-    );
-  }
-
-  /** Kills the remaining subprocesses and waits for them, because they would become zombies once the thread is gone. */
-  end(onExited: () => void): void {
-    if (this.#running.size === 0) {
-      onExited();
-      return;
-    }
-    const exitTimer = this.#clock.after(exitTimeoutMs, onExited);
-    this.#onAllExited = () => {
-      this.#clock.cancel(exitTimer);
-      onExited();
-    };
-    for (const child of this.#running.values()) child.kill('SIGKILL');
-  }
-
-  /**
-   * Tracks a subprocess that is about to be spawned. Its pid is reported as soon as it is set, in case the event loop
-   * hangs right afterwards.
-   */
-  #track(child: StartedProcess): void {
-    let pid: number | undefined;
-    Object.defineProperty(child, 'pid', {
-      configurable: true,
-      enumerable: true,
-      get: () => pid,
-      set: (value: number | undefined) => {
-        pid = value;
-        if (value === undefined) return;
-        this.#running.set(value, child);
-        this.#port.send({ type: 'spawned', pid: value });
-      },
-    });
-    child.once('exit', () => {
-      if (pid === undefined) return;
-      this.#running.delete(pid);
-      this.#port.send({ type: 'reaped', pid });
-      if (this.#running.size === 0) this.#onAllExited();
-    });
-  }
-}

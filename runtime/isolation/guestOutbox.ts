@@ -1,7 +1,7 @@
 /**
- * The guest's half of a singleton's transactional outbox. Messages and blocking calls reach the host over separate channels,
- * in any order. The events that a dispatch sends to durable actors therefore wait here, and go to the host in the same
- * blocking call as the dispatch's state. The host then commits both or neither.
+ * The transactional outbox of a singleton that runs in a thread or process (the guest). Asynchronous messages and
+ * blocking calls reach the host over separate channels, in any order. Events for durable actors are therefore buffered
+ * here, and attached to the blocking call that stores the new state, so that the host commits both or neither.
  */
 import type { AnyEventObject } from 'xstate';
 import { finishedKey } from '../durable/state/finished.ts';
@@ -10,17 +10,17 @@ import { callHost } from './guestWorld.ts';
 import type { GuestPort, OutboxSend, SyncCall } from './messages.ts';
 
 export class GuestOutbox {
-  /** The guest's store must use this port. */
+  /** A wrapper of the guest's port that attaches the buffered events to state writes. The guest's store must use it. */
   readonly port: GuestPort;
   readonly #stateKeys: readonly unknown[];
-  #pending: OutboxSend[] = [];
+  #bufferedSends: OutboxSend[] = [];
 
   constructor(id: string, port: GuestPort) {
     this.#stateKeys = [`actor.${id}`, finishedKey(id)];
     const call: GuestPort['call'] = (syncCall) => {
-      if (this.#pending.length === 0 || !this.#writesState(syncCall)) return port.call(syncCall);
-      const result = port.call({ ...syncCall, dispatchSends: this.#pending });
-      if ('value' in result) this.#pending = [];
+      if (this.#bufferedSends.length === 0 || !this.#writesState(syncCall)) return port.call(syncCall);
+      const result = port.call({ ...syncCall, dispatchSends: this.#bufferedSends });
+      if ('value' in result) this.#bufferedSends = [];
       return result;
     };
     this.port = { ...port, call };
@@ -39,21 +39,21 @@ export class GuestOutbox {
     );
   }
 
-  add(call: number, id: string, event: AnyEventObject, isInDispatch: boolean): void {
-    const send = { call, id, encodedEvent: encodeValue(event, 'event') };
-    if (isInDispatch) this.#pending.push(send);
-    // A task's event also takes a blocking call, so that the event of a later dispatch cannot overtake it.
+  add(callId: number, id: string, event: AnyEventObject, isInDispatch: boolean): void {
+    const send = { call: callId, id, encodedEvent: encodeValue(event, 'event') };
+    if (isInDispatch) this.#bufferedSends.push(send);
+    // An event sent outside a dispatch, by a task, also uses a blocking call, so that later events cannot overtake it.
     else callHost(this.port, { port: 'outbox', method: 'send', args: [send] });
   }
 
-  /** Ends a successful dispatch, which may not have written a state. */
+  /** Sends the events that are still buffered after a successful dispatch, which happens if it wrote no state. */
   flush(): void {
-    if (this.#pending.length === 0) return;
-    callHost(this.port, { port: 'outbox', method: 'send', args: [], dispatchSends: this.#pending.splice(0) });
+    if (this.#bufferedSends.length === 0) return;
+    callHost(this.port, { port: 'outbox', method: 'send', args: [], dispatchSends: this.#bufferedSends.splice(0) });
   }
 
-  /** Ends a failed dispatch, and returns the events that are not sent. */
+  /** Drops and returns the buffered events after a failed dispatch. */
   discard(): readonly OutboxSend[] {
-    return this.#pending.splice(0);
+    return this.#bufferedSends.splice(0);
   }
 }

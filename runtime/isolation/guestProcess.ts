@@ -1,6 +1,6 @@
 /**
- * The entry point of an isolated actor's process. It is a process group leader and exits with its parent. Blocking
- * calls use a dedicated pipe.
+ * The entry point of the child process (the guest) that runs an isolated actor. It is a process group leader, and exits
+ * with its parent (the host). Blocking calls to the host use a dedicated pipe.
  */
 import { readSync, writeSync } from 'node:fs';
 import { deserialize } from 'node:v8';
@@ -59,7 +59,8 @@ const createProcessPort = (): GuestPort => {
     onMessage: (handler) => void process.on('message', (message) => handler(guardMissingParts(message as ToGuest))),
     call: (call) => {
       writeAll(encodeFrame(call));
-      return deserialize(readExactly(readExactly(frameHeaderBytes).readUInt32LE())) as CallResult;
+      const bodyBytes = readExactly(frameHeaderBytes).readUInt32LE();
+      return deserialize(readExactly(bodyBytes)) as CallResult;
     },
     end: () => {
       onAllSent = terminate;
@@ -73,6 +74,7 @@ const killGroup = (): void => {
   try {
     process.kill(-process.pid, 'SIGKILL');
   } catch {
+    // There is no process group to kill, as on Windows, so only this process exits.
     process.exit(1);
   }
 };

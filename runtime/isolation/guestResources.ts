@@ -1,4 +1,7 @@
-/** Tracks what a thread or process leaves behind when it exits: unhandled events and running subprocesses. */
+/**
+ * Tracks what an isolated actor's thread or process (the guest) leaves behind when it exits: unhandled events and
+ * running subprocesses.
+ */
 import type { AnyEventObject } from 'xstate';
 import { Fifo } from '../core/messaging/fifo.ts';
 import { sendSignal } from './childProcess.ts';
@@ -38,13 +41,19 @@ export class InFlightEvents {
    * Splits the events into those that may have been started, which must not be redelivered, and the rest, which go to
    * the next incarnation.
    */
-  takeAll(isolation: 'thread' | 'process'): { readonly begun: AnyEventObject[]; readonly rest: AnyEventObject[] } {
+  takeAll(isolation: 'thread' | 'process'): {
+    readonly lostEvents: AnyEventObject[];
+    readonly unstartedEvents: AnyEventObject[];
+  } {
     const events = this.#events.takeAll();
     const startedCount = this.#countStarted(isolation, events.length);
     // Buffers that were transferred to the thread are lost with it.
     const isLost = (event: AnyEventObject, index: number): boolean =>
       index < startedCount || (isolation === 'thread' && markedBuffersOf(event).length > 0);
-    return { begun: events.filter(isLost), rest: events.filter((event, index) => !isLost(event, index)) };
+    return {
+      lostEvents: events.filter(isLost),
+      unstartedEvents: events.filter((event, index) => !isLost(event, index)),
+    };
   }
 
   #countStarted(isolation: 'thread' | 'process', pendingCount: number): number {
@@ -55,7 +64,7 @@ export class InFlightEvents {
 }
 
 /**
- * Tracks the subprocesses that a guest reports (guest.ts), so that they can be killed with the guest.
+ * Tracks the subprocesses that a guest reports (guestSubprocesses.ts), so that they can be killed with the guest.
  *
  * Only the thread that spawned a process can reap it, because libuv waits only for the children of its own loop. A
  * responsive thread therefore gets time to do so. If a thread hangs, runs out of memory or calls `process.exit`, its
@@ -64,10 +73,10 @@ export class InFlightEvents {
  */
 export class HostProcesses {
   readonly #onKilled: (pid: number) => void;
-  readonly #running = new Set<number>();
+  readonly #runningPids = new Set<number>();
   /** The processes that were killed but not yet reaped. */
-  readonly #unreaped = new Set<number>();
-  #isEnding = false;
+  readonly #unreapedPids = new Set<number>();
+  #isKilling = false;
   #onAllReaped: (() => void) | undefined;
 
   /** `onKilled` is called for each process that was still running when the guest exited. */
@@ -76,17 +85,17 @@ export class HostProcesses {
   }
 
   get isEmpty(): boolean {
-    return this.#running.size === 0 && this.#unreaped.size === 0;
+    return this.#runningPids.size === 0 && this.#unreapedPids.size === 0;
   }
 
   started(pid: number): void {
-    this.#running.add(pid);
-    if (this.#isEnding) this.end();
+    this.#runningPids.add(pid);
+    if (this.#isKilling) this.end();
   }
 
   reaped(pid: number): void {
-    this.#running.delete(pid);
-    this.#unreaped.delete(pid);
+    this.#runningPids.delete(pid);
+    this.#unreapedPids.delete(pid);
     if (this.isEmpty) this.#onAllReaped?.();
   }
 
@@ -94,13 +103,13 @@ export class HostProcesses {
    * Kills the running processes and any that start later. Calls `whenReaped` when the guest has reaped the last one.
    */
   end(whenReaped = this.#onAllReaped): void {
-    this.#isEnding = true;
+    this.#isKilling = true;
     this.#onAllReaped = whenReaped;
-    for (const pid of this.#running) {
-      this.#running.delete(pid);
+    for (const pid of this.#runningPids) {
+      this.#runningPids.delete(pid);
       // Try the process group first, because a process spawned with `detached` leads one.
       if (!sendSignal(-pid, 'SIGKILL') && !sendSignal(pid, 'SIGKILL')) continue;
-      this.#unreaped.add(pid);
+      this.#unreapedPids.add(pid);
       this.#onKilled(pid);
     }
   }

@@ -7,18 +7,18 @@ import type { CallResult, GuestPort, ThreadData, ToGuest } from './messages.ts';
 import { guardMissingParts, sendMessage, transferListOf } from './serialization.ts';
 
 const createThreadPort = (): GuestPort => {
-  const { calls, signal, shared } = workerData as ThreadData;
+  const { calls: callPort, signal: replyReadyBuffer, shared: activityBoardBuffer } = workerData as ThreadData;
   const port = parentPort as MessagePort;
-  const replyReady = new Int32Array(signal);
-  setBoard(shared);
+  const replyReady = new Int32Array(replyReadyBuffer);
+  setBoard(activityBoardBuffer);
   return {
     send: (message) => sendMessage(message, (cloneable) => port.postMessage(cloneable, transferListOf(cloneable))),
     onMessage: (handler) => void port.on('message', (message: ToGuest) => handler(guardMissingParts(message))),
     call: (call) => {
-      calls.postMessage(call);
+      callPort.postMessage(call);
       Atomics.wait(replyReady, 0, 0);
       Atomics.store(replyReady, 0, 0);
-      return receiveMessageOnPort(calls)?.message as CallResult;
+      return receiveMessageOnPort(callPort)?.message as CallResult;
     },
     end: () => process.exit(),
   };

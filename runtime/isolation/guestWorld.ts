@@ -2,6 +2,9 @@
  * The World of an isolated actor. The clock (aligned with the host's) and randomness are local. The log, metrics, bus
  * and facts are proxied by asynchronous messages. The store and the identity use blocking calls, because the store's
  * file allows only one writer and secret keys stay in the host (except for the share of the group key).
+ *
+ * The World is the actor's injected environment. The guest is the actor's thread or process, and the host is the thread
+ * that runs its supervisor.
  */
 
 import type { Bus, BusStatus, Unsubscribe } from '../../bus/bus.ts';
@@ -50,13 +53,13 @@ export const createGuestWorld = (spec: GuestSpec, port: GuestPort): GuestWorld =
   const calls = new HostCalls(port);
   const metrics = new GuestMetrics(clock, (batch) => port.send({ type: 'metrics', calls: batch }));
   const facts = new GuestFacts(spec, port);
-  const observer: Observer = (event, view, taken, isEmitted = false) =>
+  const observer: Observer = (event, view, takenTransitions, isEmitted = false) =>
     port.send({
       type: 'observed',
       event,
       source: eventSourceOf(event),
       snapshot: serializeView(view),
-      taken,
+      taken: takenTransitions,
       isEmitted,
     });
   const world: RuntimeWorld = {
@@ -91,11 +94,11 @@ export const callHost = (port: GuestPort, call: SyncCall): unknown => {
   }
 };
 
-const blockingProxy = (guest: GuestPort, port: SyncCall['port'], { data, methods }: RemoteObject): object => {
+const blockingProxy = (guestPort: GuestPort, port: SyncCall['port'], { data, methods }: RemoteObject): object => {
   const call =
     (method: string) =>
     (...args: readonly unknown[]) =>
-      callHost(guest, { port, method, args });
+      callHost(guestPort, { port, method, args });
   return { ...data, ...Object.fromEntries(methods.map((method) => [method, call(method)])) };
 };
 
@@ -112,7 +115,7 @@ type Listener = (payload: never) => unknown;
 /** Calls methods of the host's World asynchronously, and dispatches the replies and callbacks. */
 export class HostCalls {
   readonly #port: GuestPort;
-  readonly #pending = new PendingCalls();
+  readonly #pendingCalls = new PendingCalls();
   readonly #listeners = new Map<number, Listener>();
 
   constructor(port: GuestPort) {
@@ -128,7 +131,7 @@ export class HostCalls {
   async ask(method: 'ask' | 'flush', args: readonly unknown[], signal?: AbortSignal): Promise<unknown> {
     signal?.throwIfAborted();
     let abort = (): void => {};
-    const reply = this.#pending.make((callId) => {
+    const reply = this.#pendingCalls.make((callId) => {
       abort = () => this.send('bus', 'end', callId);
       this.#port.send({ type: 'bus', method, args, number: callId });
     });
@@ -149,7 +152,7 @@ export class HostCalls {
 
   /** Calls a subscribing method with a listener. Returns a function that unsubscribes. */
   listen(type: 'bus' | 'notices', method: string, listener: Listener, ...args: readonly unknown[]): Unsubscribe {
-    const callId = this.#pending.next();
+    const callId = this.#pendingCalls.next();
     this.register(callId, listener);
     this.#port.send({ type, method, args, number: callId });
     return () => {
@@ -159,7 +162,7 @@ export class HostCalls {
 
   receive(message: Extract<ToGuest, { readonly type: 'heard' | 'answered' }>): void {
     if (message.type === 'answered') {
-      this.#pending.answered(message.call, message.outcome);
+      this.#pendingCalls.answered(message.call, message.outcome);
       return;
     }
     const { listener, what: payload, call } = message;
@@ -231,18 +234,18 @@ class GuestMetrics implements Metrics {
     this.#send = send;
   }
 
-  count(name: string, labels?: Labels, by = 1): void {
+  count(name: string, labels?: Labels, increment = 1): void {
     const key = JSON.stringify([name, labels]);
     const index = this.#counterIndexes.get(key);
     const batchedCall = index === undefined ? undefined : this.#batch[index];
     if (index === undefined || batchedCall === undefined) {
       this.#counterIndexes.set(key, this.#batch.length);
-      this.#enqueue('count', name, labels, by);
-    } else this.#batch[index] = { method: 'count', args: [name, labels, Number(batchedCall.args[2]) + by] };
+      this.#enqueue('count', name, labels, increment);
+    } else this.#batch[index] = { method: 'count', args: [name, labels, Number(batchedCall.args[2]) + increment] };
   }
 
   counter(name: string, labels?: Labels): Counter {
-    return { add: (by) => this.count(name, labels, by) };
+    return { add: (increment) => this.count(name, labels, increment) };
   }
 
   gauge(name: string, value: number, labels?: Labels): void {
@@ -302,9 +305,9 @@ class GuestMetrics implements Metrics {
 const busProxy = ({ node, cluster, status: initialStatus }: GuestSpec['bus'], calls: HostCalls): Bus => {
   let status = initialStatus;
   const listeners = new Set<(status: BusStatus) => void>();
-  calls.register(statusListenerId, (next: BusStatus) => {
-    status = next;
-    for (const listener of listeners) listener(next);
+  calls.register(statusListenerId, (newStatus: BusStatus) => {
+    status = newStatus;
+    for (const listener of listeners) listener(newStatus);
   });
   const flush = async (): Promise<void> => void (await calls.ask('flush', []));
   return {

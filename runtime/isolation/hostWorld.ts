@@ -1,4 +1,7 @@
-/** The host's side of a guest's World. It performs the guest's log, metric, fact, bus, store and identity calls. */
+/**
+ * Serves the calls that an isolated actor's thread or process (the guest) makes to its World, the injected environment.
+ * The real log, metrics, facts, bus, store and identity live here, in the supervisor's thread (the host).
+ */
 
 import type { AskOptions, Unsubscribe } from '../../bus/bus.ts';
 import { errorText } from '../../protocol/errors.ts';
@@ -114,29 +117,29 @@ export class HostWorld {
     this.#cancellers.delete(callId);
   }
 
-  #forwardBusRequest(call: number, { method, args }: RemoteCall): void {
+  #forwardBusRequest(callId: number, { method, args }: RemoteCall): void {
     const { bus } = this.#world;
     const controller = new AbortController();
-    this.#cancellers.set(call, () => controller.abort());
+    this.#cancellers.set(callId, () => controller.abort());
     const [to, verb, request, options] = args as [string, string, unknown, AskOptions];
     const reply =
       method === 'flush' ? bus.flush() : bus.ask(to, verb, request, { ...options, signal: controller.signal });
     void captureAsyncResult(reply).then((outcome) => {
-      this.#cancellers.delete(call);
-      this.#send({ type: 'answered', call, outcome });
+      this.#cancellers.delete(callId);
+      this.#send({ type: 'answered', call: callId, outcome });
     });
   }
 
-  #subscribe(listener: number, target: Methods, { method, args }: RemoteCall): void {
+  #subscribe(listenerId: number, target: Methods, { method, args }: RemoteCall): void {
     const forward = (payload: unknown): unknown =>
       method === 'answer'
-        ? this.#requests.make((call) => this.#send({ type: 'heard', listener, what: payload, call }))
-        : this.#send({ type: 'heard', listener, what: payload });
+        ? this.#requests.make((call) => this.#send({ type: 'heard', listener: listenerId, what: payload, call }))
+        : this.#send({ type: 'heard', listener: listenerId, what: payload });
     const [name, ...extraArgs] = args;
     try {
       // The receive loop is shared, so it must not be attributed to its first subscriber.
       const cancel = runUnattributed(() => target[method]?.(name, forward, ...extraArgs)) as Unsubscribe | undefined;
-      if (cancel !== undefined) this.#cancellers.set(listener, cancel);
+      if (cancel !== undefined) this.#cancellers.set(listenerId, cancel);
     } catch (error) {
       this.#send({ type: 'busRefused', error: serializeError(error) });
     }

@@ -9,8 +9,10 @@
  * Each actor gets its own thread, because a hang in a shared thread would stop all its actors, and `vm` contexts
  * protect against neither infinite loops nor heap exhaustion.
  *
- * Calls to `store` and `identity` block until the host replies, because a term must be on disk before it is claimed, a
+ * Calls to `store` and `identity` block until the host replies, because writes must be durable when they return, a
  * SQLite file has one writer, and keys should not be copied.
+ *
+ * The guest is the actor's thread or process, and the host is the thread that runs its supervisor.
  */
 
 import { writeSync } from 'node:fs';
@@ -121,15 +123,33 @@ export interface CreateUnitOptions
  * @throws the errors of `createIsolatedUnit`; any error thrown by the definition's code
  */
 export const createUnit = (definition: AnyDefinition, options: CreateUnitOptions): ChildHandle => {
-  const { id, isolation, site, hooks, heapMb: heap, input, restore, keep = false, inbox, isTransactional } = options;
-  const { world, reach, completion = 'repeat' } = site;
+  const {
+    id,
+    isolation,
+    site: context,
+    hooks,
+    heapMb: heap,
+    input,
+    restore,
+    keep = false,
+    inbox,
+    isTransactional,
+  } = options;
+  const { world, reach: router, completion = 'repeat' } = context;
   const finishedUnit = applyCompletionPolicy(definition, { id, store: world.store, completion }, hooks);
   if (finishedUnit !== undefined) return finishedUnit;
   const storesResult = completion !== 'repeat';
   if (isolation !== 'inline')
-    return createIsolatedUnit(definition, { ...options, world, reach, storesResult, isolation, heap });
-  const withInput = input === undefined ? definition : { ...definition, input: () => input };
-  return new Instance(withInput, id, world, hooks, { reach, storesResult, restore, keep, inbox, isTransactional });
+    return createIsolatedUnit(definition, { ...options, world, reach: router, storesResult, isolation, heap });
+  const definitionWithInput = input === undefined ? definition : { ...definition, input: () => input };
+  return new Instance(definitionWithInput, id, world, hooks, {
+    reach: router,
+    storesResult,
+    restore,
+    keep,
+    inbox,
+    isTransactional,
+  });
 };
 
 const buildGuestSpec = (definition: AnyDefinition, module: string, options: IsolatedUnitOptions): GuestSpec => {
@@ -173,18 +193,18 @@ const isPlainData = (value: unknown): boolean =>
   !Object.values(value).some(isMethod);
 
 /**
- * The guest's lifecycle, which only moves forward. In `leaving`, the guest has reported its exit and is about to
+ * The guest's lifecycle, which only moves forward. In `exiting`, the guest has reported its exit and is about to
  * terminate. In `reaping`, it is waiting for its killed subprocesses.
  */
-type GuestPhase = 'running' | 'stopping' | 'leaving' | 'reaping' | 'killed' | 'over';
+type GuestPhase = 'running' | 'stopping' | 'exiting' | 'reaping' | 'killed' | 'terminated';
 
 export class IsolatedUnit implements ChildHandle {
   readonly id: string;
   readonly definition: AnyDefinition;
   readonly #options: IsolatedUnitOptions;
   readonly #link: GuestLink;
-  readonly #host: HostWorld;
-  readonly #inFlight = new InFlightEvents();
+  readonly #hostWorld: HostWorld;
+  readonly #inFlightEvents = new InFlightEvents();
   readonly #processes: HostProcesses;
   readonly #queries = new PendingCalls();
   #observer: Observer | undefined;
@@ -196,9 +216,12 @@ export class IsolatedUnit implements ChildHandle {
   readonly #phaseTimer: Timeout;
   /** The events that the guest had deferred. They are older than those in flight. */
   #deferredEvents: readonly AnyEventObject[] = [];
-  /** Whether the oldest event in flight has taken effect. */
+  /** Whether the oldest unacknowledged event was already handled, so that a crash must not make it a dead letter. */
   #isApplied = false;
-  /** Like `EngineHost.effect`: it is `''` while the events of a dispatch are being forwarded. */
+  /**
+   * Set to `''`, the value for an action, while the events of a dispatch are forwarded. This tells a singleton's outbox
+   * that they belong to the dispatch. Otherwise it is undefined.
+   */
   effect: string | undefined;
 
   // ── Startup ───────────────────────────────────────────────────────────────
@@ -219,7 +242,7 @@ export class IsolatedUnit implements ChildHandle {
       hungAfterMs: Number(hungAfterMs),
     };
     this.#link = new (isolation === 'thread' ? ThreadLink : ProcessLink)(linkOptions, this.#linkHooks());
-    this.#host = new HostWorld(id, world, (message) => this.#send(message));
+    this.#hostWorld = new HostWorld(id, world, (message) => this.#send(message));
     try {
       this.#sendStart(spec);
     } catch (error) {
@@ -233,9 +256,9 @@ export class IsolatedUnit implements ChildHandle {
   #linkHooks(): LinkHooks {
     return {
       message: (message) => this.#receive(message),
-      call: (call) => this.#serve(call),
-      hung: (activity, heldMs) => this.#onHung(activity, heldMs),
-      unsent: () => this.#inFlight.unsent(),
+      call: (callId) => this.#serveBlockingCall(callId),
+      hung: (activity, blockedMs) => this.#onHung(activity, blockedMs),
+      unsent: () => this.#inFlightEvents.unsent(),
       gone: () => this.#options.hooks.ending?.(),
       ended: (reason) => this.#onTerminated(reason),
     };
@@ -273,16 +296,16 @@ export class IsolatedUnit implements ChildHandle {
     }
     // This throws if the event cannot be cloned, in which case it does not count as delivered.
     this.#send(message);
-    this.#inFlight.put(event);
+    this.#inFlightEvents.put(event);
   }
 
   get inFlight(): number {
-    return this.#inFlight.size;
+    return this.#inFlightEvents.size;
   }
 
   view(): ChildView {
     const { isolation } = this.#options;
-    return { state: this.#state, mailbox: this.#inFlight.size, isolation, pid: this.#link.pid };
+    return { state: this.#state, mailbox: this.#inFlightEvents.size, isolation, pid: this.#link.pid };
   }
 
   get watched(): boolean {
@@ -321,7 +344,7 @@ export class IsolatedUnit implements ChildHandle {
 
   async #inspectGuest(preview?: AnyEventObject): Promise<unknown> {
     if (this.#isExiting) throw new UnitStateError(this.id, 'has ended');
-    return this.#queries.make((call) => this.#send({ type: 'inspect', call, preview }));
+    return this.#queries.make((callId) => this.#send({ type: 'inspect', call: callId, preview }));
   }
 
   // ── Messages from the guest ───────────────────────────────────────────────
@@ -343,7 +366,7 @@ export class IsolatedUnit implements ChildHandle {
   #receive(message: ToHost): void {
     if (message.type === 'spawned') this.#processes.started(message.pid);
     else if (message.type === 'reaped') this.#processes.reaped(message.pid);
-    // Acknowledgements count even while the guest is exiting, so that no event is handled twice.
+    // Process acknowledgements even while the guest is exiting, so that a handled event is not redelivered.
     else if (message.type === 'handled') this.#onHandled();
     else if (this.#isExiting) this.#countLateMessage();
     else {
@@ -354,7 +377,7 @@ export class IsolatedUnit implements ChildHandle {
 
   #onHandled(): void {
     this.#isApplied = false;
-    this.#inFlight.handled();
+    this.#inFlightEvents.handled();
     if (!this.#isExiting) this.#options.hooks.handled?.();
   }
 
@@ -368,11 +391,11 @@ export class IsolatedUnit implements ChildHandle {
         this.#onExitReported('ignored');
         break;
       case 'exited':
-        this.#inFlight.recordExit(message.began);
+        this.#inFlightEvents.recordExit(message.began);
         this.#onExitReported(message.reason);
         break;
       case 'leaves':
-        this.#inFlight.recordExit(message.began);
+        this.#inFlightEvents.recordExit(message.began);
         hooks.ending?.();
         break;
       case 'applied':
@@ -407,17 +430,17 @@ export class IsolatedUnit implements ChildHandle {
       case 'watched':
         break;
       default:
-        this.#host.handle(message);
+        this.#hostWorld.handle(message);
     }
   }
 
-  #serve(syncCall: SyncCall): CallResult {
-    const { reach = nullRouter, hooks } = this.#options;
+  #serveBlockingCall(syncCall: SyncCall): CallResult {
+    const { reach: router = nullRouter, hooks } = this.#options;
     const send = (...sends: readonly OutboxSend[]): void => {
-      for (const { call, id, encodedEvent } of sends)
-        this.#forward({ type: 'send', call, id, event: decodeValue(encodedEvent) as AnyEventObject });
+      for (const { call: callId, id, encodedEvent } of sends)
+        this.#forward({ type: 'send', call: callId, id, event: decodeValue(encodedEvent) as AnyEventObject });
     };
-    const result = this.#host.call(syncCall, { router: reach, outbox: { send } });
+    const result = this.#hostWorld.call(syncCall, { router, outbox: { send } });
     if (syncCall.dispatchSends === undefined || !('value' in result)) return result;
     this.effect = '';
     send(...syncCall.dispatchSends);
@@ -426,12 +449,12 @@ export class IsolatedUnit implements ChildHandle {
     return result;
   }
 
-  #forward({ call, id, event }: Extract<ToHost, { readonly type: 'send' }>): void {
-    const sent = (this.#options.reach ?? nullRouter).send(id, event);
-    if (call === undefined) return;
-    const acknowledge = (taken: boolean): void => this.#send({ type: 'sent', call, taken });
-    if (typeof sent === 'boolean') acknowledge(sent);
-    else void sent.then(acknowledge);
+  #forward({ call: callId, id, event }: Extract<ToHost, { readonly type: 'send' }>): void {
+    const sendResult = (this.#options.reach ?? nullRouter).send(id, event);
+    if (callId === undefined) return;
+    const acknowledge = (isAccepted: boolean): void => this.#send({ type: 'sent', call: callId, taken: isAccepted });
+    if (typeof sendResult === 'boolean') acknowledge(sendResult);
+    else void sendResult.then(acknowledge);
   }
 
   #onStateChanged(state: string): void {
@@ -462,15 +485,15 @@ export class IsolatedUnit implements ChildHandle {
     this.#terminate({ type: 'killed', signal: 'SIGKILL' });
   }
 
-  #onHung(activity: Activity | undefined, heldMs: number): void {
+  #onHung(activity: Activity | undefined, blockedMs: number): void {
     if (this.#isExiting) return;
     const { actor: _, ...blockedAt } = activity ?? {};
-    this.#options.world.log.error('unit_hung', { unit: this.id, ...blockedAt, heldMs: Math.round(heldMs) });
+    this.#options.world.log.error('unit_hung', { unit: this.id, ...blockedAt, heldMs: Math.round(blockedMs) });
     this.#terminate({ type: 'hung', at: activity });
   }
 
   #terminate(reason: ExitReason): void {
-    if (this.#isExiting && this.#phase !== 'leaving') return;
+    if (this.#isExiting && this.#phase !== 'exiting') return;
     this.#beginExit(reason);
     this.#kill();
   }
@@ -481,7 +504,7 @@ export class IsolatedUnit implements ChildHandle {
   }
 
   #beginExit(reason: ExitReason | 'ignored'): void {
-    this.#phase = 'leaving';
+    this.#phase = 'exiting';
     this.#exitReason ??= reason;
     this.#disconnect();
   }
@@ -489,18 +512,18 @@ export class IsolatedUnit implements ChildHandle {
   /** Disconnects the guest from its World, and sets each of its facts to the `orphaned` value. */
   #disconnect(): void {
     this.#options.hooks.ending?.();
-    this.#host.close();
+    this.#hostWorld.close();
     for (const { fact } of factsPublishedBy(this.definition)) this.#options.world.facts.orphan(fact);
   }
 
   /** Kills the guest. A responsive thread first gets time to reap its subprocesses. */
   #kill(): void {
     const isHung = typeof this.#exitReason === 'object' && this.#exitReason.type === 'hung';
-    if (this.#phase === 'leaving' && this.#options.isolation === 'thread' && !isHung && !this.#processes.isEmpty) {
+    if (this.#phase === 'exiting' && this.#options.isolation === 'thread' && !isHung && !this.#processes.isEmpty) {
       this.#phase = 'reaping';
       this.#phaseTimer.start(reapGraceMs, () => this.#kill());
       this.#processes.end(() => this.#kill());
-    } else if (this.#phase === 'leaving' || this.#phase === 'reaping') {
+    } else if (this.#phase === 'exiting' || this.#phase === 'reaping') {
       this.#phase = 'killed';
       this.#phaseTimer.start(killGraceMs, () => {
         this.#options.world.log.error('unit_not_killed', { unit: this.id, waitedMs: killGraceMs });
@@ -512,25 +535,25 @@ export class IsolatedUnit implements ChildHandle {
 
   /** Cleans up and reports the exit after the guest has terminated. */
   #onTerminated(reason: ExitReason): void {
-    if (this.#phase === 'over') return;
-    this.#phase = 'over';
+    if (this.#phase === 'terminated') return;
+    this.#phase = 'terminated';
     this.#phaseTimer.cancel();
     this.#disconnect();
     this.#processes.end();
     this.#queries.end(new UnitStateError(this.id, 'has ended'));
-    const exit = this.#exitReason ?? reason;
-    this.#returnEvents(exit !== 'ignored' && isAbnormal(exit));
-    if (exit === 'ignored') this.#options.hooks.ignored?.();
-    else this.#options.hooks.exited(exit);
+    const exitReason = this.#exitReason ?? reason;
+    this.#returnEvents(exitReason !== 'ignored' && isAbnormal(exitReason));
+    if (exitReason === 'ignored') this.#options.hooks.ignored?.();
+    else this.#options.hooks.exited(exitReason);
   }
 
-  #returnEvents(crashed: boolean): void {
+  #returnEvents(hasCrashed: boolean): void {
     const { hooks, isolation } = this.#options;
-    const { begun, rest } = this.#inFlight.takeAll(isolation);
-    for (const event of begun.slice(this.#isApplied ? 1 : 0))
-      hooks.undelivered?.(event, crashed ? 'crashed' : 'stopped');
-    const unprocessed = [...this.#deferredEvents, ...rest];
-    if (hooks.returned !== undefined) hooks.returned(unprocessed);
-    else for (const event of unprocessed) hooks.undelivered?.(event, 'stopped');
+    const { lostEvents, unstartedEvents } = this.#inFlightEvents.takeAll(isolation);
+    for (const event of lostEvents.slice(this.#isApplied ? 1 : 0))
+      hooks.undelivered?.(event, hasCrashed ? 'crashed' : 'stopped');
+    const unprocessedEvents = [...this.#deferredEvents, ...unstartedEvents];
+    if (hooks.returned !== undefined) hooks.returned(unprocessedEvents);
+    else for (const event of unprocessedEvents) hooks.undelivered?.(event, 'stopped');
   }
 }

@@ -1,4 +1,4 @@
-/** The transport to an isolated actor: spawns, connects, monitors and kills its thread or process. */
+/** The transport to an isolated actor: spawns, connects, monitors and kills its thread or process (the guest). */
 import { type ChildProcess, fork } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import type { Duplex, Readable } from 'node:stream';
@@ -43,8 +43,8 @@ export interface LinkHooks {
   message(message: ToHost): void;
   /** Handles one of the guest's blocking calls. */
   call(call: SyncCall): CallResult;
-  /** Reports that the guest's event loop has been blocked or silent for `heldMs`. */
-  hung(activity: Activity | undefined, heldMs: number): void;
+  /** Reports that the guest's event loop has been blocked or silent for `blockedMs`. */
+  hung(activity: Activity | undefined, blockedMs: number): void;
   /** Reports that an event did not reach the guest, and that no later one will. */
   unsent(): void;
   /** Reports that the guest has exited. Its last messages may still arrive. */
@@ -56,7 +56,7 @@ export interface LinkHooks {
 export interface GuestLink {
   readonly pid: number | null;
   send(message: ToGuest): void;
-  /** Kills the guest immediately. `ended` is called afterwards. */
+  /** Kills the guest immediately. Its termination is reported through the hooks. */
   kill(): void;
 }
 
@@ -80,6 +80,7 @@ const resolveEntryFile = (name: 'guestThread' | 'guestProcess'): URL => {
 const threadEntry = resolveEntryFile('guestThread');
 const processEntry = fileURLToPath(resolveEntryFile('guestProcess'));
 
+// In a single-file bundle, the guest runs this very file, and must load its real entry point from here.
 if (isGuest && threadEntry.href === moduleUrl)
   void (isMainThread ? import('./guestProcess.ts') : import('./guestThread.ts'));
 
@@ -99,7 +100,7 @@ export class ThreadLink implements GuestLink {
   readonly #callPort: MessagePort;
   readonly #replyReady = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   readonly #board = new ActivityBoard();
-  readonly #monitoring = new AbortController();
+  readonly #monitorController = new AbortController();
   #error: unknown;
 
   constructor(options: LinkOptions, hooks: LinkHooks) {
@@ -141,7 +142,7 @@ export class ThreadLink implements GuestLink {
       this.#error = error;
     });
     this.#worker.once('exit', (code) => {
-      this.#monitoring.abort();
+      this.#monitorController.abort();
       this.#callPort.close();
       hooks.ended(guestThreadExitReason(code, this.#error));
     });
@@ -150,19 +151,19 @@ export class ThreadLink implements GuestLink {
   /** Monitors the heartbeat. Until the first heartbeat, the startup timeout applies instead. */
   #monitorHeartbeat({ clock, hungAfterMs }: LinkOptions, hooks: LinkHooks): void {
     const board = this.#board;
-    const sinceMs = clock.elapsed();
+    const startedAtMs = clock.elapsed();
     let detector: HangDetector | undefined;
     const check = (): void => {
       const nowMs = clock.elapsed();
-      if (board.beats === 0 && nowMs - sinceMs < startTimeoutMs) return;
+      if (board.beats === 0 && nowMs - startedAtMs < startTimeoutMs) return;
       detector ??= new HangDetector(hungAfterMs, board.beats, nowMs);
-      // A debugger reaches a thread through the inspector of the main thread.
+      // A thread that is paused in a debugger is not hung. Threads are debugged through the main thread's inspector.
       if (detector.check(board.beats, board.waiting || isInspectorOpen(), nowMs)) {
-        this.#monitoring.abort();
+        this.#monitorController.abort();
         hooks.hung(board.activity(), detector.quietMs);
       } else if (detector.busy) board.suspect();
     };
-    every(clock, checkIntervalMsOf(hungAfterMs), check, this.#monitoring.signal);
+    every(clock, checkIntervalMsOf(hungAfterMs), check, this.#monitorController.signal);
   }
 }
 
@@ -188,12 +189,12 @@ export class ProcessLink implements GuestLink {
   constructor(options: LinkOptions, hooks: LinkHooks) {
     this.#options = options;
     this.#hooks = hooks;
-    const { clock, heap, hungAfterMs } = options;
+    const { clock, heap: heapMb, hungAfterMs } = options;
     this.#child = fork(processEntry, [guestArgument], {
       // The heap limit comes last, so that it overrides an inherited value.
       execArgv: [
         ...inheritedOptions(process.execArgv),
-        ...(heap === undefined ? [] : [`--max-old-space-size=${heap}`]),
+        ...(heapMb === undefined ? [] : [`--max-old-space-size=${heapMb}`]),
       ],
       serialization: 'advanced',
       // Windows has no process groups. There, Node kills the children of an exiting process unless they are detached.
@@ -236,9 +237,9 @@ export class ProcessLink implements GuestLink {
       this.#unwatch();
       this.#killGroup();
     });
-    const reasonOf = (code: number | null, signal: string | null) =>
+    const getExitReason = (code: number | null, signal: string | null) =>
       guestProcessExitReason(code, signal, this.#stderrTail);
-    onProcessExit(child, clock, reasonOf, (reason) => {
+    onProcessExit(child, clock, getExitReason, (reason) => {
       this.#startupTimer.cancel();
       this.#hooks.ended(reason);
     });
@@ -250,8 +251,8 @@ export class ProcessLink implements GuestLink {
     const pipes: readonly unknown[] = child.stdio ?? [];
     serveBlockingCalls(pipes[callsFd] as Duplex | undefined, this.#hooks);
     const watchdogPipe = pipes[guestWatchFd] as Readable | undefined;
-    this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs }) =>
-      this.#hooks.hung(activity, heldMs),
+    this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs: blockedMs }) =>
+      this.#hooks.hung(activity, blockedMs),
     );
   }
 
@@ -263,16 +264,16 @@ export class ProcessLink implements GuestLink {
 
 /** Serves the blocking calls of a process. */
 const serveBlockingCalls = (pipe: Duplex | undefined, hooks: LinkHooks): void => {
-  let buffered = Buffer.alloc(0);
-  // The guest may be killed in the middle of a frame.
+  let unparsedBytes = Buffer.alloc(0);
+  // The pipe fails if the guest is killed during a call. The error is ignored, because the exit is reported separately.
   pipe?.on('error', () => {});
   pipe?.on('data', (chunk: Buffer) => {
-    buffered = Buffer.concat([buffered, chunk]);
-    while (buffered.length >= frameHeaderBytes) {
-      const end = frameHeaderBytes + buffered.readUInt32LE();
-      if (buffered.length < end) return;
-      const call = deserialize(buffered.subarray(frameHeaderBytes, end)) as SyncCall;
-      buffered = buffered.subarray(end);
+    unparsedBytes = Buffer.concat([unparsedBytes, chunk]);
+    while (unparsedBytes.length >= frameHeaderBytes) {
+      const frameEnd = frameHeaderBytes + unparsedBytes.readUInt32LE();
+      if (unparsedBytes.length < frameEnd) return;
+      const call = deserialize(unparsedBytes.subarray(frameHeaderBytes, frameEnd)) as SyncCall;
+      unparsedBytes = unparsedBytes.subarray(frameEnd);
       pipe.write(encodeFrame(hooks.call(call)));
     }
   });
@@ -293,7 +294,7 @@ const checkDepth = (value: object): void => {
       throw new RangeError(`an event sent to a process must not be nested more than ${depthMax} levels deep`);
     ancestors.add(item);
     if (item instanceof Map) for (const entry of item) entry.forEach(visit);
-    else if (item instanceof Set || Array.isArray(item)) for (const inner of item) visit(inner);
+    else if (item instanceof Set || Array.isArray(item)) for (const element of item) visit(element);
     else for (const key in item) visit((item as Readonly<Record<string, unknown>>)[key]);
     ancestors.delete(item);
   };

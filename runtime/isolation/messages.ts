@@ -51,7 +51,9 @@ export interface GuestSpec {
   readonly bus: { readonly node: string; readonly cluster: string; readonly status: BusStatus };
   /** The current values of all facts. */
   readonly facts: readonly (readonly [name: string, value: unknown])[];
+  /** Whether the host has an observer, to which the guest must report every dispatch. */
   readonly watched: boolean;
+  /** The saved state to resume from. */
   readonly restore: PersistedState | undefined;
   /** The machine's input, which overrides the definition's `input`. */
   readonly input: { readonly value: unknown } | undefined;
@@ -94,6 +96,7 @@ export interface RemoteCall {
 
 export type ToHost =
   | { readonly type: 'started' }
+  /** The actor declined to start. */
   | { readonly type: 'ignored' }
   /** The guest's last message, after which the thread or process terminates itself. */
   | {
@@ -106,9 +109,9 @@ export type ToHost =
   | { readonly type: 'leaves'; readonly began: boolean }
   /** Acknowledges the oldest delivered event. */
   | { readonly type: 'handled' }
-  /** See `ChildHooks.applied`. */
+  /** The oldest delivered event was handled, and the actor is now replaying deferred events. */
   | { readonly type: 'applied' }
-  /** See `ChildHooks.unhandled`. */
+  /** A singleton ignored the oldest delivered event. */
   | { readonly type: 'unhandled' }
   /** The events that were still deferred when the actor exited. */
   | { readonly type: 'returned'; readonly events: readonly AnyEventObject[] }
@@ -119,6 +122,7 @@ export type ToHost =
       readonly reason: string;
     }
   | { readonly type: 'state'; readonly state: string; readonly step?: RecordedStep }
+  /** The state after a successful dispatch, from which the next incarnation may resume. */
   | { readonly type: 'kept'; readonly state: PersistedState }
   | {
       readonly type: 'observed';
@@ -161,7 +165,9 @@ export interface SerializedView {
   readonly isQuiescent?: boolean;
 }
 
-/** A blocking call from the guest. It is needed because a World's store, identity and addresses are synchronous. */
+/**
+ * A blocking call from the guest. It is needed because the store, the identity and actor lookup have synchronous APIs.
+ */
 export interface SyncCall {
   readonly port: 'store' | 'identity' | 'router' | 'outbox';
   readonly method: string;
@@ -172,6 +178,7 @@ export interface SyncCall {
 
 /** An event from a singleton to a durable actor. */
 export interface OutboxSend {
+  /** The call id under which the host reports whether the event was accepted. */
   readonly call: number;
   readonly id: string;
   readonly encodedEvent: unknown;

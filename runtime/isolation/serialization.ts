@@ -23,9 +23,9 @@ export const serializeError = (error: unknown): SerializedError => {
 };
 
 /** Rebuilds an error with the same code. Only store errors keep their class, because actors check for that class. */
-export const deserializeError = ({ message, coded }: SerializedError): Error => {
-  if (coded === undefined) return new Error(message);
-  const { code, status, details } = coded;
+export const deserializeError = ({ message, coded: errorFields }: SerializedError): Error => {
+  if (errorFields === undefined) return new Error(message);
+  const { code, status, details } = errorFields;
   if ((storeErrorCodes as readonly string[]).includes(code)) {
     const file = String(details.file ?? '');
     return new StoreError(code as StoreErrorCode, file, message.replace(`${file}: `, ''));
@@ -71,17 +71,17 @@ export class PendingCalls {
    * Sends a call with a new id and resolves with its reply.
    * @throws synchronously, any error thrown by `send`
    */
-  make(send: (call: number) => void): Promise<unknown> {
+  make(send: (callId: number) => void): Promise<unknown> {
     const call = this.next();
     send(call);
     return new Promise((resolve, reject) => void this.#pending.set(call, { resolve, reject }));
   }
 
-  answered(call: number, outcome: CallResult): void {
-    const pending = this.#pending.get(call);
-    this.#pending.delete(call);
-    if ('error' in outcome) pending?.reject(deserializeError(outcome.error));
-    else pending?.resolve(outcome.value);
+  answered(callId: number, outcome: CallResult): void {
+    const pendingCall = this.#pending.get(callId);
+    this.#pending.delete(callId);
+    if ('error' in outcome) pendingCall?.reject(deserializeError(outcome.error));
+    else pendingCall?.resolve(outcome.value);
   }
 
   /** Rejects all pending calls, because the other side has exited. */
@@ -120,7 +120,7 @@ const valueMessageTypes: ReadonlySet<string> = new Set([
   'undelivered',
 ]);
 
-type Incomplete<T> = T & { readonly missing?: readonly MissingPart[]; readonly types?: readonly TypeNote[] };
+type ReceivedMessage<T> = T & { readonly missing?: readonly MissingPart[]; readonly types?: readonly TypeNote[] };
 
 /**
  * Sends a message. If structured clone cannot copy a part of it, the rest is sent, and reading that part throws.
@@ -131,15 +131,16 @@ export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (messa
     const types = valueMessageTypes.has(message.type) ? noteTypes(message) : [];
     send(types.length === 0 ? message : { ...message, types });
   } catch (error) {
-    const { copy, missing } = copyCloneable(message);
-    const [first] = missing;
+    const { copy, missing: missingParts } = copyCloneable(message);
+    const [firstMissingPart] = missingParts;
     // Every part can be cloned, so the error has another cause, such as a closed port.
-    if (first === undefined) throw error;
+    if (firstMissingPart === undefined) throw error;
     if (textMessageTypes.has(message.type)) send(toPlainData(message) as T);
-    // The bus omits such parts from a message, as it does for inline actors.
+    // Drop the parts silently for the bus, which would also omit them from an inline actor's message.
     else if (message.type === 'bus') send(copy);
-    else if (mayBePartial(message, missing)) send({ ...copy, missing });
-    else throw new TypeError(`${first.text}: it cannot be sent to another thread or process`, { cause: error });
+    else if (mayBePartial(message, missingParts)) send({ ...copy, missing: missingParts });
+    else
+      throw new TypeError(`${firstMissingPart.text}: it cannot be sent to another thread or process`, { cause: error });
   }
 };
 
@@ -147,11 +148,11 @@ export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (messa
  * Returns whether a message may be sent with parts missing. A guest can start without a fact that cannot be copied, but
  * it needs its input and state.
  */
-const mayBePartial = ({ type }: ToGuest | ToHost, missing: readonly MissingPart[]): boolean =>
-  !intactMessageTypes.has(type) || (type === 'start' && missing.every(({ path }) => path[1] === 'facts'));
+const mayBePartial = ({ type }: ToGuest | ToHost, missingParts: readonly MissingPart[]): boolean =>
+  !intactMessageTypes.has(type) || (type === 'start' && missingParts.every(({ path }) => path[1] === 'facts'));
 
 /** Prepares a received message by restoring its types, and installing a throwing getter for each missing part. */
-export const guardMissingParts = <T extends ToGuest | ToHost>(message: Incomplete<T>): T => {
+export const guardMissingParts = <T extends ToGuest | ToHost>(message: ReceivedMessage<T>): T => {
   if (message.types !== undefined) restoreTypes(message.types);
   for (const part of message.missing ?? []) installThrowingGetter(message, part);
   return message;
@@ -220,6 +221,7 @@ const isCloneable = (value: object): boolean => {
     serialize(value);
     return true;
   } catch {
+    // Serialisation throws exactly when structured clone cannot copy the value.
     return false;
   }
 };
@@ -237,20 +239,20 @@ const incompleteObjects = new WeakMap<object, NotCarriedError>();
 
 /** @throws the error for the first missing part of this value */
 export const checkComplete = (value: unknown): void => {
-  const missing = typeof value === 'object' && value !== null ? incompleteObjects.get(value) : undefined;
-  if (missing !== undefined) throw missing;
+  const error = typeof value === 'object' && value !== null ? incompleteObjects.get(value) : undefined;
+  if (error !== undefined) throw error;
 };
 
 /** Installs a getter that throws when the missing part of `value` is read. */
 const installThrowingGetter = (value: object, { path, text }: MissingPart): void => {
-  const missing = new NotCarriedError(text);
+  const error = new NotCarriedError(text);
   let parent = value as Record<string, unknown>;
   for (const key of path.slice(0, -1)) {
     parent = parent[key] as Record<string, unknown>;
-    if (!incompleteObjects.has(parent)) incompleteObjects.set(parent, missing);
+    if (!incompleteObjects.has(parent)) incompleteObjects.set(parent, error);
   }
   const get = (): never => {
-    throw missing;
+    throw error;
   };
   Object.defineProperty(parent, path.at(-1) ?? '', { get, enumerable: true, configurable: true });
 };

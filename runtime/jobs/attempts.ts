@@ -1,13 +1,12 @@
 /**
- * Counts the attempts of a durable job. A job that kills its process would otherwise kill every process that resumes
- * it. Each attempt after the first is therefore committed before the job starts. The first attempt needs no extra
- * write.
+ * Counts the attempts of a durable job, in order to quarantine a poison job: one that kills every process that runs it.
+ * Each attempt after the first is committed before the job starts. The first attempt needs no extra write.
  *
- * An attempt may also end because the server is down or full. The ids of the processes are therefore stored too, and
- * only those that have died count against the job.
+ * An attempt may also end because the server is down or full. The ids of the attempting processes are therefore stored
+ * too, and only processes that have died count against the job.
  *
- * Trade-off: a poison job kills three processes before it is quarantined. After two deaths, interrupted jobs run one at
- * a time.
+ * Trade-off: a poison job kills three processes before it is quarantined. After two crashes, interrupted jobs run one
+ * at a time.
  */
 
 import type { Liveness } from '../../storage/actorStorage.ts';
@@ -21,7 +20,7 @@ import { tokenOf, triedByKey } from '../durable/record.ts';
 import { ProgramDiedError } from './task.ts';
 
 /**
- * The number of attempts after the first that may have killed their process. Release 0.3 knows only this entry.
+ * The store key for the number of attempts after the first. Version 0.3 reads only this count, and not the process ids.
  */
 const attemptsKey = 'tries';
 const retryMs = 100;
@@ -34,28 +33,31 @@ export type AttemptCounts = Pick<Extract<AttemptEvent, { readonly type: 'begin' 
 
 /** The durable jobs that this process is running. */
 export class RunningJobs {
-  readonly #running = new Set<JobAttempts>();
+  readonly #jobs = new Set<JobAttempts>();
   /** For each job id, a promise that resolves when the job's actor has left the state in which it runs the job. */
   readonly ends = new Map<string, Promise<void>>();
   #lastExclusiveRun: Promise<unknown> = Promise.resolve();
 
-  /** Commits that the current attempts do not count, because the process is stopping gracefully. */
+  /** Withdraws the attempts of all running jobs during a graceful stop, so that they are not counted as crashes. */
   async release(): Promise<void> {
-    await Promise.all([...this.#running].map((job) => job.release()));
+    await Promise.all([...this.#jobs].map((job) => job.release()));
   }
 
   async run<T>(job: JobAttempts, run: () => Promise<T>): Promise<T> {
-    this.#running.add(job);
+    this.#jobs.add(job);
     try {
       return await (job.deaths > 1 ? this.#runExclusively(run) : run());
     } finally {
-      this.#running.delete(job);
+      this.#jobs.delete(job);
     }
   }
 
-  /** Runs suspects one at a time, so that another crash has only one possible cause. */
+  /**
+   * Runs jobs that are suspected of killing their process one at a time, so that another crash identifies the culprit.
+   */
   #runExclusively<T>(run: () => Promise<T>): Promise<T> {
     const result = this.#lastExclusiveRun.then(run);
+    // The caller receives the error through `result`. The next job only needs to know that this one has ended.
     this.#lastExclusiveRun = result.catch(() => undefined);
     return result;
   }
@@ -71,7 +73,7 @@ interface JobAttemptsOptions extends Pick<ActorWorld, 'clock' | 'store'> {
 /** The attempts of one job, for one incarnation of its actor. */
 export class JobAttempts {
   readonly #options: JobAttemptsOptions;
-  #isFirst = false;
+  #isFirstAttempt = false;
   #hasBegun = false;
   #attemptRecorded: Promise<void> | undefined;
 
@@ -81,19 +83,17 @@ export class JobAttempts {
 
   /** The number of processes that are known to have died while running the job. */
   get deaths(): number {
-    if (this.#isFirst) return 0;
-    return (
-      1 +
-      this.#laterAttempts -
-      this.#attemptedBy.filter((processId) => this.#liveness?.hasDied(processId) === false).length
-    );
+    if (this.#isFirstAttempt) return 0;
+    const survivors = this.#attemptedBy.filter((processId) => this.#liveness?.hasDied(processId) === false);
+    const attemptCount = 1 + this.#laterAttempts;
+    return attemptCount - survivors.length;
   }
 
   get #laterAttempts(): number {
     return (this.#options.store.get(attemptsKey) as number | undefined) ?? 0;
   }
 
-  /** The ids of the processes that attempted the job. Release 0.3 does not add its own. */
+  /** The ids of the processes that attempted the job. Processes running version 0.3 are missing from the list. */
   get #attemptedBy(): readonly string[] {
     return (this.#options.store.get(triedByKey) as readonly string[] | undefined) ?? [];
   }
@@ -105,7 +105,7 @@ export class JobAttempts {
   /** The effects of the job's machine. */
   readonly effects = {
     isFirst: (): void => {
-      this.#isFirst = true;
+      this.#isFirstAttempt = true;
       const processId = this.#liveness?.processId;
       if (processId !== undefined) this.#options.store.put(triedByKey, [processId]);
     },
@@ -114,35 +114,38 @@ export class JobAttempts {
       this.#options.store.put(attemptsKey, tries);
       this.#options.store.put(triedByKey, triedBy);
     },
-    release: (by?: string): void => {
-      const otherProcesses = this.#attemptedBy.filter((processId) => processId !== by);
-      // This event is a duplicate.
-      if (by !== undefined && otherProcesses.length === this.#attemptedBy.length) return;
+    release: (releasingProcessId?: string): void => {
+      const otherProcesses = this.#attemptedBy.filter((processId) => processId !== releasingProcessId);
+      // The process is no longer listed, so this is a duplicate event and must not decrement the count again.
+      if (releasingProcessId !== undefined && otherProcesses.length === this.#attemptedBy.length) return;
       this.#options.store.put(attemptsKey, this.#laterAttempts - 1);
       this.#options.store.put(triedByKey, otherProcesses);
     },
   };
 
-  /** @param run runs the job in a worker, which first awaits `begins` */
-  async run<T>(signal: AbortSignal, run: (begins: () => Promise<void>) => Promise<T>): Promise<T> {
+  /**
+   * Runs one attempt, unless the job is quarantined.
+   * @param run runs the job in a worker. It must await `beforeStart`, which commits the attempt, before the job starts.
+   */
+  async run<T>(signal: AbortSignal, run: (beforeStart: () => Promise<void>) => Promise<T>): Promise<T> {
     if (this.deaths >= crashesMax) throw new ProgramDiedError(this.#options.key, crashesMax);
-    const begins = async (): Promise<void> => {
+    const beforeStart = async (): Promise<void> => {
       this.#hasBegun = true;
       this.#attemptRecorded ??= this.#recordAttempt(signal);
       await this.#attemptRecorded;
     };
-    const { key, running } = this.#options;
-    const end = deferred<void>();
+    const { key, running: runningJobs } = this.#options;
+    const attemptEnded = deferred<void>();
     let isRunning = true;
-    if (!signal.aborted) running.ends.set(key, end.promise);
+    if (!signal.aborted) runningJobs.ends.set(key, attemptEnded.promise);
     const onEnded = (): void => {
       if (isRunning && isAbortedByActorExit(signal)) void this.release();
-      if (running.ends.get(key) === end.promise) running.ends.delete(key);
-      end.resolve();
+      if (runningJobs.ends.get(key) === attemptEnded.promise) runningJobs.ends.delete(key);
+      attemptEnded.resolve();
     };
     signal.addEventListener('abort', onEnded);
     try {
-      return await running.run(this, () => run(begins));
+      return await runningJobs.run(this, () => run(beforeStart));
     } finally {
       isRunning = false;
     }
@@ -158,17 +161,17 @@ export class JobAttempts {
 
   async #recordAttempt(signal: AbortSignal): Promise<void> {
     const { clock, key, actors } = this.#options;
-    const nextCounts = this.#isFirst ? undefined : this.#nextCounts();
-    const store = async (): Promise<boolean> => {
+    const nextCounts = this.#isFirstAttempt ? undefined : this.#nextCounts();
+    const tryCommit = async (): Promise<boolean> => {
       if (nextCounts !== undefined) return this.#send({ type: 'begin', ...nextCounts, atMs: clock.now() });
-      // The first attempt is not counted. This read returns only once the job itself is committed.
-      return (
-        (await actors()
-          ?.lookAt(this.#token, key)
-          .catch(() => undefined)) !== undefined
-      );
+      // The first attempt needs no write, but the job itself must be committed, which a successful read confirms. After
+      // a failed read, the loop below retries.
+      const view = await actors()
+        ?.lookAt(this.#token, key)
+        .catch(() => undefined);
+      return view !== undefined;
     };
-    while (!signal.aborted && !(await store())) await sleepUnlessAborted(clock, retryMs, signal);
+    while (!signal.aborted && !(await tryCommit())) await sleepUnlessAborted(clock, retryMs, signal);
   }
 
   #nextCounts(): AttemptCounts {

@@ -11,7 +11,7 @@ import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { JobDefinition } from './job.ts';
 
-/** A message from a pool to a worker. */
+/** A message from a pool to a worker. `call` is the id of one run of the job. */
 export type JobCommand =
   | { readonly type: 'job'; readonly call: number; readonly input: unknown }
   | { readonly type: 'abort'; readonly call: number };
@@ -74,39 +74,39 @@ export const workerDefinition = (job: JobDefinition) =>
 
 const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) => {
   const controllersByCall = new Map<number, AbortController>();
-  const reportResult = (call: number, value: unknown): void => {
+  const reportResult = (callId: number, value: unknown): void => {
     try {
-      post(world.self, transfer({ type: 'job.done', call, value } satisfies JobReport, markedBuffersOf(value)));
+      post(world.self, transfer({ type: 'job.done', call: callId, value } satisfies JobReport, markedBuffersOf(value)));
     } catch (error) {
-      // The result cannot be copied.
-      reportFailure(call, error);
+      // The result cannot be copied out of the worker's thread or process, so the job fails with that error.
+      reportFailure(callId, error);
     }
-    controllersByCall.delete(call);
+    controllersByCall.delete(callId);
   };
-  const reportFailure = (call: number, error: unknown): void => {
-    post(world.self, { type: 'job.failed', call, error: serializeFailure(error) } satisfies JobReport);
-    controllersByCall.delete(call);
+  const reportFailure = (callId: number, error: unknown): void => {
+    post(world.self, { type: 'job.failed', call: callId, error: serializeFailure(error) } satisfies JobReport);
+    controllersByCall.delete(callId);
   };
-  const runJob = (call: number, input: unknown): void => {
+  const runJob = (callId: number, input: unknown): void => {
     const controller = new AbortController();
-    controllersByCall.set(call, controller);
+    controllersByCall.set(callId, controller);
     try {
       const reportProgress = (value: unknown) =>
-        post(world.self, { type: 'job.progress', call, value } satisfies JobReport);
+        post(world.self, { type: 'job.progress', call: callId, value } satisfies JobReport);
       const result = run(input, controller.signal, world, reportProgress);
-      if (!isPromiseLike(result)) reportResult(call, result);
+      if (!isPromiseLike(result)) reportResult(callId, result);
       else
         void result.then(
-          (value) => reportResult(call, value),
-          (error: unknown) => reportFailure(call, error),
+          (value) => reportResult(callId, value),
+          (error: unknown) => reportFailure(callId, error),
         );
     } catch (error) {
-      reportFailure(call, error);
+      reportFailure(callId, error);
     }
   };
   return {
-    begin: ({ call, input }: { readonly call: number; readonly input: unknown }) => runJob(call, input),
-    abort: (call: number) => controllersByCall.get(call)?.abort(),
+    begin: ({ call: callId, input }: { readonly call: number; readonly input: unknown }) => runJob(callId, input),
+    abort: (callId: number) => controllersByCall.get(callId)?.abort(),
   };
 };
 
@@ -115,6 +115,7 @@ const createWorkerEffects = (run: JobRun<unknown, unknown>, world: ActorWorld) =
  * not.
  */
 export interface SerializedFailure extends SerializedError {
+  /** Further details, if the thrown value was an `Error`. */
   readonly more?: {
     readonly name: string;
     readonly stack: string | undefined;
@@ -127,8 +128,8 @@ export interface SerializedFailure extends SerializedError {
 const causesMax = 8;
 
 export const serializeFailure = (error: unknown, depth = 0): SerializedFailure => {
-  const serialized = serializeError(error);
-  if (!(error instanceof Error)) return serialized;
+  const serializedError = serializeError(error);
+  if (!(error instanceof Error)) return serializedError;
   const { name, stack, cause } = error;
   const { code } = error as { readonly code?: unknown };
   const details = {
@@ -137,7 +138,7 @@ export const serializeFailure = (error: unknown, depth = 0): SerializedFailure =
     ...(typeof code === 'string' && { code }),
     ...(cause instanceof Error && depth < causesMax && { cause: serializeFailure(cause, depth + 1) }),
   };
-  return { ...serialized, more: details };
+  return { ...serializedError, more: details };
 };
 
 export const deserializeFailure = (failure: SerializedFailure): Error => {

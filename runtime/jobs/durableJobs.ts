@@ -31,7 +31,8 @@ interface JobContext {
 }
 
 type JobEvent =
-  // `atMs` makes each submission a distinct event, so that it does not inherit the crash marks of an earlier one.
+  // `atMs` makes each submission a distinct event, so that crashes recorded for an earlier submission do not count
+  // against it.
   | { readonly type: 'submit'; readonly input: unknown; readonly atMs: number }
   | { readonly type: 'progress'; readonly progress: unknown }
   | AttemptEvent
@@ -74,6 +75,7 @@ export type DurableJobMachine = typeof jobMachine;
 
 /** Progress is throttled, because each report is committed so that other processes can see it. */
 const progressIntervalMs = 500;
+/** How long a job's actor stays in memory while it is idle. */
 const idleMs = 1_000;
 
 /** The progress must fit into one record together with the input or the result. */
@@ -112,13 +114,13 @@ export const defineDurableJobs = (
           /** Stores a dead letter before the failure is committed, so that the job can be resent even after a crash. */
           const storeDeadLetter = async (input: unknown, error: unknown): Promise<void> => {
             const id = randomId(random);
-            const letter = {
+            const deadLetter = {
               id,
               event: submitEvent(input, clock.now()),
               reason: 'failed',
               error: errorText(error),
             } as const;
-            await pool.actors()?.letters.add(tokenOf(name, key), key, [letter]);
+            await pool.actors()?.letters.add(tokenOf(name, key), key, [deadLetter]);
           };
           const work = async (input: unknown, signal: AbortSignal): Promise<unknown> => {
             let nextProgressMs = 0;
@@ -129,7 +131,9 @@ export const defineDurableJobs = (
               void self.send({ type: 'progress', progress });
             };
             try {
-              const result = await attempts.run(signal, (begins) => run(input, { signal, onProgress, begins }));
+              const result = await attempts.run(signal, (beforeStart) =>
+                run(input, { signal, onProgress, beforeStart }),
+              );
               encodeWithin(result, 'result', valueBytesMax);
               return result;
             } catch (error) {
@@ -141,7 +145,7 @@ export const defineDurableJobs = (
         },
       }),
     ),
-    // A job resumes elsewhere, and may only be waiting in the queue, so a handover does not wait for it.
+    // Do not wait for jobs at shutdown: another process resumes them, and some may not even have left the queue.
     { idleMs, keepMs, shutdown: 'kill', ...(shards !== undefined && { shards }) },
   );
 
@@ -157,7 +161,7 @@ export interface DurableJob {
   readonly ref: ActorRef<DurableJobMachine>;
   readonly clock: Clock;
   /** Returns a promise for the end of the job's current attempt, if this process is running it. */
-  readonly localEnd: () => Promise<void> | undefined;
+  readonly findLocalAttemptEnd: () => Promise<void> | undefined;
 }
 
 /**
@@ -175,8 +179,9 @@ export const runDurable = async (job: DurableJob, input: unknown, options: RunOp
       if (!isDeepStrictEqual(progress, lastProgress)) onProgress(progress);
       lastProgress = progress;
     });
-  // The result must not overtake the last progress report, so both have to arrive through the storage.
-  const awaitedJob = onProgress === undefined ? job : { ...job, localEnd: () => undefined };
+  // Progress arrives through the storage. To stop the result from overtaking it, disable the in-process shortcut for
+  // the result.
+  const awaitedJob = onProgress === undefined ? job : { ...job, findLocalAttemptEnd: () => undefined };
   try {
     if (signal === undefined && withinMs === undefined)
       return unwrapJobResult(await submitUntilFinished(awaitedJob, input, undefined));
@@ -194,20 +199,23 @@ export const runDurable = async (job: DurableJob, input: unknown, options: RunOp
  * always read from the owner, because an observer may also see one that was never committed.
  */
 const submitUntilFinished = async (
-  { ref, clock, localEnd }: DurableJob,
+  { ref, clock, findLocalAttemptEnd }: DurableJob,
   input: unknown,
   signal: AbortSignal | undefined,
 ): Promise<View<DurableJobMachine>> => {
   for (let isAccepted = false; ; ) {
     const view = await ref.snapshot().catch((error: unknown) => {
+      // Any other failed read is retried in the next iteration.
       if (!isAccepted && error instanceof IsochronError && permanentErrorCodes.has(error.code)) throw error;
     });
     if (view?.status === 'done') return view;
     signal?.throwIfAborted();
     if (view !== undefined)
       isAccepted ||= view.value !== 'unknown' || (await ref.send(submitEvent(input, clock.now())));
-    // Watching the record costs more than the rest of a short job, and is needed only if the job runs elsewhere.
-    await ((isAccepted ? localEnd() : undefined) ?? waitForEnd(ref, isAccepted ? noTimeoutMs : submitRetryMs, signal));
+    // If this process is running the job, wait for it directly. Watching its stored state would cost more than a short
+    // job itself.
+    const localAttemptEnd = isAccepted ? findLocalAttemptEnd() : undefined;
+    await (localAttemptEnd ?? waitForEnd(ref, isAccepted ? noTimeoutMs : submitRetryMs, signal));
   }
 };
 

@@ -30,7 +30,7 @@ export interface RunOptions {
 export interface PoolStatus {
   readonly waiting: number;
   readonly running: number;
-  /** This and the following counters start at 0 when the pool starts. */
+  /** The number of jobs that have succeeded since the pool started. `failed` and `retried` cover the same period. */
   readonly done: number;
   readonly failed: number;
   readonly retried: number;

@@ -29,8 +29,8 @@ export class JobMeters {
     this.#unregister = metrics.beforeRead(() => this.#updateGauges(readCounts()));
   }
 
-  settled(outcome: TaskOutcome, tookMs: number): void {
-    this.#durationHistogram.observe(tookMs * secondsPerMs);
+  settled(outcome: TaskOutcome, durationMs: number): void {
+    this.#durationHistogram.observe(durationMs * secondsPerMs);
     if (outcome === 'done') {
       this.counts.done++;
       this.#doneCounter.add();

@@ -72,21 +72,21 @@ export const jobs = <Input, Output>(job: JobDefinition<Input, Output>, options: 
     keepMs,
     shards,
   };
-  const start = (hooks: ChildHooks, _incarnation: number, site?: ProgramContext): ChildHandle =>
-    new JobPool(poolOptions, site as ProgramContext, hooks);
+  const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle =>
+    new JobPool(poolOptions, context as ProgramContext, hooks);
   return program(
     { name: job.name, start, hasKeys: keepMs !== undefined },
     backoff === undefined ? childOptions : { ...childOptions, backoff },
   );
 };
 
-/** @param durableJob returns the actor of the durable job with that id */
+/** @param getJobActor returns the actor of the durable job with that id */
 export const createPoolHandle = <Input, Output>(
   id: string,
   findUnit: () => ChildHandle | undefined,
-  durableJob: (job: string) => ActorRef<DurableJobMachine>,
+  getJobActor: (job: string) => ActorRef<DurableJobMachine>,
 ): Pool<Input, Output> => {
-  const runningPool = (): JobPool => {
+  const requireRunningPool = (): JobPool => {
     const unit = findUnit();
     if (unit instanceof JobPool) return unit;
     throw unit === undefined ? new PoolStoppedError(id) : new UnitStateError(id, 'is not a pool of jobs');
@@ -95,28 +95,32 @@ export const createPoolHandle = <Input, Output>(
     id,
     run: async (input, options = {}) => {
       checkOptions('run', options, optionTable.run);
-      const pool = runningPool();
+      const pool = requireRunningPool();
       if (options.id === undefined) return (await pool.run(input, options)) as Output;
       if (pool.byKey === undefined)
         throw new UnitStateError(id, 'keeps no jobs: a job with an id needs the pool option keepMs');
-      const { id: job } = options;
-      const localEnd = () => pool.runningDurable.ends.get(job);
+      const { id: jobId } = options;
+      const findLocalAttemptEnd = () => pool.runningDurable.ends.get(jobId);
       try {
-        return (await runDurable({ ref: durableJob(job), clock: pool.clock, localEnd }, input, options)) as Output;
+        return (await runDurable(
+          { ref: getJobActor(jobId), clock: pool.clock, findLocalAttemptEnd },
+          input,
+          options,
+        )) as Output;
       } catch (error) {
         // This throws a more specific error if the pool has stopped in the meantime.
-        runningPool();
+        requireRunningPool();
         throw error;
       }
     },
-    cancel: async (job) => runningPool().byKey !== undefined && (await cancelDurable(durableJob(job))),
-    forget: async (job) => {
-      const { byKey } = runningPool();
-      if (byKey === undefined) return false;
-      await cancelDurable(durableJob(job));
-      return byKey.forget(tokenOf(byKey.definition.name, job), job);
+    cancel: async (jobId) => requireRunningPool().byKey !== undefined && (await cancelDurable(getJobActor(jobId))),
+    forget: async (jobId) => {
+      const { byKey: jobActors } = requireRunningPool();
+      if (jobActors === undefined) return false;
+      await cancelDurable(getJobActor(jobId));
+      return jobActors.forget(tokenOf(jobActors.definition.name, jobId), jobId);
     },
-    room: async () => runningPool().room(),
-    status: () => runningPool().status(),
+    room: async () => requireRunningPool().room(),
+    status: () => requireRunningPool().status(),
   };
 };

@@ -3,6 +3,9 @@
  * fail to start, the pool exits and its supervisor decides what happens.
  *
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
+ *
+ * A task is one call of `run`. A durable job is a job with an `id`, which is stored as a keyed actor (durableJobs.ts)
+ * and submits its task to this pool.
  */
 
 import type { Clock, Timer } from '../../timing/clock.ts';
@@ -54,7 +57,7 @@ interface PoolOptions extends Omit<WorkerOptions, 'site'> {
 /** In the phase `ending`, the pool accepts no more jobs, but running jobs may finish. */
 type PoolState =
   | { readonly phase: 'starting' | 'running'; readonly exit?: undefined }
-  | { readonly phase: 'ending' | 'over'; readonly exit: ExitReason };
+  | { readonly phase: 'ending' | 'exited'; readonly exit: ExitReason };
 
 export class JobPool implements ChildHandle, WorkerHooks {
   readonly id: string;
@@ -70,19 +73,19 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly runningDurable = new RunningJobs();
   #areDurableJobsUp = false;
   /** The backoff timers, each with the task to retry, or undefined if it restarts a worker. */
-  readonly #backoffs = new Map<Timer, Task | undefined>();
+  readonly #backoffTimers = new Map<Timer, Task | undefined>();
   #state: PoolState = { phase: 'starting' };
-  #callCount = 0;
+  #lastCallId = 0;
 
-  constructor(options: PoolOptions, site: ProgramContext, hooks: ChildHooks) {
-    this.id = site.id;
+  constructor(options: PoolOptions, context: ProgramContext, hooks: ChildHooks) {
+    this.id = context.id;
     this.#options = options;
-    this.#context = site;
+    this.#context = context;
     this.#hooks = hooks;
     this.#queue = new TaskQueue(options.queue);
-    this.#meters = new JobMeters(site.world, options.job.name, () => this.status());
-    const workerIds = Array.from({ length: options.workers }, (_, index) => `${site.id}-${index + 1}`);
-    this.#workers = workerIds.map((id) => new Worker(id, { ...options, site }, this));
+    this.#meters = new JobMeters(context.world, options.job.name, () => this.status());
+    const workerIds = Array.from({ length: options.workers }, (_, index) => `${context.id}-${index + 1}`);
+    this.#workers = workerIds.map((id) => new Worker(id, { ...options, site: context }, this));
     if (options.keepMs !== undefined) this.#durableJobs = this.#createDurableJobs(options.keepMs);
   }
 
@@ -138,19 +141,25 @@ export class JobPool implements ChildHandle, WorkerHooks {
       const state = task === undefined ? stateWithoutTask : ('busy' as const);
       return { id, state, incarnation, pid };
     });
-    const retryCount = [...this.#backoffs.values()].filter((task) => task !== undefined).length;
+    const retryCount = [...this.#backoffTimers.values()].filter((task) => task !== undefined).length;
     const running = workers.filter(({ state }) => state === 'busy').length;
     return { waiting: this.#queue.size + retryCount, running, ...this.#meters.counts, workers };
   }
 
-  run(input: unknown, { signal, withinMs, onProgress, begins, isDurable = false }: TaskOptions): Promise<unknown> {
+  run(input: unknown, { signal, withinMs, onProgress, beforeStart, isDurable = false }: TaskOptions): Promise<unknown> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (!this.#isOpen) return Promise.reject(new PoolStoppedError(this.id, this.#state.exit));
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
-      const sinceMs = clock.elapsed();
-      const settled = (outcome: TaskOutcome): void => this.#meters.settled(outcome, clock.elapsed() - sinceMs);
-      const task = new Task(++this.#callCount, input, { resolve, reject, settled, onProgress, begins });
+      const submittedAtMs = clock.elapsed();
+      const onSettled = (outcome: TaskOutcome): void => this.#meters.settled(outcome, clock.elapsed() - submittedAtMs);
+      const task = new Task(++this.#lastCallId, input, {
+        resolve,
+        reject,
+        settled: onSettled,
+        onProgress,
+        beforeStart,
+      });
       task.trace = this.#context.world.tracing?.here();
       if (signal !== undefined) task.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(task, reason)));
       if (withinMs !== undefined) {
@@ -169,7 +178,8 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #assignTasks(): void {
-    // An inline job's time must not be charged to the keyed actor that submitted it.
+    // Postpone the assignment while the watchdog is timing a keyed actor, which would be blamed for an inline job's run
+    // time.
     if (isInWatchedDispatch()) {
       runUnattributed(() => this.clock.soon(() => this.#assignTasks()));
       return;
@@ -185,11 +195,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   #startTask(worker: Worker, task: Task): void {
     worker.task = task;
-    const ready = task.begins();
-    if (ready === undefined) this.#dispatch(worker, task);
+    const preparation = task.beforeStart();
+    if (preparation === undefined) this.#dispatch(worker, task);
     else
-      void ready.then(() => {
-        // The task was cancelled, or its worker has exited.
+      void preparation.then(() => {
+        // Do nothing if the task was cancelled or its worker exited in the meantime.
         if (worker.task !== task) return;
         this.#dispatch(worker, task);
         this.#assignTasks();
@@ -197,10 +207,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #dispatch(worker: Worker, task: Task): void {
-    const { call, input } = task;
+    const { call: callId, input } = task;
     task.state = 'running';
     try {
-      worker.send(transfer({ type: 'job', call, input }, markedBuffersOf(input)));
+      worker.send(transfer({ type: 'job', call: callId, input }, markedBuffersOf(input)));
     } catch (error) {
       worker.task = undefined;
       task.fail(error, 'failed');
@@ -208,12 +218,12 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #cancel(task: Task, reason: unknown): void {
-    const hadBegun = task.state === 'running';
+    const wasRunning = task.state === 'running';
     this.#queue.remove(task);
     task.fail(reason, 'given up');
     const worker = this.#workers.find((candidate) => candidate.task === task);
     if (worker === undefined) return;
-    if (!hadBegun) {
+    if (!wasRunning) {
       this.#releaseWorker(worker);
       return;
     }
@@ -267,15 +277,15 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** Retries a failed attempt, unless it was the last one or the result is no longer wanted. */
   #retryOrFail(task: Task, error: Error, outcome: TaskOutcome, mayRetry = true): void {
-    const isLast = ++task.failedAttempts > this.#options.job.retries;
-    if (!mayRetry || isLast || task.state === 'over' || !this.#isOpen || !this.#hasInput(task)) {
+    const isLastAttempt = ++task.failedAttempts > this.#options.job.retries;
+    if (!mayRetry || isLastAttempt || task.state === 'settled' || !this.#isOpen || !this.#hasInput(task)) {
       task.fail(error, outcome);
       return;
     }
     this.#meters.retried();
     task.state = 'waiting';
     this.#backOff(task.failedAttempts, task, () => {
-      if (task.state !== 'over') this.#queue.putBack(task);
+      if (task.state !== 'settled') this.#queue.putBack(task);
       this.#assignTasks();
     });
   }
@@ -300,15 +310,16 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #backOff(failures: number, task: Task | undefined, run: () => void): void {
     const { clock, random } = this.#context.world;
     const timer = clock.after(backoffDelayMs(this.#options.backoff, failures, random.fraction()), () => {
-      this.#backoffs.delete(timer);
+      this.#backoffTimers.delete(timer);
       run();
     });
-    this.#backoffs.set(timer, task);
+    this.#backoffTimers.set(timer, task);
   }
 
   /** Lets running jobs finish, and rejects queued ones. */
   stop(): void {
-    // Durable jobs resume in another process, or after the next start.
+    // Withdraw the attempts of durable jobs first, because they will resume elsewhere or later. Stopping their actors
+    // then stops the pool.
     if (this.#durableJobs !== undefined && this.#isOpen) {
       void this.runningDurable.release().then(() => this.#durableJobs?.stop());
       return;
@@ -326,12 +337,13 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #beginExit(reason: ExitReason): void {
     if (!this.#isOpen) return;
     this.#state = { phase: 'ending', exit: reason };
-    // Durable jobs must not be marked as failed, because they resume in another process or after a restart.
+    // Kill the actors of durable jobs before their tasks are rejected below, so that the jobs resume later instead of
+    // failing.
     this.#durableJobs?.kill();
     const { clock } = this.#context.world;
-    const tasks = [...this.#queue.takeAll(), ...this.#backoffs.values()];
-    for (const timer of this.#backoffs.keys()) clock.cancel(timer);
-    this.#backoffs.clear();
+    const tasks = [...this.#queue.takeAll(), ...this.#backoffTimers.values()];
+    for (const timer of this.#backoffTimers.keys()) clock.cancel(timer);
+    this.#backoffTimers.clear();
     for (const task of tasks) task?.fail(new PoolStoppedError(this.id, reason), 'stopped');
     for (const worker of this.#workers) if (worker.task === undefined) worker.stop();
   }
@@ -339,7 +351,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #reportExit(): void {
     const { phase, exit } = this.#state;
     if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ isGone }) => !isGone)) return;
-    this.#state = { phase: 'over', exit };
+    this.#state = { phase: 'exited', exit };
     this.#meters.close();
     this.#hooks.exited(exit);
   }

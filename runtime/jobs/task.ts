@@ -11,7 +11,7 @@ import type { RunOptions } from './job.ts';
 
 export interface TaskOptions extends RunOptions {
   /** Called when the task has a worker. The job starts when the promise resolves. */
-  readonly begins?: () => Promise<void>;
+  readonly beforeStart?: () => Promise<void>;
   /** The job is stored and was acknowledged, so the queue must neither reject nor drop it. */
   readonly isDurable?: boolean;
 }
@@ -24,7 +24,7 @@ export type TaskOutcome = 'done' | 'failed' | 'died' | 'refused' | 'given up' | 
 
 interface TaskHooks {
   readonly onProgress?: RunOptions['onProgress'] | undefined;
-  readonly begins?: TaskOptions['begins'] | undefined;
+  readonly beforeStart?: TaskOptions['beforeStart'] | undefined;
   resolve(value: unknown): void;
   reject(reason: unknown): void;
   settled(outcome: TaskOutcome): void;
@@ -39,20 +39,20 @@ export class Task {
   /** The trace in which the job was submitted. */
   trace: TraceContext | undefined;
   /** A `waiting` task is queued, in a backoff, or assigned to a worker that has not begun it. */
-  state: 'waiting' | 'running' | 'over' = 'waiting';
+  state: 'waiting' | 'running' | 'settled' = 'waiting';
 
-  constructor(call: number, input: unknown, hooks: TaskHooks) {
-    this.call = call;
+  constructor(callId: number, input: unknown, hooks: TaskHooks) {
+    this.call = callId;
     this.input = input;
     this.#hooks = hooks;
   }
 
-  begins(): Promise<void> | undefined {
-    return this.#hooks.begins?.();
+  beforeStart(): Promise<void> | undefined {
+    return this.#hooks.beforeStart?.();
   }
 
   reportProgress(progress: unknown): void {
-    if (this.state !== 'over') this.#hooks.onProgress?.(progress);
+    if (this.state !== 'settled') this.#hooks.onProgress?.(progress);
   }
 
   done(value: unknown): void {
@@ -70,8 +70,8 @@ export class Task {
   }
 
   #end(outcome: TaskOutcome): boolean {
-    if (this.state === 'over') return false;
-    this.state = 'over';
+    if (this.state === 'settled') return false;
+    this.state = 'settled';
     for (const release of this.#cleanups ?? []) release();
     this.#hooks.settled(outcome);
     return true;
@@ -82,11 +82,11 @@ export class Task {
 export class WorkerDiedError extends IsochronError {
   readonly reason: ExitReason;
 
-  constructor(pool: string, reason: ExitReason, tries: number) {
+  constructor(pool: string, reason: ExitReason, attempts: number) {
     const text = describeExit(reason);
-    const attemptsText = tries === 1 ? '' : ` on the last of ${tries} attempts`;
+    const attemptsText = attempts === 1 ? '' : ` on the last of ${attempts} attempts`;
     super('WORKER_DIED', 500, `${pool}: the job's worker died${attemptsText}: ${text}`, {
-      details: { pool, tries, reason: text },
+      details: { pool, tries: attempts, reason: text },
     });
     this.reason = reason;
   }
@@ -94,13 +94,13 @@ export class WorkerDiedError extends IsochronError {
 
 /** A durable job was quarantined, because several processes died while they were running it. */
 export class ProgramDiedError extends IsochronError {
-  constructor(job: string, tries: number) {
+  constructor(job: string, attempts: number) {
     super(
       'PROGRAM_DIED',
       500,
-      `${job}: the job is not retried, because its process died in each of ${tries} attempts`,
+      `${job}: the job is not retried, because its process died in each of ${attempts} attempts`,
       {
-        details: { job, tries },
+        details: { job, tries: attempts },
       },
     );
   }
@@ -127,13 +127,13 @@ export class PoolStoppedError extends IsochronError {
 export class TaskQueue {
   readonly #options: MailboxOptions;
   /** The queued tasks, oldest first. It is a set, because any task may be cancelled. */
-  readonly #waiting = new Set<Task>();
-  /** A lasting iterator. A new one would have to skip the empty slots of all tasks that have been taken. */
-  #waitingIterator = this.#waiting.values();
+  readonly #waitingTasks = new Set<Task>();
+  /** The iterator is reused, because a new one would have to skip the set's deleted entries on every call. */
+  #waitingIterator = this.#waitingTasks.values();
   /** The tasks to retry, which run first. */
   readonly #retries = new Set<Task>();
   /** The waiting tasks that `dropOldest` may drop, oldest first. */
-  readonly #droppable = new Set<Task>();
+  readonly #droppableTasks = new Set<Task>();
   readonly #blockedProducers = new Fifo<() => void>();
 
   constructor(options: MailboxOptions) {
@@ -141,19 +141,19 @@ export class TaskQueue {
   }
 
   get size(): number {
-    return this.#waiting.size + this.#retries.size;
+    return this.#waitingTasks.size + this.#retries.size;
   }
 
   /** Returns the task that was rejected or dropped, if any. Durable tasks wait beyond the capacity. */
   put(task: Task, isDurable: boolean): Task | undefined {
     const { capacity, overflow } = this.#options;
-    // As in a mailbox, backpressure lets as many tasks wait for admission as the queue holds.
+    // With backpressure, a mailbox holds `capacity` messages plus as many blocked senders. The same total applies here.
     const limit = overflow === 'backpressure' ? 2 * capacity : capacity;
-    const isFull = !isDurable && this.#waiting.size >= limit;
-    const [droppedTask] = isFull ? this.#droppable : [];
+    const isFull = !isDurable && this.#waitingTasks.size >= limit;
+    const [droppedTask] = isFull ? this.#droppableTasks : [];
     if (isFull && droppedTask === undefined) return task;
-    this.#waiting.add(task);
-    if (overflow === 'dropOldest' && !isDurable) this.#droppable.add(task);
+    this.#waitingTasks.add(task);
+    if (overflow === 'dropOldest' && !isDurable) this.#droppableTasks.add(task);
     if (droppedTask !== undefined) this.remove(droppedTask);
     return droppedTask;
   }
@@ -164,24 +164,24 @@ export class TaskQueue {
   }
 
   take(): Task | undefined {
-    const [first] = this.#retries;
-    const next = first ?? this.#oldest();
-    if (next !== undefined) this.remove(next);
-    return next;
+    const [retryTask] = this.#retries;
+    const task = retryTask ?? this.#nextWaitingTask();
+    if (task !== undefined) this.remove(task);
+    return task;
   }
 
-  #oldest(): Task | undefined {
+  #nextWaitingTask(): Task | undefined {
     const next = this.#waitingIterator.next();
     if (!next.done) return next.value;
-    // An iterator that has ended does not see later tasks.
-    this.#waitingIterator = this.#waiting.values();
+    // An exhausted iterator never yields tasks that are added later, so create a new one.
+    this.#waitingIterator = this.#waitingTasks.values();
     return this.#waitingIterator.next().value;
   }
 
   remove(task: Task): void {
     this.#retries.delete(task);
-    this.#waiting.delete(task);
-    this.#droppable.delete(task);
+    this.#waitingTasks.delete(task);
+    this.#droppableTasks.delete(task);
     if (this.#hasCapacity) this.#blockedProducers.take()?.();
   }
 
@@ -193,16 +193,16 @@ export class TaskQueue {
 
   /** Empties the queue, and releases all producers. */
   takeAll(): Task[] {
-    const tasks = [...this.#retries, ...this.#waiting];
+    const tasks = [...this.#retries, ...this.#waitingTasks];
     this.#retries.clear();
-    this.#waiting.clear();
-    this.#droppable.clear();
+    this.#waitingTasks.clear();
+    this.#droppableTasks.clear();
     for (const resume of this.#blockedProducers.takeAll()) resume();
     return tasks;
   }
 
   get #hasCapacity(): boolean {
-    return this.#waiting.size < this.#options.capacity;
+    return this.#waitingTasks.size < this.#options.capacity;
   }
 }
 

@@ -47,12 +47,13 @@ export class Worker implements ChildHooks {
     this.id = id;
     this.#options = options;
     this.#hooks = hooks;
-    const { reach } = options.site;
+    const { reach: router } = options.site;
+    // A worker reports to its pool by sending events to its own id. All other events are routed as usual.
     const send = (to: string, event: AnyEventObject) => {
       if (to !== id) {
-        // A message from a thread or process arrives outside the job's trace.
+        // Restore the job's trace context, which a message from a thread or process does not carry.
         const tracing = options.isolation === 'inline' ? undefined : options.site.world.tracing;
-        return tracing?.within(this.#span?.traceparent, () => reach.send(to, event)) ?? reach.send(to, event);
+        return tracing?.within(this.#span?.traceparent, () => router.send(to, event)) ?? router.send(to, event);
       }
       const report = event as JobReport;
       if (report.type !== 'job.progress')
@@ -60,7 +61,11 @@ export class Worker implements ChildHooks {
       hooks.reported(this, report);
       return true;
     };
-    this.#router = { idOf: (name) => reach.idOf(name), idOfOwn: (name, own) => reach.idOfOwn(name, own), send };
+    this.#router = {
+      idOf: (name) => router.idOf(name),
+      idOfOwn: (name, nameOrKey) => router.idOfOwn(name, nameOrKey),
+      send,
+    };
   }
 
   get isUp(): boolean {
@@ -91,33 +96,34 @@ export class Worker implements ChildHooks {
   }
 
   #createUnit(): ChildHandle {
-    const { job, site, ...limits } = this.#options;
+    const { job, site: context, ...limits } = this.#options;
     const { id, incarnation } = this;
     return createUnit(workerDefinition(job), {
       ...limits,
       id,
       incarnation,
-      site: { ...site, reach: this.#router },
+      site: { ...context, reach: this.#router },
       hooks: this,
     });
   }
 
   /** @throws if the job's input cannot be copied to a thread or process */
   send(command: JobCommand): void {
-    const { job, site } = this.#options;
-    const { tracing } = site.world;
+    const { job, site: context } = this.#options;
+    const { tracing } = context.world;
     if (tracing === undefined || command.type !== 'job') {
       this.#unit?.deliver?.(command);
       return;
     }
-    const attempt = (): Promise<void> => {
-      const ended = deferred<string | undefined>();
-      this.#span = { traceparent: currentCarrier(tracing), end: ended.resolve };
+    const runAttempt = (): Promise<void> => {
+      const attemptEnded = deferred<string | undefined>();
+      this.#span = { traceparent: currentCarrier(tracing), end: attemptEnded.resolve };
       this.#unit?.deliver?.(command);
-      return ended.promise.then((error) => (error === undefined ? undefined : Promise.reject(new Error(error))));
+      return attemptEnded.promise.then((error) => (error === undefined ? undefined : Promise.reject(new Error(error))));
     };
-    // The span records a rejection, and the pool reports the failure to the caller.
-    void tracing.dispatch(job.name, command.type, attempt, this.task?.trace);
+    // The rejection only marks the span as failed and can be ignored, because the pool reports the failure to the
+    // caller.
+    void tracing.dispatch(job.name, command.type, runAttempt, this.task?.trace);
   }
 
   #endSpan(error: string | undefined): void {
@@ -145,6 +151,9 @@ export class Worker implements ChildHooks {
     this.#isUp = false;
   }
 
+  /**
+   * Marks the task as waiting again if the worker exited before starting it, so that this does not count as an attempt.
+   */
   returned(events: readonly AnyEventObject[]): void {
     if (this.task?.state === 'running' && events.some(({ type }) => type === 'job')) this.task.state = 'waiting';
   }

@@ -91,8 +91,11 @@ export const serveHealth = async (options: HealthOptions): Promise<HealthServer>
   }
 };
 
-const registerProcessGauges = ({ metrics, about }: HealthOptions, lagMeter: LoopLagMeter): (() => void) => {
-  metrics.gauge('info', 1, about);
+const registerProcessGauges = (
+  { metrics, about: processInfo }: HealthOptions,
+  lagMeter: LoopLagMeter,
+): (() => void) => {
+  metrics.gauge('info', 1, processInfo);
   return metrics.beforeRead(() => {
     for (const [stat, ms] of Object.entries(lagMeter.read())) {
       metrics.gauge('loop_lag_seconds', ms * secondsPerMs, { stat });
@@ -104,11 +107,15 @@ const registerProcessGauges = ({ metrics, about }: HealthOptions, lagMeter: Loop
 
 const allowedMethods = ['GET', 'HEAD'];
 
-const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter: LoopLagMeter): readonly Route[] => {
+const createRoutes = (
+  { clock, metrics, checks, about: processInfo }: HealthOptions,
+  lagMeter: LoopLagMeter,
+): readonly Route[] => {
   const startedAtMs = clock.elapsed();
-  const { node } = about;
+  const { node } = processInfo;
   // Load prom-client at startup rather than at the first scrape, because loading blocks the event loop for 50 ms.
   const processRegistry = loadProcessMetrics();
+  // If loading fails, each scrape reports the error. This only prevents an unhandled rejection.
   processRegistry.catch(() => undefined);
   let pendingScrape: Promise<HttpResponse> | undefined;
   const runChecks = async (): Promise<readonly Check[]> => {
@@ -122,11 +129,11 @@ const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter
     const body = `${formatMetrics(metrics.families())}\n${await (await processRegistry).metrics()}`;
     return { status: 200, type: 'text/plain; version=0.0.4; charset=utf-8', body };
   };
-  const liveness = (): HttpResponse => {
+  const handleLiveness = (): HttpResponse => {
     const uptimeMs = Math.round(clock.elapsed() - startedAtMs);
     return jsonResponse(200, { alive: true, node, uptimeMs, loopLagMs: roundedLag(lagMeter) });
   };
-  const readiness = async (): Promise<HttpResponse> => {
+  const handleReadiness = async (): Promise<HttpResponse> => {
     const results = await runChecks();
     const ready = results.every((check) => check.ready);
     return jsonResponse(ready ? 200 : 503, { ready, node, checks: results });
@@ -139,11 +146,11 @@ const createRoutes = ({ clock, metrics, checks, about }: HealthOptions, lagMeter
     return pendingScrape;
   };
   return [
-    { path: '/livez', methods: allowedMethods, handle: liveness },
-    { path: '/readyz', methods: allowedMethods, handle: readiness },
+    { path: '/livez', methods: allowedMethods, handle: handleLiveness },
+    { path: '/readyz', methods: allowedMethods, handle: handleReadiness },
     { path: '/metrics', methods: allowedMethods, handle: scrape },
     // HAProxy's default health check is `OPTIONS /`, which is treated as a readiness probe.
-    { matches: ({ path, request }) => request.method === 'OPTIONS' && path === '/', handle: readiness },
+    { matches: ({ path, request }) => request.method === 'OPTIONS' && path === '/', handle: handleReadiness },
   ];
 };
 

@@ -140,6 +140,7 @@ export class Connections {
     this.#setTimeout(connection, this.#limits.responseMsMax);
     return () => {
       if (--connection.activeRequests > 0 || this.#connections.get(key) !== connection) return;
+      // Reinsert the connection, which moves it to the end of the eviction order.
       this.#connections.delete(key);
       this.#connections.set(key, connection);
       this.#setTimeout(connection, this.#limits.requestMsMax);
@@ -164,7 +165,7 @@ export class Connections {
     };
     this.#connections.set(key, connection);
     this.#setTimeout(connection, this.#limits.requestMsMax);
-    // The client may reset the connection before Node's server has added its own error listener.
+    // Ignore a reset that arrives before Node's server has added its own error listener. The `close` event cleans up.
     socket.on('error', () => undefined);
     socket.once('close', () => {
       connection.timeout.cancel();

@@ -62,7 +62,7 @@ export class LivePublisher {
 
   /** Publishes the actor's current state. */
   publishState(view: MachineView): void {
-    this.#enqueue('@xstate.actor', { snapshot: this.#serializeSnapshot(view, true) });
+    this.#enqueue('@xstate.actor', { snapshot: this.#serializeSnapshot(view, /* withContext */ true) });
     this.#flush();
   }
 
@@ -106,7 +106,7 @@ export class LivePublisher {
       try {
         bus.live(this.#actor, envelope);
       } catch (error) {
-        // The server may have a lower message size limit.
+        // The message may exceed the server's size limit. Skip it, because inspection must not disturb the actor.
         log.warn('step_not_shown', { unit: this.#actor, error: errorText(error) });
       }
     }

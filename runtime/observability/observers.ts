@@ -87,15 +87,20 @@ export class Observers {
 
   /**
    * Publishes an actor's dispatches for `ttlMs`, or renews that lease. The current state is published first, and again
-   * for each viewer that `joins`.
+   * for each new viewer.
    * @throws any error from reading the actor's state
    */
-  async lease({ actor, key, ttlMs, joins = false }: WatchRequest): Promise<{ subject: string; ttlMs: number }> {
+  async lease({
+    actor,
+    key,
+    ttlMs,
+    joins: isNewViewer = false,
+  }: WatchRequest): Promise<{ subject: string; ttlMs: number }> {
     const { bus } = this.#world;
-    const child = this.#directory.idOf(actor);
-    const id = key === undefined ? child : `${child}/${idPartOf(actor, key)}`;
+    const childId = this.#directory.idOf(actor);
+    const id = key === undefined ? childId : `${childId}/${idPartOf(actor, key)}`;
     const isNew = !this.#leases.has(id) || this.#runningUnit(id) === undefined;
-    const currentView = isNew || joins ? await this.#readView(id) : undefined;
+    const currentView = isNew || isNewViewer ? await this.#readView(id) : undefined;
     const lease = this.#leases.get(id) ?? this.#createLease(id, actor, key);
     if (currentView !== undefined) lease.publisher.publishState(currentView);
     lease.expiry.start(ttlMs, () => this.#endLease(id));

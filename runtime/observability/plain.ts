@@ -32,6 +32,9 @@ const redactedText = '[redacted]';
 /** Marks omitted content. */
 const ellipsis = '…';
 const unreadableText = '(unreadable)';
+/**
+ * How far beyond the visible part of a text to search, so that a credential that straddles the cut is still redacted.
+ */
 const credentialsLengthMax = 1_024;
 const shortNameLengthMax = 48;
 /** The approximate JSON size of a number, a boolean or a container's brackets. */
@@ -60,31 +63,31 @@ export const toPlainDefinition = (config: unknown): unknown =>
  * called. It never throws, even if a getter or proxy does.
  */
 export const toBoundedPlainData = (value: unknown, bytesMax: number, options: CopyOptions = {}): BoundedCopy => {
-  const copier = new BoundedCopier(bytesMax, options, false);
+  const copier = new BoundedCopier(bytesMax, options, { splitsBudget: false });
   const copy = copier.copy(value, 0);
-  if (!copier.isCut) return { value: copy, bytes: bytesMax - copier.bytesLeft, isCut: false };
+  if (!copier.isCut) return { value: copy, bytes: bytesMax - copier.remainingBytes, isCut: false };
   // The value is too large. Copy it again with a split budget, so that one large field does not hide the later ones.
-  const splittingCopier = new BoundedCopier(bytesMax, options, true);
-  return { value: splittingCopier.copy(value, 0), bytes: bytesMax - splittingCopier.bytesLeft, isCut: true };
+  const splittingCopier = new BoundedCopier(bytesMax, options, { splitsBudget: true });
+  return { value: splittingCopier.copy(value, 0), bytes: bytesMax - splittingCopier.remainingBytes, isCut: true };
 };
 
 class BoundedCopier {
-  bytesLeft: number;
+  remainingBytes: number;
   isCut = false;
   readonly #depthMax: number;
   readonly #options: CopyOptions;
   /** What the current field holds. */
-  #position: 'definition' | 'data' | 'secret';
+  #fieldKind: 'definition' | 'data' | 'secret';
   /** If set, no field takes more than half of the remaining budget, so that later fields are visible too. */
   readonly #splitsBudget: boolean;
   /** The containers that enclose the current value. */
   readonly #ancestors: object[] = [];
 
-  constructor(bytesMax: number, options: CopyOptions, splitsBudget: boolean) {
-    this.bytesLeft = bytesMax;
+  constructor(bytesMax: number, options: CopyOptions, { splitsBudget }: { readonly splitsBudget: boolean }) {
+    this.remainingBytes = bytesMax;
     this.#options = options;
     this.#depthMax = options.depthMax ?? depthMax;
-    this.#position = options.isDefinition ? 'definition' : 'data';
+    this.#fieldKind = options.isDefinition ? 'definition' : 'data';
     this.#splitsBudget = splitsBudget;
   }
 
@@ -94,18 +97,19 @@ class BoundedCopier {
     try {
       return this.#copyValue(value, reservedBytes);
     } catch {
+      // A getter, a proxy or `toJSON` has thrown. Unwind to this value and mark it as unreadable.
       this.#ancestors.length = depth;
       return unreadableText;
     }
   }
 
   #copyValue(value: unknown, reservedBytes: number): unknown {
-    const isSecret = this.#position === 'secret' && (typeof value === 'string' || value instanceof Uint8Array);
+    const isSecret = this.#fieldKind === 'secret' && (typeof value === 'string' || value instanceof Uint8Array);
     if (isSecret) return this.#copyText(redactedText, reservedBytes);
     if (typeof value === 'string') return this.#copyText(value, reservedBytes);
-    this.bytesLeft -= smallValueBytes;
+    this.remainingBytes -= smallValueBytes;
     if (typeof value === 'function') {
-      // XState's `and`, `or` and `not` hold the guards that they combine.
+      // XState's `and`, `or` and `not` guards list their operands in `guards`, which are copied too.
       const guards: unknown = Reflect.get(value, 'guards');
       return {
         type: functionText(value),
@@ -177,8 +181,9 @@ class BoundedCopier {
     for (const [index, key] of keys.entries()) {
       if (this.#isFull(reservedBytes)) return { ...copy, [ellipsis]: ellipsis };
       const name = this.#copyName(key, reservedBytes);
-      const reserve = this.#splitsBudget && index + 1 < keys.length ? (this.bytesLeft - reservedBytes) / 2 : 0;
-      const value = this.#copyField(source, key, reservedBytes + reserve);
+      const bytesForLaterFields =
+        this.#splitsBudget && index + 1 < keys.length ? (this.remainingBytes - reservedBytes) / 2 : 0;
+      const value = this.#copyField(source, key, reservedBytes + bytesForLaterFields);
       // An assignment to `__proto__` would change the prototype.
       if (key === '__proto__') Object.defineProperty(copy, key, { value, enumerable: true });
       else copy[name] = value;
@@ -186,19 +191,22 @@ class BoundedCopier {
     return copy;
   }
 
-  /** Copies a field name. It is treated as text if it could be a URL with credentials, or could use up the budget. */
+  /**
+   * Copies a field name. A name that is long, or could be a URL with credentials, is truncated and redacted like any
+   * text.
+   */
   #copyName(key: string, reservedBytes: number): string {
     if (key.length > shortNameLengthMax || key.includes('@')) return this.#copyText(key, reservedBytes);
-    this.bytesLeft -= key.length;
+    this.remainingBytes -= key.length;
     return key;
   }
 
   #copyField(source: Readonly<Record<string, unknown>>, key: string, reservedBytes: number): unknown {
-    const outerPosition = this.#position;
-    if (outerPosition !== 'definition' || definitionDataFields.includes(key))
-      this.#position = isSecretName(key) ? 'secret' : 'data';
+    const outerFieldKind = this.#fieldKind;
+    if (outerFieldKind !== 'definition' || definitionDataFields.includes(key))
+      this.#fieldKind = isSecretName(key) ? 'secret' : 'data';
     const copy = this.#copyPart(source, key, reservedBytes);
-    this.#position = outerPosition;
+    this.#fieldKind = outerFieldKind;
     return copy;
   }
 
@@ -207,38 +215,40 @@ class BoundedCopier {
     try {
       return this.copy(Reflect.get(source, key), reservedBytes);
     } catch (error) {
-      // For a part that could not be copied from a thread, the error says why.
+      // Show the error if it is brief: for a value that could not be copied from a thread, it explains why.
       return this.#options.errors === 'brief' ? this.copy(error, reservedBytes) : unreadableText;
     }
   }
 
   #isFull(reservedBytes: number): boolean {
-    if (this.bytesLeft > reservedBytes) return false;
+    if (this.remainingBytes > reservedBytes) return false;
     this.isCut = true;
     return true;
   }
 
   #copyText(fullText: string, reservedBytes: number): string {
-    const availableBytes = Math.max(Math.floor(this.bytesLeft - reservedBytes), 0);
+    const availableBytes = Math.max(Math.floor(this.remainingBytes - reservedBytes), 0);
     // Redact before truncating, because half a credential would not be recognised. Only the visible part and a margin
     // are searched.
     const isLong = fullText.length > availableBytes + credentialsLengthMax;
     const text = withoutSecrets(isLong ? fullText.slice(0, availableBytes + credentialsLengthMax) : fullText);
     if (!isLong && text.length <= availableBytes) {
-      this.bytesLeft -= text.length + 2;
+      // JSON adds two quotation marks.
+      this.remainingBytes -= text.length + 2;
       return text;
     }
     this.isCut = true;
-    this.bytesLeft -= availableBytes;
+    this.remainingBytes -= availableBytes;
     return text.slice(0, availableBytes) + ellipsis;
   }
 
   #copyBytes(bytes: Uint8Array, reservedBytes: number): unknown {
     if (this.#options.bytes === 'unchanged') return bytes;
-    const availableBytes = Math.max((this.bytesLeft - reservedBytes) >> 1, 0);
+    // Each byte takes two hex digits.
+    const availableBytes = Math.max((this.remainingBytes - reservedBytes) >> 1, 0);
     if (bytes.length <= availableBytes) return this.#copyText(toHex(bytes), reservedBytes);
     this.isCut = true;
-    this.bytesLeft -= 2 * availableBytes;
+    this.remainingBytes -= 2 * availableBytes;
     return toHex(bytes.subarray(0, availableBytes)) + ellipsis;
   }
 }

@@ -44,17 +44,17 @@ export const previewEvent = (
   const listedActions: ListedAction[] = [];
   const scope = createSandboxScope(templateActor, (action) => listedActions.push(action));
   const snapshot = { ...view, context: deepCopy(view.context) };
-  const advance = () => machine.transition(snapshot as never, event, scope as never) as NextSnapshot;
-  const { next, taken } = collectMicrosteps(scope, advance);
+  const runTransition = () => machine.transition(snapshot as never, event, scope as never) as NextSnapshot;
+  const { next: nextSnapshot, taken } = collectMicrosteps(scope, runTransition);
   // A machine can also fail without throwing, if the event reports an error that it does not handle.
-  if (next.status === 'error') throw next.error;
-  const { value, tags, status } = next;
-  const actions = listedActions.filter(isPending).map(describeAction);
+  if (nextSnapshot.status === 'error') throw nextSnapshot.error;
+  const { value, tags, status } = nextSnapshot;
+  const actions = listedActions.filter(isListedAction).map(describeAction);
   return { value, tags: [...tags], status, changed: taken.length > 0, taken: [...taken], actions };
 };
 
 /** An undelayed `raise` is not listed, because the preview has already processed it and `taken` shows the result. */
-const isPending = ({ type, params }: ListedAction): boolean =>
+const isListedAction = ({ type, params }: ListedAction): boolean =>
   type !== 'xstate.raise' || (params as { readonly delay?: number }).delay !== undefined;
 
 const describeAction = ({ type, params }: ListedAction): EventPreview['actions'][number] =>

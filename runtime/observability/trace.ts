@@ -18,7 +18,7 @@ type OpenTelemetryApi = typeof import('@opentelemetry/api');
 const otelGlobalKey = Symbol.for('opentelemetry.js.api.1');
 
 const isOtelRegistered = (): boolean =>
-  // biome-ignore lint/style/noRestrictedGlobals: not one of its clocks
+  // biome-ignore lint/style/noRestrictedGlobals: this reads OpenTelemetry's registry, not a global clock or timer
   (globalThis as { readonly [otelGlobalKey]?: { readonly trace?: object } })[otelGlobalKey]?.trace !== undefined;
 
 /**

@@ -1,6 +1,7 @@
 /**
  * A carrier is a trace context as one string, for an event that is stored or forwarded. It is a W3C `traceparent`,
- * followed by a query string if there is a `tracestate` or `baggage`. Release 0.5 starts a new trace in that case.
+ * followed by a query string if there is a `tracestate` or `baggage`. Version 0.5 cannot parse a carrier with a query
+ * string, and starts a new trace instead.
  */
 import type { Tracing } from '../world/world.ts';
 

@@ -5,7 +5,7 @@ import { warnOnce } from './warnings.ts';
 
 export interface OptionRule {
   readonly isValid: (value: unknown) => boolean;
-  /** Follows the option's name in a message, as in `must be a function`. */
+  /** The requirement, worded to follow the option's name in a message, such as `must be a function`. */
   readonly expected: string;
   /** Whether an invalid value gets only a warning. */
   readonly isTolerated?: (value: unknown) => boolean;
@@ -19,11 +19,11 @@ export interface OptionRule {
 
 export type OptionRules = Readonly<Record<string, OptionRule>>;
 
-/** The compiler rejects a call whose options have a field without a rule. */
+/** Requires a rule for every field of `Options`, so that adding an option without a rule is a compile error. */
 type RulesFor<Options> = OptionRules & Readonly<Record<keyof NoInfer<Options> & string, OptionRule>>;
 
 /**
- * Emits the warnings, and returns the errors.
+ * Validates options. Emits a warning for each unknown or tolerated option, and returns the remaining problems.
  * @param owner the name of the definition or the function, for messages
  */
 export const findOptionFaults = <Options extends object>(

@@ -1,11 +1,11 @@
-/** The kinds of rules from which table.ts is built. */
+/** The building blocks of the option validation rules in table.ts. */
 import type { OptionRule, OptionRules } from './check.ts';
 
 export const rule = (expected: string, isValid: OptionRule['isValid']): OptionRule => ({ expected, isValid });
 
 export const required = (base: OptionRule): OptionRule => ({ ...base, isRequired: true });
 
-/** Turns the error into a warning, for all invalid values or for some. */
+/** Makes a rule warn instead of failing, for the invalid values that `isTolerated` accepts (by default, all). */
 export const lenient = (base: OptionRule, isTolerated: OptionRule['isValid'] = () => true): OptionRule => ({
   ...base,
   isTolerated,
@@ -37,7 +37,7 @@ export const object = rule('must be an object', (value) => typeof value === 'obj
 export const textList = rule('must be a list of strings', (value) => Array.isArray(value) && value.every(text.isValid));
 export const schema = rule('must be a Standard Schema, such as one from Zod', (value) => '~standard' in Object(value));
 
-/** For the application's own values, and for options whose consumer rejects them with an error of its own. */
+/** Accepts every value. It is used for application data, and for options that are validated where they are used. */
 export const anything = rule('may be any value', () => true);
 
 export const group = <Fields extends OptionRules>(fields: Fields): OptionRule & { readonly fields: Fields } => ({

@@ -54,7 +54,10 @@ const withinMs = alsoCalled(lenient(duration), 'timeout', 'timeoutMs');
 const signal = lenient(object);
 const limit = lenient(numberWhere('must be a number, 0 or more', (value) => value >= 0));
 
-/** A negative time or `null` expires a result at once. Text and `NaN` would be stored as its expiry. */
+/**
+ * The retention time of a result. Negative numbers, booleans and `null` only cause a warning, because they merely
+ * expire the result at once. Strings and `NaN` are errors, because they would corrupt the stored expiry time.
+ */
 const keepMs = lenient(
   alsoCalled(
     numberWhere('must be a number of milliseconds, 0 or more, or Infinity', (ms) => ms >= 0),
@@ -64,7 +67,7 @@ const keepMs = lenient(
   (value) => value === null || typeof value === 'boolean' || Number.isFinite(value),
 );
 
-const backoffWhere =
+const backoffMatching =
   (predicate: (backoff: Backoff) => boolean) =>
   (value: unknown): boolean =>
     value !== null && predicate(withBackoffDefaults(value as Partial<Backoff>));
@@ -75,7 +78,7 @@ const resetAfterMs = orNumericText(numberWhere('must be 0 or more', (ms) => ms >
 const backoff = {
   ...rule(
     'needs 0 ≤ minMs ≤ maxMs',
-    backoffWhere(({ minMs, maxMs }) => duration.isValid(minMs) && duration.isValid(maxMs) && minMs <= maxMs),
+    backoffMatching(({ minMs, maxMs }) => duration.isValid(minMs) && duration.isValid(maxMs) && minMs <= maxMs),
   ),
   fields: { minMs: anything, maxMs: anything, jitter, resetAfterMs },
 };
@@ -84,7 +87,7 @@ const backoff = {
 const keyedBackoff: OptionRule = {
   ...lenient(
     backoff,
-    backoffWhere(({ minMs, maxMs }) => duration.isValid(Math.min(minMs, maxMs))),
+    backoffMatching(({ minMs, maxMs }) => duration.isValid(Math.min(minMs, maxMs))),
   ),
   fields: { ...backoff.fields, resetAfterMs: lenient(resetAfterMs) },
 };
@@ -104,7 +107,7 @@ const child = {
 };
 
 /** A function that may be switched off with `null`. */
-const hook = lenient(callback, (value) => value === null);
+const optionalCallback = lenient(callback, (value) => value === null);
 const eventTypes = lenient(textList, (value) => value === null);
 
 const durable = {
@@ -129,7 +132,9 @@ const restore = group({
   renew: callback,
 });
 
-/** The bus and the JetStream client check these values, because cluster nodes configure them too. */
+/**
+ * Only the option names are checked here. The bus and the JetStream client validate the values, for cluster nodes too.
+ */
 const nats: OptionRule = {
   ...anything,
   fields: {
@@ -150,7 +155,7 @@ const nats: OptionRule = {
 };
 
 const customSubject = { subject: lenient(text), summary: lenient(text) };
-const sending = { to: lenient(text), format: lenient(oneOf('json', 'cbor')), traceparent: lenient(text) };
+const sendOptions = { to: lenient(text), format: lenient(oneOf('json', 'cbor')), traceparent: lenient(text) };
 
 export const optionTable = {
   // ── Definitions ──
@@ -158,12 +163,12 @@ export const optionTable = {
     name: required(name),
     machine: anything,
     input: lenient(callback),
-    effects: hook,
-    receives: hook,
-    hears: hook,
-    states: hook,
-    answers: hook,
-    serves: hook,
+    effects: optionalCallback,
+    receives: optionalCallback,
+    hears: optionalCallback,
+    states: optionalCallback,
+    answers: optionalCallback,
+    serves: optionalCallback,
     defers: eventTypes,
     accepts: schema,
     operable: eventTypes,
@@ -292,8 +297,8 @@ export const optionTable = {
   },
   wait: { withinMs, signal },
   run: { withinMs, signal, onProgress: lenient(callback), id: alsoCalled(anything, 'idempotencyKey', 'jobId') },
-  ask: { ...sending, timeoutMs: alsoCalled(anything, 'withinMs'), signal, also: lenient(callback) },
-  say: { ...sending, offline: lenient(oneOf('drop', 'keep')) },
+  ask: { ...sendOptions, timeoutMs: alsoCalled(anything, 'withinMs'), signal, also: lenient(callback) },
+  say: { ...sendOptions, offline: lenient(oneOf('drop', 'keep')) },
   startChild: { name: anything, input: anything },
   stop: { withinMs },
   keys: {

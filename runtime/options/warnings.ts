@@ -12,7 +12,10 @@ type WarningCode =
   | 'ISOCHRON_INVALID_DELAY'
   | 'ISOCHRON_EVENT_NOT_STORED';
 
-/** Each thread or process evaluates a definition again, after the main thread has already warned about it. */
+/**
+ * Emits a warning once. It is silent while a thread or process reloads a definition, which the main thread has already
+ * checked.
+ */
 export const warnOnce = (code: WarningCode, subject: string, problem: string): void => {
   if (!isModuleLoading()) emitWarningOnce(code, subject, problem);
 };

@@ -1,6 +1,7 @@
 /**
- * A supervised child, from its addition to its removal. It has one mailbox and a sequence of incarnations. Each
- * incarnation is created with the child's isolation, receives messages once it is up, and reports its exit.
+ * A supervised child, from its addition to its removal. It has one mailbox and a sequence of incarnations (runs). Each
+ * incarnation is created inline, in a thread or in a process, receives messages once it is up, and reports its exit.
+ * Its `unit` is the handle of whatever is running: an actor, a nested supervisor, or a `program` such as a subprocess.
  *
  * There may be ten thousand children, so this file uses methods instead of closures.
  */
@@ -57,7 +58,10 @@ type StartAction = Extract<SupervisorAction, { type: 'start' }>;
 export type ChildOutcome =
   | { readonly type: 'up' }
   | { readonly type: 'declined' }
-  /** With `forgotten`, the child was also removed. `reason` is its exit reason, if it ever tried to start. */
+  /**
+   * The child is not running, and `forgotten` means that it was also removed. `reason` is undefined if it never
+   * started.
+   */
   | { readonly type: 'down' | 'forgotten'; readonly reason: ExitReason | undefined };
 
 /** The options that a dynamic child adds to its template. */
@@ -80,7 +84,7 @@ export interface ParentSupervisor extends ChildHandle {
   readonly state: SupervisorState;
   readonly hasExited: boolean;
   input(input: SupervisorInput): void;
-  childEnded(child: Child, end: ChildExitInput): void;
+  childEnded(child: Child, exitInput: ChildExitInput): void;
   command(type: ChildCommand, name: string, onSettled?: (outcome: ChildOutcome) => void): void;
   nest(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle;
   childState(name: string): ChildState | undefined;
@@ -102,7 +106,10 @@ export class Child implements MailboxHost, DirectoryEntry {
   lastState: PersistedState | undefined;
   /** The last exit reason, as reported to the supervisor. */
   lastExit: ExitReason | undefined;
-  /** What the next start does if the child is a finished workflow. A child added at run time always starts again. */
+  /**
+   * Whether the next start reruns a durable actor that has reached its final state. Children added at run time always
+   * rerun.
+   */
   completion: CompletionPolicy = 'repeat';
   /** The final state of a durable actor that stays finished. */
   finalView: MachineView | undefined;
@@ -113,7 +120,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   /** The user who requested the kill, if the last incarnation was killed manually. */
   killedBy: string | undefined;
   readonly recorder = new FlightRecorder();
-  #copier: StepCopier | undefined;
+  #stepCopier: StepCopier | undefined;
   #singletonDestination: Destination | undefined;
   /** The timer for the shutdown timeout or the restart backoff. The two never run at the same time. */
   #timer: Timer | undefined;
@@ -141,7 +148,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     return kind === 'program' && definition.hasKeys === true;
   }
 
-  /** Only the destination of a singleton has state, so the others are not retained. */
+  /** The target for events and reads. It is cached only for a singleton, because other destinations are stateless. */
   get destination(): Destination {
     const { kind, definition } = this.base;
     if (kind !== 'program' || !definition.isSingleton) return new ChildDestination(this);
@@ -164,7 +171,7 @@ export class Child implements MailboxHost, DirectoryEntry {
    */
   start(action: StartAction): void {
     this.disarm();
-    // `changeChildren` may have replaced the definition.
+    // Register the child's kind again, because `changeChildren` may have replaced its definition.
     if (this.ownOptions === undefined) this.directory.declare(this.base);
     const incarnation = new Incarnation(this, action.incarnation);
     this.current = incarnation;
@@ -187,7 +194,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     const { definition, directory, id } = this;
     const world = this.#world;
     const { number } = incarnation;
-    const completion = this.#takeCompletion();
+    const completion = this.#takeCompletionPolicy();
     switch (definition.kind) {
       case 'actor': {
         const { heapMb, hungAfterMs, input } = definition.options;
@@ -218,7 +225,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     if (this.finalView !== undefined) this.completion = 'reset';
   }
 
-  #takeCompletion(): CompletionPolicy {
+  #takeCompletionPolicy(): CompletionPolicy {
     const { completion } = this;
     this.finalView = undefined;
     if (completion === 'reset') this.completion = 'keep';
@@ -242,8 +249,8 @@ export class Child implements MailboxHost, DirectoryEntry {
   /** Records a state change. Dynamic children can be numerous, so their payloads and contexts are not copied. */
   record(state: string, event: AnyEventObject | undefined, view: MachineView): void {
     const atMs = this.clock.now();
-    if (this.ownOptions === undefined) this.#copier ??= new StepCopier();
-    this.recorder.add(this.#copier?.copy(atMs, state, event, view) ?? stepWithoutPayload(atMs, state, event, view));
+    if (this.ownOptions === undefined) this.#stepCopier ??= new StepCopier();
+    this.recorder.add(this.#stepCopier?.copy(atMs, state, event, view) ?? stepWithoutPayload(atMs, state, event, view));
   }
 
   /** Starts delivering messages to the incarnation, unless it was told to stop in the meantime. */
@@ -262,7 +269,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     if (current === undefined) return;
     this.mailbox.detach();
     current.end('stop');
-    // Most actors have nothing to wait for and have already exited.
+    // Most actors exit synchronously, and then need no shutdown timer.
     if (deadlineMs === undefined || this.current !== current) return;
     this.arm(deadlineMs, () => {
       this.#noteUnresponsive();
@@ -270,10 +277,10 @@ export class Child implements MailboxHost, DirectoryEntry {
     });
   }
 
-  /** @param by who requested the kill, if it is deliberate */
-  kill(by?: string): void {
+  /** @param requestedBy who requested the kill, if it is deliberate */
+  kill(requestedBy?: string): void {
     if (this.current === undefined) return;
-    this.current.killedBy ??= by;
+    this.current.killedBy ??= requestedBy;
     this.mailbox.detach();
     this.current.end('kill');
   }
@@ -294,7 +301,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   closeIfDown(): void {
     const state = this.supervisor.childState(this.name);
     if (state === undefined || state.wanted || state.status !== 'down') return;
-    // The restart may have been cancelled during its backoff.
+    // Cancel the backoff timer, which is still running if a pending restart was cancelled.
     this.disarm();
     this.mailbox.shut();
     this.settle({ type: 'down', reason: state.lastExit });

@@ -1,4 +1,7 @@
-/** Validates and applies commands to a running supervisor (OTP `start_child`, `terminate_child`, `code_change`, …). */
+/**
+ * Validates and applies commands to a running supervisor (OTP `start_child`, `terminate_child`, `code_change`, …). In a
+ * child's state, `wanted` means that it should be running, and `recycle` that it must stop and start again.
+ */
 import type {
   ChildRules,
   ChildState,
@@ -54,19 +57,17 @@ const deleteRejection = (child: ChildState): CommandRejection | undefined => {
 
 const addRejection = (state: SupervisorState, rules: ChildRules): CommandRejection | undefined => {
   if (!isValidChild(state.rules, rules)) return 'notAllowed';
-  const existing = state.children.get(rules.id);
-  if (existing === undefined) return undefined;
-  return isRunning(existing) ? 'alreadyStarted' : 'alreadyPresent';
+  const existingChild = state.children.get(rules.id);
+  if (existingChild === undefined) return undefined;
+  return isRunning(existingChild) ? 'alreadyStarted' : 'alreadyPresent';
 };
 
 /** A supervisor cannot change to or from `dynamic`, and new rules cannot add children to a dynamic supervisor. */
 const canChangeRules = (state: SupervisorState, rules: SupervisorRules): boolean => {
   const isDynamic = rules.strategy === 'dynamic';
-  if (
-    isDynamic !== (state.rules.strategy === 'dynamic') ||
-    !rules.children.every((child) => isValidChild(rules, child))
-  )
-    return false;
+  const wasDynamic = state.rules.strategy === 'dynamic';
+  if (isDynamic !== wasDynamic) return false;
+  if (!rules.children.every((child) => isValidChild(rules, child))) return false;
   return !isDynamic || rules.children.every(({ id }) => state.children.get(id) !== undefined);
 };
 
@@ -94,8 +95,8 @@ export const applyCommand = (state: SupervisorState, command: SupervisorCommand)
 };
 
 /**
- * Marks a child for a manual start and resets its backoff and isolation. A child that is already supervised stays
- * supervised.
+ * Marks a child for a manual start and resets its backoff and isolation. If the start fails, a child that had been
+ * stopped stays down, while a running or restarting child keeps its current policy.
  */
 const resetForStart = (child: ChildState): ChildState => ({
   ...withoutBackoff(child),
@@ -134,7 +135,9 @@ const changeRules = (state: SupervisorState, rules: SupervisorRules): void => {
     const existingChild = oldChildren.get(child.id);
     const isolation = existingChild?.rules.isolation === child.isolation ? existingChild.isolation : child.isolation;
     children.add(
-      existingChild === undefined ? newChild(child, 'stay down', false) : { ...existingChild, rules: child, isolation },
+      existingChild === undefined
+        ? { ...newChild(child, 'stay down'), wanted: false }
+        : { ...existingChild, rules: child, isolation },
     );
   }
   for (const child of oldChildren) if (children.get(child.rules.id) === undefined) children.add(child);

@@ -6,6 +6,10 @@
  * the next step towards it. As in OTP, children stop in reverse order and start in order, one at a time. A failed
  * restart is an ordinary input, so a supervisor in a restart loop stays responsive and can be stopped (OTP
  * `try_again_restart`).
+ *
+ * In a child's state, `wanted` means that it should be running, and `recycle` that it must stop and start again. A
+ * child's group is the set of siblings that the strategy restarts with it. A remedy is the reaction that a failure rule
+ * selects.
  */
 import { applyCommand } from './commands.ts';
 import {
@@ -37,14 +41,14 @@ const noActions: Actions = [];
 export const decide = (state: SupervisorState, input: SupervisorInput, context: InputContext): Actions => {
   if (state.phase === 'stopped') return noActions;
   const actions = [...applyInput(state, input, context), ...advance(state)];
-  state.phase = phaseOf(state);
+  state.phase = computePhase(state);
   return actions;
 };
 
-const phaseOf = ({ phase, children }: SupervisorState): SupervisorPhase => {
+const computePhase = ({ phase, children }: SupervisorState): SupervisorPhase => {
   if (phase === 'stopping' || phase === 'stopped') return phase;
   if (children.isSettled) return 'running';
-  // Children that fail after their first start must not delay the startup of the whole tree.
+  // The startup phase ends once every child has started once, so a child in a restart loop does not delay the tree.
   const isInStartup = children.toStartFirst.size + children.counts.startingFirst > 0;
   return phase === 'starting' && isInStartup ? 'starting' : 'restarting';
 };
@@ -112,8 +116,8 @@ const handleDeclined = (state: SupervisorState, target: IncarnationId, context: 
 
 /** A child's state before and after its exit, and the exit reason. */
 interface ExitedChild {
-  readonly before: ChildState;
-  readonly down: ChildState;
+  readonly beforeExit: ChildState;
+  readonly afterExit: ChildState;
   readonly reason: ExitReason;
 }
 
@@ -122,31 +126,37 @@ const handleExited = (
   { id, incarnation, reason }: Extract<SupervisorInput, { type: 'child.exited' }>,
   context: InputContext,
 ): Actions => {
-  const before = state.children.get(id);
-  if (before === undefined || before.incarnation !== incarnation || !isRunning(before)) return noActions;
-  const down: ChildState = { ...before, status: 'down', recycle: false, upSinceMs: undefined, lastExit: reason };
-  const exitedChild: ExitedChild = { before, down, reason };
-  if (wasMeantToStop(before)) return [...reportUnexpected(exitedChild), ...markDown(state, down)];
+  const beforeExit = state.children.get(id);
+  if (beforeExit === undefined || beforeExit.incarnation !== incarnation || !isRunning(beforeExit)) return noActions;
+  const afterExit: ChildState = {
+    ...beforeExit,
+    status: 'down',
+    recycle: false,
+    upSinceMs: undefined,
+    lastExit: reason,
+  };
+  const exitedChild: ExitedChild = { beforeExit, afterExit, reason };
+  if (wasMeantToStop(beforeExit)) return [...reportUnexpected(exitedChild), ...markDown(state, afterExit)];
   if (!hasFailedToStart(exitedChild)) return handleUnrequestedExit(state, exitedChild, context);
-  switch (before.ifStartFails) {
+  switch (beforeExit.ifStartFails) {
     case 'restart':
       return handleUnrequestedExit(state, exitedChild, context);
     case 'give up':
       // As in OTP, if a static child fails its first start, the supervisor stops the other children in reverse order
       // and exits.
-      return remedyOf(before, reason) === 'stop'
+      return selectRemedy(beforeExit, reason) === 'stop'
         ? handlePermanentExit(state, exitedChild)
         : escalate(state, exitedChild, reason);
     case 'discard':
-      return [reportAction(exitedChild, 'discard'), ...removeChild(state, down)];
+      return [reportAction(exitedChild, 'discard'), ...removeChild(state, afterExit)];
     case 'stay down':
-      return [reportAction(exitedChild, 'stay down'), ...markDown(state, { ...down, wanted: false })];
+      return [reportAction(exitedChild, 'stay down'), ...markDown(state, { ...afterExit, wanted: false })];
   }
 };
 
 /** A child that finishes normally while starting has not failed. */
-const hasFailedToStart = ({ before, reason }: ExitedChild): boolean =>
-  before.status === 'starting' && reason.type !== 'normal';
+const hasFailedToStart = ({ beforeExit, reason }: ExitedChild): boolean =>
+  beforeExit.status === 'starting' && reason.type !== 'normal';
 
 /**
  * Whether the child was meant to stop, by command or with its group or supervisor. Such an exit affects no other child.
@@ -156,31 +166,35 @@ const wasMeantToStop = ({ status, recycle, wanted }: ChildState): boolean =>
 
 /** Reports a child that exited abnormally while it was being stopped. */
 const reportUnexpected = (exitedChild: ExitedChild): Actions => {
-  const { down, reason } = exitedChild;
+  const { afterExit, reason } = exitedChild;
   const wasKilled = down.rules.shutdown === 'kill' && reason.type === 'killed';
   return wasKilled || !isAbnormal(reason)
     ? noActions
-    : [reportAction(exitedChild, down.wanted ? 'restart' : 'stay down')];
+    : [reportAction(exitedChild, afterExit.wanted ? 'restart' : 'stay down')];
 };
 
 const handleUnrequestedExit = (state: SupervisorState, exitedChild: ExitedChild, context: InputContext): Actions => {
-  const remedy = remedyOf(exitedChild.before, exitedChild.reason);
+  const remedy = selectRemedy(exitedChild.beforeExit, exitedChild.reason);
   if (remedy === 'escalate') return escalate(state, exitedChild, exitedChild.reason);
   if (remedy === 'stop' || !shouldRestart(exitedChild)) return handlePermanentExit(state, exitedChild);
   return restart(state, exitedChild, remedy === 'resume', context);
 };
 
-/** Applies the restart type. A failed restart counts as a failure, whatever its exit reason. */
+/**
+ * Returns whether the child's restart type calls for a restart. A failed start counts as abnormal, whatever its exit
+ * reason.
+ */
 const shouldRestart = (exitedChild: ExitedChild): boolean => {
-  const { restart: type } = exitedChild.before.rules;
+  const { restart: type } = exitedChild.beforeExit.rules;
   return (
     type === 'permanent' || (type === 'transient' && (isAbnormal(exitedChild.reason) || hasFailedToStart(exitedChild)))
   );
 };
 
 const handlePermanentExit = (state: SupervisorState, exitedChild: ExitedChild): Actions => {
-  const removals = markDown(state, { ...exitedChild.down, wanted: false, ifStartFails: 'restart' });
-  if (!triggersAutoShutdown(state, exitedChild.before)) return [reportAction(exitedChild, 'stay down'), ...removals];
+  const removals = markDown(state, { ...exitedChild.afterExit, wanted: false, ifStartFails: 'restart' });
+  if (!triggersAutoShutdown(state, exitedChild.beforeExit))
+    return [reportAction(exitedChild, 'stay down'), ...removals];
   beginStop(state, { type: 'shutdown' });
   return [reportAction(exitedChild, 'end group'), ...removals];
 };
@@ -199,16 +213,16 @@ const triggersAutoShutdown = (
   return autoShutdown === 'any' || ![...children].some(isStillActive);
 };
 
-const escalate = (state: SupervisorState, exitedChild: ExitedChild, exit: ExitReason): Actions => {
-  state.children.put(exitedChild.down);
-  beginStop(state, exit);
+const escalate = (state: SupervisorState, exitedChild: ExitedChild, exitReason: ExitReason): Actions => {
+  state.children.put(exitedChild.afterExit);
+  beginStop(state, exitReason);
   return [reportAction(exitedChild, 'give up')];
 };
 
 /** Marks all children for stopping. If this is called more than once, the first exit reason wins. */
-const beginStop = (state: SupervisorState, exit: ExitReason): void => {
+const beginStop = (state: SupervisorState, exitReason: ExitReason): void => {
   state.phase = 'stopping';
-  state.exit ??= exit;
+  state.exit ??= exitReason;
   for (const child of state.children) state.children.put({ ...withoutBackoff(child), wanted: false });
 };
 
@@ -216,20 +230,20 @@ const beginStop = (state: SupervisorState, exit: ExitReason): void => {
 
 /** Restarts a child and its group. Each attempt counts once against the restart intensity, even if it fails. */
 const restart = (state: SupervisorState, exitedChild: ExitedChild, resume: boolean, context: InputContext): Actions => {
-  const { before, down, reason } = exitedChild;
-  const { id } = before.rules;
+  const { beforeExit, afterExit, reason } = exitedChild;
+  const { id } = beforeExit.rules;
   if (countRestart(state, context) > state.rules.intensity)
     return escalate(state, exitedChild, { type: 'shutdown', gaveUp: { id, reason } });
-  const failures = consecutiveFailures(before, context);
-  const delayMs = backoffDelayMs(before.rules.backoff, failures, context.fraction);
+  const failures = consecutiveFailures(beforeExit, context);
+  const delayMs = backoffDelayMs(beforeExit.rules.backoff, failures, context.fraction);
   // A failed start is never retried synchronously, so that a command can break the loop.
-  const needsBackoff = delayMs > 0 || before.status === 'starting';
-  const group = restartGroupOf(state, before).filter(({ wanted }) => wanted || state.rules.keepsStopped !== true);
+  const needsBackoff = delayMs > 0 || beforeExit.status === 'starting';
+  const group = restartGroupOf(state, beforeExit).filter(({ wanted }) => wanted || state.rules.keepsStopped !== true);
   state.children.put({
-    ...down,
+    ...afterExit,
     failures,
-    restarts: before.restarts + 1,
-    isolation: isAbnormal(reason) ? isolationForRestart(before, failures) : before.isolation,
+    restarts: beforeExit.restarts + 1,
+    isolation: isAbnormal(reason) ? isolationForRestart(beforeExit, failures) : beforeExit.isolation,
     ifStartFails: 'restart',
     resume,
     status: needsBackoff ? 'waiting' : 'down',
@@ -237,7 +251,7 @@ const restart = (state: SupervisorState, exitedChild: ExitedChild, resume: boole
   for (const member of group) state.children.put(markForGroupRestart(member));
   const removals = group.filter(isUnstartedTemporary).flatMap((member) => removeChild(state, member));
   const backoffActions: Actions = needsBackoff
-    ? [{ type: 'waitBackoff', id, incarnation: before.incarnation, delayMs }]
+    ? [{ type: 'waitBackoff', id, incarnation: beforeExit.incarnation, delayMs }]
     : noActions;
   return [reportAction(exitedChild, 'restart'), ...backoffActions, ...removals];
 };
@@ -268,18 +282,19 @@ const isUnstartedTemporary = ({ rules, status, wanted }: ChildState): boolean =>
 // ── Failure rules and backoff ───────────────────────────────────────────────
 
 /** The first matching failure rule decides. A normal exit is not a failure. */
-const remedyOf = ({ rules }: ChildState, reason: ExitReason): Remedy =>
+const selectRemedy = ({ rules }: ChildState, reason: ExitReason): Remedy =>
   (isAbnormal(reason) ? rules.failures.find((rule) => matchesFailureRule(rule, reason)) : undefined)?.remedy ??
   'restart';
 
 const matchesFailureRule = ({ states, events, codes, reasons }: FailureRule, reason: ExitReason): boolean => {
   const error = reason.type === 'error' ? reason : undefined;
-  const at = 'at' in reason ? reason.at : undefined;
+  const crashLocation = 'at' in reason ? reason.at : undefined;
   return (
     (reasons === undefined || reasons.includes(reason.type)) &&
     (codes === undefined || (error !== undefined && codes.includes(error.code))) &&
-    (events === undefined || (at !== undefined && events.includes(at.event))) &&
-    (states === undefined || (at !== undefined && states.some((state) => isStateOrSubstate(at.state, state))))
+    (events === undefined || (crashLocation !== undefined && events.includes(crashLocation.event))) &&
+    (states === undefined ||
+      (crashLocation !== undefined && states.some((state) => isStateOrSubstate(crashLocation.state, state))))
   );
 };
 
@@ -311,9 +326,9 @@ const isolationForRestart = ({ rules, isolation }: ChildState, failures: number)
 
 type ReportAction = Extract<SupervisorAction, { type: 'report' }>;
 
-const reportAction = ({ before, reason }: ExitedChild, next: ReportAction['next']): ReportAction => ({
+const reportAction = ({ beforeExit, reason }: ExitedChild, next: ReportAction['next']): ReportAction => ({
   type: 'report',
-  id: before.rules.id,
+  id: beforeExit.rules.id,
   reason,
   next,
 });
@@ -328,24 +343,24 @@ const reportAction = ({ before, reason }: ExitedChild, next: ReportAction['next'
 const advance = (state: SupervisorState): Actions => {
   const { phase, rules, children } = state;
   if (rules.strategy === 'dynamic' || (rules.strategy === 'one_for_one' && phase !== 'stopping'))
-    return advanceAll(state);
+    return advanceIndependently(state);
   const { toStop, counts } = children;
   if (counts.stopping > 0) return noActions;
   if (toStop.last !== undefined) return [markStopping(state, toStop.last)];
   if (phase === 'stopping') return finishStop(state);
-  const next = counts.starting > 0 ? undefined : firstToStart(state);
-  return next === undefined ? noActions : [markStarting(state, next)];
+  const nextChild = counts.starting > 0 ? undefined : firstToStart(state);
+  return nextChild === undefined ? noActions : [markStarting(state, nextChild)];
 };
 
-const advanceAll = (state: SupervisorState): Actions => {
+const advanceIndependently = (state: SupervisorState): Actions => {
   const { toStop, toStart, toStartFirst, counts } = state.children;
   if (state.phase === 'stopping' && counts.running === 0) return finishStop(state);
   const firstStart = counts.startingFirst === 0 ? toStartFirst.first : undefined;
   if (toStop.size + toStart.size === 0 && firstStart === undefined) return noActions;
-  const next = firstStart === undefined ? toStart.all() : [...toStart.all(), firstStart];
+  const childrenToStart = firstStart === undefined ? toStart.all() : [...toStart.all(), firstStart];
   return [
     ...toStop.all().map((child) => markStopping(state, child)),
-    ...next.map((child) => markStarting(state, child)),
+    ...childrenToStart.map((child) => markStarting(state, child)),
   ];
 };
 
@@ -354,17 +369,20 @@ const finishStop = (state: SupervisorState): Actions => {
   return [{ type: 'exit', reason: state.exit ?? { type: 'shutdown' } }];
 };
 
-/** With `rest_for_one`, later members wait for a member that is in backoff. With `one_for_all`, all members wait. */
+/**
+ * Returns the earliest child that may start now. A child in backoff blocks the later children with `rest_for_one`, and
+ * all children with `one_for_all`.
+ */
 const firstToStart = ({ rules, children }: SupervisorState): ChildState | undefined => {
   const nextRestart = children.toStart.first;
   const firstStart = children.toStartFirst.first;
-  const next =
+  const nextChild =
     nextRestart === undefined || (firstStart !== undefined && firstStart.position < nextRestart.position)
       ? firstStart
       : nextRestart;
   const firstInBackoff = children.waiting.first;
-  if (next === undefined || firstInBackoff === undefined) return next;
-  return rules.strategy === 'rest_for_one' && next.position < firstInBackoff.position ? next : undefined;
+  if (nextChild === undefined || firstInBackoff === undefined) return nextChild;
+  return rules.strategy === 'rest_for_one' && nextChild.position < firstInBackoff.position ? nextChild : undefined;
 };
 
 const markStarting = (state: SupervisorState, child: ChildState): SupervisorAction => {

@@ -71,7 +71,7 @@ export const defineSupervisor = ((options: SupervisorOptions): SupervisorDefinit
 
 // ── A whole tree ────────────────────────────────────────────────────────────
 
-const exitReason = oneOf('normal', 'shutdown', 'killed', 'error', 'timeout', 'hung', 'outOfMemory');
+const exitReasonRule = oneOf('normal', 'shutdown', 'killed', 'error', 'timeout', 'hung', 'outOfMemory');
 
 /**
  * Maximum nesting depth of supervisors. Each one starts inside its parent's start call, so the call stack limits the
@@ -287,7 +287,7 @@ const validateFailureRule = (child: ChildDefinition, rule: FailureRule, path: st
       'must not be resume: only actors have a state to resume',
     ),
     ...(rule.reasons ?? []).flatMap((reason) =>
-      faultUnless(exitReason.isValid(reason), `${path}.reasons`, exitReason.expected),
+      faultUnless(exitReasonRule.isValid(reason), `${path}.reasons`, exitReasonRule.expected),
     ),
     ...(machine === undefined ? [] : validateRuleNames(machine, rule, path)),
   ];

@@ -23,14 +23,20 @@ export interface Destination {
   readonly keyed?: KeyedActorTarget;
   send(event: AnyEventObject): SendResult;
   /**
-   * Sends an event and resolves with the state that it produced, if that is known. Only destinations whose observers
-   * see stored states without their events have this method.
+   * Sends an event and resolves with the state that it produced, if that is known. Only keyed actors and singletons
+   * need this method, because their observers cannot tell which event produced a state.
    * @throws UnitStateError if the event was not handled
    */
   sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView | undefined>;
-  /** See `ActorRouter.bring`. */
+  /**
+   * Delivers events from a transactional outbox, in order. Resolves with whether each was handled; an event without a
+   * result must be retried.
+   */
   sendFromOutbox(events: readonly StoredEvent[]): Promise<readonly (boolean | undefined)[]>;
-  /** Returns the current state, and activates a keyed actor for that. @throws UnitStateError if there is no machine */
+  /**
+   * Returns the current state, activating a keyed actor if necessary.
+   * @throws UnitStateError if the child has no machine
+   */
   snapshot(): MachineView | Promise<MachineView>;
   /** Like `snapshot`, but starts nothing. The result is undefined for a key without a stored state. */
   peek(): MachineView | Promise<MachineView | undefined>;
@@ -43,6 +49,7 @@ export interface AddressedChild {
   readonly base: ChildDefinition;
   readonly hasKeys: boolean;
   readonly mailbox: Mailbox;
+  /** The running incarnation and its handle, if any. */
   readonly current: { readonly unit: ChildHandle | undefined } | undefined;
   readonly lastExit: ExitReason | undefined;
   readonly finalView: MachineView | undefined;
@@ -54,9 +61,9 @@ export interface AddressedChild {
 
 /** What `durable/` adds to a supervision tree. */
 export interface DurableExtension {
-  /** Returns the form of a key in an id. Different keys have different forms. */
+  /** Encodes a key as the last segment of an actor id. Different keys never have the same encoding. */
   idPartOf(actor: string, key: string): string;
-  /** Returns undefined while the host is not running. */
+  /** Returns the destination of one keyed actor, or undefined while the child that hosts it is not running. */
   keyedDestination(host: AddressedChild, idPart: string): Destination | undefined;
   singletonDestination(child: AddressedChild): Destination;
   /** Reads the stored result of a durable actor that has finished. */
@@ -93,6 +100,7 @@ export class ChildDestination implements Destination {
         child.id,
         "has keyed actors, but an event was sent without a key and is a dead letter. Pass the key, as in actor(order, 'A 7')",
       );
+    // A child with an external queue, such as a singleton, bypasses the mailbox.
     return this.unit?.entrust?.(event) ?? child.mailbox.post(event);
   }
 

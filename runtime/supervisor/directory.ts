@@ -1,3 +1,7 @@
+/**
+ * Resolves actor ids and routes events within one system. An id is `<node>/<name>` for a supervised child, and
+ * `<node>/<name>/<key>` for a keyed (virtual) actor, whose "host" is the child that runs all actors of its definition.
+ */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../protocol/errors.ts';
 import { UnitNotFoundError } from '../core/errors.ts';
@@ -60,7 +64,10 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     this.notices = new Notices((unit, error) => log.warn('observer_failed', { unit, error: errorText(error) }));
   }
 
-  /** Records which children of a subtree are keyed or singletons, so that an address means the same before they start. */
+  /**
+   * Records which children of a subtree are keyed or singletons, so that their addresses can be computed before they
+   * start.
+   */
   declare(subtree: ChildDefinition): void {
     for (const child of leavesOf(subtree)) {
       const id = this.idOf(nameOf(child));
@@ -72,8 +79,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
 
   idOfOwn(definition: string, nameOrKey: string): string {
     const id = this.idOf(definition);
-    const part = this.#durableKinds.get(id) === 'keyed' ? this.durable?.idPartOf(definition, nameOrKey) : undefined;
-    return part === undefined ? this.idOf(nameOrKey) : `${id}/${part}`;
+    const keySegment =
+      this.#durableKinds.get(id) === 'keyed' ? this.durable?.idPartOf(definition, nameOrKey) : undefined;
+    return keySegment === undefined ? this.idOf(nameOrKey) : `${id}/${keySegment}`;
   }
 
   /** Resolves `<node>/<name>` or `<node>/<name>/<key>`. Returns undefined if there is currently no such actor. */
@@ -84,7 +92,10 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
     return host && this.durable?.keyedDestination(host, id.slice(findKeyOffset(id)));
   }
 
-  /** Keyed actors are shared by all processes, so the id may contain the name of another node. */
+  /**
+   * Finds the child that hosts a keyed actor. The node in the id is ignored if necessary, because all processes share
+   * keyed actors.
+   */
   #findKeyedHost(id: string): Entry | undefined {
     const keyOffset = findKeyOffset(id);
     if (keyOffset === 0) return undefined;
@@ -114,9 +125,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   }
 
   /** Records a dead letter and notifies its listeners. */
-  undelivered(to: Addressee, event: AnyEventObject, reason: string): void {
-    const { id, incarnation } = to;
-    this.deadLetters.add(to, event, reason);
+  undelivered(addressee: Addressee, event: AnyEventObject, reason: string): void {
+    const { id, incarnation } = addressee;
+    this.deadLetters.add(addressee, event, reason);
     this.notices.publish({ type: 'deadLetter', id, incarnation, event, reason });
   }
 }

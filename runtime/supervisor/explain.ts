@@ -27,6 +27,7 @@ export const explainExit = (
   const copy = cloneState(state);
   const { incarnation } = child;
   applyInput(copy, { type: 'child.exited', id: name, incarnation, reason }, { nowMs, fraction: 0 });
+  // Child states are immutable, so the affected children are those whose state object was replaced.
   const affectedChildren = [...copy.children].filter(
     (candidate) => candidate !== state.children.get(candidate.rules.id),
   );

@@ -1,4 +1,7 @@
-/** A supervisor's state: its rules, its children and its recent restarts. Only decide.ts and commands.ts change it. */
+/**
+ * A supervisor's state: its rules, its children and its recent restarts. Only decide.ts and commands.ts change it. In a
+ * child's state, `wanted` means that it should be running, and `recycle` that it must stop and start again.
+ */
 import type {
   ChildRules,
   ChildState,
@@ -33,12 +36,12 @@ export const cloneState = (state: SupervisorState): SupervisorState => {
   return { ...state, children, restartTimes: [...state.restartTimes] };
 };
 
-export const newChild = (rules: ChildRules, ifStartFails: StartFailurePolicy, wanted = true): ChildState => ({
+export const newChild = (rules: ChildRules, ifStartFails: StartFailurePolicy): ChildState => ({
   rules,
   status: 'down',
   incarnation: 0,
   restarts: 0,
-  wanted,
+  wanted: true,
   recycle: false,
   failures: 0,
   upSinceMs: undefined,
@@ -69,8 +72,8 @@ export const removeChild = ({ children }: SupervisorState, child: ChildState): r
 
 /** Returns how many of the recorded restarts are older than the period. */
 export const countExpiredRestarts = ({ rules, restartTimes }: SupervisorState, nowMs: number): number => {
-  const first = restartTimes.findIndex((atMs) => atMs >= nowMs - rules.periodMs);
-  return first < 0 ? restartTimes.length : first;
+  const firstRecentIndex = restartTimes.findIndex((atMs) => atMs >= nowMs - rules.periodMs);
+  return firstRecentIndex < 0 ? restartTimes.length : firstRecentIndex;
 };
 
 /** Returns the other children that restart together with a child. */
@@ -105,6 +108,7 @@ const needsStop: ChildPredicate = ({ status, wanted, recycle }) =>
   (status === 'up' || status === 'starting') && (recycle || !wanted);
 const needsStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
   wanted && status === 'down' && ifStartFails !== 'give up';
+/** Only a static child that has never been up has the policy `give up`, so that policy identifies a first start. */
 const needsFirstStart: ChildPredicate = ({ status, wanted, ifStartFails }) =>
   wanted && status === 'down' && ifStartFails === 'give up';
 const isStartingFirst: ChildPredicate = ({ status, ifStartFails }) =>
@@ -115,7 +119,7 @@ const isStartingFirst: ChildPredicate = ({ status, ifStartFails }) =>
  * one child independent of the number of its siblings.
  */
 export class ChildStates {
-  /** A new child is appended, and positions are never reused. */
+  /** The map's insertion order is the start order, because new children are always appended. */
   readonly #byId = new Map<string, ChildState>();
   #nextPosition = 0;
   /** Running children that must stop. */
@@ -225,6 +229,7 @@ class ChildIndex {
       this.#children.splice(index, 1);
       return;
     }
+    // Removing the first entry only advances the start index. The array is compacted once half of it is unused.
     this.#startIndex++;
     if (2 * this.#startIndex < this.#children.length) return;
     this.#children = this.#children.slice(this.#startIndex);
@@ -236,15 +241,15 @@ class ChildIndex {
    * common case.
    */
   #indexOf({ position }: ChildState): number {
-    let from = this.#startIndex;
-    let to = this.#children.length;
-    if ((this.last?.position ?? -1) < position) return to;
-    if ((this.first?.position ?? -1) >= position) return from;
-    while (from < to) {
-      const middle = (from + to) >> 1;
-      if ((this.#children[middle]?.position ?? 0) < position) from = middle + 1;
-      else to = middle;
+    let low = this.#startIndex;
+    let high = this.#children.length;
+    if ((this.last?.position ?? -1) < position) return high;
+    if ((this.first?.position ?? -1) >= position) return low;
+    while (low < high) {
+      const middle = (low + high) >> 1;
+      if ((this.#children[middle]?.position ?? 0) < position) low = middle + 1;
+      else high = middle;
     }
-    return from;
+    return low;
   }
 }

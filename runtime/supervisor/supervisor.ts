@@ -105,9 +105,9 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
       this.#log.warn('late_error', crashFields(error));
       return;
     }
-    const at = { state: this.state.phase, event: '' };
-    this.#log.error('actor_crashed', Object.assign(crashFields(error), at));
-    this.#beginExit({ ...toExitReason(error), at });
+    const crashLocation = { state: this.state.phase, event: '' };
+    this.#log.error('actor_crashed', Object.assign(crashFields(error), crashLocation));
+    this.#beginExit({ ...toExitReason(error), at: crashLocation });
   }
 
   /** Creates a supervisor below this one. */
@@ -134,7 +134,8 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     // If this cancels a group restart, the other members of the group stay down too.
     const { strategy } = this.#definition;
     const isGroup = strategy === 'one_for_all' || strategy === 'rest_for_one';
-    for (const member of type === 'command.stop' && isGroup ? this.#children.values() : [child]) member.closeIfDown();
+    const affectedChildren = type === 'command.stop' && isGroup ? this.#children.values() : [child];
+    for (const affectedChild of affectedChildren) affectedChild.closeIfDown();
   }
 
   /**
@@ -221,8 +222,8 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   /** Names must be unique in the whole tree, because ids do not contain the supervisor. */
   #checkNames(names: readonly string[]): void {
     const { children, idOf } = this.directory;
-    const duplicate = names.find((name) => children.has(idOf(name)));
-    if (duplicate !== undefined) throw new CommandRefusedError(idOf(duplicate), 'alreadyPresent');
+    const duplicateName = names.find((name) => children.has(idOf(name)));
+    if (duplicateName !== undefined) throw new CommandRefusedError(idOf(duplicateName), 'alreadyPresent');
   }
 
   #register(definition: ChildDefinition, ownOptions?: DynamicChildOptions): Child {
@@ -258,11 +259,11 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   #decide(input: SupervisorInput): void {
     const { clock, random } = this.world;
     const { phase } = this.state;
-    const moment = { nowMs: clock.elapsed(), fraction: random.fraction() };
-    const actions = decide(this.state, input, moment);
+    const inputContext = { nowMs: clock.elapsed(), fraction: random.fraction() };
+    const actions = decide(this.state, input, inputContext);
     if (phase !== this.state.phase) this.#log.debug('state_entered', { from: phase, to: this.state.phase });
     if (input.type === 'child.exited') this.#notifyExit(input);
-    this.#notifyObserver({ type: 'supervisor.input', input, moment }, phase, actions);
+    this.#notifyObserver({ type: 'supervisor.input', input, moment: inputContext }, phase, actions);
     for (const action of actions) this.#pendingActions.put(action);
     this.#performActions();
   }
@@ -270,11 +271,11 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   #notifyExit({ id, incarnation, reason }: Extract<SupervisorInput, { readonly type: 'child.exited' }>): void {
     const { phase, children } = this.state;
     const withSupervisor = this.hasExited || phase === 'stopping' || phase === 'stopped';
-    const restarts = !withSupervisor && children.get(id)?.wanted === true;
-    const exitDetails = { id: this.directory.idOf(id), incarnation, reason, restarts };
+    const willRestart = !withSupervisor && children.get(id)?.wanted === true;
+    const exitDetails = { id: this.directory.idOf(id), incarnation, reason, restarts: willRestart };
     this.directory.notices.publish({ type: 'ended', ...exitDetails, ...(withSupervisor && { withSupervisor }) });
     // If a supervisor is not restarted, its whole subtree is permanently gone.
-    if (!restarts && this.childSpec(id)?.kind === 'supervisor') this.directory.gone();
+    if (!willRestart && this.childSpec(id)?.kind === 'supervisor') this.directory.gone();
   }
 
   /** Handles a child that has exited or declined to start. */
@@ -297,8 +298,8 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   #performActions(): void {
     if (this.#isPerformingActions) return;
     this.#isPerformingActions = true;
-    for (let next = this.#pendingActions.take(); next !== undefined; next = this.#pendingActions.take())
-      this.#perform(next);
+    for (let action = this.#pendingActions.take(); action !== undefined; action = this.#pendingActions.take())
+      this.#perform(action);
     this.#isPerformingActions = false;
   }
 
@@ -306,6 +307,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     switch (action.type) {
       case 'start':
         this.#requireChild(action.id).start(action);
+        // Create the counter now, so that it is exported as 0 before the first restart.
         this.world.metrics.counter('restarts_total', { unit: this.#metricLabel(action.id) });
         break;
       case 'stop': {
@@ -338,13 +340,13 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     return { ...reason, gaveUp: { ...reason.gaveUp, id: this.directory.idOf(reason.gaveUp.id) } };
   }
 
-  #reportChildExit(name: string, reason: ExitReason, next: string): void {
+  #reportChildExit(name: string, reason: ExitReason, decision: string): void {
     const { log, metrics } = this.world;
     const unit = this.#metricLabel(name);
     metrics.count('unit_exits_total', { unit, reason: reason.type });
-    if (next === 'restart') countRestart(metrics, unit);
-    const fields = { unit: this.directory.idOf(name), reason: describeExit(reason), next };
-    if (isAbnormal(reason) || next === 'give up') log.warn('unit_exited', fields);
+    if (decision === 'restart') countRestart(metrics, unit);
+    const fields = { unit: this.directory.idOf(name), reason: describeExit(reason), next: decision };
+    if (isAbnormal(reason) || decision === 'give up') log.warn('unit_exited', fields);
     else log.info('unit_exited', fields);
   }
 
@@ -398,6 +400,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     return { state: this.state.phase, mailbox: 0, isolation: 'inline', pid: null };
   }
 
+  /** Returns the supervisor's state in the form of a machine snapshot. */
   look(): MachineView {
     return viewOf(this.state);
   }
@@ -406,8 +409,12 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     this.#observer = observer;
   }
 
-  #notifyObserver(event: Parameters<Observer>[0], before: SupervisorPhase, actions: readonly SupervisorAction[]): void {
-    this.#observer?.(event, viewOf(this.state, actions), transitionsBetween(before, this.state.phase));
+  #notifyObserver(
+    event: Parameters<Observer>[0],
+    previousPhase: SupervisorPhase,
+    actions: readonly SupervisorAction[],
+  ): void {
+    this.#observer?.(event, viewOf(this.state, actions), transitionsBetween(previousPhase, this.state.phase));
   }
 
   /** The current definition, which `change` replaces. */
@@ -437,12 +444,12 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   /** Predicts what would happen if the named child exited now. The default reason is an error in its current state. */
   explain(name: string, reason?: ExitReason): ExitPrediction | undefined {
     // The error code and the event are left empty, because neither is known.
-    const at = { state: this.childUnit(name)?.view().state ?? '', event: '' };
+    const crashLocation = { state: this.childUnit(name)?.view().state ?? '', event: '' };
     return explainExit(
       this.state,
       name,
       this.world.clock.elapsed(),
-      reason ?? { type: 'error', code: '', message: '', at },
+      reason ?? { type: 'error', code: '', message: '', at: crashLocation },
     );
   }
 }

@@ -1,6 +1,9 @@
 /**
  * The data types of a supervision tree, which defineSupervisor.ts creates and validates, and the interface between a
  * supervisor and its running children.
+ *
+ * An incarnation is one run of a child, from its start to its exit. An outbox event comes from a durable actor, which
+ * stores the event with its state and retries it until it is acknowledged.
  */
 
 import type { AnyEventObject, AnyStateMachine, InputFrom } from 'xstate';
@@ -96,7 +99,7 @@ export interface ProgramDefinition {
   readonly name: string;
   /** Starts an incarnation. The supervisor calls this, and passes the child's context in `site`. */
   start(hooks: ChildHooks, incarnation: number, site?: ProgramContext): ChildHandle;
-  /** Whether the child hosts keyed actors (`Unit.byKey`). */
+  /** Whether the child hosts keyed actors (`ChildHandle.byKey`). */
   readonly hasKeys?: boolean;
   /** Whether the child is a singleton, which receives outbox events exactly once. */
   readonly isSingleton?: boolean;
@@ -138,9 +141,9 @@ export const program = (definition: ProgramDefinition, options: ChildOptions = {
 });
 
 /** Starts a `program` child without a supervisor, as a part of another child. */
-export const startProgram = (child: ChildDefinition, hooks: ChildHooks, site: ProgramContext): ChildHandle => {
+export const startProgram = (child: ChildDefinition, hooks: ChildHooks, context: ProgramContext): ChildHandle => {
   if (child.kind !== 'program') throw new TypeError('only a program child can be started without a supervisor');
-  return child.definition.start(hooks, 1, site);
+  return child.definition.start(hooks, 1, context);
 };
 
 /** Makes a supervisor the child of another supervisor. */
@@ -237,6 +240,7 @@ export const supervisorRulesOf = (definition: SupervisorDefinition): SupervisorR
 /** The status that a running child reports for `isochron tree` and the metrics. */
 export interface ChildView {
   readonly state: string;
+  /** The number of events that are queued inside the child, in addition to its mailbox. */
   readonly mailbox: number;
   readonly isolation: 'inline' | 'thread' | 'process';
   readonly pid: number | null;
@@ -244,7 +248,7 @@ export interface ChildView {
   readonly label?: string | undefined;
 }
 
-/** The error text for a child that has no `look` method. */
+/** The error text for reading the state of a child that does not run a machine. */
 export const noMachineMessage = 'has no statechart: it is a process with its own actors, or a job pool';
 
 /** One incarnation of a supervised child, as its supervisor controls it. */
@@ -273,7 +277,7 @@ export interface ChildHandle {
   entrust?(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
   /** @internal Accepts an outbox event exactly once. Resolves with undefined if the event must be resent. */
   receive?(stored: StoredEvent): Promise<boolean | undefined>;
-  /** @internal Like `entrust`, but resolves with the state after the event. */
+  /** @internal Queues an event in external storage, and resolves with the state that the event produced. */
   sendAndRead?(event: AnyEventObject, signal: AbortSignal): Promise<MachineView>;
   /** @internal The inner child that runs the machine, if this child is only a wrapper. */
   readonly machine?: ChildHandle | undefined;
@@ -319,18 +323,25 @@ export interface ChildHooks {
   changed?(state: string): void;
   /** @internal An inline machine has entered a new state. This feeds the flight recorder. */
   transitioned?(state: string, event: AnyEventObject | undefined, view: MachineView): void;
-  /** @internal A machine in a thread or process has entered a new state, and has already copied the step. */
+  /** @internal Reports a state change in a thread or process, as a finished entry for the flight recorder. */
   recorded?(step: RecordedStep): void;
-  /** Reports the last good state, if that was requested. The next incarnation may resume from it. */
+  /**
+   * Reports the state after a successful dispatch, if `StartOptions.keep` is set. The next incarnation may resume from
+   * it.
+   */
   kept?(state: PersistedState): void;
   /** Reports that the machine has successfully handled an event, a delay or a task result. */
   dispatched?(): void;
-  /** @internal The current event has taken effect, and is not to blame if a deferred event now fails. */
+  /**
+   * @internal Reports that the current event was handled, so that it does not become a dead letter if a deferred event
+   * crashes the actor next.
+   */
   applied?(): void;
   /** @internal A singleton in another thread or process has ignored the event being delivered. */
   unhandled?(): void;
   /**
-   * @internal Reports that the last dispatch failed, whether or not the child exits.
+   * @internal Reports that the last dispatch failed, so the events that it sent must be discarded. The child may or may
+   * not exit.
    */
   discarded?(): void;
   /** @internal An inline machine has emitted an event, in a dispatch that may still fail. */

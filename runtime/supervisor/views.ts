@@ -97,15 +97,16 @@ export const transitionsBetween = (before: SupervisorPhase, after: SupervisorPha
 // ── Children ────────────────────────────────────────────────────────────────
 
 /** A running child that has children of its own. */
-type GroupUnit = ChildHandle & { children(): TreeNode[] };
-const isGroup = (unit: ChildHandle | undefined): unit is GroupUnit => unit !== undefined && 'children' in unit;
+type ParentHandle = ChildHandle & { children(): TreeNode[] };
+const hasChildren = (handle: ChildHandle | undefined): handle is ParentHandle =>
+  handle !== undefined && 'children' in handle;
 
 /** Describes a child as a tree node. `nowMs` is monotonic time. */
 export const toTreeNode = (state: ChildState, child: Child, nowMs: number): TreeNode => {
   const { lastExit, restarts, incarnation, upSinceMs } = state;
   const { definition, mailbox } = child;
-  const unit = child.current?.unit;
-  const view = unit?.view();
+  const handle = child.current?.unit;
+  const view = handle?.view();
   return {
     id: child.id,
     actor: definitionNameOf(definition),
@@ -122,10 +123,10 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     pid: view?.pid ?? null,
     ...(lastExit === undefined ? {} : { lastExit: { type: lastExit.type, detail: describeExit(lastExit) } }),
     ...(lastExit?.type === 'killed' && child.killedBy !== undefined && { killedBy: child.killedBy }),
-    ...(unit === undefined && describePendingRestart(child, lastExit)),
+    ...(handle === undefined && describePendingRestart(child, lastExit)),
     ...(definition.kind === 'program' && definition.definition.hasKeys && { hasKeys: true }),
     ...(definition.kind === 'program' && definition.definition.isSingleton && { isSingleton: true }),
-    children: isGroup(unit) ? unit.children() : stoppedChildren(definition, child.directory.idOf),
+    children: hasChildren(handle) ? handle.children() : stoppedChildren(definition, child.directory.idOf),
   };
 };
 
@@ -236,15 +237,15 @@ export interface BlastRadius {
  */
 const unlimitedThreshold = 1_000;
 
-/** Returns whether the supervisor never escalates in practice. For example, `host` allows ten thousand restarts. */
-export const isUnlimited = (remaining: number): boolean => remaining >= unlimitedThreshold;
+/** Returns whether so many restarts remain that the supervisor never escalates in practice. */
+export const isUnlimited = (remainingRestarts: number): boolean => remainingRestarts >= unlimitedThreshold;
 
 const noEffect: ExitPrediction = { restarts: [], stops: [], exit: undefined, remaining: 0 };
 
 /** Predicts what would restart and stop if a child exited now, following escalations up to the root. */
 export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
   const prediction = child.supervisor.explain(child.name, reason) ?? noEffect;
-  const { exit, remaining } = prediction;
+  const { exit, remaining: remainingRestarts } = prediction;
   const escalates = exit !== undefined;
   const parent = escalates ? supervisorAsChild(child) : undefined;
   if (escalates && parent === undefined) return wholeTreeBlastRadius(child, prediction);
@@ -254,7 +255,7 @@ export const blastRadius = (child: Child, reason?: ExitReason): BlastRadius => {
     restarts,
     stops,
     escalates,
-    remaining,
+    remaining: remainingRestarts,
     text: summarizeBlastRadius(child, prediction, restarts, stops),
   };
 };
@@ -266,10 +267,13 @@ const supervisorAsChild = ({ supervisor, directory }: Child): Child | undefined 
 };
 
 /** Describes the case in which the root supervisor escalates, so that the whole tree stops. */
-const wholeTreeBlastRadius = ({ id, supervisor, directory }: Child, { remaining }: ExitPrediction): BlastRadius => {
+const wholeTreeBlastRadius = (
+  { id, supervisor, directory }: Child,
+  { remaining: remainingRestarts }: ExitPrediction,
+): BlastRadius => {
   const stops = [...supervisor.definition.children.flatMap(subtreeNamesOf).map(directory.idOf)].reverse();
   const text = `${id} would stop the whole tree: its supervisor is the root.`;
-  return { id, restarts: [], stops, escalates: true, remaining, text };
+  return { id, restarts: [], stops, escalates: true, remaining: remainingRestarts, text };
 };
 
 /** Returns the ids of the affected children and their descendants. */
@@ -281,16 +285,16 @@ const withDescendants = (
     const spec = supervisor.childSpec(name);
     return (spec === undefined ? [name] : subtreeNamesOf(spec)).map(directory.idOf);
   };
-  const restarted = new Set(restarts);
+  const restartedNames = new Set(restarts);
   return {
     restarts: restarts.flatMap(subtreeIds),
-    stops: stops.filter((name) => !restarted.has(name)).flatMap((name) => subtreeIds(name).reverse()),
+    stops: stops.filter((name) => !restartedNames.has(name)).flatMap((name) => subtreeIds(name).reverse()),
   };
 };
 
 const summarizeBlastRadius = (
   child: Child,
-  { exit, remaining }: ExitPrediction,
+  { exit, remaining: remainingRestarts }: ExitPrediction,
   restarts: readonly string[],
   stops: readonly string[],
 ): string => {
@@ -303,14 +307,14 @@ const summarizeBlastRadius = (
     exit === undefined ? ownOutcome : `${ownOutcome}, because ${supervisor.id} would give up`,
     otherRestartIds.length > 0 ? `${otherRestartIds.join(', ')} would also restart` : '',
     stoppedIds.length > 0 ? `${stoppedIds.join(', ')} would stop permanently` : '',
-    exit !== undefined || restarts.length === 0 ? '' : describeRestartBudget(supervisor.id, remaining),
+    exit !== undefined || restarts.length === 0 ? '' : describeRestartBudget(supervisor.id, remainingRestarts),
   ];
   return `${parts.filter((part) => part !== '').join('; ')}.`;
 };
 
-const describeRestartBudget = (supervisor: string, remaining: number): string => {
-  if (isUnlimited(remaining)) return `${supervisor} has no restart limit`;
-  return `${supervisor} has ${remaining} ${remaining === 1 ? 'restart' : 'restarts'} left`;
+const describeRestartBudget = (supervisor: string, remainingRestarts: number): string => {
+  if (isUnlimited(remainingRestarts)) return `${supervisor} has no restart limit`;
+  return `${supervisor} has ${remainingRestarts} ${remainingRestarts === 1 ? 'restart' : 'restarts'} left`;
 };
 
 /** Describes a child that is not running. */

@@ -1,89 +1,27 @@
 /**
- * `createSystem` is the entry point of the runtime as a library. It starts a tree of supervised actors without a
- * cluster, and returns an `ActorSystem` whose methods follow OTP's `supervisor`.
+ * `createSystem` is the entry point of the runtime as a library. It validates a tree of supervised actors, opens their
+ * World (the injected environment: clock, bus, store and log), and starts the tree as an `ActorSystem`.
  */
-import type { AnyStateMachine, ContextFrom, InputFrom } from 'xstate';
-import type { HistoryStep, TreeNode } from '../../protocol/supervisor/verbs.ts';
+
 import { createClock } from '../clock/clock.ts';
 import { runDueWork } from '../clock/virtualClock.ts';
-import type { ActorDefinition, ActorWorld, SendingBus } from '../core/definition/define.ts';
-import type { AnyNameIfGeneric, CheckedKeys, CheckedName, StatePathOf } from '../core/definition/machineNames.ts';
-import type { AnyErrors, AnyReplies } from '../core/definition/replies.ts';
-import { ChildStartError, DefinitionError, UnitNotFoundError } from '../core/errors.ts';
-import { publicView, type View } from '../core/machine/view.ts';
+import { DefinitionError } from '../core/errors.ts';
 import { createActor, createMachine, requireXStateParts } from '../core/machine/xstate.ts';
 import { missingInternalsOf } from '../core/machine/xstatePrivate.ts';
-import type { HistoryQuery, KeysPage, KeysQuery } from '../core/messaging/keyedActors.ts';
-import { DeadLetterQueue } from '../durable/requests.ts';
 import { isModuleLoading } from '../isolation/builtModule.ts';
-import type { JobDefinition, Pool } from '../jobs/job.ts';
 import { checkOptions } from '../options/check.ts';
-import { nameLengthMax, optionTable } from '../options/table.ts';
+import { optionTable } from '../options/table.ts';
 import { warnOnce } from '../options/warnings.ts';
-import type { ChildOutcome } from '../supervisor/child.ts';
 import { checkNesting, checkSupervisor, defineSupervisor } from '../supervisor/defineSupervisor.ts';
-import { type ExitReason, isAbnormal } from '../supervisor/model.ts';
-import type { SupervisorUnit } from '../supervisor/supervisor.ts';
-import {
-  type ActorChild,
-  type ChildDefinition,
-  nameOf,
-  type PoolDefinition,
-  type SupervisorDefinition,
-  supervisor as supervisorChild,
-} from '../supervisor/tree.ts';
-import {
-  type BlastRadius,
-  type ChildCounts,
-  type ChildSummary,
-  countChildren,
-  whichChildren,
-} from '../supervisor/views.ts';
+import { type ChildDefinition, type SupervisorDefinition, supervisor as supervisorChild } from '../supervisor/tree.ts';
 import { warnNotInspectable } from '../world/inspection.ts';
-import { type LibraryWorldOptions, type OpenWorld, openWorld } from '../world/libraryWorld.ts';
-import type { ProgramWorld } from '../world/programWorld.ts';
-import type { DeadLetterQuery, RecentDeadLetters } from './deadLetters.ts';
-import type { SystemInternals } from './internals.ts';
+import { type OpenWorld, openWorld } from '../world/libraryWorld.ts';
+import { ActorSystem } from './actorSystem.ts';
+import type { CreateSystemOptions } from './createSystemOptions.ts';
 import { warnIfModuleMissing } from './missingModules.ts';
-import { type StorageChoice, warnIfStoreMissing } from './missingStore.ts';
-import type { Notice } from './notices.ts';
-import {
-  forceExitSoon,
-  ignoreRepeatedSignals,
-  isHandlingSignal,
-  ProcessLifetime,
-  trackSignals,
-} from './processExit.ts';
-import { type ActorRef, createActorRef } from './ref.ts';
+import { warnIfStoreMissing } from './missingStore.ts';
+import { trackSignals } from './processExit.ts';
 import { attributeStrayErrors } from './strayErrors.ts';
-import { System } from './system.ts';
-
-/** Options of `createSystem`. Only `tree` is required, or `children` in its place. */
-export interface CreateSystemOptions extends LibraryWorldOptions {
-  readonly tree: SupervisorDefinition;
-  /**
-   * A custom World, such as one from `createVirtualWorld`. It replaces `name`, `store`, `nats`, `log` and `metrics`.
-   */
-  readonly world?: ProgramWorld;
-  /**
-   * Separates unrelated services that use the same actor names on one NATS server. Processes with the same namespace
-   * share their actors; `''` selects the actors of the first service. Default: derived from the tree and the stored
-   * states.
-   */
-  readonly namespace?: string;
-  /** Whether to record dispatch and mailbox metrics, which adds about 10 % to a small dispatch. Default: true. */
-  readonly metered?: boolean;
-  /**
-   * Whether an uncaught exception or unhandled rejection restarts the actor that caused it. Errors that no actor caused
-   * are left to Node and your own handlers. Default: true.
-   */
-  readonly attributeErrors?: boolean;
-  /**
-   * Whether to keep the process alive until the system stops, even if all actors are idle. Default: false, so Node
-   * exits when its event loop is empty.
-   */
-  readonly staysUp?: boolean;
-}
 
 /** The short form of the options, with `children` instead of `tree`. */
 interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
@@ -91,22 +29,6 @@ interface OptionsWithChildren extends Omit<CreateSystemOptions, 'tree'> {
   readonly children: readonly ChildDefinition[];
   readonly tree?: undefined;
 }
-
-/** Options for starting a child from a dynamic supervisor's template. */
-export interface PoolChildOptions<M extends AnyStateMachine> {
-  /** The child's name. Default: the template's name followed by a number. */
-  readonly name?: string;
-  /** The machine's input, which overrides the template's input. */
-  readonly input?: InputFrom<M>;
-}
-
-export interface StopOptions {
-  /** Timeout for the whole shutdown, in milliseconds. Default: only the children's own `shutdown` timeouts apply. */
-  readonly withinMs?: number;
-}
-
-/** Identifies a supervisor by its definition, id or name. The node's name refers to the root supervisor. */
-type SupervisorSelector = string | SupervisorDefinition;
 
 /**
  * Starts a supervision tree and resolves when every child is up. Pass either `tree`, or `children` for a default
@@ -145,8 +67,8 @@ const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> =
   const stopAttributingErrors = options.attributeErrors === false ? doNothing : attributeStrayErrors();
   const untrackSignals = options.world === undefined ? trackSignals() : doNothing;
   const cleanUp = async (): Promise<void> => {
-    // Exceptions thrown by exiting actors arrive in the next turn of the event loop, and rejections one turn later.
-    // Waiting for them requires the real clock.
+    // Keep attributing errors for two more turns of the real event loop: exceptions from exiting actors arrive in the
+    // next turn, and rejections one turn later.
     const clock = createClock();
     clock.after(0, () => clock.after(0, stopAttributingErrors));
     untrackSignals();
@@ -162,10 +84,6 @@ const startedOnImportMessage =
 
 const doNothing = (): void => {};
 
-/** Whether the tree exited because of a failure or an escalation, rather than by request. */
-const isFailure = (reason: ExitReason): boolean =>
-  isAbnormal(reason) || (reason.type === 'shutdown' && reason.gaveUp !== undefined);
-
 /** Opens a World, unless the caller supplied one. A supplied World is closed by the caller. */
 const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> => {
   const { tree, namespace, world: customWorld } = options;
@@ -176,349 +94,3 @@ const resolveWorld = async (options: CreateSystemOptions): Promise<OpenWorld> =>
     customWorld === undefined ? await openWorld(options) : { world: customWorld, close: doNothing };
   return { world: { ...world, service: { tree: tree.name, namespace } }, close };
 };
-
-/**
- * Runs a command that starts a child, and waits for the outcome.
- * @throws the command's errors; ChildStartError
- */
-const startAndWait = (id: () => string, command: (onSettled: (outcome: ChildOutcome) => void) => void): Promise<void> =>
-  new Promise((resolve, reject) => {
-    command((outcome) => {
-      const { type } = outcome;
-      // A child that declined to start, or finished immediately, has not failed.
-      if (type === 'up' || type === 'declined' || outcome.reason?.type === 'normal') resolve();
-      else reject(new ChildStartError(id(), outcome.reason ?? { type: 'shutdown' }));
-    });
-  });
-
-/**
- * A running supervision tree, created by `createSystem`. Ids have the form `<node>/<name>`; a bare name refers to this
- * node.
- */
-export class ActorSystem {
-  readonly #world: ProgramWorld;
-  readonly #system: System;
-  readonly #storageChoice: StorageChoice;
-  readonly #exited: Promise<ExitReason>;
-  readonly #lifetime: ProcessLifetime;
-  readonly #stopping = new AbortController();
-  #isUp = false;
-  #stoppedBySignal = false;
-  #restoreSignals: (() => void) | undefined;
-  #skipCleanup = doNothing;
-  /** The last number used to name a dynamic child. */
-  #lastChildNumber = 0;
-
-  /** @internal Use `createSystem`. */
-  constructor(
-    world: ProgramWorld,
-    { tree, world: customWorld, store, nats, log, metered = true, staysUp = false }: CreateSystemOptions,
-    cleanUp: () => Promise<void>,
-  ) {
-    this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp);
-    this.#world = world;
-    this.#storageChoice = { store, nats, world: customWorld };
-    const system = new System({ world, tree, metered, onExit: doNothing, namesHolders: log !== undefined });
-    const cleanupSkipped = new Promise<void>((resolve) => {
-      this.#skipCleanup = resolve;
-    });
-    this.#exited = system.exited.then(async (reason) => {
-      try {
-        await Promise.race([cleanUp(), cleanupSkipped]);
-      } finally {
-        this.#finish(customWorld === undefined && this.#isUp && !this.#stopping.signal.aborted && isFailure(reason));
-      }
-      return reason;
-    });
-    this.#system = system;
-  }
-
-  /** Resolves when every child is up. @throws StartFailedError */
-  async started(): Promise<void> {
-    try {
-      await this.#system.start();
-    } catch (error) {
-      await this.#exited;
-      throw error;
-    }
-    this.#isUp = true;
-    this.#lifetime.markStarted();
-  }
-
-  /**
-   * Shuts the system down gracefully and resolves with the exit reason. Children stop in reverse order, each within its
-   * `shutdown` timeout. After `withinMs`, any remaining children are killed. If you call this from a `process.once`
-   * signal handler, repeated signals are ignored until the shutdown is complete.
-   */
-  stop(options: StopOptions = {}): Promise<ExitReason> {
-    checkOptions('stop', options, optionTable.stop);
-    const { withinMs } = options;
-    if (withinMs !== undefined) this.#stopWithin(withinMs);
-    this.#stopping.abort();
-    this.#stoppedBySignal ||= isHandlingSignal();
-    this.#restoreSignals ??= ignoreRepeatedSignals();
-    this.#system.stop();
-    return this.#exited;
-  }
-
-  #stopWithin(withinMs: number): void {
-    const { clock } = this.#world;
-    const timer = clock.after(withinMs, () => {
-      this.#system.kill();
-      this.#skipCleanup();
-    });
-    const cancel = (): void => clock.cancel(timer);
-    this.#exited.then(cancel, cancel);
-  }
-
-  #finish(hasFailed: boolean): void {
-    this.#stopping.abort();
-    this.#restoreSignals?.();
-    this.#lifetime.markExited(hasFailed);
-    if (this.#stoppedBySignal && this.#system.unresponsive.size > 0) forceExitSoon(this.#system.unresponsive);
-  }
-
-  /**
-   * Resolves with the exit reason when the system has exited. The reason is `shutdown`, and includes `gaveUp` if a
-   * child failed too often. Awaiting this keeps the process alive. If the tree fails and this property was never read,
-   * the process exits with code 1.
-   */
-  get exited(): Promise<ExitReason> {
-    return this.#lifetime.trackExited(this.#exited);
-  }
-
-  /** Stops the system at the end of an `await using` block. */
-  async [Symbol.asyncDispose](): Promise<void> {
-    await this.stop();
-  }
-
-  // ── Actors ────────────────────────────────────────────────────────────────
-
-  /**
-   * Returns a reference to the actor with this definition. Pass `name` if it runs under another name, or the key of a
-   * keyed actor.
-   */
-  actor<M extends AnyStateMachine, Replies = AnyReplies, Errors = AnyErrors>(
-    definition: ActorDefinition<M, ActorWorld, Replies, Errors>,
-    name?: string,
-  ): ActorRef<M, Replies, Errors>;
-  /** Returns a reference to the actor with this id or name. Its events and state are not type-checked. */
-  actor(id: string): ActorRef;
-  actor(target: string | { readonly name: string }, name?: string): ActorRef {
-    return createActorRef(
-      this.#system,
-      typeof target === 'string' ? this.#idOf(target) : this.#system.idOfActor(target.name, name),
-    );
-  }
-
-  /** Reads a keyed actor's stored state without activating the actor. Resolves with undefined if there is no state. */
-  async peek<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<View<M> | undefined> {
-    const { actors, token } = this.#resolveKeyed(definition, key);
-    const view = await actors.reading.peek(token);
-    return view && publicView(view);
-  }
-
-  /**
-   * Reads a keyed actor's history: each event and the resulting state, oldest first. The history is empty unless
-   * `historyMs` is set in `keyed`.
-   */
-  async history<M extends AnyStateMachine>(
-    definition: ActorDefinition<M>,
-    key: string,
-    query: HistoryQuery = {},
-  ): Promise<readonly HistoryStep[]> {
-    checkOptions('history', query, optionTable.history);
-    const { actors, token } = this.#resolveKeyed(definition, key);
-    return (await actors.reading.history(token, query)) ?? [];
-  }
-
-  /**
-   * Queries keyed actors without activating them. Results are sorted by key; to get the next page, pass the last key as
-   * `after`.
-   * @throws DefinitionError if `where` uses a field that is not in `durable.index`
-   */
-  keys<M extends AnyStateMachine, State extends string = string, Field extends string = string>(
-    definition: ActorDefinition<M>,
-    query: Omit<KeysQuery, 'state' | 'where'> & {
-      readonly state?: CheckedName<State, StatePathOf<NoInfer<M>>> | AnyNameIfGeneric<NoInfer<M>> | undefined;
-      readonly where?: CheckedKeys<Field, keyof ContextFrom<NoInfer<M>>, unknown> | undefined;
-    } = {},
-  ): Promise<KeysPage> {
-    checkOptions('keys', query, optionTable.keys);
-    return this.#resolveKeyed(definition, 'any').actors.reading.keys(query);
-  }
-
-  /**
-   * Deletes a keyed actor's state, so that its next event starts it from the initial state. Resolves with false if it
-   * had none.
-   */
-  async forget<M extends AnyStateMachine>(definition: ActorDefinition<M>, key: string): Promise<boolean> {
-    const keyed = this.#resolveKeyed(definition, key);
-    return keyed.actors.forget(keyed.token, keyed.key);
-  }
-
-  #resolveKeyed({ name }: { readonly name: string }, key: string) {
-    const id = this.#system.idOfActor(name, key);
-    const keyed = this.#system.byKey(id);
-    if (keyed === undefined) throw new UnitNotFoundError(id);
-    return keyed;
-  }
-
-  /**
-   * Returns the dead-letter queue of keyed actors, or the failed jobs of a pool with `keepMs`. Use it to inspect,
-   * correct and resend events.
-   * @param name the child's name, if it differs from the definition's name
-   */
-  deadLettersOf(definition: { readonly name: string }, name = definition.name): DeadLetterQueue {
-    return new DeadLetterQueue(() => this.#system.deadLettersOf(this.#idOf(name)));
-  }
-
-  /** The bus, for sending requests (`ask`) and messages (`say`) to other processes. */
-  get bus(): SendingBus {
-    return this.#world.bus;
-  }
-
-  /** Returns the pool that runs this job. Pass `name` if the pool runs under another name. */
-  pool<Input, Output>(job: JobDefinition<Input, Output>, name = job.name): Pool<Input, Output> {
-    return this.#system.pool(job, name);
-  }
-
-  /** @internal What `httpHandler` needs besides the public methods. */
-  get internals(): SystemInternals {
-    const isKeyed = (name: string) =>
-      this.#system.has(this.#idOf(name)) && this.#system.child(this.#idOf(name)).hasKeys;
-    return { world: this.#world, stopping: this.#stopping.signal, isKeyed, byKey: this.#resolveKeyed.bind(this) };
-  }
-
-  // ── Children ──────────────────────────────────────────────────────────────
-
-  /**
-   * Starts a new child of a dynamic supervisor from its template (OTP `start_child`).
-   * @throws DefinitionError, CommandRefusedError, ChildStartError
-   */
-  startChild<M extends AnyStateMachine>(
-    pool: PoolDefinition<M>,
-    child?: PoolChildOptions<NoInfer<M>>,
-  ): Promise<ActorRef<M>>;
-  /**
-   * Appends a child to a supervisor and starts it (OTP `start_child`). If the start fails, the child is removed.
-   * @throws DefinitionError, CommandRefusedError (`ALREADY_STARTED`, `ALREADY_PRESENT`, `NOT_ALLOWED`, `STOPPING`),
-   * ChildStartError
-   */
-  startChild<M extends AnyStateMachine>(parent: SupervisorSelector, child: ActorChild<M>): Promise<ActorRef<M>>;
-  startChild(parent: SupervisorSelector, child: ChildDefinition): Promise<ActorRef>;
-  async startChild(
-    parent: SupervisorSelector,
-    child: ChildDefinition | PoolChildOptions<AnyStateMachine> = {},
-  ): Promise<ActorRef> {
-    const supervisor = this.#supervisor(parent);
-    if ('kind' in child) {
-      // A malformed child may have no name, so the name is read only after `add` has checked it.
-      const id = (): string => this.#idOf(nameOf(child));
-      await startAndWait(id, (onSettled) => supervisor.add(child, onSettled));
-      warnIfStoreMissing(child, this.#storageChoice);
-      return createActorRef(this.#system, id());
-    }
-    checkOptions('startChild', child, optionTable.startChild);
-    const { name = this.#nextName(supervisor.definition), ...input } = child;
-    const id = this.#idOf(name);
-    await startAndWait(
-      () => id,
-      (onSettled) => supervisor.addFromTemplate(name, input, onSettled),
-    );
-    return createActorRef(this.#system, id);
-  }
-
-  /**
-   * Stops a child and resolves when it is down (OTP `terminate_child`). It stays down until `restartChild` is called.
-   */
-  async terminateChild(id: string): Promise<void> {
-    const { supervisor, name } = this.#system.child(this.#idOf(id));
-    await new Promise<void>((resolve) => supervisor.command('command.stop', name, () => resolve()));
-  }
-
-  /**
-   * Starts a child that was terminated or has exited, and resolves when it is up (OTP `restart_child`).
-   * @throws CommandRefusedError (`RUNNING`, `RESTARTING`, `NOT_FOUND`, …), ChildStartError
-   */
-  async restartChild(id: string): Promise<void> {
-    const { supervisor, name, id: fullId } = this.#system.child(this.#idOf(id));
-    await startAndWait(
-      () => fullId,
-      (onSettled) => supervisor.command('command.start', name, onSettled),
-    );
-  }
-
-  /** Removes a child that is not running (OTP `delete_child`). @throws CommandRefusedError (`RUNNING`, `RESTARTING`) */
-  async deleteChild(id: string): Promise<void> {
-    const { supervisor, name } = this.#system.child(this.#idOf(id));
-    supervisor.command('command.delete', name);
-  }
-
-  /**
-   * Replaces the rules and children of a running supervisor (OTP `code_change`). New children are added but not
-   * started; children that are missing from `definition` keep running; the others use their new definition from the
-   * next start.
-   */
-  changeChildren(parent: SupervisorSelector, definition: SupervisorDefinition): void {
-    this.#supervisor(parent).change(definition);
-    warnIfStoreMissing(supervisorChild(definition), this.#storageChoice);
-  }
-
-  /** Lists a supervisor's children in reverse start order (OTP `which_children`). `parent` defaults to the root. */
-  whichChildren(parent?: SupervisorSelector): readonly ChildSummary[] {
-    return whichChildren(this.#supervisor(parent));
-  }
-
-  /** Counts a supervisor's children (OTP `count_children`). `parent` defaults to the root. */
-  countChildren(parent?: SupervisorSelector): ChildCounts {
-    return countChildren(this.#supervisor(parent).state);
-  }
-
-  // ── Inspection ────────────────────────────────────────────────────────────
-
-  /** Returns the whole supervision tree as plain data. */
-  tree(): TreeNode {
-    return this.#system.tree();
-  }
-
-  /** Predicts what would restart and what would stop if this child crashed now. It has no side effects. */
-  explain(id: string): BlastRadius {
-    return this.#system.explain(this.#idOf(id));
-  }
-
-  /**
-   * Calls `listener` whenever an actor starts or exits, and for every dead letter. Returns a function that
-   * unsubscribes.
-   */
-  onNotice(listener: (notice: Notice) => void): () => void {
-    return this.#system.notices.hear(undefined, listener);
-  }
-
-  /** Lists the most recent dead letters: messages that were not handled, and why. */
-  deadLetters(query: DeadLetterQuery = {}): RecentDeadLetters {
-    checkOptions('deadLetters', query, optionTable.deadLetters);
-    const { id, limit } = query;
-    return this.#system.deadLetters({ limit, id: id === undefined ? undefined : this.#idOf(id) });
-  }
-
-  // ── Helpers ───────────────────────────────────────────────────────────────
-
-  #idOf(idOrName: string): string {
-    return idOrName.includes('/') ? idOrName : this.#system.idOf(idOrName);
-  }
-
-  #supervisor(parent: SupervisorSelector | undefined): SupervisorUnit {
-    const { name } = this.#world.identity;
-    const root = this.#system.supervisor(name);
-    const query = typeof parent === 'object' ? parent.name : (parent ?? name);
-    return query === name || query === root.definition.name ? root : this.#system.supervisor(this.#idOf(query));
-  }
-
-  #nextName(pool: SupervisorDefinition): string {
-    const suffix = `-${++this.#lastChildNumber}`;
-    const baseName = pool.template === undefined ? pool.name : nameOf(pool.template);
-    const name = `${baseName.slice(0, nameLengthMax - suffix.length)}${suffix}`;
-    return this.#system.has(this.#idOf(name)) ? this.#nextName(pool) : name;
-  }
-}

@@ -80,7 +80,7 @@ export class DeadLetters {
   readonly #clock: Clock;
   readonly #metrics: Metrics;
   /** A ring buffer in which the oldest dead letter is overwritten first. */
-  readonly #retained: DeadLetter[] = [];
+  readonly #ringBuffer: DeadLetter[] = [];
   #total = 0;
 
   constructor(clock: Clock, metrics: Metrics) {
@@ -90,15 +90,15 @@ export class DeadLetters {
 
   add({ id, actor, incarnation }: Addressee, event: AnyEventObject, reason: string): void {
     const letter = { atMs: this.#clock.now(), to: id, incarnation, event: summarizeEvent(event), reason };
-    this.#retained[this.#total % deadLettersMax] = letter;
+    this.#ringBuffer[this.#total % deadLettersMax] = letter;
     this.#total++;
     this.#metrics.count('dead_letters_total', { actor, reason });
   }
 
   list({ limit = defaultLimit, id }: DeadLetterQuery = {}): RecentDeadLetters {
     const oldestIndex = this.#total % deadLettersMax;
-    const lettersByAge = [...this.#retained.slice(oldestIndex), ...this.#retained.slice(0, oldestIndex)];
-    const retainedLetters = this.#total <= deadLettersMax ? this.#retained : lettersByAge;
+    const lettersByAge = [...this.#ringBuffer.slice(oldestIndex), ...this.#ringBuffer.slice(0, oldestIndex)];
+    const retainedLetters = this.#total <= deadLettersMax ? this.#ringBuffer : lettersByAge;
     const matchingLetters = id === undefined ? retainedLetters : retainedLetters.filter(({ to }) => to === id);
     const firstIndex = Math.max(0, matchingLetters.length - limit);
     return {
@@ -109,7 +109,9 @@ export class DeadLetters {
   }
 }
 
-/** The type is added separately, because earlier fields may use up the size limit. */
+/**
+ * Returns a truncated, redacted copy of an event. Its `type` is added separately, so that truncation cannot drop it.
+ */
 const summarizeEvent = (event: AnyEventObject): unknown => {
   const { value } = toBoundedPlainData(event, eventCharactersMax, { depthMax, bytes: 'length', errors: 'text' });
   return { type: String(event.type).slice(0, eventCharactersMax), ...(typeof value === 'object' && value) };

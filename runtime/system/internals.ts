@@ -7,6 +7,9 @@ export interface SystemInternals {
   /** Aborts when a shutdown begins. */
   readonly stopping: AbortSignal;
   readonly isKeyed: (name: string) => boolean;
-  /** @throws UnitNotFoundError while the actors are not running */
+  /**
+   * Resolves a key to its keyed actor.
+   * @throws UnitNotFoundError while the actors are not running
+   */
   readonly byKey: (definition: { readonly name: string }, key: string) => KeyedActorTarget;
 }

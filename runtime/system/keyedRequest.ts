@@ -10,9 +10,10 @@ import { checkRequest, requestKeyedActor, withView } from '../durable/requests.t
 import type { RunningTree } from './runningTree.ts';
 import { StalledClockError, waitFor, withTimeout } from './waits.ts';
 
-/** The default timeout of a request that waits for a state. Other requests end when their retries do. */
+/** The default timeout of a request with `until`. Other requests need none, because their retries are time-limited. */
 const defaultUntilTimeoutMs = 20_000;
 
+/** The error codes with which a wait fails when this process stops hosting the actor. */
 const stoppedCodes: ReadonlySet<string> = new Set(['ACTOR_ENDED', 'NOT_FOUND', 'UNIT_STATE']);
 
 /** @throws TypeError if the event or an option is invalid */
@@ -55,9 +56,11 @@ const requestWithin = async (
   try {
     return await result;
   } catch (error) {
-    // If this process has stopped during the wait, a retry in another one continues it.
+    // A timeout or a local shutdown yields `unknown` instead of an error, because the caller can retry the request, if
+    // necessary through another process.
     const hasStopped = error instanceof IsochronError && stoppedCodes.has(error.code) && tree.byKey(id) === undefined;
-    if (error instanceof StalledClockError || !(error instanceof DeadlineError || hasStopped)) throw error;
+    const hasTimedOut = error instanceof DeadlineError && !(error instanceof StalledClockError);
+    if (!hasTimedOut && !hasStopped) throw error;
     const view = lastView;
     return view === undefined ? { outcome: 'unknown' } : withView({ outcome: 'unknown' }, () => view);
   }

@@ -1,7 +1,11 @@
-/** Warns about durable actors whose state is only in memory, which usually means that a variable is not set. */
+/**
+ * Warns about durable actors that have no store, which usually means that an environment variable with its path is not
+ * set.
+ */
 import { warnOnce } from '../options/warnings.ts';
 import { type ChildDefinition, leavesOf } from '../supervisor/tree.ts';
 
+/** The options of `createSystem` that determine where state is stored. */
 export type StorageChoice = Readonly<Partial<Record<'store' | 'nats' | 'world', unknown>>>;
 
 export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world }: StorageChoice): void => {

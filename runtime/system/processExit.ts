@@ -37,19 +37,23 @@ const registerLifetime = (
  * plain `then` listener is user code. Derived promises detect this too.
  */
 class AwaitTrackingPromise<T> extends Promise<T> {
-  onWait: (() => void) | undefined;
+  onAwaited: (() => void) | undefined;
 
   // biome-ignore lint/suspicious/noThenProperty: the engine calls it
   override then<Fulfilled = T, Rejected = never>(
     onFulfilled?: ((value: T) => Fulfilled | PromiseLike<Fulfilled>) | null,
     onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
   ): Promise<Fulfilled | Rejected> {
-    if (isNativeResolver(onFulfilled)) this.onWait?.();
-    const next = super.then(onFulfilled, onRejected);
-    if (next instanceof AwaitTrackingPromise) next.onWait = this.onWait;
-    return next;
+    if (isNativeResolver(onFulfilled)) this.onAwaited?.();
+    const derivedPromise = super.then(onFulfilled, onRejected);
+    if (derivedPromise instanceof AwaitTrackingPromise) derivedPromise.onAwaited = this.onAwaited;
+    return derivedPromise;
   }
 
+  /**
+   * Overridden because the built-in `finally` passes native functions to `then`, which would be mistaken for an
+   * `await`.
+   */
   override finally(listener?: (() => void) | null): Promise<T> {
     return this.then(
       async (value) => {
@@ -99,7 +103,7 @@ export class ProcessLifetime {
     if (this.#hasExited) return exited;
     this.#wasExitedRead = true;
     const trackingPromise = AwaitTrackingPromise.resolve(exited) as AwaitTrackingPromise<T>;
-    trackingPromise.onWait = () => {
+    trackingPromise.onAwaited = () => {
       this.#isAwaited = true;
     };
     return trackingPromise;
@@ -137,11 +141,11 @@ const exitGraceMs = 1_000;
  * Forces the process to exit after a signal if some inline actors did not stop. Their timers and sockets could
  * otherwise keep it alive indefinitely.
  */
-export const forceExitSoon = (unresponsive: ReadonlySet<string>): void => {
+export const forceExitSoon = (unresponsiveIds: ReadonlySet<string>): void => {
   createClock().after(exitGraceMs, () => {
     if (hasRunningSystem()) return;
     process.stderr.write(
-      `isochron: ${[...unresponsive].join(', ')} ignored the signal to stop; the process is exiting anyway\n`,
+      `isochron: ${[...unresponsiveIds].join(', ')} ignored the signal to stop; the process is exiting anyway\n`,
     );
     process.exit();
   });
@@ -155,17 +159,20 @@ export const forceExitSoon = (unresponsive: ReadonlySet<string>): void => {
  * middle of its graceful shutdown.
  */
 
-const signals: ReadonlySet<string | symbol> = new Set(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK']);
+const shutdownSignals: ReadonlySet<string | symbol> = new Set(['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGBREAK']);
 
-/** Signals whose listeners have been removed, which `once` does before it calls a listener. */
+/**
+ * The signals that have probably been received. `process.once` removes its listener just before calling it, so the
+ * removal reveals the signal.
+ */
 const consumedSignals = new Set<string>();
 let isInSignalHandler = false;
 let trackerCount = 0;
 
-const ignore = (): void => {};
+const ignoreSignal = (): void => {};
 
 const onListenerRemoved = (event: string | symbol, listener: unknown): void => {
-  if (!signals.has(event) || listener === ignore) return;
+  if (!shutdownSignals.has(event) || listener === ignoreSignal) return;
   consumedSignals.add(event as string);
   isInSignalHandler = true;
   createClock().after(0, () => {
@@ -194,9 +201,9 @@ export const isHandlingSignal = (): boolean => isInSignalHandler;
 /** Ignores repetitions of the signals that the application has handled, until the returned function is called. */
 export const ignoreRepeatedSignals = (): (() => void) => {
   const unhandledSignals = [...consumedSignals].filter((signal) => process.listenerCount(signal) === 0);
-  for (const signal of unhandledSignals) process.on(signal, ignore);
+  for (const signal of unhandledSignals) process.on(signal, ignoreSignal);
   return () => {
-    for (const signal of unhandledSignals) process.off(signal, ignore);
+    for (const signal of unhandledSignals) process.off(signal, ignoreSignal);
     consumedSignals.clear();
   };
 };

@@ -55,14 +55,14 @@ export interface ActorRef<M extends AnyStateMachine = AnyStateMachine, out Repli
    * The events of a keyed actor, or of a singleton on NATS, reach listeners in every process once their state is
    * committed. They arrive in order and at most once.
    */
-  on<T extends EmittedFrom<M>['type'] | '*'>(type: T, listener: (event: EmittedOf<M, T>) => void): () => void;
+  on<T extends EmittedFrom<M>['type'] | '*'>(type: T, listener: (event: EmittedEvent<M, T>) => void): () => void;
   /**
    * Calls `listener` when the actor starts or exits, and for its dead letters. Returns a function that unsubscribes.
    */
   onNotice(listener: (notice: Notice<M>) => void): () => void;
 }
 
-type EmittedOf<M extends AnyStateMachine, T> = T extends '*' ? EmittedFrom<M> : Extract<EmittedFrom<M>, { type: T }>;
+type EmittedEvent<M extends AnyStateMachine, T> = T extends '*' ? EmittedFrom<M> : Extract<EmittedFrom<M>, { type: T }>;
 
 const notKeyedMessage =
   "is not a keyed actor: pass a key, as in `system.actor(order, 'A 7')`, or use `ask` for an actor without a key";
@@ -71,7 +71,7 @@ const notKeyedMessage =
  * Implements `ActorRef`. It is a class so that its methods are shared, because there may be as many references as
  * actors.
  */
-class Ref<M extends AnyStateMachine> implements ActorRef<M> {
+class TreeActorRef<M extends AnyStateMachine> implements ActorRef<M> {
   readonly id: string;
   readonly #tree: RunningTree;
 
@@ -85,10 +85,10 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
   }
 
   async request(event: AnyEventObject, options: object = {}): Promise<never> {
-    const keyed = this.#tree.byKey(this.id);
-    if (keyed === undefined) throw new UnitStateError(this.id, notKeyedMessage);
+    const target = this.#tree.byKey(this.id);
+    if (target === undefined) throw new UnitStateError(this.id, notKeyedMessage);
     // The types of the reply and the error come from the definition, and exist only for the compiler.
-    return request(this.#tree, this.id, keyed, event, options) as Promise<never>;
+    return request(this.#tree, this.id, target, event, options) as Promise<never>;
   }
 
   async snapshot(): Promise<View<M>> {
@@ -117,11 +117,11 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
     );
   }
 
-  on<T extends EmittedFrom<M>['type'] | '*'>(type: T, listener: (event: EmittedOf<M, T>) => void): () => void {
+  on<T extends EmittedFrom<M>['type'] | '*'>(type: T, listener: (event: EmittedEvent<M, T>) => void): () => void {
     const onEmitted = (event: AnyEventObject): void => {
-      if (type === '*' || type === event.type) listener(event as EmittedOf<M, T>);
+      if (type === '*' || type === event.type) listener(event as EmittedEvent<M, T>);
     };
-    return this.#tree.watch(this.id, onEmitted, true);
+    return this.#tree.watch(this.id, onEmitted, /* wantsEmitted */ true);
   }
 
   onNotice(listener: (notice: Notice<M>) => void): () => void {
@@ -131,4 +131,4 @@ class Ref<M extends AnyStateMachine> implements ActorRef<M> {
 
 /** Returns a reference to the actor with this id. */
 export const createActorRef = <M extends AnyStateMachine>(tree: RunningTree, id: string): ActorRef<M> =>
-  new Ref<M>(tree, id);
+  new TreeActorRef<M>(tree, id);

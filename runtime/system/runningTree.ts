@@ -3,7 +3,7 @@
 import type { AnyEventObject } from 'xstate';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { SlowDispatchMonitor } from '../clock/eventLoopLag.ts';
+import { SlowDispatchMonitor } from '../clock/slowDispatchMonitor.ts';
 import { UnitNotFoundError, UnitStateError, WrongNodeError } from '../core/errors.ts';
 import { Instance } from '../core/instance/instance.ts';
 import type { MachineView } from '../core/machine/view.ts';
@@ -41,6 +41,7 @@ export interface TreeOptions {
 export class RunningTree {
   readonly facts = new FactBoard();
   readonly memory = new MemoStore();
+  /** The observers of the children, both local subscribers and remote viewers. */
   readonly watching: Observers;
   protected readonly directory: Directory<Child>;
   protected readonly root: SupervisorUnit;
@@ -49,17 +50,20 @@ export class RunningTree {
   readonly #startedAtMs: number;
   readonly #subtreeExitListeners = new Set<() => void>();
 
-  constructor({ world, tree, idOf, metered, namesHolders = false }: TreeOptions, hooks: ChildHooks) {
+  constructor(
+    { world, tree, idOf, metered, namesHolders: logsSlowDispatches = false }: TreeOptions,
+    hooks: ChildHooks,
+  ) {
     const { name } = world.identity;
     this.#world = world;
     this.#startedAtMs = world.clock.elapsed();
-    const runtime: RuntimeWorld = {
+    const runtimeWorld: RuntimeWorld = {
       ...world,
       facts: this.facts,
       memory: this.memory,
       observerOf: (id) => this.watching.observerOf(id),
       notices: { hear: (id, listener) => this.notices.hear(id, listener) },
-      holders: namesHolders ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
+      holders: logsSlowDispatches ? new SlowDispatchMonitor(world.clock, world.log) : undefined,
       isStopping: () => this.isStopping,
       self: undefined,
       actor: undefined,
@@ -67,7 +71,7 @@ export class RunningTree {
       idempotencyKey: undefined,
     };
     this.directory = new Directory(
-      runtime,
+      runtimeWorld,
       idOf ?? ((child) => `${name}/${child}`),
       metered,
       createDurableExtension(world),
@@ -80,7 +84,7 @@ export class RunningTree {
       this.watching.forget(id);
       this.notices.forget(id);
     };
-    this.root = new SupervisorUnit(tree, name, runtime, hooks, this.directory);
+    this.root = new SupervisorUnit(tree, name, runtimeWorld, hooks, this.directory);
   }
 
   get clock(): Clock {
@@ -106,14 +110,17 @@ export class RunningTree {
     return this.resolve(id)?.keyed;
   }
 
-  /** @throws the errors of `child` */
+  /**
+   * Like `resolve`, but throws instead of returning undefined.
+   * @throws UnitNotFoundError, WrongNodeError, UnitStateError
+   */
   destination(id: string): Destination {
     return this.resolve(id) ?? this.child(id).destination;
   }
 
   /**
    * Returns the keyed actors that a child hosts.
-   * @throws the errors of `child`; UnitStateError if it hosts none
+   * @throws if the id is not a child of this tree; UnitStateError if it hosts none
    */
   actorsOf(id: string): KeyedActors {
     const actors = this.child(id).current?.unit?.byKey;
@@ -121,7 +128,10 @@ export class RunningTree {
     return actors;
   }
 
-  /** Returns the stored dead letters of a singleton, or of a child with keyed actors. @throws as `actorsOf` does */
+  /**
+   * Returns the stored dead letters of a singleton, or of a child with keyed actors.
+   * @throws UnitStateError if the child stores none
+   */
   deadLettersOf(id: string): DeadLetterSource {
     return this.child(id).destination.deadLetters ?? this.actorsOf(id);
   }
@@ -147,7 +157,7 @@ export class RunningTree {
 
   /**
    * Returns the running supervisor with this id. The node's name refers to the root.
-   * @throws the errors of `child`
+   * @throws if the id is not a child of this tree
    */
   supervisor(id: string): SupervisorUnit {
     if (id === this.root.id) return this.root;
@@ -167,7 +177,7 @@ export class RunningTree {
 
   /**
    * Returns the current state of a child's machine.
-   * @throws the errors of `child`; UnitStateError if there is no machine
+   * @throws if the id is not a child of this tree; UnitStateError if there is no machine
    */
   look(id: string): MachineView | Promise<MachineView> {
     return this.destination(id).snapshot();
@@ -201,19 +211,18 @@ export class RunningTree {
 
   /**
    * Returns the exit reason of a child that is down and will not restart.
-   * @throws the errors of `child`
+   * @throws if the id is not a child of this tree
    */
   downFor(id: string): ExitReason | undefined {
     const { supervisor, name, lastExit } = this.child(id);
     const state = supervisor.childState(name);
-    return state === undefined || state.wanted || state.status !== 'down'
-      ? undefined
-      : (lastExit ?? { type: 'shutdown' });
+    const staysDown = state !== undefined && !state.wanted && state.status === 'down';
+    return staysDown ? (lastExit ?? { type: 'shutdown' }) : undefined;
   }
 
   /**
    * Returns whether a child is running and only a new event can change its state.
-   * @throws the errors of `look`
+   * @throws if the id is not a child of this tree
    */
   async rests(id: string): Promise<boolean> {
     const { mailbox, current } = this.child(id);
@@ -232,7 +241,7 @@ export class RunningTree {
   /** Returns the tree as plain data, including the root. */
   tree(): TreeNode {
     const { state } = this.root.view();
-    const { loss } = this.#world.store;
+    const { loss: dataLoss } = this.#world.store;
     return {
       id: this.root.id,
       actor: 'node',
@@ -244,14 +253,14 @@ export class RunningTree {
       uptimeMs: Math.round(this.clock.elapsed() - this.#startedAtMs),
       isolation: 'process',
       pid: process.pid,
-      ...(loss && { checks: [{ name: 'store', ready: false, reason: loss.message }] }),
+      ...(dataLoss && { checks: [{ name: 'store', ready: false, reason: dataLoss.message }] }),
       children: this.root.children(),
     };
   }
 
   /**
    * Predicts what would happen if this child crashed now.
-   * @throws the errors of `child`
+   * @throws if the id is not a child of this tree
    */
   explain(id: string): BlastRadius {
     return blastRadius(this.child(id));

@@ -35,12 +35,12 @@ export const attributeStrayErrors = (): (() => void) => {
 /** Like `attributeStrayErrors`, but also passes errors that no actor caused to `onUnattributed`. */
 export const installCrashHandlers = (onUnattributed: (error: unknown) => void): (() => void) => {
   const release = attributeStrayErrors();
-  const onStray = (error: unknown): void => {
+  const onStrayError = (error: unknown): void => {
     if (currentUnit() === undefined) onUnattributed(error);
   };
-  process.on('uncaughtException', onStray).on(rejectionEvent, onStray);
+  process.on('uncaughtException', onStrayError).on(rejectionEvent, onStrayError);
   return () => {
-    process.off('uncaughtException', onStray).off(rejectionEvent, onStray);
+    process.off('uncaughtException', onStrayError).off(rejectionEvent, onStrayError);
     release();
   };
 };
@@ -55,12 +55,17 @@ const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): voi
     if (isRejection && isAttributedToRejecter && process.listenerCount('uncaughtException') === 0) printRejectionHint();
     return;
   }
+  // An empty one-time listener stops Node from terminating the process for this error.
   if (!process.hasUncaughtExceptionCaptureCallback()) process.once('uncaughtException', () => {});
   incarnation.crash(unwrapRejectionReason(error), isRejection);
 };
 
-const rejecterContextSinceNode = 24;
-const isAttributedToRejecter = Number.parseInt(process.versions.node, 10) >= rejecterContextSinceNode;
+/**
+ * From this major version on, Node attributes a rejection to the code that rejects a promise, not the code that created
+ * it.
+ */
+const rejecterAttributionNodeVersion = 24;
+const isAttributedToRejecter = Number.parseInt(process.versions.node, 10) >= rejecterAttributionNodeVersion;
 
 /** Prints a hint before Node prints the error and terminates the process. */
 const printRejectionHint = (): void => {
@@ -90,7 +95,7 @@ const unwrapRejectionReason = (error: unknown): unknown =>
 const onRejected = (reason: unknown): void => {
   const incarnation = currentUnit();
   if (incarnation === undefined) stopListening();
-  else incarnation.crash(reason, true);
+  else incarnation.crash(reason, /* isRejection */ true);
 };
 
 const updateRejectionListener = (): void => {

@@ -24,7 +24,7 @@ export class System extends RunningTree {
   readonly #startupOutcome = deferred<ExitReason | undefined>();
   readonly #started: Promise<void>;
   readonly #exited = deferred<ExitReason>();
-  #phase: 'new' | 'begun' | 'ended' = 'new';
+  #phase: 'new' | 'started' | 'ended' = 'new';
 
   constructor(options: SystemOptions) {
     super(options, {
@@ -33,11 +33,11 @@ export class System extends RunningTree {
     });
     this.#options = options;
     this.directory.pool = (job, poolName) => this.pool(job, poolName);
-    this.directory.request = (id, event, request) => createActorRef(this, id).request(event, request);
-    this.#started = this.#startupOutcome.promise.then((failure) => {
-      if (failure !== undefined) throw new StartFailedError(failure);
+    this.directory.request = (id, event, requestOptions) => createActorRef(this, id).request(event, requestOptions);
+    this.#started = this.#startupOutcome.promise.then((exitReason) => {
+      if (exitReason !== undefined) throw new StartFailedError(exitReason);
     });
-    // Callers that use `onExit` need not handle the rejection.
+    // Prevent an unhandled rejection. A caller may ignore this promise, because `onExit` reports the same failure.
     this.#started.catch(() => {});
   }
 
@@ -50,7 +50,7 @@ export class System extends RunningTree {
    */
   start(): Promise<void> {
     if (this.#phase === 'new') {
-      this.#phase = 'begun';
+      this.#phase = 'started';
       const { world } = this.#options;
       this.#cleanups.push(
         registerChildGauges(world.metrics, () => this.#childReadings()),

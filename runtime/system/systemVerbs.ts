@@ -1,6 +1,8 @@
 /**
  * The RPC methods with which operators inspect and control a supervision tree over the bus (`supervisor.*`, `actor.*`,
  * `live.watch`). Every requested change is written to the audit log.
+ *
+ * The bus calls an RPC method a "verb". An actor's `operable` list names the event types that operators may send to it.
  */
 
 import { isDeepStrictEqual } from 'node:util';
@@ -83,34 +85,35 @@ export const serveSystemMethods = (
     },
     'actor.history': async ({ payload: { id, key, ...query } }) => {
       if (key === undefined) return { isKept: true, steps: tree.child(id).recorder.history(query) };
-      const { reading, definition } = tree.actorsOf(id);
-      const steps = await reading.history(tokenOf(definition.name, key), query);
+      const { reading: storedActors, definition } = tree.actorsOf(id);
+      const steps = await storedActors.history(tokenOf(definition.name, key), query);
       return {
         isKept: steps !== undefined,
         steps: newestStepsThatFit(steps?.map(toRedactedStep) ?? [], historyBytesMax),
       };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
-    'actor.resend': async ({ payload: { id, letter, event = {} } }) => {
+    'actor.resend': async ({ payload: { id, letter: deadLetter, event = {} } }) => {
       const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
-      return queue.resend(letter, (original) => ({
+      return queue.resend(deadLetter, (original) => ({
         ...original,
-        ...(withEdits(original, event) as object),
+        ...(applyOperatorEdits(original, event) as object),
         type: original.type,
       }));
     },
-    'actor.discard': async ({ payload: { id, letter } }) => {
-      if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(letter)) return { done: true };
-      throw new LetterNotFoundError(id, letter);
+    'actor.discard': async ({ payload: { id, letter: deadLetter } }) => {
+      if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(deadLetter)) return { done: true };
+      throw new LetterNotFoundError(id, deadLetter);
     },
     'actor.definition': ({ payload: { id } }) => {
       const { base, current } = tree.child(id);
       // Return the statechart even if the actor is down, because it is needed to show the history.
-      const { name, machine } = current === undefined && base.kind === 'actor' ? base.definition : machineOf(tree, id);
+      const { name, machine } =
+        current === undefined && base.kind === 'actor' ? base.definition : describeMachine(tree, id);
       return { id, actor: name, definition: toPlainDefinition(machine.config) };
     },
     'actor.preview': ({ payload: { id, event } }) => {
-      const unit = machineUnitOf(tree, id);
+      const unit = findMachineHandle(tree, id);
       if (unit instanceof Instance || unit instanceof IsolatedUnit) return unit.preview(event);
       throw new UnitStateError(id, unit === undefined ? 'is not running' : 'is not an actor');
     },
@@ -121,7 +124,7 @@ export const serveSystemMethods = (
   );
 };
 
-/** Every verb that changes something identifies a child by `id`. */
+/** The common shape of audited requests, all of which identify a child by `id`. */
 type ChangeRequest = BusRequest<VerbRequest<'supervisor.stop'> & { event?: AnyEventObject }>;
 
 const withAuditLog = (log: Log, verb: Verb, handler: RequestHandler): RequestHandler => {
@@ -151,13 +154,14 @@ const handleSend = async (
   tree: RunningTree,
   { id, key, event }: VerbRequest<'actor.send'> & { readonly event: AnyEventObject },
 ): Promise<{ done: true }> => {
-  const { operable } = machineOf(tree, id);
+  const { operable } = describeMachine(tree, id);
   if (!operable.includes(event.type)) throw new NotOperableError(id, event.type, operable);
   if (tree.child(id).current === undefined) throw new UnitStateError(id, 'is not running');
   const isAccepted = resolveDestination(tree, id, key).send(withCaller(event, undefined));
   if (key !== undefined && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type} for the key '${key}'`);
-  // The reply must not overtake the write to a singleton's inbox.
+  // A singleton stores its events in an inbox. Wait for that write, so that a successful reply means the event is
+  // durable.
   if (tree.child(id).current?.unit?.entrust !== undefined && !(await isAccepted))
     throw new UnitStateError(id, `did not accept the event ${event.type}`);
   return { done: true };
@@ -166,9 +170,9 @@ const handleSend = async (
 const handleSnapshot = async (
   tree: RunningTree,
   world: World,
-  { id, key, wakes }: VerbRequest<'actor.snapshot'>,
+  { id, key, wakes: shouldActivate }: VerbRequest<'actor.snapshot'>,
 ): Promise<GivenReply<'actor.snapshot'>> => {
-  const { name, operable } = machineOf(tree, id);
+  const { name, operable } = describeMachine(tree, id);
   const toReply = ({ value, tags, context }: MachineView) => ({
     id,
     actor: name,
@@ -179,7 +183,7 @@ const handleSnapshot = async (
   });
   const destination = resolveDestination(tree, id, key);
   if (key === undefined) return { ...toReply(await destination.snapshot()), ...pendingWorkOfChild(tree, world, id) };
-  if (wakes === true) return toReply(await destination.snapshot());
+  if (shouldActivate === true) return toReply(await destination.snapshot());
   const storedActor = await tree.actorsOf(id).reading.inspect(tokenOf(name, key));
   if (storedActor !== undefined) {
     const { view, pending, unreadable } = storedActor;
@@ -191,12 +195,18 @@ const handleSnapshot = async (
       ...(unreadable && { unreadable: withoutSecrets(unreadable) }),
     };
   }
-  const initialView = wakes === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
+  // The key has no stored state. Unless the caller explicitly asked not to activate it, show the state that it would
+  // start in.
+  const initialView =
+    shouldActivate === undefined ? initialViewOf(tree.actorsOf(id).definition, key, world) : undefined;
   if (initialView === undefined) throw new NoStateError(id, key);
   return toReply(initialView);
 };
 
-/** Reads the stored state, which is in this process even if the machine runs in another thread or process. */
+/**
+ * Lists a durable child's pending timers and tasks. They come from its stored state, which this process can read even
+ * if the machine runs in another thread or process.
+ */
 const pendingWorkOfChild = (tree: RunningTree, { store }: World, id: string) => {
   if (tree.destination(id).definition?.durable === undefined) return {};
   const state =
@@ -212,11 +222,17 @@ const toRedactedStep = ({ event, snapshot, ...step }: HistoryStep): HistoryStep 
   snapshot: { ...snapshot, context: toRedacted(snapshot.context) },
 });
 
-/** An operator edits the redacted copy of an event. The parts that still equal that copy keep their original values. */
-const withEdits = (original: unknown, edited: unknown, redacted: unknown = toRedacted(original)): unknown => {
+/**
+ * Applies an operator's edits to an event. The operator saw only a redacted copy, so every part that is unchanged from
+ * that copy gets its original value back.
+ */
+const applyOperatorEdits = (original: unknown, edited: unknown, redacted: unknown = toRedacted(original)): unknown => {
   if (isDeepStrictEqual(edited, redacted)) return original;
   if (!isContainer(original) || !isContainer(edited) || !isContainer(redacted)) return edited;
-  const fields = Object.entries(edited).map(([name, part]) => [name, withEdits(original[name], part, redacted[name])]);
+  const fields = Object.entries(edited).map(([name, part]) => [
+    name,
+    applyOperatorEdits(original[name], part, redacted[name]),
+  ]);
   return Array.isArray(edited) ? fields.map(([, part]) => part) : Object.fromEntries(fields);
 };
 
@@ -239,10 +255,10 @@ const deadLetterEventsBytesMax = 600_000;
 const listDeadLetters = async (tree: RunningTree, { id, ...query }: VerbRequest<'actor.letters'>) => {
   const page = await new DeadLetterQueue(() => tree.deadLettersOf(id)).list(query);
   const bytesPerEvent = deadLetterEventsBytesMax / Math.max(1, page.letters.length);
-  const letters = page.letters.map(({ event, error, ...letter }) => {
+  const letters = page.letters.map(({ event, error, ...deadLetter }) => {
     const { value, isCut } = toBoundedPlainData(event, bytesPerEvent);
     return {
-      ...letter,
+      ...deadLetter,
       event: value,
       ...(isCut && { cut: true as const }),
       ...(error && { error: withoutSecrets(error) }),
@@ -255,11 +271,11 @@ const resolveDestination = (tree: RunningTree, id: string, key: string | undefin
   tree.destination(key === undefined ? id : `${id}/${idPartOf(tree.actorsOf(id).definition.name, key)}`);
 
 /** @throws UnitStateError if the child currently has no machine */
-const machineOf = (
+const describeMachine = (
   tree: RunningTree,
   id: string,
 ): { name: string; machine: AnyStateMachine; operable: readonly string[] } => {
-  const unit = machineUnitOf(tree, id);
+  const unit = findMachineHandle(tree, id);
   if (unit instanceof SupervisorUnit) return { name: 'supervisor', machine: supervisorMachine, operable: [] };
   const definition =
     unit instanceof Instance || unit instanceof IsolatedUnit
@@ -271,7 +287,7 @@ const machineOf = (
 };
 
 /** Returns the incarnation that runs a child's machine, unwrapping a singleton if necessary. */
-const machineUnitOf = (tree: RunningTree, id: string) => {
+const findMachineHandle = (tree: RunningTree, id: string) => {
   const unit = tree.child(id).current?.unit;
   return unit?.machine ?? unit;
 };

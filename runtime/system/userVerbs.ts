@@ -10,15 +10,15 @@ import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 
 /**
- * A verb is an RPC method: a named request with a reply, declared with `defineVerb`. `Question` and `Answer` are the
- * schemas' input types, and `Request` and `Reply` are their output types.
+ * A verb is an RPC method: a named request with a reply, declared with `defineVerb`. `Request` and `Reply` are the
+ * types after schema validation, and `RequestInput` and `ReplyInput` those before it.
  */
-export interface RpcMethod<Request = unknown, Reply = unknown, Question = Request, Answer = Reply>
+export interface RpcMethod<Request = unknown, Reply = unknown, RequestInput = Request, ReplyInput = Reply>
   extends CustomSubject {
   /** The method's name, in the form `<concern>.<verb>`. */
   readonly name: string;
-  readonly request?: Schema<Question, Request>;
-  readonly reply?: Schema<Answer, Reply>;
+  readonly request?: Schema<RequestInput, Request>;
+  readonly reply?: Schema<ReplyInput, Reply>;
 }
 
 /** A one-way message type, declared with `defineMessage`. */
@@ -32,10 +32,10 @@ export interface MessageType<Payload = unknown, Input = Payload> extends CustomS
  * Declares a verb, which is an RPC method. Actors handle it in `serves`, and callers invoke it with `ask`. The request
  * and reply types come from the schemas or from the type arguments.
  */
-export const defineVerb = <Request = unknown, Reply = unknown, Question = Request, Answer = Reply>(
+export const defineVerb = <Request = unknown, Reply = unknown, RequestInput = Request, ReplyInput = Reply>(
   name: string,
-  options: Omit<RpcMethod<Request, Reply, Question, Answer>, 'name'> = {},
-): RpcMethod<Request, Reply, Question, Answer> => {
+  options: Omit<RpcMethod<Request, Reply, RequestInput, ReplyInput>, 'name'> = {},
+): RpcMethod<Request, Reply, RequestInput, ReplyInput> => {
   checkOptions(name, options, optionTable.defineVerb);
   return { ...options, name };
 };
@@ -61,19 +61,19 @@ export interface RpcCallOptions extends Omit<AskOptions, 'subject'> {
  * @throws BusOptionError if there is neither `to` nor a `subject`; ReplyInvalidError if the reply fails validation; the
  * errors of `Bus.ask`, including the handler's error with its code
  */
-export const ask = async <Reply, Question>(
+export const ask = async <Reply, RequestInput>(
   bus: Pick<Bus, 'ask'>,
-  verb: RpcMethod<unknown, Reply, Question, unknown>,
-  request: Question,
+  verb: RpcMethod<unknown, Reply, RequestInput, unknown>,
+  request: RequestInput,
   { to = '', ...options }: RpcCallOptions = {},
 ): Promise<Reply> => {
   checkOptions(verb.name, options, optionTable.ask);
   const { name, subject, reply } = verb;
   if (to === '' && subject === undefined) throw new BusOptionError('to', `the name of a node that serves ${name}`);
-  const answer = await bus.ask(to, name, request, to === '' ? { ...options, subject } : options);
+  const rawReply = await bus.ask(to, name, request, to === '' ? { ...options, subject } : options);
   return validateBySchema(
     reply,
-    answer,
+    rawReply,
     (field, message) => new ReplyInvalidError(to || 'a responder', name, field, message),
   );
 };
@@ -106,25 +106,25 @@ export interface ActorRuntimeInfo {
   readonly stateMs: number;
 }
 
-type MethodHandler<M extends AnyStateMachine, Request, Answer> = (
+type MethodHandler<M extends AnyStateMachine, Request, ReplyInput> = (
   snapshot: SnapshotFrom<M>,
   request: BusRequest<Request>,
   runtimeInfo: ActorRuntimeInfo,
-) => Answer | Promise<Answer>;
+) => ReplyInput | Promise<ReplyInput>;
 
 /** A handler that involves the machine: the request becomes an event, and a later state provides the reply. */
-interface EventBasedMethodHandler<M extends AnyStateMachine, Request, Answer> {
+interface EventBasedMethodHandler<M extends AnyStateMachine, Request, ReplyInput> {
   readonly event: (request: BusRequest<Request>) => EventFromLogic<M>;
   /** Called after each event until it returns a value other than `undefined`. */
-  readonly reply: (snapshot: SnapshotFrom<M>, request: BusRequest<Request>) => Answer | undefined;
+  readonly reply: (snapshot: SnapshotFrom<M>, request: BusRequest<Request>) => ReplyInput | undefined;
   readonly withinMs: number;
 }
 
 /** The first argument of `serves`. `answer` handles a verb, and `hear` maps a message to an event. */
 export interface HandlerBuilder<M extends AnyStateMachine> {
-  answer<Request, Answer>(
-    verb: RpcMethod<Request, unknown, unknown, Answer>,
-    answer: MethodHandler<M, Request, Answer> | EventBasedMethodHandler<M, Request, Answer>,
+  answer<Request, ReplyInput>(
+    verb: RpcMethod<Request, unknown, unknown, ReplyInput>,
+    answer: MethodHandler<M, Request, ReplyInput> | EventBasedMethodHandler<M, Request, ReplyInput>,
   ): HandlerBinding;
   hear<Payload>(
     message: MessageType<Payload, unknown>,

@@ -28,7 +28,9 @@ const stalledClockTimeoutMs = 1_500;
 /** A timeout of at least this length means that the caller wants no timeout. */
 const noTimeoutMs = 1e12;
 
-/** The timeout could never expire, because a test does not advance its virtual clock. */
+/**
+ * Thrown when a wait would hang forever, because its timeout runs on a virtual clock that the test is not advancing.
+ */
 export class StalledClockError extends DeadlineError {}
 
 const currentStateSuffix = (view: MachineView | undefined): string =>
@@ -44,7 +46,7 @@ export const withTimeout = async <Match, T>(
 ): Promise<T> => {
   let lastView: MachineView | undefined;
   let stopWatching: (() => void) | undefined;
-  const check = (view: MachineView): Match => {
+  const checkView = (view: MachineView): Match => {
     lastView = view;
     return matchView(view);
   };
@@ -60,7 +62,7 @@ export const withTimeout = async <Match, T>(
   signal?.addEventListener('abort', cancel, { once: true });
   try {
     if (withinMs < noTimeoutMs) stopWatching = whenStalled(clock, stalledClockTimeoutMs, onStalled);
-    return await Promise.race([work(check, controller.signal), rejectOnAbort(controller.signal)]);
+    return await Promise.race([work(checkView, controller.signal), rejectOnAbort(controller.signal)]);
   } finally {
     clock.cancel(timer);
     stopWatching?.();
@@ -81,17 +83,17 @@ class PendingWait<T> {
     abortSignal.addEventListener('abort', () => this.#release(), { once: true });
   }
 
-  addCleanups(...releases: readonly (() => void)[]): void {
-    this.#cleanups.push(...releases);
+  addCleanups(...cleanups: readonly (() => void)[]): void {
+    this.#cleanups.push(...cleanups);
   }
 
   /**
-   * Resolves if `find` returns a value. If the caller's code throws, the wait rejects, because observers must not
+   * Resolves if `findResult` returns a value. If the caller's code throws, the wait rejects, because observers must not
    * throw.
    */
-  resolveIfMatched(find: () => T | undefined): void {
+  resolveIfMatched(findResult: () => T | undefined): void {
     try {
-      const result = find();
+      const result = findResult();
       if (result === undefined) return;
       this.#resolve(result);
       this.#release();
@@ -116,7 +118,7 @@ class PendingWait<T> {
  * message pending.
  */
 const idleTimeoutMs = 250;
-/** How long a wait pauses before it starts a keyed actor again whose machine has crashed at its start. */
+/** How long to wait before reading a keyed actor again whose machine crashed on start. Each read repeats the crash. */
 const startRetryMs = 10_000;
 
 /** Waits until `matchView` returns a value for the current or a later state, across restarts. */
@@ -133,11 +135,12 @@ export const waitFor = <T>(
     let lastExit: ExitReason | undefined;
     const idleTimer = new Timeout(clock);
     const failIfIdle = async (reason: ExitReason): Promise<void> => {
+      // If the actor cannot be queried, for example during another restart, it does not count as idle.
       if (await tree.rests(id).catch(() => false)) wait.fail(new ActorEndedError(id, reason));
       else if (!wait.isSettled) startIdleTimer(reason);
     };
     const startIdleTimer = (reason: ExitReason): void => idleTimer.start(idleTimeoutMs, () => void failIfIdle(reason));
-    const check = (view: MachineView): void => {
+    const checkView = (view: MachineView): void => {
       wait.resolveIfMatched(() => matchView(view));
       if (view.status === 'done' && tree.byKey(id) !== undefined)
         wait.fail(new ActorEndedError(id, { type: 'normal' }, currentStateSuffix(view)));
@@ -146,15 +149,15 @@ export const waitFor = <T>(
     const checkCurrent = async (): Promise<void> => {
       try {
         const view = await tree.look(id);
-        check(view);
+        checkView(view);
         // A finished actor will never show another state.
         if (view.status === 'done' && view === tree.finalViewOf(id))
           wait.fail(new ActorEndedError(id, { type: 'normal' }, currentStateSuffix(view)));
       } catch (error) {
         if (wait.isSettled) return;
         if (tree.byKey(id) !== undefined) {
-          // The state of the keyed actor cannot be read at the moment. If its machine cannot start, a request with
-          // `input` may still create it, which the subscription reports without another crash.
+          // The keyed actor is temporarily unreadable, so retry. If its machine fails to start, retry only rarely: a
+          // request with `input` may still create the actor, and the subscription then reports its state.
           const timer = clock.after(error instanceof MachineStartError ? startRetryMs : idleTimeoutMs, recheck);
           wait.addCleanups(() => clock.cancel(timer));
           return;
@@ -174,7 +177,7 @@ export const waitFor = <T>(
       else wait.fail(new ActorEndedError(id, notice.reason));
     };
     wait.addCleanups(
-      tree.watch(id, (_event, view) => check(view)),
+      tree.watch(id, (_event, view) => checkView(view)),
       tree.whenGone(recheck),
       notices.hear(id, onNotice),
       () => idleTimer.cancel(),
@@ -199,23 +202,26 @@ export const ask = <T>(
     let isReceived = false;
     const onNotice = (notice: Notice): void => {
       if (notice.type === 'deadLetter' && notice.event === event) {
-        // An exit notice with the reason follows.
+        // After a crash, wait for the exit notice, which has the actual error.
         if (notice.reason === 'crashed') isReceived = true;
         else wait.fail(new UnitStateError(id, `did not accept the event: ${notice.reason}`));
       }
       if (notice.type === 'ended' && (isReceived || !notice.restarts))
         wait.fail(new ActorEndedError(id, notice.reason));
     };
-    const check = ({ type }: AnyEventObject, view: MachineView): void => {
+    const checkView = ({ type }: AnyEventObject, view: MachineView): void => {
+      // Without `sendAndRead`, the first dispatch of an event with the same type is taken to be this event.
       isReceived ||= destination?.sendAndRead === undefined && type === event.type;
       if (isReceived) wait.resolveIfMatched(() => reply(view));
     };
-    wait.addCleanups(tree.watch(id, check), tree.notices.hear(id, onNotice));
-    /** The state that the event produced comes first, because other callers may have changed it since. */
+    wait.addCleanups(tree.watch(id, checkView), tree.notices.hear(id, onNotice));
+    /**
+     * Checks the state that the event produced before the current state, which other senders may already have changed.
+     */
     const checkResult = async (view: MachineView | undefined): Promise<void> => {
       isReceived = true;
-      if (view !== undefined) check(event, view);
-      if (!wait.isSettled) check(event, await tree.look(id));
+      if (view !== undefined) checkView(event, view);
+      if (!wait.isSettled) checkView(event, await tree.look(id));
     };
     try {
       checkEvent(event);

@@ -4,6 +4,8 @@
  *
  * The board is written on every dispatch, so it holds small integers that index a string table. An actor's slot in that
  * table is reused after the actor exits.
+ *
+ * A dispatch is one synchronous run of an actor's code. The monitor is the thread that reads the board.
  */
 import { Fifo } from '../core/messaging/fifo.ts';
 
@@ -15,12 +17,13 @@ const depthCell = 2;
 const stringCountCell = 3;
 const isDebuggedCell = 4;
 /** The first of three cells that hold the actor, state and event seen by the monitor while the loop was lagging. */
-const suspectCell = 5;
+const blockerCell = 5;
 const stackOffset = 8;
 /**
  * Maximum number of nested dispatches that are recorded. Deeper ones overwrite the oldest. It must be a power of two.
  */
 const stackLevels = 16;
+/** Each stack level holds the string slots of an actor, its state and its event, in that order. */
 const fieldsPerLevel = 3;
 /** The capacity of the string table, for ids, states and event types. While it is full, new strings read as empty. */
 export const stringsMax = 16_384;
@@ -45,14 +48,14 @@ export class ActivityBoard {
   readonly #ints: Int32Array;
   readonly #bytes: Buffer;
   /** The slots of states and event types, which are never released. */
-  readonly #interned = new Map<string, number>();
+  readonly #internedSlots = new Map<string, number>();
   /** The released slots. The oldest is reused first, because a slow monitor may still be reading the others. */
   readonly #freeSlots = new Fifo<number>();
 
-  constructor(shared: SharedArrayBuffer = allocateBoardMemory()) {
-    this.shared = shared;
-    this.#ints = new Int32Array(shared, 0, headerBytes / Int32Array.BYTES_PER_ELEMENT);
-    this.#bytes = Buffer.from(shared, headerBytes);
+  constructor(sharedMemory: SharedArrayBuffer = allocateBoardMemory()) {
+    this.shared = sharedMemory;
+    this.#ints = new Int32Array(sharedMemory, 0, headerBytes / Int32Array.BYTES_PER_ELEMENT);
+    this.#bytes = Buffer.from(sharedMemory, headerBytes);
   }
 
   // ── Writing ───────────────────────────────────────────────────────────────
@@ -67,16 +70,16 @@ export class ActivityBoard {
     Atomics.add(this.#ints, heartbeatCountCell, 1);
   }
 
-  waits(waiting: boolean): void {
-    Atomics.store(this.#ints, isWaitingCell, waiting ? 1 : 0);
+  waits(isWaiting: boolean): void {
+    Atomics.store(this.#ints, isWaitingCell, isWaiting ? 1 : 0);
   }
 
   /** Returns the permanent slot of a string, or 0 if the table is full. */
   intern(text: string): number {
-    const existingSlot = this.#interned.get(text);
+    const existingSlot = this.#internedSlots.get(text);
     if (existingSlot !== undefined) return existingSlot;
     const slot = this.hold(text);
-    if (slot !== 0) this.#interned.set(text, slot);
+    if (slot !== 0) this.#internedSlots.set(text, slot);
     return slot;
   }
 
@@ -115,7 +118,9 @@ export class ActivityBoard {
   /** Sets the event of the innermost dispatch. */
   handles(event: string): void {
     const ints = this.#ints;
-    ints[stackOffset + (((ints[depthCell] ?? 0) - 1) & (stackLevels - 1)) * fieldsPerLevel + 2] = this.intern(event);
+    const level = ((ints[depthCell] ?? 0) - 1) & (stackLevels - 1);
+    const offset = stackOffset + level * fieldsPerLevel;
+    ints[offset + 2] = this.intern(event);
   }
 
   leave(): void {
@@ -135,8 +140,8 @@ export class ActivityBoard {
 
   /** Returns and clears the activity that the monitor saw blocking the loop. */
   takeSuspect(): Activity | undefined {
-    const activity = this.#activityAt(suspectCell);
-    this.#ints.fill(0, suspectCell, suspectCell + fieldsPerLevel);
+    const activity = this.#activityAt(blockerCell);
+    this.#ints.fill(0, blockerCell, blockerCell + fieldsPerLevel);
     return activity.actor === '' ? undefined : activity;
   }
 
@@ -145,7 +150,7 @@ export class ActivityBoard {
   /** Records what is blocking the loop now, so that the loop can log it afterwards. */
   suspect(): void {
     const offset = this.#topFrameOffset();
-    if (offset !== undefined) this.#ints.copyWithin(suspectCell, offset, offset + fieldsPerLevel);
+    if (offset !== undefined) this.#ints.copyWithin(blockerCell, offset, offset + fieldsPerLevel);
   }
 
   /** The heartbeat counter, which increases as long as the event loop is running. */
@@ -186,8 +191,8 @@ export class ActivityBoard {
 export let board = new ActivityBoard();
 
 /** Switches to the shared memory that the host provided. Call it before any actor is created. */
-export const setBoard = (shared: SharedArrayBuffer): void => {
-  board = new ActivityBoard(shared);
+export const setBoard = (sharedMemory: SharedArrayBuffer): void => {
+  board = new ActivityBoard(sharedMemory);
 };
 
 // ── Hang detection ──────────────────────────────────────────────────────────
@@ -217,7 +222,7 @@ export class HangDetector {
   readonly #hungAfterMs: number;
   readonly #intervalMs: number;
   #lastHeartbeatCount: number;
-  #lastMs: number;
+  #lastCheckMs: number;
   #blockedMs = 0;
 
   /** `intervalMs` is the time between two checks. */
@@ -225,7 +230,7 @@ export class HangDetector {
     this.#hungAfterMs = hungAfterMs;
     this.#intervalMs = intervalMs;
     this.#lastHeartbeatCount = heartbeatCount;
-    this.#lastMs = nowMs;
+    this.#lastCheckMs = nowMs;
   }
 
   /** How long the loop has been blocked, as far as the checks can tell. */
@@ -242,8 +247,8 @@ export class HangDetector {
    * external.
    */
   check(heartbeatCount: number, isWaiting: boolean, nowMs: number): boolean {
-    const gapMs = Math.min(nowMs - this.#lastMs, this.#intervalMs * 2);
-    this.#lastMs = nowMs;
+    const gapMs = Math.min(nowMs - this.#lastCheckMs, this.#intervalMs * 2);
+    this.#lastCheckMs = nowMs;
     this.#blockedMs = heartbeatCount === this.#lastHeartbeatCount && !isWaiting ? this.#blockedMs + gapMs : 0;
     this.#lastHeartbeatCount = heartbeatCount;
     return this.#blockedMs >= this.#hungAfterMs;

@@ -1,6 +1,8 @@
 /**
  * Shared memory that tells the watchdog thread which dispatch of a durable actor is running. Unlike the activity board, it
  * identifies the event exactly, so that the event can be quarantined.
+ *
+ * A watch is the registration of one keyed definition or singleton with the watchdog. A token is an encoded actor key.
  */
 import type { HungDispatch } from '../../storage/actorStorage.ts';
 
@@ -14,24 +16,24 @@ export class DispatchBoard {
   readonly #ints: Int32Array;
   readonly #description: Buffer;
 
-  constructor(shared = new SharedArrayBuffer(headerBytes + descriptionBytes)) {
-    this.shared = shared;
-    this.#ints = new Int32Array(shared, 0, cellCount);
-    this.#description = Buffer.from(shared, headerBytes);
+  constructor(sharedMemory = new SharedArrayBuffer(headerBytes + descriptionBytes)) {
+    this.shared = sharedMemory;
+    this.#ints = new Int32Array(sharedMemory, 0, cellCount);
+    this.#description = Buffer.from(sharedMemory, headerBytes);
   }
 
-  enter(watch: number, token: string, eventId: string, eventType: string, isDebugged: boolean): void {
+  enter(watchId: number, token: string, eventId: string, eventType: string, isDebugged: boolean): void {
     this.#ints[cells.length] = this.#description.write(`${token} ${eventId} ${eventType}`);
     this.#ints[cells.isDebugged] = isDebugged ? 1 : 0;
     Atomics.add(this.#ints, cells.count, 1);
-    Atomics.store(this.#ints, cells.watch, watch);
+    Atomics.store(this.#ints, cells.watch, watchId);
   }
 
   leave(): void {
     Atomics.store(this.#ints, cells.watch, 0);
   }
 
-  /** The number of the watch whose dispatch is running, or 0. */
+  /** The id of the watch that the running dispatch belongs to, or 0 between dispatches. */
   get watch(): number {
     return Atomics.load(this.#ints, cells.watch);
   }

@@ -1,4 +1,6 @@
-/** Code that waits at a breakpoint cannot be told from code that hangs, so nothing is killed while an inspector is open. */
+/**
+ * Returns whether a debugger may be attached. The watchdog kills nothing then, because a breakpoint looks like a hang.
+ */
 import { url } from 'node:inspector';
 
 export const isInspectorOpen = (): boolean => url() !== undefined;

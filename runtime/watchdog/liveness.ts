@@ -21,7 +21,7 @@ export interface LivenessOptions {
 export class LivenessMonitor {
   readonly #options: LivenessOptions;
   readonly #onSilent: (silentMs: number) => void;
-  readonly #monitoring = new AbortController();
+  readonly #monitorController = new AbortController();
   #heartbeatCount = 0;
 
   /** `onSilent` is called once, with the duration of the silence. */
@@ -37,23 +37,23 @@ export class LivenessMonitor {
   }
 
   stop(): void {
-    this.#monitoring.abort();
+    this.#monitorController.abort();
   }
 
   #startMonitoring(): void {
     const { clock, hungAfterMs = hungAfterMsDefault } = this.#options;
     const intervalMs = processHeartbeatMsOf(hungAfterMs);
-    let lastMs = clock.elapsed();
-    const detector = new HangDetector(hungAfterMs, this.#heartbeatCount, lastMs, intervalMs);
+    let lastCheckMs = clock.elapsed();
+    const detector = new HangDetector(hungAfterMs, this.#heartbeatCount, lastCheckMs, intervalMs);
     const check = (): void => {
       const nowMs = clock.elapsed();
-      const isLate = nowMs - lastMs > 2 * intervalMs;
-      lastMs = nowMs;
+      const isLate = nowMs - lastCheckMs > 2 * intervalMs;
+      lastCheckMs = nowMs;
       if (!detector.check(this.#heartbeatCount, isLate, nowMs)) return;
       this.stop();
       this.#onSilent(detector.quietMs);
     };
-    every(clock, intervalMs, check, this.#monitoring.signal);
+    every(clock, intervalMs, check, this.#monitorController.signal);
   }
 }
 
@@ -76,10 +76,11 @@ const lineCharsMax = 65_536;
 /** Parses the report that a watchdog writes before it kills its process. Returns undefined for any other line. */
 const parseHangReport = (line: string): Hang | undefined => {
   try {
-    const { action, actor, state, event, heldMs } = JSON.parse(line) as HangReport;
+    const { action, actor, state, event, heldMs: blockedMs } = JSON.parse(line) as HangReport;
     if (action !== 'loop_hung') return undefined;
-    return { by: 'loop', activity: actor === '' ? undefined : { actor, state, event }, heldMs };
+    return { by: 'loop', activity: actor === '' ? undefined : { actor, state, event }, heldMs: blockedMs };
   } catch {
+    // The line is not JSON, so it is not a report.
     return undefined;
   }
 };
@@ -94,7 +95,9 @@ export const monitorWatchdogPipe = (
   options: LivenessOptions,
   onHung: (hang: Hang) => void,
 ): (() => void) => {
-  const monitor = new LivenessMonitor(options, (heldMs) => onHung({ by: 'silence', activity: undefined, heldMs }));
+  const monitor = new LivenessMonitor(options, (blockedMs) =>
+    onHung({ by: 'silence', activity: undefined, heldMs: blockedMs }),
+  );
   let partialLine = '';
   const onLine = (line: string): void => {
     if (line === '') {
@@ -106,7 +109,8 @@ export const monitorWatchdogPipe = (
     monitor.stop();
     onHung(hang);
   };
-  // The process may be killed while it is writing.
+  // The pipe fails if the process is killed while writing. The error is ignored, because the exit is reported
+  // separately.
   pipe?.on('error', () => {});
   pipe?.on('data', (chunk: Buffer) => {
     const lines = (partialLine + chunk.toString()).split('\n');

@@ -1,4 +1,4 @@
-/** What the main thread and the watchdog thread tell each other. */
+/** The messages between the main thread and the watchdog thread. A watch is one monitoring job of the watchdog. */
 import type { StandIn } from '../../storage/actorStorage.ts';
 
 /** Watches the whole event loop of a node or an isolated process. */
@@ -25,6 +25,10 @@ export interface DispatchWatch {
   /** The id of the supervised child. */
   readonly unit: string;
   readonly hungAfterMs: number;
+  /**
+   * What the watchdog needs to act for a blocked main thread: to send its heartbeats and to record a hang in the
+   * storage.
+   */
   readonly standIn: StandIn | undefined;
   /** The code of storage/jetstream/standIn.ts. It is empty unless the storage is on NATS. */
   readonly standInSource: string;

@@ -74,11 +74,11 @@ const burstKeyOf = (activity: Activity | undefined): string =>
 export const startHeartbeat = ({ clock, log }: HeartbeatOptions): (() => void) => {
   const controller = new AbortController();
   const busyLog = createBurstLog(log, clock, busyBurstMs);
-  let lastMs = clock.elapsed();
+  let lastHeartbeatMs = clock.elapsed();
   const writeHeartbeat = (): void => {
     const nowMs = clock.elapsed();
-    const lateMs = nowMs - lastMs - heartbeatMs;
-    lastMs = nowMs;
+    const lateMs = nowMs - lastHeartbeatMs - heartbeatMs;
+    lastHeartbeatMs = nowMs;
     board.beat(isInspectorOpen());
     if (lateMs <= busyAfterMs) return;
     const activity = board.takeSuspect();

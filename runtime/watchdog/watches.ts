@@ -1,6 +1,7 @@
 /**
- * Starts the one watchdog thread of a process on first use, and gives it watches. The thread runs from a string that the
- * build generates, so no bundler can leave its code out. It does not keep the process alive.
+ * Starts the process's single watchdog thread on first use, and registers watches (monitoring jobs) with it. The thread
+ * runs from a string that the build generates, so no bundler can leave its code out. It does not keep the process
+ * alive.
  */
 import { Worker } from 'node:worker_threads';
 import { errorText } from '../../protocol/errors.ts';

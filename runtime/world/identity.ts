@@ -18,14 +18,14 @@ export interface IdentityKeys extends Pick<Identity, 'name' | 'cluster'> {
 export const createIdentity = ({ name, cluster, memberSeed, kexSecret }: IdentityKeys): Identity => {
   const seed = decodeNkeySeed(memberSeed);
   const signer = createSigner(seed);
-  const agreer = createAgreer(fromHex(kexSecret));
-  const inverseAgreer = createAgreer(inverseSecret(fromHex(kexSecret)));
+  const keyAgreement = createAgreer(fromHex(kexSecret));
+  const inverseKeyAgreement = createAgreer(inverseSecret(fromHex(kexSecret)));
   return {
     name,
     cluster,
     peerId: nkeyOf(seed).publicKey,
     sign: (bytes) => signer.sign(bytes),
-    agree: (publicKey) => agreer.agree(publicKey),
-    peerKey: (secret) => inverseAgreer.agree(secret),
+    agree: (publicKey) => keyAgreement.agree(publicKey),
+    peerKey: (secret) => inverseKeyAgreement.agree(secret),
   };
 };

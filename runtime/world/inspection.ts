@@ -11,7 +11,10 @@ export const isInspectionRequested = (env: Readonly<Record<string, string | unde
 export const warnNotInspectable = (reason: string): void =>
   warnOnce('ISOCHRON_NOT_INSPECTABLE', 'createSystem', `cannot accept local connections: ${reason}`);
 
-/** Returns a function that stops listening. A failure is only a warning, because the application can run without it. */
+/**
+ * Listens on a local socket for the CLI and the web UI, and returns a function that stops listening. A failure only
+ * causes a warning, because the application can run without inspection.
+ */
 export const acceptInspectors = async (
   hub: MemoryHub,
   name: string,

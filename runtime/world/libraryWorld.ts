@@ -1,4 +1,7 @@
-/** Creates Worlds for applications that use the runtime without a cluster, in real or virtual time. */
+/**
+ * Creates the World (the environment injected into actors: clock, randomness, bus, store, log and metrics) for
+ * applications that use the runtime without a cluster, in real or virtual time.
+ */
 import type { Bus } from '../../bus/bus.ts';
 import { BusOptionError } from '../../bus/errors.ts';
 import { MemoryHub } from '../../bus/memory.ts';
@@ -88,24 +91,24 @@ export interface OpenWorld {
  * @throws the store's or the bus's error if either cannot be opened
  */
 export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld> => {
-  const { name: givenName = 'local', store, nats, log, metrics = createMetrics() } = options;
-  const name = toNodeName(givenName);
+  const { name: requestedName = 'local', store, nats, log, metrics = createMetrics() } = options;
+  const name = toNodeName(requestedName);
   if (nats !== undefined && nats?.servers === undefined)
     throw new BusOptionError('nats.servers', "the server URLs, as in nats: { servers: 'nats://127.0.0.1:4222' }");
   const tracing = await openTracing(version);
   const clock = withUntracedTimers(createClock(), tracing);
   const random = createRandom();
   const busOptions = { cluster: 'local', node: name, clock, random, metrics };
-  const ownLog = log ?? createFailureLog(clock);
+  const effectiveLog = log ?? createFailureLog(clock);
   // SQLite and NATS are loaded only if the application uses them.
-  const jetStream = nats && (await createJetStream({ ...nats, node: name }, clock, ownLog));
+  const jetStream = nats && (await createJetStream({ ...nats, node: name }, clock, effectiveLog));
   const openedStore =
     store === undefined || store === ':memory:'
       ? createMemoryStore()
       : (await import('../../storage/sqlite/store.ts')).openApplicationStore(store, {
-          onDamage: (key, reason) => ownLog.error('store_entry_damaged', { key, reason }),
+          onDamage: (key, reason) => effectiveLog.error('store_entry_damaged', { key, reason }),
           onMigrationPostponed: ({ message }) =>
-            ownLog.warn('storage_failed', { unit: name, operation: 'migrate', error: message }),
+            effectiveLog.warn('storage_failed', { unit: name, operation: 'migrate', error: message }),
         });
   const hub = new MemoryHub({ clock });
   const connect = async (): Promise<Bus> =>
@@ -113,7 +116,7 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld
       ? hub.connect(busOptions)
       : (await import('../../bus/nats/transport.ts')).connectNats({ ...busOptions, ...nats });
   const bus = tracedBus(await closeOnFailure(openedStore, connect), tracing);
-  if (nats !== undefined) logBusStatus(bus, ownLog);
+  if (nats !== undefined) logBusStatus(bus, effectiveLog);
   const { inspect = isInspectionRequested(process.env) } = options;
   if (inspect === true && nats !== undefined) warnNotInspectable('it uses NATS, so pass --nats to the command instead');
   const stopInspection = inspect === true && nats === undefined ? await acceptInspectors(hub, name, random) : undefined;
@@ -127,7 +130,7 @@ export const openWorld = async (options: LibraryWorldOptions): Promise<OpenWorld
       openedStore.close();
     }
   };
-  return { world: createWorld({ ...parts, log: ownLog }), close };
+  return { world: createWorld({ ...parts, log: effectiveLog }), close };
 };
 
 /**
@@ -190,8 +193,8 @@ export interface VirtualWorld {
  */
 export const createVirtualWorld = (options: VirtualWorldOptions = {}): VirtualWorld => {
   checkOptions('createVirtualWorld', options, optionTable.createVirtualWorld);
-  const { name: givenName = 'node-1', seed = 1, startMs = 0, log } = options;
-  const name = toNodeName(givenName);
+  const { name: requestedName = 'node-1', seed = 1, startMs = 0, log } = options;
+  const name = toNodeName(requestedName);
   const clock = options.clock ?? createVirtualClock({ startMs });
   const hub = options.hub ?? new MemoryHub({ clock });
   const nodeClock: NodeClock = clock.clockOf();

@@ -62,15 +62,15 @@ export interface MemoOptions {
   readonly isCopied?: boolean;
 }
 
-/** Declares a value that the actors of a node share under `name`. `initial` computes it on first use. */
+/** Declares a value that the actors of a node share under `name`. `createValue` computes it on first use. */
 export const memo = <World, T>(
   name: string,
-  initial: (world: World) => T,
+  createValue: (world: World) => T,
   { isCopied = false }: MemoOptions = {},
 ): Memo<World, T> => ({
   of: (world) => {
     const values = world.memory.for(name, isCopied);
-    if (!values.has(name)) values.set(name, initial(world));
+    if (!values.has(name)) values.set(name, createValue(world));
     return values.get(name) as T;
   },
   set: ({ memory }, value) => void memory.for(name, isCopied).set(name, value),

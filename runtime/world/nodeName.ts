@@ -9,10 +9,13 @@ import { isName } from '../../protocol/roles.ts';
 const podNamePattern = /^[a-z0-9][a-z0-9.-]{0,251}[a-z0-9]$/;
 const prefixLength = 17;
 const hashLength = 8;
-/** Operators tell the pods of a deployment apart by their last five characters. */
+/** The last five characters are preserved, because they distinguish the pods of a deployment. */
 const suffixLength = 5;
 
-/** Returns any other name unchanged, so that the bus accepts or rejects it. */
+/**
+ * Shortens a pod name to `<prefix>-<hash>-<suffix>`. Valid node names and names that are not pod names are returned
+ * unchanged.
+ */
 export const toNodeName = (name: string): string => {
   if (isName(name) || !podNamePattern.test(name)) return name;
   const parts = [name.slice(0, prefixLength), sha256Hex(name).slice(0, hashLength), name.slice(-suffixLength)];

@@ -1,6 +1,6 @@
 /** The World inside a running system, from which each actor's World is derived. */
 import type { AnyEventObject } from 'xstate';
-import type { SlowDispatchMonitor } from '../clock/eventLoopLag.ts';
+import type { SlowDispatchMonitor } from '../clock/slowDispatchMonitor.ts';
 import type { MachineView } from '../core/machine/view.ts';
 import type { TakenTransition } from '../core/machine/xstatePrivate.ts';
 import type { FactBoard } from '../core/messaging/facts.ts';
@@ -31,8 +31,8 @@ export interface RuntimeWorld extends World {
    */
   readonly holders?: Pick<SlowDispatchMonitor, 'begins' | 'ends'> | undefined;
   /**
-   * These fields are set per actor. Declaring them here makes the copy much faster, because the object's shape stays
-   * the same.
+   * Placeholders for the fields that each actor's World overrides. They give the copy the same V8 object shape as the
+   * original, which makes copying much faster.
    */
   readonly self?: undefined;
   readonly actor?: undefined;

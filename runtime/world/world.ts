@@ -122,8 +122,8 @@ export interface Tracing extends BusTracing {
    * trace.
    */
   here(): TraceContext;
-  /** Wraps the dispatch of an event in a span, whose parent is `place` or else the current span. */
-  dispatch<T>(actor: string, event: string, run: () => T, place?: TraceContext): T;
+  /** Wraps the dispatch of an event in a span, whose parent is `parent` or else the current span. */
+  dispatch<T>(actor: string, event: string, run: () => T, parent?: TraceContext): T;
   /** Returns the current span as a W3C `traceparent`. */
   traceparent(): string | undefined;
   /** Like `traceparent`, with `tracestate` and baggage appended, for an event that is stored or leaves the process. */

@@ -20,7 +20,8 @@ import {
   supervisor,
 } from '../../runtime/supervisor/tree.ts';
 import type { SupervisorContext } from '../../runtime/supervisor/views.ts';
-import { type ActorSystem, createSystem } from '../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../runtime/system/actorSystem.ts';
+import { createSystem } from '../../runtime/system/createSystem.ts';
 import type { ActorRef } from '../../runtime/system/ref.ts';
 import {
   type Behaviour,

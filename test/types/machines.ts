@@ -5,7 +5,7 @@ import { type AnyStateMachine, createMachine, fromCallback, fromPromise, setup }
 import { type ActorDefinition, defineActor } from '../../runtime/core/definition/define.ts';
 import { task } from '../../runtime/core/definition/placeholder.ts';
 import type { View } from '../../runtime/core/machine/view.ts';
-import type { ActorSystem } from '../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../runtime/system/actorSystem.ts';
 
 const load = fromPromise(async () => 1);
 const child = setup({

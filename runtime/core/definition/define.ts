@@ -3,6 +3,11 @@
  *
  * XState's `provide` is called once per definition, and effects are looked up per instance. Calling `provide` for each
  * instance would take eight times as long and use ten times the memory.
+ *
+ * Terms used here: a placeholder is an action or actor that the statechart only names, and an effect is the function
+ * that implements it. The World is the injected environment (clock, bus, store, log). A fact is a retained value that
+ * one actor publishes to the others on its node. A verb is an RPC method. A notice reports an actor's start, exit or
+ * dead letter.
  */
 import type {
   AnyEventObject,
@@ -70,7 +75,7 @@ export interface ActorWorldMembers {
    * Returns the address of another actor in this system. Pass its definition, plus its name or key if it runs under
    * one.
    */
-  actor: ActorOf;
+  actor: ActorLookup;
   /**
    * Returns the pool in this system that runs a job. Pass `name` if the pool runs under another name. Available to
    * inline actors only.
@@ -90,7 +95,7 @@ export interface ActorWorldMembers {
  */
 export type ActorWorld = Omit<ProgramWorld, 'bus'> & ActorWorldMembers;
 
-interface ActorOf {
+interface ActorLookup {
   <M extends AnyStateMachine, Replies = AnyReplies, Errors = AnyErrors>(
     definition: ActorDefinition<M, ActorWorld, Replies, Errors>,
     name?: string,
@@ -150,6 +155,7 @@ type ChildEffectName<M, Name> = string extends Name
 
 /** The rejection of a decoded message. Rejections are counted by reason and logged once per burst. */
 export interface Refusal {
+  /** The reason for the rejection. */
   readonly refused: string;
 }
 /** Rejects a message. Return this from a `hear` handler instead of an event. `reason` becomes a metric label. */
@@ -161,9 +167,10 @@ export const refuse = (reason: string): Refusal => ({ refused: reason });
  */
 export interface PublishedFact {
   readonly fact: Fact<unknown>;
+  /** Derives the fact's value from the machine's snapshot. */
   readonly of: (snapshot: unknown) => unknown;
 }
-/** The function passed to `states`. It types the snapshot according to the machine. */
+/** The function with which a definition's `states` declares a published fact. `S` is the machine's snapshot type. */
 export type StateFact<S> = <T>(fact: Fact<T>, of: (snapshot: S) => T | undefined) => PublishedFact;
 const declareFact: StateFact<unknown> = (fact, of) => ({ fact: fact as Fact<unknown>, of });
 
@@ -175,10 +182,12 @@ interface FactSubscription<E extends AnyEventObject> {
 
 /** A subscription that maps another actor's starts, exits and dead letters to events. */
 interface NoticeSubscription<E extends AnyEventObject> {
+  /** The actor to monitor: its id, its name or its definition. */
   readonly of: string | { readonly name: string };
   readonly event: (notice: unknown) => E | undefined;
 }
 
+/** One subscription in a definition's `hears` list. */
 export type HearsEntry<E extends AnyEventObject> = FactSubscription<E> | NoticeSubscription<E>;
 
 /**
@@ -190,7 +199,7 @@ export const hears = <T, const E extends AnyEventObject>(
   event: (value: T) => E | undefined,
 ): HearsEntry<E> => ({ fact: fact as Fact<unknown>, event: (value) => event(value as T) });
 
-interface NoticesOf {
+interface MonitorActor {
   <M extends AnyStateMachine, const E extends AnyEventObject>(
     of: ActorDefinition<M>,
     event: (notice: Notice<M>) => E | undefined,
@@ -209,7 +218,7 @@ export const noticesOf = ((
 ) => ({
   of,
   event,
-})) as unknown as NoticesOf;
+})) as unknown as MonitorActor;
 
 /** Decodes and validates a message and maps it to an event. It may read the snapshot but must have no side effects. */
 export type MessageReceiver<M extends AnyStateMachine, T extends Topic> = (
@@ -220,7 +229,7 @@ export type MessageReceiver<M extends AnyStateMachine, T extends Topic> = (
 export type RequestHandler<M extends AnyStateMachine, V extends Verb> = (
   snapshot: SnapshotFrom<M>,
   request: BusRequest<VerbRequest<V>>,
-  about: ActorRuntimeInfo,
+  runtimeInfo: ActorRuntimeInfo,
 ) => GivenReply<V> | Promise<GivenReply<V>>;
 
 /** A request handler that involves the machine: the request becomes an event, and a later state provides the reply. */
@@ -247,7 +256,7 @@ export type AnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
 
 /** Declared as a method, whose parameters are bivariant, so that a handler may accept a narrower request type. */
 interface LooseRequestHandler<M extends AnyStateMachine> {
-  answer(snapshot: SnapshotFrom<M>, request: BusRequest, about: ActorRuntimeInfo): unknown;
+  answer(snapshot: SnapshotFrom<M>, request: BusRequest, runtimeInfo: ActorRuntimeInfo): unknown;
 }
 interface LooseEventBasedHandler<M extends AnyStateMachine> {
   event(request: BusRequest): EventFromLogic<M>;
@@ -262,7 +271,7 @@ type AnyAnswersOf<M extends AnyStateMachine> = M extends AnyStateMachine
   : never;
 
 /** The part of an actor's state that is available even while the actor is passivated. */
-interface StateOf<M extends AnyStateMachine> {
+interface StoredStateView<M extends AnyStateMachine> {
   readonly value: SnapshotFrom<M>['value'];
   readonly context: SnapshotFrom<M>['context'];
 }
@@ -319,7 +328,7 @@ export interface ActorDefinition<
    * computes the schedule from the state: `{ remind: ({ context }) => context.remindAt }`.
    */
   readonly every?: {
-    readonly [Type in EventFromLogic<NoInfer<M>>['type']]?: ScheduleTime | TimesIn<StateOf<NoInfer<M>>>;
+    readonly [Type in EventFromLogic<NoInfer<M>>['type']]?: ScheduleTime | TimesIn<StoredStateView<NoInfer<M>>>;
   };
   /**
    * Controls how the actor resumes from a saved state, both with `durable` and after a failure whose remedy is
@@ -329,7 +338,7 @@ export interface ActorDefinition<
 }
 
 /** The argument of `defineActor`: an `ActorDefinition` in which `key` is never undefined and names are type-checked. */
-interface DefineActorOptions<M extends AnyStateMachine, W, Work extends string, Delay extends string>
+interface DefineActorOptions<M extends AnyStateMachine, W, TaskName extends string, Delay extends string>
   extends Omit<ActorDefinition<M, W>, 'machine' | 'input' | 'effects' | 'restore' | 'replies' | 'errors'> {
   readonly machine: M;
   /**
@@ -343,7 +352,7 @@ interface DefineActorOptions<M extends AnyStateMachine, W, Work extends string, 
     'renew' | 'attempts' | 'backoff' | 'concurrency'
   > & {
     readonly delays?: CheckedKeys<Delay, DelayNameOf<NoInfer<M>>, RestorePolicy>;
-    readonly idempotent?: true | readonly CheckedName<Work, ActorNameOf<NoInfer<M>>>[];
+    readonly idempotent?: true | readonly CheckedName<TaskName, ActorNameOf<NoInfer<M>>>[];
   };
 }
 
@@ -353,8 +362,9 @@ type RequiredEffects<M extends AnyStateMachine> = {
 }[keyof EffectsOf<M> & string];
 
 /**
- * Requires `input` and `effects` only if the machine needs them. A durable actor may be keyed, and receive its input
- * with a request. The type error is reported on `name`, because a missing-property error would print the machine's entire type.
+ * Requires `input` and `effects` only if the machine needs them. A durable actor may omit `input`, because a keyed
+ * actor can receive its input with a request. The type error is reported on `name`, because a missing-property error
+ * would print the machine's entire type.
  */
 type RequiredFields<M extends AnyStateMachine, Fields> = ('input' extends Fields
   ? unknown
@@ -371,16 +381,19 @@ type RequiredFields<M extends AnyStateMachine, Fields> = ('input' extends Fields
         ? unknown
         : { readonly name: `\`effects\` is missing: provide ${RequiredEffects<M>}` });
 
-/** `defineActor` for code that receives a `W`. The compiler infers all type parameters after the first. */
+/**
+ * The type of `defineActor` for actors whose World has the type `W`. The compiler infers the function's type
+ * parameters.
+ */
 export type DefineActor<W> = <
   M extends AnyStateMachine,
   Fields extends keyof ActorDefinition<M> = keyof ActorDefinition<M>,
-  Work extends string = string,
+  TaskName extends string = string,
   Delay extends string = string,
   Replies = Record<never, never>,
   Errors = Record<never, never>,
 >(
-  definition: DefineActorOptions<M, W, Work, Delay> & { readonly [Field in Fields]?: unknown } & RequiredFields<
+  definition: DefineActorOptions<M, W, TaskName, Delay> & { readonly [Field in Fields]?: unknown } & RequiredFields<
       M,
       NoInfer<Fields>
     > & {
@@ -457,15 +470,16 @@ const checkDefinition = (definition: AnyDefinition): void => {
   checkOptions(definition.name, definition, optionTable.defineActor);
   const fault = machineProblem(definition.machine);
   if (fault !== undefined) throw new DefinitionError(definition.name, 'machine', fault);
-  const isKnown = (type: string): boolean => hasEventType(definition.machine, type);
+  const isMachineEvent = (type: string): boolean => hasEventType(definition.machine, type);
   for (const field of ['operable', 'defers'] as const) {
-    const unknownType = definition[field]?.find((type) => !isKnown(type));
+    const unknownType = definition[field]?.find((type) => !isMachineEvent(type));
     if (unknownType !== undefined)
       throw new DefinitionError(definition.name, field, `'${unknownType}' is not an event of its machine`);
   }
   for (const field of ['replies', 'errors'] as const)
     for (const [type, compute] of Object.entries(definition[field] ?? {})) {
-      if (!isKnown(type)) throw new DefinitionError(definition.name, field, `'${type}' is not an event of its machine`);
+      if (!isMachineEvent(type))
+        throw new DefinitionError(definition.name, field, `'${type}' is not an event of its machine`);
       if (typeof compute !== 'function')
         throw new DefinitionError(definition.name, field, `'${type}' must be a function of the state`);
     }
@@ -483,8 +497,8 @@ const checkDefinition = (definition: AnyDefinition): void => {
 
 const effectNameCache = new WeakMap<AnyStateMachine, ReadonlySet<string>>();
 
-/** The placeholders of child machines may have effects too. They need one only if they run. */
-const effectNamesOf = (machine: AnyStateMachine): ReadonlySet<string> => {
+/** Returns the names that `effects` may contain: the placeholders of the machine and of all its child machines. */
+const allowedEffectNames = (machine: AnyStateMachine): ReadonlySet<string> => {
   const names =
     effectNameCache.get(machine) ??
     new Set(
@@ -498,10 +512,12 @@ const effectNamesOf = (machine: AnyStateMachine): ReadonlySet<string> => {
 export const checkEffects = (definition: AnyDefinition, effects: object): void => {
   const { actions, actors } = placeholdersOf(definition.machine);
   const isMissing = (name: string): boolean => typeof (effects as Record<string, unknown>)[name] !== 'function';
-  const missing = actions.find(isMissing) ?? actors.find(isMissing);
-  if (missing !== undefined) throw new DefinitionError(definition.name, missing, 'is a placeholder without an effect');
-  const extra = Object.keys(effects).find((name) => !effectNamesOf(definition.machine).has(name));
-  if (extra !== undefined) throw new DefinitionError(definition.name, extra, 'is an effect without a placeholder');
+  const missingEffect = actions.find(isMissing) ?? actors.find(isMissing);
+  if (missingEffect !== undefined)
+    throw new DefinitionError(definition.name, missingEffect, 'is a placeholder without an effect');
+  const extraEffect = Object.keys(effects).find((name) => !allowedEffectNames(definition.machine).has(name));
+  if (extraEffect !== undefined)
+    throw new DefinitionError(definition.name, extraEffect, 'is an effect without a placeholder');
 };
 
 const noFacts: readonly PublishedFact[] = [];

@@ -1,4 +1,7 @@
-/** The names in a machine that a definition or a query may refer to, at run time and for the type checker. */
+/**
+ * Extracts the names of a machine's states, events, tags and delays, so that options and queries that mention them can
+ * be checked. The functions do this at run time, and the types at compile time.
+ */
 import type { AnyStateMachine, AnyStateNode, EventFromLogic, SnapshotFrom, StateMachine } from 'xstate';
 
 /** Returns a state node and all its descendants. */
@@ -44,8 +47,10 @@ export const isMachine = (logic: unknown): logic is AnyStateMachine =>
 export const withChildMachines = (machine: AnyStateMachine): ReadonlySet<AnyStateMachine> => {
   const machines = new Set([machine]);
   for (const { implementations, root } of machines) {
-    const inline = stateNodesOf(root).flatMap(({ config }) => [config.invoke ?? []].flat().map(({ src }) => src));
-    for (const logic of [...Object.values(implementations.actors), ...inline])
+    const invokedLogics = stateNodesOf(root).flatMap(({ config }) =>
+      [config.invoke ?? []].flat().map(({ src }) => src),
+    );
+    for (const logic of [...Object.values(implementations.actors), ...invokedLogics])
       if (isMachine(logic)) machines.add(logic);
   }
   return machines;
@@ -75,39 +80,41 @@ export type PartsOf<M> =
     ? { readonly action: TAction; readonly actor: TActor; readonly delay: TDelay; readonly tag: TTag }
     : never;
 
-/** Accepts a literal only if it is one of `Known`. A plain `string` is accepted, because only the runtime can check it. */
-export type CheckedName<Given extends string, Known> = string extends Given
-  ? Given
-  : Given extends Known
-    ? Given
-    : Known;
+/** Accepts a literal only if it is one of `ValidNames`. A plain `string` is accepted, because only the runtime can check it. */
+export type CheckedName<Name extends string, ValidNames> = string extends Name
+  ? Name
+  : Name extends ValidNames
+    ? Name
+    : ValidNames;
 
 /**
- * Evaluates to `string` inside a function that is generic over the machine, and matches no literal for a concrete
- * machine. This works because the compiler resolves a property through a type parameter's constraint, whereas it cannot
- * evaluate `CheckedName` for a type parameter.
+ * Turns off name checking in code that is generic over the machine, where the compiler cannot evaluate `CheckedName`.
+ * There, this type resolves through the constraint of `M` to `string`. For a concrete machine it matches no literal, so
+ * `CheckedName` alone decides.
  */
 export type AnyNameIfGeneric<M extends AnyStateMachine> = M['config']['context'] & string;
 
 /** Applies the check of `CheckedName` to the keys of an object. */
-export type CheckedKeys<Given extends string, Known, Value> = {
-  readonly [Key in Given]?: string extends Key ? Value : `${Key}` extends Known ? Value : `unknown name: ${Key}`;
+export type CheckedKeys<Name extends string, ValidNames, Value> = {
+  readonly [Key in Name]?: string extends Key ? Value : `${Key}` extends ValidNames ? Value : `unknown name: ${Key}`;
 };
 
+/** Whether `T` is `any`, the only type whose intersection with 1 accepts 0. */
 export type IsAny<T> = 0 extends 1 & T ? true : false;
 
 /** The tags of a machine; any string if it declares none. */
 export type TagOf<M> = IsAny<PartsOf<M>['tag']> extends true ? string : PartsOf<M>['tag'];
 
-type PathsIn<Value> = Value extends string
+type DottedPaths<Value> = Value extends string
   ? Value
   : string extends keyof Value
     ? string
-    : { [Name in keyof Value & string]-?: Name | `${Name}.${PathsIn<NonNullable<Value[Name]>>}` }[keyof Value & string];
+    : { [Name in keyof Value & string]-?: Name | `${Name}.${DottedPaths<NonNullable<Value[Name]>>}` }[keyof Value &
+        string];
 
 /** The states of a machine as dotted paths, such as `paying` and `paying.card`. */
 export type StatePathOf<M extends AnyStateMachine> =
-  IsAny<SnapshotFrom<M>['value']> extends true ? string : PathsIn<SnapshotFrom<M>['value']>;
+  IsAny<SnapshotFrom<M>['value']> extends true ? string : DottedPaths<SnapshotFrom<M>['value']>;
 
 export type ChildMachinesOf<M> = PartsOf<M>['actor'] extends infer Actor
   ? Actor extends { readonly logic: infer Logic extends AnyStateMachine }

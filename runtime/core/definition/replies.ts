@@ -19,15 +19,22 @@ export interface ReplyArguments<M extends AnyStateMachine = AnyStateMachine, Typ
   readonly event: EventFromLogic<M> & { readonly type: Type };
 }
 
-/** The parameter of a method is bivariant, which lets an existing definition be spread into `defineActor`. */
+/**
+ * A function type that is derived from a method, because TypeScript checks method parameters less strictly
+ * (bivariantly). Otherwise an existing definition could not be spread into `defineActor`.
+ */
 type ReplyFunction<Arguments, Result> = { compute(args: Arguments): Result }['compute'];
 
-/** One function for each event type. It is a conditional type for the same reason as `EffectsOf`. */
+/**
+ * One function for each event type. The conditional type makes TypeScript resolve it while `M` is still being inferred.
+ */
 export type ReplyFunctions<M extends AnyStateMachine, Result> = M extends AnyStateMachine
   ? { readonly [Type in EventFromLogic<M>['type']]?: ReplyFunction<ReplyArguments<M, Type>, Result> }
   : never;
 
-/** The literal in this type makes the compiler infer a literal type for each `code`. */
+/**
+ * An error returned by a function in `errors`. Including `''` stops TypeScript from widening each `code` to `string`.
+ */
 export type DeclaredError = Omit<RequestError, 'code'> & { readonly code: '' | (string & {}) };
 
 export type AnyReplies = Readonly<Record<string, unknown>>;
@@ -92,7 +99,10 @@ export type RequestOutcome<
   | Outcome<{ readonly outcome: 'failed'; readonly reason: DeadLetterReason; readonly error?: RequestError }>
   | Outcome<{ readonly outcome: 'unknown'; readonly view?: View<M> }>;
 
-/** Declares the absent fields, so that every outcome can be destructured. */
+/**
+ * Adds the fields that an outcome lacks as `undefined`, so that callers can destructure any outcome without narrowing
+ * it.
+ */
 type Outcome<Fields> = Fields & {
   readonly [Absent in Exclude<'view' | 'reply' | 'error' | 'reason', keyof Fields>]?: undefined;
 };

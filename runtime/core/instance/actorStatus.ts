@@ -17,9 +17,9 @@ export class ActorStatus {
   readonly #log: Log;
   readonly #hooks: ChildHooks;
   readonly #publishedFacts: readonly PublishedFact[];
-  #value: unknown;
+  #stateValue: unknown;
   #state = '';
-  #sinceMs = 0;
+  #stateEnteredAtMs = 0;
   /** The numbers that represent the actor's id and state on the activity board. */
   #actorNumber: number;
   #stateNumber = 0;
@@ -44,7 +44,7 @@ export class ActorStatus {
 
   /** Returns how long the machine has been in its current state, in milliseconds. */
   stateMs(): number {
-    return Math.round(this.#world.clock.elapsed() - this.#sinceMs);
+    return Math.round(this.#world.clock.elapsed() - this.#stateEnteredAtMs);
   }
 
   /** Marks the start of a dispatch. The caller must call `leave` afterwards. */
@@ -62,23 +62,25 @@ export class ActorStatus {
    */
   changed(snapshot: MachineView, event: AnyEventObject | undefined): void {
     const { clock, facts } = this.#world;
-    for (const { fact, of } of this.#publishedFacts) {
-      const value = of(snapshot);
+    for (const { fact, of: deriveValue } of this.#publishedFacts) {
+      const value = deriveValue(snapshot);
       if (value !== undefined) facts.state(fact, value);
     }
-    if (snapshot.value === this.#value) return;
-    this.#value = snapshot.value;
+    if (snapshot.value === this.#stateValue) return;
+    this.#stateValue = snapshot.value;
     const state = stateText(snapshot.value);
     if (state === this.#state) return;
     this.#log.debug('state_entered', { from: this.#state, to: state });
     this.#state = state;
     this.#stateNumber = board.intern(state);
-    this.#sinceMs = clock.elapsed();
+    this.#stateEnteredAtMs = clock.elapsed();
     this.#hooks.changed?.(state);
     this.#hooks.transitioned?.(state, event, snapshot);
   }
 
-  /** Sets each of the actor's facts to its `orphaned` value. Called when the machine has stopped. */
+  /**
+   * Publishes, for each of the actor's facts, the value that applies once its publisher has stopped (`Fact.orphaned`).
+   */
   orphan(): void {
     for (const { fact } of this.#publishedFacts) this.#world.facts.orphan(fact);
   }

@@ -11,14 +11,20 @@ import type { AnyDefinition } from '../definition/define.ts';
 
 /** Maximum number of deferred events per actor. */
 const deferredEventsMax = 1_024;
-/** As for other poison messages, the first attempt is not marked, so this quarantines an event after three crashes. */
-const markedAttemptsMax = 2;
+/**
+ * A restored event is quarantined once this many delivery attempts are recorded in the store. The very first attempt is
+ * not recorded, so the event has crashed its thread or process three times by then.
+ */
+const recordedAttemptsMax = 2;
 
 interface DeferredEvent {
   readonly event: AnyEventObject;
   /** The encoded event, or undefined if it exists only in memory. */
   readonly stored: StoreValue | undefined;
-  /** How often earlier incarnations have marked it as begun. It is undefined if this incarnation deferred it. */
+  /**
+   * The number of delivery attempts that earlier runs of the actor recorded in the store and never completed. Undefined
+   * for an event that was deferred in this run, whose attempt is not recorded.
+   */
   readonly attempts?: number;
 }
 
@@ -31,8 +37,8 @@ export class DeferredEvents {
   #entries: readonly DeferredEvent[];
 
   /**
-   * Returns undefined if the actor defers nothing, and no earlier version of it has left events behind.
-   * @param isTransactional see `StartOptions`
+   * Loads the stored events. Returns undefined if there are none and the definition has no `defers`.
+   * @param isTransactional whether the store commits an event's removal together with the state that the event produces
    */
   static open(
     definition: AnyDefinition,
@@ -85,43 +91,47 @@ export class DeferredEvents {
   }
 
   /** Delivers the events that the actor can now handle, oldest first. */
-  replay(handles: (type: string) => boolean, deliver: (event: AnyEventObject) => void): void {
+  replay(canHandle: (type: string) => boolean, deliver: (event: AnyEventObject) => void): void {
     while (this.replaying === undefined) {
-      const next = this.#entries.find(({ event }) => handles(event.type));
-      if (next === undefined) return;
-      this.#markAttempt(next);
-      this.#entries = this.#entries.filter((entry) => entry !== next);
+      const nextEntry = this.#entries.find(({ event }) => canHandle(event.type));
+      if (nextEntry === undefined) return;
+      this.#recordAttempt(nextEntry);
+      this.#entries = this.#entries.filter((entry) => entry !== nextEntry);
       this.#durable?.stageDeferred(encodedEvents(this.#entries));
       // Without a transaction, the event is removed first, so that its actions run at most once.
       if (!this.#isTransactional) this.#durable?.flushDeferred();
-      this.replaying = next.event;
-      deliver(next.event);
+      this.replaying = nextEntry.event;
+      deliver(nextEntry.event);
       this.replaying = undefined;
       this.#durable?.flushDeferred();
     }
   }
 
-  /** Counts the attempt in the store first, because a restored event may have killed the previous thread or process. */
-  #markAttempt(entry: DeferredEvent): void {
+  /**
+   * Records a delivery attempt in the store before the event is delivered, so that the attempt is still counted if the
+   * handler kills the thread or process.
+   */
+  #recordAttempt(entry: DeferredEvent): void {
     if (!this.#isTransactional || entry.attempts === undefined) return;
-    const marked = { ...entry, stored: encodeState({ event: entry.event, attempts: entry.attempts + 1 }) };
+    const updatedEntry = { ...entry, stored: encodeState({ event: entry.event, attempts: entry.attempts + 1 }) };
     this.#durable?.saveDeferred(
-      encodedEvents(this.#entries.map((candidate) => (candidate === entry ? marked : candidate))),
+      encodedEvents(this.#entries.map((candidate) => (candidate === entry ? updatedEntry : candidate))),
     );
   }
 
   /** Removes and returns the events whose handlers have repeatedly ended their thread or process. */
   takePoisonMessages(): readonly AnyEventObject[] {
-    const poison = this.#entries.filter(({ attempts = 0 }) => attempts >= markedAttemptsMax);
-    if (poison.length === 0) return [];
-    this.#entries = this.#entries.filter((entry) => !poison.includes(entry));
+    const poisonEntries = this.#entries.filter(({ attempts = 0 }) => attempts >= recordedAttemptsMax);
+    if (poisonEntries.length === 0) return [];
+    this.#entries = this.#entries.filter((entry) => !poisonEntries.includes(entry));
     this.#durable?.saveDeferred(encodedEvents(this.#entries));
-    return poison.map(({ event }) => event);
+    return poisonEntries.map(({ event }) => event);
   }
 
   /**
-   * Ends the incarnation's use, and returns the events that its successor will not find in the store.
-   * @param keepsStored whether the stored events stay for a later incarnation
+   * Empties the queue when the actor exits. Returns the events that are not left in the store, which the caller must
+   * requeue or report as dead letters.
+   * @param keepsStored whether stored events remain in the store for the actor's next start
    */
   close(keepsStored: boolean): readonly AnyEventObject[] {
     const unstoredEntries = this.#entries.filter(({ stored }) => !keepsStored || stored === undefined);

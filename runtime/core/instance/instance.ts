@@ -1,7 +1,13 @@
 /**
- * An instance is one incarnation of an inline actor: an XState root actor, its effects, and a scope that owns its
- * subscriptions and timers. Errors are attributed to the instance, and its exit releases all its resources. It can
- * resume from the state of an earlier incarnation (runtime/durable/).
+ * An instance is one incarnation (one run, from start to exit) of an actor on the current thread. It coordinates the
+ * lifecycle of these parts:
+ * - the engine, which runs the XState machine and its effects;
+ * - the scope, which owns the timers and subscriptions, and releases them at the exit;
+ * - the saver, which saves the state so that a later incarnation can resume from it (runtime/durable/);
+ * - the hooks, through which the instance reports to its supervisor.
+ *
+ * A dispatch is one synchronous run of the actor's code, for an event, a timer or a task result. An error during a
+ * dispatch crashes the instance, and the state is saved after each successful dispatch.
  */
 import type { AnyActorRef, AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -44,7 +50,7 @@ import { type Subscriber, Subscriptions } from './subscriptions.ts';
  * - `restoring`: the machine is starting from a saved state.
  * - `unrestorable`: that failed, so the machine will start from its initial state.
  * - `resuming`: the tasks of the saved state are being restarted.
- * - `amended`: one of those tasks failed, so the machine will resume without it.
+ * - `resumeFailed`: one of those tasks failed, so the machine will resume without it.
  * - `stopping`: resources are released, but running effects have not settled yet.
  * - `ended`, `crashed`: the exit has been reported.
  */
@@ -52,18 +58,22 @@ type InstancePhase =
   | 'restoring'
   | 'unrestorable'
   | 'resuming'
-  | 'amended'
+  | 'resumeFailed'
   | 'running'
   | 'stopping'
   | 'ended'
   | 'crashed';
 
-/** Follows the delivery of one event. An error from `before` or `after` crashes the instance before its state is saved. */
+/**
+ * Callbacks around the delivery of one event. An error from `before` or `after` crashes the instance before its state
+ * is saved.
+ */
 export interface DeliveryListener {
+  /** Called if the event does not match the schema in `accepts`. */
   invalid(error: unknown): void;
-  /** Receives the event as parsed by `accepts`. */
+  /** Called before the transition, with the event as parsed by `accepts`. */
   before(event: AnyEventObject, view: MachineView): void;
-  /** It is not called if the machine has crashed or finished. */
+  /** Called after the transition, unless the machine has crashed or finished. */
   after(view: MachineView, isHandled: boolean): void;
 }
 
@@ -72,12 +82,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   readonly definition: AnyDefinition;
   /** The event being handled, for crash reports. */
   handling: AnyEventObject | undefined;
+  /** The effect that is running synchronously: a task's path, or `''` for an action. */
   effect: string | undefined;
   readonly #environment: InstanceEnvironment;
   readonly #hooks: ChildHooks;
   readonly #status: ActorStatus;
   readonly #saver: StateSaver | undefined;
-  readonly #deferred: DeferredEvents | undefined;
+  readonly #deferredEvents: DeferredEvents | undefined;
   #phase: InstancePhase = 'running';
   /** The error that made the state `unrestorable`. */
   #restoreError: unknown;
@@ -86,10 +97,10 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #observer: Observer | undefined;
   #scheduleRunner: ScheduleRunner | undefined;
   /** Nesting depth of dispatches. The state is saved after the outermost dispatch. */
-  #depth = 0;
+  #dispatchDepth = 0;
   #dispatchStartMs = 0;
   /** The last event that no state handled. */
-  #lastUnhandled: AnyEventObject | undefined;
+  #lastUnhandledEvent: AnyEventObject | undefined;
   /** Resumes the engine. It is set only while the instance is paused. */
   #unpause: (() => void) | undefined;
 
@@ -104,11 +115,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.id = id;
     this.definition = definition;
     const log = world.log.child({ actor: id.slice(id.indexOf('/') + 1) });
-    const { inbox, key, keyFor, forgetKey, reach, storesResult, isTransactional = false } = options;
-    this.#environment = { world, log, inbox, key, keyFor, forgetKey, reach, storesResult, isTransactional };
+    const { inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional = false } = options;
+    this.#environment = { world, log, inbox, key, keyFor, forgetKey, reach: router, storesResult, isTransactional };
     this.#hooks = hooks;
     this.#saver = createSaver(this, this.#environment, hooks, options);
-    if (key === undefined) this.#deferred = DeferredEvents.open(definition, this.#saver?.durable, isTransactional);
+    if (key === undefined)
+      this.#deferredEvents = DeferredEvents.open(definition, this.#saver?.durable, isTransactional);
     this.#status = new ActorStatus(definition, id, world, log, hooks);
     this.#observer = world.observerOf(id);
     try {
@@ -121,11 +133,13 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     }
   }
 
+  // ── Starting and restoring ───────────────────────────────────────────────
+
   start(): void {
-    for (const event of this.#deferred?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
+    for (const event of this.#deferredEvents?.takePoisonMessages() ?? []) this.#reportDeadLetter(event, 'deadly');
     this.#startMachine();
     // Each iteration drops or postpones one task, so the loop terminates.
-    while (this.#phase === 'amended') this.#restartMachine(() => this.#saver?.loadInitialState(this.persist()));
+    while (this.#phase === 'resumeFailed') this.#restartMachine(() => this.#saver?.loadInitialState(this.persist()));
     if (this.#phase === 'unrestorable') this.#restartMachine(() => void this.#saver?.reject(this.#restoreError));
     this.#replayDeferred();
     if (!this.#isOpen) return;
@@ -143,7 +157,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#phase = 'restoring';
       return parts;
     } catch (error) {
-      // Other errors are not caused by the saved state.
+      // Only an unusable saved state justifies starting from scratch. Any other error fails the start.
       if (!(error instanceof UnrestorableError)) throw error;
       this.#saver?.reject(error);
       return undefined;
@@ -196,6 +210,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.guard(() => this.#scheduleRunner?.look());
   }
 
+  // ── Delivering events ────────────────────────────────────────────────────
+
   /**
    * Delivers an event synchronously. Returns false if the event was not handled and never will be. Events sent after
    * the exit become dead letters.
@@ -204,17 +220,21 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (!this.#isOpen) return this.#reportDeadLetter(rawEvent, 'stopped');
     const event = validateEvent(this.definition, rawEvent, this.#environment.log, listener);
     if (event !== undefined)
-      return this.#rerunsTask(event) ? this.redeliver(event) : this.#dispatch(event, activity, listener);
+      return this.#isTaskRetryRequest(event) ? this.redeliver(event) : this.#dispatch(event, activity, listener);
     this.#environment.world.tracing?.fail?.('the event does not match the schema in `accepts`');
     return this.#reportDeadLetter(rawEvent, 'invalid');
   }
 
+  /** Whether this is a keyed actor or a singleton, whose dead letters are stored and are resent through `redeliver`. */
   get #storesDeadLetters(): boolean {
     return this.#environment.key !== undefined || this.#environment.isTransactional === true;
   }
 
-  /** A plain actor has no stored dead letters, so the dead letter of its failed task is resent like any other event. */
-  #rerunsTask(event: AnyEventObject): boolean {
+  /**
+   * Returns whether an event is the resent dead letter of a failed task, which should run that task again. Actors
+   * without stored dead letters receive such events through `deliver`, so they must be recognised there.
+   */
+  #isTaskRetryRequest(event: AnyEventObject): boolean {
     if (!this.isSaved || this.#storesDeadLetters || !String(event.type).startsWith('xstate.error.')) return false;
     return 'rerun' in (this.#planRepair(event) ?? {});
   }
@@ -227,20 +247,23 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     if (!this.#isOpen) return this.#reportDeadLetter(event, 'stopped');
     const repair = this.#planRepair(event);
     if (repair !== undefined) return this.#parts.engine.repair(repair);
-    return this.#isOpen && this.#deferred?.defers(event) === true && this.#dispatch(event);
+    return this.#isOpen && this.#deferredEvents?.defers(event) === true && this.#dispatch(event);
   }
 
-  /** Planning evaluates the guards of `onError`, which may throw. */
+  /**
+   * Works out what a resent dead letter should do. This runs as a dispatch, because the guards of `onError` may throw.
+   */
   #planRepair(event: AnyEventObject): Repair | undefined {
     let repair: Repair | undefined;
     this.guard(() => {
-      repair = this.#parts.engine.planRepair(event, !this.#storesDeadLetters, this.definition.restore?.idempotent);
+      const matchesById = !this.#storesDeadLetters;
+      repair = this.#parts.engine.planRepair(event, matchesById, this.definition.restore?.idempotent);
     });
     return repair;
   }
 
   #dispatch(event: AnyEventObject, activity?: AnyActorRef, listener?: DeliveryListener): boolean {
-    this.#lastUnhandled = undefined;
+    this.#lastUnhandledEvent = undefined;
     this.#beginDispatch();
     try {
       if (listener !== undefined) runAttributedTo(this, () => this.#sendWithListener(event, listener));
@@ -249,7 +272,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     } catch (error) {
       this.crash(error);
     }
-    const isHandled = this.#lastUnhandled !== event;
+    const isHandled = this.#lastUnhandledEvent !== event;
     this.#endDispatch();
     return isHandled;
   }
@@ -258,7 +281,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.handling = event;
     listener.before(event, this.look());
     this.#parts.engine.send(event);
-    if (this.#isOpen) listener.after(this.look(), this.#lastUnhandled !== event);
+    if (this.#isOpen) listener.after(this.look(), this.#lastUnhandledEvent !== event);
   }
 
   /** Reports a dead letter to the supervisor. Without a supervisor, dead letters are only counted. */
@@ -277,15 +300,19 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     else inbox.post(event);
   }
 
+  /** Static, so that the common dispatch path allocates no closure. */
   static #send(instance: Instance, event: AnyEventObject): void {
     instance.#parts.engine.send(event);
   }
+
+  // ── Inspecting and pausing ───────────────────────────────────────────────
 
   /** Returns the last good state for the next incarnation, or undefined if states are not saved. */
   persist(): PersistedState | undefined {
     return this.#saver?.persist(this.#parts.engine);
   }
 
+  /** Returns the machine's current snapshot. */
   look(): MachineView {
     return this.#parts.engine.view();
   }
@@ -333,13 +360,14 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
 
   /** Returns whether the instance is waiting only for events and for delays, which its stored state preserves. */
   canPassivate(): boolean {
-    return this.#isOnlyWaiting(this.#parts.engine.delayCount + (this.#scheduleRunner === undefined ? 0 : 1));
+    const scheduleTimerCount = this.#scheduleRunner === undefined ? 0 : 1;
+    return this.#isOnlyWaiting(this.#parts.engine.delayCount + scheduleTimerCount);
   }
 
   /** Returns whether the instance has no work in progress and at most `timersMax` timers. */
   #isOnlyWaiting(timersMax: number): boolean {
     const { timers, effects, subscriptions } = this.held;
-    const isBusy = effects + subscriptions + (this.#deferred?.size ?? 0) > 0 || this.#parts.engine.hasWork;
+    const isBusy = effects + subscriptions + (this.#deferredEvents?.size ?? 0) > 0 || this.#parts.engine.hasWork;
     return !isBusy && timers <= timersMax;
   }
 
@@ -351,6 +379,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   get held(): HeldResources {
     return this.#parts.scope.held;
   }
+
+  // ── Stopping and crashing ────────────────────────────────────────────────
 
   /** Releases everything, then waits for running effects to settle. The supervisor enforces the deadline. */
   stop(): void {
@@ -371,7 +401,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#phase = 'unrestorable';
       this.#restoreError = error;
     }
-    if (this.#phase === 'unrestorable' || this.#phase === 'amended') return;
+    // In these phases, `start` is about to replace the machine, so the instance does not exit.
+    if (this.#phase === 'unrestorable' || this.#phase === 'resumeFailed') return;
     const { log, world } = this.#environment;
     const fields = crashFields(error);
     if (this.#hasExited) {
@@ -380,15 +411,16 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       log.warn('late_error', fields);
       return;
     }
-    const at = { state: this.#status.state, event: this.handling?.type ?? '' };
+    const crashLocation = { state: this.#status.state, event: this.handling?.type ?? '' };
     if (this.#hooks.isExpected?.(error) !== true) {
-      log.error('actor_crashed', { ...fields, ...at, ...(isRejection && { unhandled: 'rejection' }) });
+      log.error('actor_crashed', { ...fields, ...crashLocation, ...(isRejection && { unhandled: 'rejection' }) });
       world.tracing?.fail?.(redactedErrorText(error));
     }
-    // Removing the cause writes a state, which must not commit the events of the failed dispatch.
+    // Discard the failed dispatch's outgoing events first. Otherwise the next step, which saves a state, would commit
+    // them.
     if (this.#environment.isTransactional) this.#hooks.discarded?.();
-    if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'amended';
-    else this.#finish('crashed', { ...toExitReason(error), at });
+    if (this.#isOpen && this.#removeCrashCause(error) && this.#phase === 'resuming') this.#phase = 'resumeFailed';
+    else this.#finish('crashed', { ...toExitReason(error), at: crashLocation });
   }
 
   /**
@@ -437,7 +469,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   get isDispatching(): boolean {
-    return this.#depth > 0;
+    return this.#dispatchDepth > 0;
   }
 
   abandoned(event: AnyEventObject): void {
@@ -469,18 +501,21 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     }
   }
 
-  /** Discards a late result. It is counted only if the whole incarnation has exited. */
+  /**
+   * Counts a result that arrived after the instance stopped. Results of effects whose state was merely exited are not
+   * counted.
+   */
   late(): void {
     if (!this.#isOpen) this.#environment.world.metrics.count('late_messages_total', { actor: this.definition.name });
   }
 
   /** Defers or counts an unhandled event. This is not an error, because a statechart may ignore events. */
   unhandled(event: AnyEventObject): void {
-    if (this.#deferred?.defers(event)) {
-      if (this.#deferred.add(event)) return;
+    if (this.#deferredEvents?.defers(event)) {
+      if (this.#deferredEvents.add(event)) return;
       this.#reportDeadLetter(event, 'overflow');
     }
-    this.#lastUnhandled = event;
+    this.#lastUnhandledEvent = event;
     this.#environment.world.metrics.count('events_unhandled_total', { actor: this.definition.name });
     this.#environment.log.debug('event_unhandled', { event: event.type, state: this.#status.state });
   }
@@ -495,11 +530,12 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     this.#endDispatch();
   }
 
+  /** Called by XState after every transition. */
   next(snapshot: MachineView): void {
     if (!this.#isOpen) return;
-    // If the state is not saved, events are not intercepted, so results from XState's own logic, such as `fromPromise`,
-    // arrive outside a dispatch.
-    if (this.#depth === 0) {
+    // Results of XState's own logic, such as `fromPromise`, arrive outside a dispatch if the actor does not save its
+    // state. Open a dispatch for them, so that errors are attributed to this instance.
+    if (this.#dispatchDepth === 0) {
       this.guard(() => this.#status.changed(snapshot, this.handling));
       return;
     }
@@ -558,26 +594,26 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   // ── Dispatch and exit ─────────────────────────────────────────────────────
 
   #beginDispatch(): void {
-    const { holders } = this.#environment.world;
-    if (this.#depth++ === 0 && holders !== undefined) this.#dispatchStartMs = holders.begins();
+    const { holders: dispatchHooks } = this.#environment.world;
+    if (this.#dispatchDepth++ === 0 && dispatchHooks !== undefined) this.#dispatchStartMs = dispatchHooks.begins();
     this.#status.enter();
   }
 
   /** Ends a dispatch. After the outermost dispatch, the state is saved if the instance is healthy. */
   #endDispatch(): void {
     this.#status.leave();
-    if (--this.#depth > 0) return;
+    if (--this.#dispatchDepth > 0) return;
     this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.handling);
     if (this.#saver !== undefined && this.#isHealthy) this.#save(this.#saver);
     if (this.#isHealthy) this.#hooks.dispatched?.();
     this.#parts.engine.cause = undefined;
     this.handling = undefined;
-    if (this.#deferred !== undefined) this.#replayDeferred();
+    if (this.#deferredEvents !== undefined) this.#replayDeferred();
   }
 
   /** Dispatches deferred events without validating them again, because the output of `accepts` may not be valid input. */
   #replayDeferred(): void {
-    this.#deferred?.replay(
+    this.#deferredEvents?.replay(
       (type) => this.#phase === 'running' && this.#parts.engine.handles(type),
       (event) => {
         this.#hooks.applied?.();
@@ -590,8 +626,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const { isTransactional, storesResult } = this.#environment;
     if (reason.type === 'error' && deferred.replaying !== undefined)
       this.#reportDeadLetter(deferred.replaying, 'crashed', reason.message);
-    // After a final state, the mailbox decides what happens to the events, unless a singleton is about to start over.
-    const unprocessedEvents = deferred.close(reason.type !== 'normal' || (isTransactional === true && !storesResult));
+    // Stored events are kept if the actor will run again: after a stop or a crash, or if it is a singleton that
+    // restarts after its final state. All other events go back to the mailbox.
+    const restartsWhenDone = isTransactional === true && !storesResult;
+    const keepsStored = reason.type !== 'normal' || restartsWhenDone;
+    const unprocessedEvents = deferred.close(keepsStored);
     if (unprocessedEvents.length > 0) this.#hooks.returned?.(unprocessedEvents);
   }
 
@@ -599,7 +638,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     // Do not save while paused, because a task may have finished without the machine having received its result.
     if (this.#unpause !== undefined) return;
     try {
-      // The schedule must be stored no later than the state that it is derived from.
+      // Update the schedule first, so that a crash cannot leave a stored state without the schedule derived from it.
       this.#scheduleRunner?.follow();
       saver.dispatched(this.#parts.engine);
     } catch (error) {
@@ -635,7 +674,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       this.#saver?.durable?.forget();
       this.#scheduleRunner?.forget();
     }
-    if (this.#deferred !== undefined) this.#closeDeferred(this.#deferred, reason);
+    if (this.#deferredEvents !== undefined) this.#closeDeferred(this.#deferredEvents, reason);
     this.#hooks.exited(reason);
   }
 }

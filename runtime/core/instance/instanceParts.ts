@@ -1,4 +1,7 @@
-/** The parts of one incarnation: its scope, World, effects and engine. */
+/**
+ * Creates the parts of one incarnation (one run of an actor): the scope that owns its resources, its World (the
+ * injected environment), its effects, the engine that runs its machine, and the saver of its state.
+ */
 import type { AnyEventObject } from 'xstate';
 import { type StateToRestore, withRenewedContext } from '../../durable/state/restoration.ts';
 import { StateSaver } from '../../durable/state/stateSaver.ts';
@@ -47,12 +50,15 @@ export interface StartOptions {
   /** The key of a keyed actor. */
   readonly key?: string | undefined;
   /**
-   * Returns the idempotency key for an action, or for the task with the path `work`. `isRetry` is true if the task
+   * Returns the idempotency key for an action, or for the task with the path `taskPath`. `isRetry` is true if the task
    * had already started before a restart.
    */
-  readonly keyFor?: ((work: string | undefined, isRetry: boolean) => Promise<string>) | undefined;
-  /** Discards the key of an earlier run, which a queued task would otherwise take for its own after a restart. */
-  readonly forgetKey?: ((work: string) => void) | undefined;
+  readonly keyFor?: ((taskPath: string | undefined, isRetry: boolean) => Promise<string>) | undefined;
+  /**
+   * Discards the idempotency key of a task's previous run when a new run is queued. Otherwise, after a restart, the
+   * queued run would look like a retry and reuse that key.
+   */
+  readonly forgetKey?: ((taskPath: string) => void) | undefined;
 }
 
 /** The environment in which an incarnation runs. */
@@ -124,29 +130,30 @@ export const createParts = (
  */
 const createActorWorld = (
   owner: Incarnation,
-  { world, log, reach = nullRouter, keyFor }: InstanceEnvironment,
+  { world, log, reach: router = nullRouter, keyFor: getIdempotencyKey }: InstanceEnvironment,
   scope: Scope,
 ) => {
-  const recipients = createRecipients({ id: owner.id, reach, scope, unit: owner });
+  const recipients = createRecipients({ id: owner.id, reach: router, scope, unit: owner });
   const actorWorld = {
     ...world,
     clock: scope,
     log,
     ...recipients,
-    idempotencyKey: () => idempotencyKey(owner, keyFor),
+    idempotencyKey: () => idempotencyKey(owner, getIdempotencyKey),
   };
   return actorWorld as unknown as SubscriberParts['world'];
 };
 
-const idempotencyKey = async (owner: Incarnation, keyFor: StartOptions['keyFor']): Promise<string> => {
+const idempotencyKey = async (owner: Incarnation, getIdempotencyKey: StartOptions['keyFor']): Promise<string> => {
   const { id, effect } = owner;
-  if (keyFor === undefined) throw new UnitStateError(id, 'has no idempotency keys: only keyed actors do');
+  if (getIdempotencyKey === undefined) throw new UnitStateError(id, 'has no idempotency keys: only keyed actors do');
   if (effect === undefined)
     throw new UnitStateError(
       id,
       'requested an idempotency key too late: an effect must request it before its first `await`',
     );
-  return keyFor(effect || undefined, owner.isResuming);
+  // An action has the empty string in place of a task path.
+  return getIdempotencyKey(effect || undefined, owner.isResuming);
 };
 
 /** Creates the state saver, or returns undefined if this incarnation's state is never needed. */
@@ -154,9 +161,9 @@ export const createSaver = (
   { id, definition }: Pick<Incarnation, 'id' | 'definition'>,
   { world: { clock, metrics, store }, log }: InstanceEnvironment,
   hooks: ChildHooks,
-  { restore, keep }: StartOptions,
+  { restore, keep: savesState }: StartOptions,
 ): StateSaver | undefined => {
-  if (definition.durable === undefined && restore === undefined && keep !== true) return undefined;
-  const onSaved = keep === true ? hooks.kept?.bind(hooks) : undefined;
+  if (definition.durable === undefined && restore === undefined && savesState !== true) return undefined;
+  const onSaved = savesState === true ? hooks.kept?.bind(hooks) : undefined;
   return new StateSaver(definition, id, { clock, metrics, store, log }, onSaved);
 };

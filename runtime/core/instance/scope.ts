@@ -30,10 +30,11 @@ const actorExitedReason = new DOMException('the actor has exited', 'AbortError')
 export const isAbortedByActorExit = ({ reason }: AbortSignal): boolean => reason === actorExitedReason;
 
 export class Scope implements Clock {
-  #open = true;
+  #isOpen = true;
+  /** Maps each handle that `after` returned to the timer of the underlying clock. */
   #timers: Map<Timer, Timer> | undefined;
   #cleanups: Set<() => void> | undefined;
-  #effects: Set<AbortController> | undefined;
+  #effectControllers: Set<AbortController> | undefined;
   #pendingWork: Set<Promise<unknown>> | undefined;
   readonly #baseClock: Clock;
   readonly #owner: ScopeOwner;
@@ -44,20 +45,20 @@ export class Scope implements Clock {
   }
 
   get open(): boolean {
-    return this.#open;
+    return this.#isOpen;
   }
 
   get held(): HeldResources {
     return {
       timers: this.#timers?.size ?? 0,
       subscriptions: this.#cleanups?.size ?? 0,
-      effects: this.#effects?.size ?? 0,
+      effects: this.#effectControllers?.size ?? 0,
     };
   }
 
   /** Calls `release` when the incarnation exits. */
   hold(release: () => void): void {
-    if (!this.#open) {
+    if (!this.#isOpen) {
       this.#runCleanup(release);
       return;
     }
@@ -72,16 +73,16 @@ export class Scope implements Clock {
 
   /** Registers a running effect. It is aborted by `end` or when the scope closes. */
   begin(controller: AbortController): void {
-    if (!this.#open) {
+    if (!this.#isOpen) {
       controller.abort(actorExitedReason);
       return;
     }
-    this.#effects ??= new Set();
-    this.#effects.add(controller);
+    this.#effectControllers ??= new Set();
+    this.#effectControllers.add(controller);
   }
 
   end(controller: AbortController): void {
-    this.#effects?.delete(controller);
+    this.#effectControllers?.delete(controller);
     controller.abort(stateExitedReason);
   }
 
@@ -89,18 +90,18 @@ export class Scope implements Clock {
   settle(work: PromiseLike<unknown>): void {
     this.#pendingWork ??= new Set();
     const pendingWork = this.#pendingWork;
-    const settled: Promise<unknown> = Promise.resolve(work).then(
-      () => pendingWork.delete(settled),
-      () => pendingWork.delete(settled),
+    const completion: Promise<unknown> = Promise.resolve(work).then(
+      () => pendingWork.delete(completion),
+      () => pendingWork.delete(completion),
     );
-    pendingWork.add(settled);
+    pendingWork.add(completion);
   }
 
   /** Aborts, cancels and releases everything. The promise, if any, resolves when running work has settled. */
   close(): Promise<unknown> | undefined {
-    this.#open = false;
-    for (const controller of this.#effects ?? []) controller.abort(actorExitedReason);
-    this.#effects = undefined;
+    this.#isOpen = false;
+    for (const controller of this.#effectControllers ?? []) controller.abort(actorExitedReason);
+    this.#effectControllers = undefined;
     for (const baseTimer of this.#timers?.values() ?? []) this.#baseClock.cancel(baseTimer);
     this.#timers = undefined;
     for (const release of this.#cleanups ?? []) this.#runCleanup(release);
@@ -132,7 +133,7 @@ export class Scope implements Clock {
     const baseTimer = this.#baseClock.after(delayMs, () => {
       if (this.#timers?.delete(handle)) this.#owner.guard(run);
     });
-    if (this.#open) {
+    if (this.#isOpen) {
       this.#timers ??= new Map();
       this.#timers.set(handle, baseTimer);
     } else this.#baseClock.cancel(baseTimer);
@@ -156,9 +157,9 @@ export class Scope implements Clock {
   }
 
   soon(run: () => void): void {
-    if (!this.#open) return;
+    if (!this.#isOpen) return;
     this.#baseClock.soon(() => {
-      if (this.#open) this.#owner.guard(run);
+      if (this.#isOpen) this.#owner.guard(run);
     });
   }
 }

@@ -1,6 +1,8 @@
 /**
- * Subscribes one incarnation to the bus and to facts. Remote input cannot crash the actor: an invalid message is
- * rejected, and a failing request gets an error reply.
+ * Sets up the subscriptions that an actor's definition declares, for one incarnation (one run of the actor): bus
+ * topics, verbs (RPC methods), facts (values published by other local actors) and notices (their starts and exits).
+ *
+ * Remote input cannot crash the actor: an invalid message is rejected, and a failing request gets an error reply.
  */
 import type { AnyEventObject } from 'xstate';
 import type { BusMessage, BusRequest } from '../../../bus/bus.ts';
@@ -64,7 +66,9 @@ export interface Subscriber extends AttributionTarget {
  */
 const rejectionBurstMs = 10_000;
 
-/** When the whole system stops, the bus stays open for five seconds, so running handlers may still reply. */
+/**
+ * How long a running request handler may still reply when the whole system stops. The bus closes after five seconds.
+ */
 const shutdownGraceMs = 4_500;
 
 const nameOf = (actor: string | { readonly name: string }): string => (typeof actor === 'string' ? actor : actor.name);
@@ -88,26 +92,29 @@ export class Subscriptions {
     for (const [topic, receiver] of Object.entries(definition.receives?.(this.#parts.world) ?? {})) {
       this.#subscribeToTopic(topic as Topic, receiver as AnyReceiver);
     }
-    for (const [verb, answer] of Object.entries(definition.answers?.(this.#parts.world) ?? {})) {
-      this.#serveVerb(verb, answer as AnyRequestHandler | AnyEventBasedHandler);
+    for (const [verb, requestHandler] of Object.entries(definition.answers?.(this.#parts.world) ?? {})) {
+      this.#serveVerb(verb, requestHandler as AnyRequestHandler | AnyEventBasedHandler);
     }
     for (const binding of definition.serves?.(handlerBuilder as never, this.#parts.world) ?? []) this.#serve(binding);
-    for (const incoming of definition.hears?.(this.#parts.world) ?? []) this.#subscribeLocally(incoming);
+    for (const subscription of definition.hears?.(this.#parts.world) ?? []) this.#subscribeLocally(subscription);
   }
 
   /** Subscribes to a fact, or to the notices of another actor in the same system. */
-  #subscribeLocally(incoming: HearsEntry<AnyEventObject>): void {
+  #subscribeLocally(subscription: HearsEntry<AnyEventObject>): void {
     const { scope, world } = this.#parts;
-    const source = 'fact' in incoming ? publisherNameOf(incoming.fact.name) : world.actor(nameOf(incoming.of)).id;
+    const source =
+      'fact' in subscription ? publisherNameOf(subscription.fact.name) : world.actor(nameOf(subscription.of)).id;
     const deliver = (value: unknown): void => {
-      const event = incoming.event(value);
+      const event = subscription.event(value);
       if (event === undefined) return;
       recordEventSource(event, source);
       this.#subscriber.accept(event);
     };
     const deliverSoon = (value: unknown): void => scope.soon(() => deliver(value));
     const release =
-      'fact' in incoming ? world.facts.hear(incoming.fact, deliverSoon) : world.notices?.hear(source, deliverSoon);
+      'fact' in subscription
+        ? world.facts.hear(subscription.fact, deliverSoon)
+        : world.notices?.hear(source, deliverSoon);
     if (release !== undefined) scope.hold(release);
   }
 
@@ -120,7 +127,7 @@ export class Subscriptions {
   #subscribeToMessage(message: MessageType, receiver: AnyReceiver): void {
     const { name, subject, payload: schema } = message;
     const { bus } = this.#parts.world;
-    const handler = (incoming: BusMessage): void => {
+    const handler = (busMessage: BusMessage): void => {
       if (!this.#parts.scope.open) return;
       this.#subscriber.guard(() =>
         this.#receive(
@@ -130,10 +137,11 @@ export class Subscriptions {
             if (isPromiseLike(payload)) throw new TypeError('a message schema must validate synchronously');
             return receiver({ ...rawMessage, payload }, snapshot);
           },
-          incoming,
+          busMessage,
         ),
       );
     };
+    // The message may be broadcast (`hear`) or addressed to this node (`receive`).
     this.#parts.scope.hold(runUnattributed(() => bus.hear(name, handler, { subject })));
     this.#parts.scope.hold(runUnattributed(() => bus.receive(name, handler)));
   }
@@ -193,37 +201,41 @@ export class Subscriptions {
   /** Serves a verb. If the handler throws, the caller gets an error reply and the actor keeps running. */
   #serveVerb(
     verb: string,
-    answer: AnyRequestHandler | AnyEventBasedHandler,
+    requestHandler: AnyRequestHandler | AnyEventBasedHandler,
     verbOptions: Partial<RpcMethod> = {},
   ): void {
     const handle = (request: BusRequest): unknown => {
-      if (typeof answer !== 'function') return this.#handleViaEvent(verb, answer, request);
+      if (typeof requestHandler !== 'function') return this.#handleViaEvent(verb, requestHandler, request);
       const stateMs = this.#subscriber.stateMs();
-      return runAttributedTo(this.#subscriber, () => answer(this.#parts.engine.view(), request, { stateMs }));
+      return runAttributedTo(this.#subscriber, () => requestHandler(this.#parts.engine.view(), request, { stateMs }));
     };
-    const handler = (request: BusRequest): unknown => {
+    const validateAndHandle = (request: BusRequest): unknown => {
       if (verbOptions.request === undefined) return handle(request);
       const payload = validateBySchema(verbOptions.request, request.payload);
       if (!isPromiseLike(payload)) return handle({ ...request, payload });
       return payload.then((validPayload) => handle({ ...request, payload: validPayload }));
     };
-    const ownedHandler = (request: BusRequest): unknown => {
-      const reply = handler(request);
-      return isPromiseLike(reply) ? this.#untilExit(reply) : reply;
+    const handleUntilExit = (request: BusRequest): unknown => {
+      const reply = validateAndHandle(request);
+      return isPromiseLike(reply) ? this.#rejectOnExit(reply) : reply;
     };
     const { subject, summary } = verbOptions;
-    const subscribe = () => this.#parts.world.bus.answer(verb, ownedHandler, { subject, summary });
+    const subscribe = () => this.#parts.world.bus.answer(verb, handleUntilExit, { subject, summary });
     this.#parts.scope.hold(runUnattributed(subscribe));
   }
 
-  /** Ties an asynchronous reply to the incarnation, whose exit cancels what the handler may be waiting for. */
-  #untilExit(reply: PromiseLike<unknown>): Promise<unknown> {
+  /**
+   * Rejects a pending reply when the actor exits. The exit cancels the actor's timers and effects, so the reply might
+   * otherwise never settle.
+   */
+  #rejectOnExit(reply: PromiseLike<unknown>): Promise<unknown> {
     const { scope, world } = this.#parts;
     const { id, clock } = this.#subscriber;
     return new Promise((resolve, reject) => {
       let timer: Timer | undefined;
       const onExit = (): void => {
-        // Even without a grace period, a reply that is ready, such as one from the final state, is sent first.
+        // Reject from a timer even if the delay is 0, so that a reply that is already available, such as one from the
+        // final state, wins the race.
         const graceMs = world.isStopping?.() && !this.#subscriber.hasCrashed ? shutdownGraceMs : 0;
         timer = runUnattributed(() =>
           clock.after(graceMs, () => reject(new UnitStateError(id, 'exited before it could reply'))),
@@ -240,47 +252,52 @@ export class Subscriptions {
   }
 
   /** Sends the request through the mailbox as an event, and waits for a state that provides the reply. */
-  async #handleViaEvent(verb: string, answer: AnyEventBasedHandler, request: BusRequest): Promise<unknown> {
+  async #handleViaEvent(verb: string, requestHandler: AnyEventBasedHandler, request: BusRequest): Promise<unknown> {
     const { scope } = this.#parts;
-    const event = runAttributedTo(this.#subscriber, () => answer.event(request));
+    const event = runAttributedTo(this.#subscriber, () => requestHandler.event(request));
     // Register the request like an effect, so that the caller gets an error immediately if the incarnation exits.
-    const pending = new AbortController();
-    scope.begin(pending);
-    const work = (finished: AbortSignal) => this.#replyTo(answer, request, event, finished);
+    const requestController = new AbortController();
+    scope.begin(requestController);
+    const waitForReply = (signal: AbortSignal) => this.#replyTo(requestHandler, request, event, signal);
     try {
-      const reply = await deadline(scope, answer.withinMs, work, { what: verb, signal: pending.signal });
+      const reply = await deadline(scope, requestHandler.withinMs, waitForReply, {
+        what: verb,
+        signal: requestController.signal,
+      });
       if (!this.#subscriber.hasCrashed) return reply;
       throw new UnitStateError(
         this.#subscriber.id,
         'crashed before it could store the state that this reply is based on',
       );
     } catch (error) {
-      throw pending.signal.aborted ? new UnitStateError(this.#subscriber.id, 'exited before it could reply') : error;
+      throw requestController.signal.aborted
+        ? new UnitStateError(this.#subscriber.id, 'exited before it could reply')
+        : error;
     } finally {
-      scope.end(pending);
+      scope.end(requestController);
     }
   }
 
   #replyTo(
-    answer: AnyEventBasedHandler,
+    requestHandler: AnyEventBasedHandler,
     request: BusRequest,
     event: AnyEventObject,
-    finished: AbortSignal,
+    signal: AbortSignal,
   ): Promise<unknown> {
     const { engine } = this.#parts;
     return new Promise((resolve, reject) => {
       const checkReply = (): void => {
         try {
-          const reply = runAttributedTo(this.#subscriber, () => answer.reply(engine.view(), request));
+          const reply = runAttributedTo(this.#subscriber, () => requestHandler.reply(engine.view(), request));
           if (reply === undefined) return;
           resolve(reply);
         } catch (error) {
           reject(error);
         }
-        stop();
+        unsubscribe();
       };
-      const stop = engine.onEvent(checkReply);
-      finished.addEventListener('abort', stop, { once: true });
+      const unsubscribe = engine.onEvent(checkReply);
+      signal.addEventListener('abort', unsubscribe, { once: true });
       recordEventSource(event, request.from);
       this.#subscriber.accept(event);
     });

@@ -7,6 +7,10 @@
  *
  * Trade-off: which actions are placeholders is known only at run time, so `checkEffects` checks them instead of the
  * compiler.
+ *
+ * The engine's host is the actor instance that owns it. A dispatch is one synchronous run of the machine, with all the
+ * consequences of one event. An effect implements a placeholder of the machine: an action, a task (which completes with
+ * a result) or an activity (which runs while its state is active).
  */
 import type {
   ActorScope,
@@ -79,7 +83,12 @@ export interface EngineHost {
   readonly effects: Effects;
   /** Tracks the running effects. */
   readonly scope: Scope;
-  observe(event: AnyEventObject, snapshot: MachineView, taken: readonly TakenTransition[], isEmitted?: boolean): void;
+  observe(
+    event: AnyEventObject,
+    snapshot: MachineView,
+    takenTransitions: readonly TakenTransition[],
+    isEmitted?: boolean,
+  ): void;
   /** Delivers an event that an activity has sent to its machine. */
   deliver(event: AnyEventObject, activity?: AnyActorRef): unknown;
   /** Reports an interrupted task that cannot be retried and has no `onError` handler. */
@@ -96,11 +105,18 @@ export interface EngineHost {
   next(snapshot: MachineView): void;
   /** Called when the machine fails. */
   error(error: unknown): void;
+  /** Called when the machine reaches a final state or is stopped. */
   complete(): void;
   /** Reports that a child actor could not be stopped. */
   releaseFailed(error: unknown): void;
   /** Reports that an asynchronous action has rejected. */
   crash(error: unknown): void;
+}
+
+/** The values of `Engine.cause` and `Engine.isResuming` during a step. */
+interface StepOptions {
+  readonly cause?: DispatchCause | undefined;
+  readonly isResuming: boolean;
 }
 
 export class Engine {
@@ -111,10 +127,13 @@ export class Engine {
   #restoration: Restoration | undefined;
   /** The event that started the current dispatch. It is only set if the state is saved, and the host clears it. */
   cause: DispatchCause | undefined;
-  /** Whether a task that starts now continues a stored one. */
+  /**
+   * Whether a task that starts now is the retry of a task from the saved state, and so must reuse its idempotency key.
+   */
   isResuming = false;
   /** Events queued while the engine is paused. */
   #pausedEvents: Parameters<Relay>[] | undefined;
+  /** XState's original function for passing events between actors. It is set once events are intercepted. */
   #relay: Relay | undefined;
   #state: MachineState | undefined;
   #emitSubscription: Subscription | undefined;
@@ -124,7 +143,7 @@ export class Engine {
    * @param machine the result of `withBoundEffects`
    * @throws UnrestorableError if the machine does not have the state to be restored
    */
-  constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, restoring?: StateToRestore) {
+  constructor(machine: AnyStateMachine, input: unknown, clock: Scope, host: EngineHost, savedState?: StateToRestore) {
     this.#host = host;
     this.#clock = clock;
     this.#actor = createActor(machine, {
@@ -132,18 +151,18 @@ export class Engine {
       // Omit unused options. XState copies them, and each extra field costs one V8 hidden class per actor.
       ...(input !== undefined && { input }),
       ...(host.inspect !== undefined && { inspect: host.inspect }),
-      ...(restoring !== undefined && { snapshot: rootSnapshotOf(machine, restoring.state) }),
+      ...(savedState !== undefined && { snapshot: rootSnapshotOf(machine, savedState.state) }),
     });
     (this.#actor.system as HostedSystem)[hostSymbol] = host;
     trackActors(this.#actor);
     if (host.isSaved) this.#installInterceptor();
-    if (restoring === undefined) {
+    if (savedState === undefined) {
       this.#actor.subscribe(host);
       return;
     }
     const { status, error } = this.view();
     if (status === 'error') throw new UnrestorableError(errorText(error), { cause: error });
-    this.#restoration = new Restoration(this.#actor, restoring);
+    this.#restoration = new Restoration(this.#actor, savedState);
   }
 
   #installInterceptor(): void {
@@ -181,44 +200,48 @@ export class Engine {
   resumeWork(): void {
     const restoration = this.#restoration;
     const host: RestorationHost = {
-      step: (cause, run) => this.#step(cause, true, run),
+      step: (cause, run) => this.#runStep({ cause, isResuming: true }, run),
       // A delayed retry also continues the stored task, so it must get the same idempotency key.
-      stepAfter: (delayMs, cause, run) => this.#stepAfter(delayMs, cause, true, run),
+      stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, { cause, isResuming: true }, run),
       abandoned: (event) => this.#host.abandoned(event),
     };
     restoration?.resumeWork(host, this.#clock.now());
     this.#restoration = undefined;
   }
 
-  #step(cause: DispatchCause | undefined, isResuming: boolean, run: () => void): void {
+  /** Runs a step that no event has triggered, such as restarting a task, as a dispatch of its own. */
+  #runStep({ cause, isResuming }: StepOptions, run: () => void): void {
     if (this.view().status !== 'active') return;
-    const outer = this.isResuming;
+    const wasResuming = this.isResuming;
     this.isResuming = isResuming;
     this.#host.guard(() => {
       this.cause = cause;
       run();
     });
-    this.isResuming = outer;
+    this.isResuming = wasResuming;
   }
 
   /** Runs a step after a delay. It is postponed while the engine is paused, because no task may start then. */
-  #stepAfter(delayMs: number, cause: DispatchCause | undefined, isResuming: boolean, run: () => void): void {
+  #runStepAfter(delayMs: number, options: StepOptions, run: () => void): void {
     this.#clock.after(delayMs, () => {
-      if (this.#pausedEvents === undefined) this.#step(cause, isResuming, run);
-      else this.#stepAfter(pausedPollMs, cause, isResuming, run);
+      if (this.#pausedEvents === undefined) this.#runStep(options, run);
+      else this.#runStepAfter(pausedPollMs, options, run);
     });
   }
 
-  /** Makes tasks wait for a slot before they start. `onQueued` receives the path of a new task that has to wait. */
-  limitTasks(slotsOf: (task: AnyActorRef) => TaskSlots | undefined, onQueued: (path: string) => void): void {
+  /**
+   * Limits task concurrency: each task waits for a free slot before it starts. `onQueued` receives the path of a new
+   * task that has to wait.
+   */
+  limitTasks(findSlots: (task: AnyActorRef) => TaskSlots | undefined, onQueued: (path: string) => void): void {
     onActorStart(this.#actor, (task) => {
       const logic = logicOf(task);
-      const slots = isTaskLogic(logic) ? slotsOf(task) : undefined;
+      const slots = isTaskLogic(logic) ? findSlots(task) : undefined;
       if (slots === undefined) return;
       const start: AnyActorLogic['start'] = (snapshot, scope) => {
         const { isResuming } = this;
         const run = (): void => startQueuedTask(logic, task, scope);
-        const onGranted = (): void => this.#stepAfter(0, undefined, isResuming, run);
+        const onGranted = (): void => this.#runStepAfter(0, { isResuming }, run);
         if (slots.acquire(task, this.#host.scope, onGranted)) logic.start?.(snapshot, scope);
         else if (!isResuming) onQueued(taskPathOf(task));
       };
@@ -231,10 +254,10 @@ export class Engine {
     return planRepair(event, { root: this.#actor, state: this.state, idempotent, matchesById });
   }
 
-  /** Returns false if nothing has changed. */
+  /** Applies a plan from `planRepair`. Returns false if it had no effect on the machine. */
   repair(repair: Repair): boolean {
     let isRepaired = true;
-    this.#step(undefined, 'rerun' in repair, () => {
+    this.#runStep({ isResuming: 'rerun' in repair }, () => {
       isRepaired = applyRepair(repair);
     });
     return isRepaired;
@@ -284,7 +307,10 @@ export class Engine {
     );
   }
 
-  /** Whether a task or a promise is running at any depth. Unlike a subscription, it ends by itself. */
+  /**
+   * Whether a task or a promise is running at any depth. Activities and callbacks do not count, because they never
+   * finish by themselves.
+   */
   get hasTask(): boolean {
     return runningActorsOf(this.#actor).some((actor) => isTaskLogic(logicOf(actor)));
   }
@@ -322,6 +348,7 @@ export class Engine {
   }
 }
 
+/** How often a postponed step checks whether the engine is still paused. */
 const pausedPollMs = 100;
 
 const isOrphanedTimer = (target: AnyActorRef, { type }: AnyEventObject): boolean => {
@@ -340,13 +367,16 @@ const hostSymbol: unique symbol = Symbol('host');
 /** An XState actor system, tagged with the instance whose effects it uses. */
 type HostedSystem = object & { [hostSymbol]?: EngineHost };
 
-const hostOf = (system: HostedSystem): EngineHost => {
+const requireHost = (system: HostedSystem): EngineHost => {
   const host = system[hostSymbol];
   if (host === undefined) throw new Error('an effect ran in an XState actor system that Isochron does not host');
   return host;
 };
 
-/** The copies of each machine, by the names of their unstored fields. */
+/**
+ * Caches the bound copies of each machine. The inner key is the definition's `durable.except` list, on which a copy
+ * depends.
+ */
 const boundMachineCache = new WeakMap<AnyStateMachine, Map<string | undefined, AnyStateMachine>>();
 
 /**
@@ -354,13 +384,13 @@ const boundMachineCache = new WeakMap<AnyStateMachine, Map<string | undefined, A
  * copy.
  */
 export const withBoundEffects = ({ machine, durable }: AnyDefinition): AnyStateMachine => {
-  const unstored = durable && (durable.except ?? []);
-  const variant = unstored?.join();
+  const unstoredFields = durable && (durable.except ?? []);
+  const cacheKey = unstoredFields?.join();
   const copies = boundMachineCache.get(machine) ?? new Map<string | undefined, AnyStateMachine>();
-  const cachedMachine = copies.get(variant);
+  const cachedMachine = copies.get(cacheKey);
   if (cachedMachine !== undefined) return cachedMachine;
-  const boundMachine = withEventReporting(guardedCopyOf(machine, unstored, bindPlaceholders));
-  boundMachineCache.set(machine, copies.set(variant, boundMachine));
+  const boundMachine = withEventReporting(guardedCopyOf(machine, unstoredFields, bindPlaceholders));
+  boundMachineCache.set(machine, copies.set(cacheKey, boundMachine));
   return boundMachine;
 };
 
@@ -390,14 +420,14 @@ const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
   Object.create(machine, {
     transition: {
       value: (snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) => {
-        const host = hostOf(scope.system);
+        const host = requireHost(scope.system);
         host.handling = event;
         board.handles(event.type);
-        const next = host.watched
+        const nextSnapshot = host.watched
           ? observedTransition(machine, snapshot, event, scope)
           : machine.transition(snapshot as never, event, scope as never);
-        if (next === snapshot && !isHandledIn(snapshot, event.type)) host.unhandled(event);
-        return next;
+        if (nextSnapshot === snapshot && !isHandledIn(snapshot, event.type)) host.unhandled(event);
+        return nextSnapshot;
       },
     },
   }) as AnyStateMachine;
@@ -408,9 +438,11 @@ const observedTransition = (
   event: AnyEventObject,
   scope: TransitionScope,
 ) => {
-  const { next, taken } = collectMicrosteps(scope, () => machine.transition(snapshot as never, event, scope as never));
-  hostOf(scope.system).observe(event, next as MachineView, taken);
-  return next;
+  const { next: nextSnapshot, taken: takenTransitions } = collectMicrosteps(scope, () =>
+    machine.transition(snapshot as never, event, scope as never),
+  );
+  requireHost(scope.system).observe(event, nextSnapshot as MachineView, takenTransitions);
+  return nextSnapshot;
 };
 
 // ── Effects ─────────────────────────────────────────────────────────────────
@@ -419,20 +451,20 @@ const observedTransition = (
  * Runs an action. If the action returns a promise, a graceful stop waits for it and a rejection crashes the instance.
  */
 const runAction = (system: object, name: string, params: unknown): void => {
-  const host = hostOf(system);
-  const outer = host.effect;
+  const host = requireHost(system);
+  const outerEffect = host.effect;
   host.effect = '';
   try {
-    const result: unknown = effectOf(host, name).call(host.effects, params);
+    const result: unknown = requireEffect(host, name).call(host.effects, params);
     if (isPromiseLike(result)) host.scope.settle(result.then(undefined, (error: unknown) => host.crash(error)));
   } finally {
-    host.effect = outer;
+    host.effect = outerEffect;
   }
 };
 
 type EffectSnapshot = Snapshot<unknown> & { readonly input: unknown };
-const effectDone = 'effect.done';
-const effectFailed = 'effect.failed';
+const effectDoneType = 'effect.done';
+const effectFailedType = 'effect.failed';
 
 const controllers = new WeakMap<object, AbortController>();
 
@@ -448,7 +480,7 @@ const createEffectLogic = (name: string, isTask: boolean) => ({
     input,
   }),
   start: (snapshot: EffectSnapshot, { self, system }: TransitionScope): void => {
-    const host = hostOf(system);
+    const host = requireHost(system);
     const controller = new AbortController();
     controllers.set(self, controller);
     const result = startEffect(host, name, snapshot.input, controller, self);
@@ -457,18 +489,18 @@ const createEffectLogic = (name: string, isTask: boolean) => ({
     };
     const onDone = (output: unknown) => {
       if (controller.signal.aborted) host.late();
-      else report({ type: effectDone, output });
+      else report({ type: effectDoneType, output });
     };
-    const onFailed = (error: unknown) => report({ type: effectFailed, error });
+    const onFailed = (error: unknown) => report({ type: effectFailedType, error });
     if (isTask) Promise.resolve(result).then(onDone, onFailed);
     else if (isPromiseLike(result)) result.then(undefined, onFailed);
   },
   transition: (snapshot: EffectSnapshot, event: AnyEventObject, { self, system }: TransitionScope): EffectSnapshot => {
     switch (event.type) {
-      case effectDone:
+      case effectDoneType:
         endEffect(self, system);
         return { ...snapshot, status: 'done', output: event.output, error: undefined };
-      case effectFailed:
+      case effectFailedType:
         endEffect(self, system);
         return { ...snapshot, status: 'error', error: event.error, output: undefined };
       case 'xstate.stop':
@@ -500,22 +532,25 @@ const startEffect = (
     else if (path === self.id) host.deliver(event, self);
     else host.guard(() => sendToParent(self, event));
   };
-  const outer = host.effect;
+  const outerEffect = host.effect;
   host.effect = path;
   try {
-    const result = effectOf(host, name).call(host.effects, input, signal, send);
+    const result = requireEffect(host, name).call(host.effects, input, signal, send);
     if (isPromiseLike(result)) scope.settle(result);
     return result;
   } catch (error) {
     scope.end(controller);
     throw error;
   } finally {
-    host.effect = outer;
+    host.effect = outerEffect;
   }
 };
 
-/** `checkEffects` covers only the root machine, because a child's placeholders need effects only if they run. */
-const effectOf = ({ effects }: EngineHost, name: string): Effects[string] => {
+/**
+ * Looks up an effect. It can be missing for a child machine, because `checkEffects` requires only the root machine's
+ * effects.
+ */
+const requireEffect = ({ effects }: EngineHost, name: string): Effects[string] => {
   const effect = effects[name];
   if (effect === undefined) throw new Error(`unprovided effect: add '${name}' to \`effects\`, for a child machine`);
   return effect;
@@ -532,16 +567,19 @@ const isTaskLogic = (logic: AnyActorLogic): boolean => {
   return kind === undefined ? !isMachine(logic) && logic.start !== undefined && isPromiseLogic(logic) : kind === 'task';
 };
 
-/** XState has started the actor long before, so a synchronous error must be reported to it as a rejection. */
+/**
+ * Starts a task that was waiting for a concurrency slot. XState already considers the task started and cannot catch a
+ * synchronous error here, so that error is sent to the task as a rejection.
+ */
 const startQueuedTask = (logic: AnyActorLogic, task: AnyActorRef, scope: TransitionScope): void => {
   try {
     if (task.getSnapshot().status === 'active') logic.start?.(task.getSnapshot(), scope);
   } catch (error) {
-    task.send(placeholderKind(logic) === 'task' ? { type: effectFailed, error } : rejectionEventOf(error));
+    task.send(placeholderKind(logic) === 'task' ? { type: effectFailedType, error } : rejectionEventOf(error));
   }
 };
 
 const endEffect = (self: AnyActorRef, system: AnySystem): void => {
   const controller = controllers.get(self);
-  if (controller !== undefined) hostOf(system).scope.end(controller);
+  if (controller !== undefined) requireHost(system).scope.end(controller);
 };

@@ -24,19 +24,20 @@ const mapFields = (fields: object, map: (value: unknown, name: string) => unknow
   Object.fromEntries(Object.entries(fields).map(([name, value]) => [name, map(value, name)]));
 
 /**
- * @param unstored the context fields in `durable.except`, or undefined if the actor is not durable
- * @param effectsOf returns the implementations of a machine's placeholders
+ * @param unstoredFields the context fields in `durable.except`, or undefined if the actor is not durable
+ * @param bindEffects returns the implementations of a machine's placeholders
  */
 export const guardedCopyOf = (
   machine: AnyStateMachine,
-  unstored: readonly string[] | undefined,
-  effectsOf?: EffectBinder,
+  unstoredFields: readonly string[] | undefined,
+  bindEffects?: EffectBinder,
 ): AnyStateMachine => {
   const { actions, actors, delays } = machine.implementations;
+  // `durable.except` applies only to the root machine, so the children of a durable actor get an empty list.
   const guardLogic = <T>(logic: T): T =>
-    isMachine(logic) ? (guardedCopyOf(logic, unstored && [], effectsOf) as T) : logic;
+    isMachine(logic) ? (guardedCopyOf(logic, unstoredFields && [], bindEffects) as T) : logic;
   const guardAction = <T>(action: T): T => withCheckedDelay(machine, action);
-  const effects = effectsOf?.(machine);
+  const effects = bindEffects?.(machine);
   const copy = machine.provide({
     actions: { ...mapFields(actions, guardAction), ...effects?.actions },
     actors: { ...mapFields(actors, guardLogic), ...effects?.actors },
@@ -47,15 +48,20 @@ export const guardedCopyOf = (
     ...copy.options,
     maxIterations: Math.min(copy.options.maxIterations ?? microstepsMax, microstepsMax),
   };
-  if (unstored !== undefined) separateContexts(copy, unstored, effectsOf);
+  if (unstoredFields !== undefined) isolateInitialContexts(copy, unstoredFields, bindEffects);
   originalMachines.set(copy, machine);
   return copy;
 };
 
-const separateContexts = (copy: AnyStateMachine, unstored: readonly string[], effectsOf?: EffectBinder): void => {
-  const guard = (logic: unknown): unknown => guardSpawned(logic, effectsOf);
+/** Gives each instance of the machine, and of the machines that it spawns, its own copy of the initial context. */
+const isolateInitialContexts = (
+  copy: AnyStateMachine,
+  unstoredFields: readonly string[],
+  bindEffects?: EffectBinder,
+): void => {
+  const guard = (logic: unknown): unknown => guardSpawnedMachine(logic, bindEffects);
   const { getInitialSnapshot, restoreSnapshot } = copy;
-  copy.config = { ...copy.config, context: createContextFactory(copy.config.context, unstored) };
+  copy.config = { ...copy.config, context: createContextFactory(copy.config.context, unstoredFields) };
   copy.getInitialSnapshot = (scope, input) => {
     mapLogicOfChildren(scope.self, guard);
     return getInitialSnapshot(scope, input);
@@ -68,24 +74,25 @@ const separateContexts = (copy: AnyStateMachine, unstored: readonly string[], ef
 
 const spawnedCopies = new WeakMap<AnyStateMachine, AnyStateMachine>();
 
-/** A machine that is passed to `spawn` as an object becomes known only when it is spawned. */
-const guardSpawned = (logic: unknown, effectsOf?: EffectBinder): unknown => {
+/** Returns the guarded copy of a machine that was passed directly to `spawn`, and so could not be copied in advance. */
+const guardSpawnedMachine = (logic: unknown, bindEffects?: EffectBinder): unknown => {
   if (!isMachine(logic) || originalMachines.has(logic)) return logic;
-  if (!spawnedCopies.has(logic)) spawnedCopies.set(logic, guardedCopyOf(logic, [], effectsOf));
+  if (!spawnedCopies.has(logic)) spawnedCopies.set(logic, guardedCopyOf(logic, [], bindEffects));
   return spawnedCopies.get(logic);
 };
 
 /**
- * XState shares the objects of an initial context, so one actor's mutation would be stored as another's state. Values that
- * cannot be stored, and unstored fields that a factory fills, stay shared, because they are clients or caches.
+ * Returns a factory that deep-copies the initial context. XState shares its objects between instances, so one actor's
+ * mutation would otherwise be stored in another actor's state. Values that are probably clients or caches stay shared:
+ * those that cannot be stored, and `durable.except` fields that come from the machine's own factory.
  */
 const createContextFactory =
-  (context: unknown, unstored: readonly string[]) =>
+  (context: unknown, unstoredFields: readonly string[]) =>
   (args: unknown): Fields => {
     const isFactory = typeof context === 'function';
     const copies = new Map<unknown, unknown>();
     return mapFields((isFactory ? context(args) : context) ?? {}, (value, name) => {
-      const isShared = typeof value !== 'object' || (isFactory && unstored.includes(name)) || !isStorable(value);
+      const isShared = typeof value !== 'object' || (isFactory && unstoredFields.includes(name)) || !isStorable(value);
       return isShared ? value : deepCopy(value, copies);
     });
   };
@@ -96,11 +103,11 @@ const withCheckedDelay = <T>(machine: AnyStateMachine, action: T): T => {
   const { delay } = action;
   if (delay === undefined || Number.isFinite(delay)) return action;
   if (typeof delay === 'string' && Object.hasOwn(machine.implementations.delays, delay)) return action;
-  const checked =
+  const checkedDelayFunction =
     typeof delay === 'string'
       ? checkedDelay(machine, `the delay '${delay}'`, undefined)
       : checkedDelay(machine, 'the delay of an action', delay);
-  return Object.assign(action.bind(undefined), action, { delay: checked });
+  return Object.assign(action.bind(undefined), action, { delay: checkedDelayFunction });
 };
 
 const checkedDelay =

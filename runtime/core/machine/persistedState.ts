@@ -22,7 +22,10 @@ export interface DelayedEvent {
   readonly leftMs: number;
   /** Among timers with the same deadline, the one with the lower number fires first. */
   readonly order?: number;
-  /** Identifies the `after` that started it. It is empty for another delayed event that its receiver handles. */
+  /**
+   * Identifies the `after` transition that started this timer, even if the machine changes. It is empty for a delayed
+   * `raise` or `sendTo` whose receiver handles the event.
+   */
   readonly origin?: string;
   readonly retry?: RetryState;
 }
@@ -31,23 +34,23 @@ export interface DelayedEvent {
 export interface InvokedWork {
   /** The id of the child, as in `xstate.error.actor.<id>`. */
   readonly id: string;
-  /** The name of its logic. */
+  /** The name under which the child's logic is registered (XState's `src`). */
   readonly source: string;
-  /** Its snapshot in XState's persisted format. It is missing for work that does not run again. */
+  /** The child's snapshot in XState's persisted format. It is omitted if the child will not be restarted. */
   readonly snapshot?: unknown;
   /** The delayed events that a child machine sends to itself. */
   readonly delayed?: readonly DelayedEvent[];
   readonly systemId?: string;
-  /** Whether it reports its snapshots to its parent. */
+  /** Whether the child reports its snapshots to its parent, for `onSnapshot`. */
   readonly syncSnapshot?: boolean;
-  /** Whether it only holds state and runs nothing, as a `fromTransition` actor does. */
+  /** Whether the child only holds state and runs nothing, as a `fromTransition` actor does. */
   readonly isPassive?: boolean;
-  /** Whether it has crashed its actor or its process. It does not run again. */
+  /** Whether the child crashed its actor or its process, in which case a restore does not restart the child. */
   readonly hasFailed?: boolean;
   readonly retry?: RetryState;
-  /** Identifies the `invoke` that started it, even after the machine has changed. */
+  /** Identifies the `invoke` that started the child, even after the machine has changed. */
   readonly origin?: string;
-  /** The signature of inline logic that was spawned. */
+  /** For a child spawned from inline logic, which has no name: a signature by which a restore finds that logic. */
   readonly logic?: string;
   readonly failure?: TaskFailure;
   /** The task's idempotency key, which a migration must keep. */
@@ -56,7 +59,7 @@ export interface InvokedWork {
 
 /** What is needed to run an abandoned task again. */
 export interface TaskFailure {
-  /** The event type of its dead letter. */
+  /** The event type of the dead letter that reported the failure. */
   readonly letter: string;
   /** Whether the task itself failed, as opposed to the handling of its result. */
   readonly isIncomplete: boolean;
@@ -76,7 +79,10 @@ export interface PersistedState {
   readonly entryOrder?: readonly string[];
   /** The signature of the machine's initial context fields. Releases up to 0.5 wrote neither this nor `spent`. */
   readonly fields?: string;
-  /** The timers and invokes of the active states that are over. A migration lists a new one here to skip it. */
+  /**
+   * The timers that have already fired and the invokes that have finished in the active states, so that a restore does
+   * not start them again. A migration can add an entry to skip a newly added timer or invoke.
+   */
   readonly spent?: readonly { readonly id: string; readonly origin?: string }[];
   /** The children that were running. */
   readonly invoked: readonly InvokedWork[];

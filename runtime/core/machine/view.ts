@@ -28,7 +28,7 @@ export interface View<M extends AnyStateMachine = AnyStateMachine> {
   readonly tags: Tags<M>;
   /** The `output` of the machine, once its status is `done`. */
   readonly output?: OutputFrom<M> | undefined;
-  /** For a keyed actor, a number that increases with each stored state. It may start again after the actor is deleted. */
+  /** For a keyed actor, a counter that increases with each stored state. Deleting the actor may reset the counter. */
   readonly version?: number;
   /** Whether the machine is in this state or in one of its substates: `'paying'`, `'paying.card'` or `{ paying: 'card' }`. */
   matches<State extends string>(

@@ -1,17 +1,18 @@
 /**
- * The functions that the runtime imports from XState. A named import that another version lacks would fail while the
- * modules are linked, before any check could name the supported versions.
+ * Re-exports the XState functions that the runtime uses, after checking that they exist. With named imports, an
+ * unsupported XState version would fail with a module link error instead of a message that lists the supported
+ * versions.
  */
 import * as xstate from 'xstate';
 import { IsochronError } from '../../../protocol/errors.ts';
 
 export const supportedXState = 'XState 5.33.3 or a later 5.x';
 
-/** @throws an error with the code `XSTATE_UNSUPPORTED`, unless `missing` is empty */
-export const requireXStateParts = (missing: readonly string[]): void => {
-  if (missing.length === 0) return;
-  const message = `the installed XState lacks ${missing.join(', ')}. Isochron needs ${supportedXState}; if yours is newer, upgrade Isochron or run: npm install xstate@5.33.3`;
-  throw new IsochronError('XSTATE_UNSUPPORTED', 500, message, { details: { missing } });
+/** @throws an error with the code `XSTATE_UNSUPPORTED`, unless `missingNames` is empty */
+export const requireXStateParts = (missingNames: readonly string[]): void => {
+  if (missingNames.length === 0) return;
+  const message = `the installed XState lacks ${missingNames.join(', ')}. Isochron needs ${supportedXState}; if yours is newer, upgrade Isochron or run: npm install xstate@5.33.3`;
+  throw new IsochronError('XSTATE_UNSUPPORTED', 500, message, { details: { missing: missingNames } });
 };
 
 const functions = {

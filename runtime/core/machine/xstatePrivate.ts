@@ -18,7 +18,7 @@ import type {
 
 // ── Compatibility ───────────────────────────────────────────────────────────
 
-/** The internals that the runtime uses, as paths from the actor of a machine. */
+/** The private XState members that the runtime uses, as property paths starting at an XState actor. */
 const internalPaths = [
   '_parent',
   '_processingStatus',
@@ -42,7 +42,7 @@ const internalPaths = [
 const hasPath = (value: unknown, [name, ...rest]: readonly string[]): boolean =>
   name === undefined || (name in Object(value) && hasPath(Reflect.get(Object(value), name), rest));
 
-/** Returns the internals that the actor of a machine lacks. */
+/** Returns the paths in `internalPaths` that the installed XState does not provide. */
 export const missingInternalsOf = (actor: object): readonly string[] =>
   internalPaths.filter((path) => !hasPath(actor, path.split('.')));
 
@@ -76,19 +76,19 @@ interface InspectedSystem {
  */
 export const collectMicrosteps = <T>(
   { self, system }: InspectedScope,
-  advance: () => T,
+  runTransition: () => T,
 ): { next: T; taken: readonly TakenTransition[] } => {
   const taken: TakenTransition[] = [];
-  const inspected = system as InspectedSystem;
-  const send = inspected._sendInspectionEvent;
-  inspected._sendInspectionEvent = (event) => {
+  const inspectedSystem = system as InspectedSystem;
+  const originalSend = inspectedSystem._sendInspectionEvent;
+  inspectedSystem._sendInspectionEvent = (event) => {
     if (event.type === '@xstate.microstep' && event.actorRef === self) taken.push(...takenTransitionsOf(event));
-    send.call(system, event);
+    originalSend.call(system, event);
   };
   try {
-    return { next: advance(), taken };
+    return { next: runTransition(), taken };
   } finally {
-    inspected._sendInspectionEvent = send;
+    inspectedSystem._sendInspectionEvent = originalSend;
   }
 };
 
@@ -242,7 +242,10 @@ export const spawnedLogicOf = (action: unknown): AnyActorLogic | undefined => {
 
 const promiseLogics = new WeakMap<AnyActorLogic, boolean>();
 
-/** Whether `fromPromise` created this logic. XState marks no logic, but only this one finishes on the event below. */
+/**
+ * Whether `fromPromise` created this logic. XState does not tag its logic objects, so this probes the behaviour: only
+ * promise logic finishes when it receives a resolve event.
+ */
 export const isPromiseLogic = (logic: AnyActorLogic): boolean => {
   if (!promiseLogics.has(logic)) promiseLogics.set(logic, finishesOnResolve(logic));
   return promiseLogics.get(logic) === true;
@@ -255,7 +258,7 @@ const finishesOnResolve = (logic: AnyActorLogic): boolean => {
       'done'
     );
   } catch {
-    // `fromCallback` throws, because the actor is not one of its own.
+    // Callback logic throws when it is probed with a fake actor. Promise logic never does.
     return false;
   }
 };
@@ -316,13 +319,13 @@ const systemOf = ({ system }: AnyActorRef): SystemInternals => system as unknown
  * Prevents XState from reusing the ids of restored children. It generates ids for unnamed children from a counter that
  * restarts at zero in each process.
  */
-export const reserveIds = (root: AnyActorRef, reserved: ReadonlySet<string>): void => {
+export const reserveIds = (root: AnyActorRef, reservedIds: ReadonlySet<string>): void => {
   const system = systemOf(root);
   const nextId = system._bookId;
   system._bookId = () => {
     for (;;) {
       const id = nextId();
-      if (!reserved.has(id)) return id;
+      if (!reservedIds.has(id)) return id;
     }
   };
 };
@@ -332,11 +335,11 @@ type TrackedSystem = SystemInternals & {
   [trackingSymbol]: Pick<SystemInternals, '_register' | '_unregister'> & { running: Set<AnyActorRef> | undefined };
 };
 
-// All systems share these two functions, because there may be a hundred thousand systems.
+// `register` and `unregister` use `this` instead of closures, to save memory with a hundred thousand actor systems.
 function register(this: TrackedSystem, sessionId: string, actor: AnyActorRef): string {
-  const tracked = this[trackingSymbol];
-  if (actor._parent !== undefined) tracked.running = (tracked.running ?? new Set<AnyActorRef>()).add(actor);
-  return tracked._register(sessionId, actor);
+  const tracking = this[trackingSymbol];
+  if (actor._parent !== undefined) tracking.running = (tracking.running ?? new Set<AnyActorRef>()).add(actor);
+  return tracking._register(sessionId, actor);
 }
 
 function unregister(this: TrackedSystem, actor: AnyActorRef): void {
@@ -429,9 +432,9 @@ export type Relay = (source: AnyActorRef | undefined, target: AnyActorRef, event
  */
 export const interceptEvents = (root: AnyActorRef, relay: Relay): Relay => {
   const system = systemOf(root);
-  const original = system._relay;
+  const originalRelay = system._relay;
   system._relay = relay;
-  return original;
+  return originalRelay;
 };
 
 // ── Dry runs ────────────────────────────────────────────────────────────────
@@ -469,6 +472,6 @@ export const createSandboxScope = (
 
 /** Replaces the logic of an actor that has not started. */
 export const replaceLogic = (actor: object, replace: (logic: AnyActorLogic) => AnyActorLogic): void => {
-  const replaceable = actor as { logic: AnyActorLogic };
-  replaceable.logic = replace(replaceable.logic);
+  const mutableActor = actor as { logic: AnyActorLogic };
+  mutableActor.logic = replace(mutableActor.logic);
 };

@@ -1,6 +1,6 @@
 /**
- * The identity of a remote caller, as its event carries it. It is a field of the event, so that it stays with the event
- * in a history, in a dead letter, and when the machine forwards it.
+ * Attaches the identity of a remote caller to an event. The identity is a field of the event, so that it is preserved
+ * in histories, in dead letters, and when the machine forwards the event.
  */
 import type { AnyEventObject, EventObject } from 'xstate';
 
@@ -12,7 +12,10 @@ const callerField = 'isochron.caller';
  */
 export const callerOf = (event: EventObject): string | undefined => (event as AnyEventObject)[callerField];
 
-/** Returns the event with this caller in place of any other. Use it in your own routes, and to test a machine. */
+/**
+ * Returns the event with its caller set to `caller`, or removed if that is undefined. Use it in your own routes, and to
+ * test a machine.
+ */
 export const withCaller = <Event extends EventObject>(event: Event, caller: string | undefined): Event => {
   if (callerOf(event) === caller) return event;
   const { [callerField]: _, ...rest } = event as AnyEventObject;

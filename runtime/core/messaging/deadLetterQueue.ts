@@ -1,4 +1,7 @@
-/** The interface of stored dead letters, which `durable/` implements. */
+/**
+ * The interface of the persistent dead-letter queue, which `durable/` implements. A dead letter is an event that its
+ * actor could not handle. A token is an actor's key, encoded for use in ids and subjects.
+ */
 import type { AnyEventObject } from 'xstate';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 
@@ -49,6 +52,7 @@ export interface StoredDeadLetters {
   list(token?: string, query?: DeadLettersQuery): Promise<DeadLettersPage>;
   find(number: number): Promise<StoredDeadLetter | undefined>;
   remove(number: number): Promise<boolean>;
+  /** Deletes all dead letters of one actor. */
   forget(token: string): Promise<void>;
   close(): void;
 }

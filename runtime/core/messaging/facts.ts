@@ -35,7 +35,9 @@ export const fact = <T>(name: string, options: FactOptions<T> = {}): Fact<T> => 
   return { name, same, orphaned };
 };
 
-/** Dates, maps, sets and other class instances can hold data that their keys do not show. */
+/**
+ * Returns whether comparing own keys is enough. It is not for dates, maps, sets and other instances with hidden data.
+ */
 const isComparableByKeys = (value: unknown): value is Readonly<Record<string, unknown>> => {
   if (typeof value !== 'object' || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);

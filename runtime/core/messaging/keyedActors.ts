@@ -29,13 +29,16 @@ export interface KeyedActors {
    * @throws UnitStateError before the child has started
    */
   readonly letters: StoredDeadLetters;
-  /** Like `send`, for an outbox event. Resolves with undefined if it is unknown whether the event arrived. */
+  /**
+   * Like `send`, for an event from another actor's transactional outbox. Resolves with undefined if it is unknown
+   * whether the event arrived.
+   */
   bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined>;
   /** Returns an actor's current state, activating the actor if necessary. */
   lookAt(token: string, key: string): Promise<MachineView>;
   /** Deletes an actor's state. Resolves with false if it had none. */
   forget(token: string, key: string): Promise<boolean>;
-  /** Makes a graceful stop wait for a request that is waiting for a state. */
+  /** Delays a graceful stop until `wait` has settled, so that a request with `until` can still be answered. */
   finishBeforeStop(wait: Promise<unknown>): void;
   /** Sets the observer of an actor's state changes and, optionally, of its emitted events. */
   watchKey(token: string, observer: Observer | undefined, wantsEmitted?: boolean): void;
@@ -44,7 +47,7 @@ export interface KeyedActors {
    * @throws UnitStateError before the child has started
    */
   readonly reading: StoredActors;
-  /** The processes that host these actors. Undefined before the child has started. */
+  /** Tracks which of the processes that host these actors are alive. Undefined before the child has started. */
   readonly lives: (Liveness & LivenessAliases) | undefined;
 }
 
@@ -56,9 +59,12 @@ interface LivenessAliases {
 }
 
 export interface CallOptions {
-  /** The sender id of a request with an id. */
+  /** The sender id under which retries are deduplicated. It is set only if the request has an `id`. */
   readonly sender?: string | undefined;
-  /** Who has sent the request (durable/activation/requestScopes.ts). By default, it is the application. */
+  /**
+   * Identifies the caller, whose request ids are tracked separately (durable/activation/requestScopes.ts). Default: the
+   * application itself.
+   */
   readonly scope?: string | undefined;
   readonly input?: unknown;
 }
@@ -68,7 +74,7 @@ export interface CallResult extends EventResult {
   readonly outcome: EventOutcome;
   /** Whether the request's id was first used for another event. */
   readonly isReused?: boolean | undefined;
-  /** Whether the owner no longer knows the state that the event produced. */
+  /** Whether the process that owns the actor no longer has the state that the event produced, so `view` is missing. */
   readonly isViewLost?: boolean | undefined;
 }
 
@@ -90,7 +96,7 @@ export interface KeyedActorTarget {
 /** Reads stored actors without activating them. */
 export interface StoredActors {
   peek(token: string): Promise<MachineView | undefined>;
-  /** @internal Like `peek`, with what the actor is waiting for. */
+  /** @internal Like `peek`, but also lists the actor's pending work, such as its timers and tasks. */
   inspect(token: string): Promise<InspectedActor | undefined>;
   /** @internal The number of actors with each status, as of the last call to `keys`. */
   readonly statuses: Readonly<Record<KeyStatus, number>>;

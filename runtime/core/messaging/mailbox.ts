@@ -88,7 +88,7 @@ interface Envelope {
 
 interface BlockedSender {
   readonly envelope: Envelope;
-  readonly enter: (entered: boolean) => void;
+  readonly resolveSend: (isQueued: boolean) => void;
 }
 
 export class Mailbox {
@@ -99,14 +99,14 @@ export class Mailbox {
   #receiver: EventHandler | undefined;
   /** The reason given to dead letters once the mailbox is closed, because its child will not restart. */
   #closedReason: DeadLetterReason | undefined;
-  #handling: AnyEventObject | undefined;
+  #currentEvent: AnyEventObject | undefined;
   /** The queues are created lazily, because most mailboxes are always empty. */
   #queue: Fifo<Envelope> | undefined;
   #blockedSenders: Fifo<BlockedSender> | undefined;
   /** The number of messages delivered to incarnations so far. */
   received = 0;
   /** Whether the mailbox is in the scheduler's run queue. */
-  #scheduled = false;
+  #isScheduled = false;
 
   constructor(host: MailboxHost, options: MailboxOptions) {
     this.#host = host;
@@ -132,7 +132,7 @@ export class Mailbox {
   post(event: AnyEventObject): SendResult {
     const { scheduler } = this.#host;
     this.#meters?.recordEnqueue(this.depth);
-    if (scheduler.busy || this.#receiver === undefined || this.depth > 0 || this.#isBusy(this.#receiver))
+    if (scheduler.busy || this.#receiver === undefined || this.depth > 0 || this.#isAtCapacity(this.#receiver))
       return this.#enqueue(event);
     scheduler.begin();
     try {
@@ -157,16 +157,16 @@ export class Mailbox {
   }
 
   /** Handles the exit of an incarnation. If it crashed, the message that it was handling becomes a dead letter. */
-  ended(crashed: boolean): void {
+  ended(hasCrashed: boolean): void {
     this.#receiver = undefined;
-    const inProgress = this.#handling;
-    this.#handling = undefined;
-    if (crashed && inProgress !== undefined) this.#host.undelivered(inProgress, 'crashed');
+    const currentEvent = this.#currentEvent;
+    this.#currentEvent = undefined;
+    if (hasCrashed && currentEvent !== undefined) this.#host.undelivered(currentEvent, 'crashed');
   }
 
   /** Records that the message being handled has taken effect, so that a later crash does not make it a dead letter. */
   applied(): void {
-    this.#handling = undefined;
+    this.#currentEvent = undefined;
   }
 
   /** Requeues, at the front, messages that an incarnation received but did not start to handle. */
@@ -206,7 +206,7 @@ export class Mailbox {
    * Returns whether the number of messages in flight to another thread or process has reached the capacity. Without
    * this check, that number would be unbounded.
    */
-  #isBusy({ inFlight }: EventHandler): boolean {
+  #isAtCapacity({ inFlight }: EventHandler): boolean {
     return inFlight !== undefined && inFlight >= this.#options.capacity;
   }
 
@@ -217,21 +217,21 @@ export class Mailbox {
     const { clock, tracing } = this.#host;
     const envelope: Envelope = { event, atMs: clock.elapsed(), trace: tracing?.here() };
     const { capacity, overflow } = this.#options;
-    if ((this.#queue?.size ?? 0) < capacity) return this.#store(envelope);
+    if ((this.#queue?.size ?? 0) < capacity) return this.#append(envelope);
     switch (overflow) {
       case 'reject':
         return this.#deadLetter(event, 'overflow');
       case 'dropOldest': {
         const oldest = this.#queue?.take();
         if (oldest !== undefined) this.#host.undelivered(oldest.event, 'overflow');
-        return this.#store(envelope);
+        return this.#append(envelope);
       }
       case 'backpressure':
         return this.#blockSender(envelope);
     }
   }
 
-  #store(envelope: Envelope): true {
+  #append(envelope: Envelope): true {
     this.#queue ??= new Fifo();
     this.#queue.put(envelope);
     this.#schedule();
@@ -243,12 +243,12 @@ export class Mailbox {
       return this.#deadLetter(envelope.event, 'overflow');
     this.#blockedSenders ??= new Fifo();
     const senders = this.#blockedSenders;
-    return new Promise((enter) => senders.put({ envelope, enter }));
+    return new Promise((resolveSend) => senders.put({ envelope, resolveSend }));
   }
 
-  #rejectSender({ envelope, enter }: BlockedSender, reason: DeadLetterReason): void {
+  #rejectSender({ envelope, resolveSend }: BlockedSender, reason: DeadLetterReason): void {
     this.#host.undelivered(envelope.event, reason);
-    enter(false);
+    resolveSend(false);
   }
 
   #deadLetter(event: AnyEventObject, reason: DeadLetterReason): false {
@@ -257,8 +257,8 @@ export class Mailbox {
   }
 
   #schedule(): void {
-    if (this.#scheduled || this.#receiver === undefined || (this.#queue?.size ?? 0) === 0) return;
-    this.#scheduled = true;
+    if (this.#isScheduled || this.#receiver === undefined || (this.#queue?.size ?? 0) === 0) return;
+    this.#isScheduled = true;
     this.#host.scheduler.add(this);
   }
 
@@ -266,9 +266,9 @@ export class Mailbox {
 
   /** Handles the oldest message if an incarnation is up. Called by the scheduler. */
   handleNext(): void {
-    this.#scheduled = false;
+    this.#isScheduled = false;
     const receiver = this.#receiver;
-    if (receiver === undefined || this.#isBusy(receiver)) return;
+    if (receiver === undefined || this.#isAtCapacity(receiver)) return;
     const envelope = this.#queue?.take();
     if (envelope === undefined) return;
     this.#admitBlockedSender();
@@ -282,14 +282,14 @@ export class Mailbox {
     const sender = this.#blockedSenders?.take();
     if (sender === undefined) return;
     this.#queue?.put(sender.envelope);
-    sender.enter(true);
+    sender.resolveSend(true);
   }
 
   /** Returns false if the message could not be delivered or was not handled. */
   #handle(receiver: EventHandler, event: AnyEventObject, waitedMs: number, trace: TraceContext | undefined): boolean {
     const meters = this.#meters;
     const { tracing } = this.#host;
-    this.#handling = event;
+    this.#currentEvent = event;
     this.received++;
     meters?.recordDequeue(waitedMs);
     const startMs = meters?.begin() ?? 0;
@@ -304,7 +304,7 @@ export class Mailbox {
       this.#host.undelivered(event, 'unsendable');
     }
     meters?.end(startMs);
-    this.#handling = undefined;
+    this.#currentEvent = undefined;
     return isDelivered;
   }
 
@@ -316,9 +316,9 @@ export class Mailbox {
 /** Runs mailboxes round-robin, one message at a time, so that a flooded actor does not starve the others. */
 export class Scheduler {
   readonly #clock: Clock;
-  readonly #ready = new Fifo<Mailbox>();
+  readonly #runQueue = new Fifo<Mailbox>();
   /** Whether a message is being handled. */
-  #busy = false;
+  #isDispatching = false;
   #isYielding = false;
 
   constructor(clock: Clock) {
@@ -327,34 +327,34 @@ export class Scheduler {
 
   /** Whether a new message has to be queued instead of being handled at once. */
   get busy(): boolean {
-    return this.#busy || isInWatchedDispatch();
+    return this.#isDispatching || isInWatchedDispatch();
   }
 
   begin(): void {
-    this.#busy = true;
+    this.#isDispatching = true;
   }
 
   end(): void {
-    this.#busy = false;
-    if (this.#ready.size > 0) this.run();
+    this.#isDispatching = false;
+    if (this.#runQueue.size > 0) this.run();
   }
 
   add(mailbox: Mailbox): void {
-    this.#ready.put(mailbox);
+    this.#runQueue.put(mailbox);
     // Schedule a run, because no dispatch is in progress that would trigger one.
-    if (!this.#busy && isInWatchedDispatch()) runUnattributed(() => this.#clock.soon(() => this.run()));
+    if (!this.#isDispatching && isInWatchedDispatch()) runUnattributed(() => this.#clock.soon(() => this.run()));
   }
 
   /** Handles queued messages in batches, and yields to the event loop between batches. */
   run(): void {
     if (this.busy || this.#isYielding) return;
-    this.#busy = true;
+    this.#isDispatching = true;
     try {
-      for (let count = 0; count < batchSizeMax && this.#ready.size > 0; count++) this.#ready.take()?.handleNext();
+      for (let count = 0; count < batchSizeMax && this.#runQueue.size > 0; count++) this.#runQueue.take()?.handleNext();
     } finally {
-      this.#busy = false;
+      this.#isDispatching = false;
     }
-    if (this.#ready.size > 0) this.#yield();
+    if (this.#runQueue.size > 0) this.#yield();
   }
 
   #yield(): void {

@@ -1,4 +1,10 @@
-/** Addresses with which an actor's code sends events to other actors in the same system. */
+/**
+ * Addresses with which an actor's code sends events to other actors in the same system.
+ *
+ * A durable actor sends through a transactional outbox: an "outbox event" is stored with the sender's state and retried
+ * until it is acknowledged. An "inline" actor runs on the main thread, rather than in a worker thread or a child
+ * process.
+ */
 
 import type { AnyEventObject, AnyStateMachine, EventFromLogic } from 'xstate';
 import type { FencingToken } from '../../../storage/actorStorage.ts';
@@ -29,7 +35,7 @@ export type PoolFinder = <Input, Output>(job: JobDefinition<Input, Output>, name
 export interface ActorRouter {
   /** Returns the id of the actor with this name on this node. */
   idOf(name: string): string;
-  /** Returns the id of an actor that runs under its own name or key. */
+  /** Returns the id of one instance of a definition: a keyed actor, or a child that was given a name of its own. */
   idOfOwn(definition: string, nameOrKey: string): string;
   send(id: string, event: AnyEventObject): SendResult;
   /** Available to inline actors only. */
@@ -70,7 +76,10 @@ export interface StoredEvent {
    * Whether this process may still send the event. After a long pause, another process may have taken over the sender.
    */
   readonly mayLeave: boolean;
-  /** Undefined if the sender cannot move to another process. */
+  /**
+   * Lets the receiver reject events from a former owner of the sending actor. Undefined if that actor cannot move to
+   * another process.
+   */
   readonly fence: FencingToken | undefined;
   /** The W3C trace context in which the event was sent. */
   readonly traceparent?: string | undefined;
@@ -103,9 +112,9 @@ class ActorAddress implements Recipient {
 
   send(event: AnyEventObject): SendResult {
     checkEvent(event);
-    const { scope, reach, unit } = this.#sender;
-    if (scope.open) return reach.send(this.id, event);
-    unit.late();
+    const { scope, reach: router, unit: incarnation } = this.#sender;
+    if (scope.open) return router.send(this.id, event);
+    incarnation.late();
     return false;
   }
 
@@ -113,17 +122,17 @@ class ActorAddress implements Recipient {
     event: AnyEventObject,
     options?: RequestOptions,
   ): Promise<RequestOutcome<AnyStateMachine, Reply, Refusal>> {
-    const { scope, reach, unit } = this.#sender;
-    if (scope.open) return (reach.request ?? throwRequestUnavailable)(this.id, event, options) as Promise<never>;
-    unit.late();
+    const { scope, reach: router, unit: incarnation } = this.#sender;
+    if (scope.open) return (router.request ?? throwRequestUnavailable)(this.id, event, options) as Promise<never>;
+    incarnation.late();
     return { outcome: 'failed', reason: 'stopped' };
   }
 
   post(event: AnyEventObject): void {
-    const { scope, reach, unit } = this.#sender;
-    if (!scope.open) unit.late();
-    else if (reach.post === undefined) void reach.send(this.id, event);
-    else reach.post(this.id, event);
+    const { scope, reach: router, unit: incarnation } = this.#sender;
+    if (!scope.open) incarnation.late();
+    else if (router.post === undefined) void router.send(this.id, event);
+    else router.post(this.id, event);
   }
 }
 
@@ -141,9 +150,10 @@ const throwPoolUnavailable = (): never => {
 export const createRecipients = (sender: SendingIncarnation) => ({
   self: new ActorAddress(sender.id, sender) as Recipient,
   actor: (target: string | { readonly name: string }, name?: string): Recipient & Requestable => {
-    const { reach } = sender;
-    if (typeof target === 'string') return new ActorAddress(target.includes('/') ? target : reach.idOf(target), sender);
-    return new ActorAddress(name === undefined ? reach.idOf(target.name) : reach.idOfOwn(target.name, name), sender);
+    const { reach: router } = sender;
+    if (typeof target === 'string')
+      return new ActorAddress(target.includes('/') ? target : router.idOf(target), sender);
+    return new ActorAddress(name === undefined ? router.idOf(target.name) : router.idOfOwn(target.name, name), sender);
   },
   pool: (sender.reach.pool ?? throwPoolUnavailable) as PoolFinder,
 });

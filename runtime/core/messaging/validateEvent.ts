@@ -9,7 +9,10 @@ import { callerOf, withCaller } from './caller.ts';
 
 const scheduledEvents = new WeakSet<AnyEventObject>();
 
-/** Marks an event from `every`. It passes through the mailbox, but the schema need not list it. */
+/**
+ * Marks an event as coming from the actor's own schedule (`every`), so that it is accepted even if the schema rejects
+ * it.
+ */
 export const markScheduled = (event: AnyEventObject): AnyEventObject => {
   scheduledEvents.add(event);
   return event;
@@ -24,11 +27,12 @@ export const validateEvent = (
 ): AnyEventObject | undefined => {
   if (accepts === undefined) return event;
   try {
-    // A schema would reject or remove the caller, and one that moves nested fields up could forge it.
+    // Hide the caller's identity from the schema and restore it afterwards. A schema could otherwise reject or strip
+    // that field, or fill it from untrusted input.
     const caller = callerOf(event);
-    const parsed = validateBySchema(accepts, withCaller(event, undefined));
-    if (isPromiseLike(parsed)) throw new TypeError('the schema in `accepts` must validate synchronously');
-    return withCaller(parsed as AnyEventObject, caller);
+    const parsedEvent = validateBySchema(accepts, withCaller(event, undefined));
+    if (isPromiseLike(parsedEvent)) throw new TypeError('the schema in `accepts` must validate synchronously');
+    return withCaller(parsedEvent as AnyEventObject, caller);
   } catch (error) {
     if (scheduledEvents.has(event)) return event;
     log.warn('event_refused', { event: event.type, error: errorText(error) });

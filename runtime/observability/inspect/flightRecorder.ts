@@ -63,8 +63,10 @@ export class StepCopier {
 
   copy(atMs: number, state: string, event: AnyEventObject | undefined, view: MachineView): RecordedStep {
     const step = stepWithoutPayload(atMs, state, event, view);
-    // The upper bound matters only if the system clock was set back.
-    const usedUntilMs = Math.min(atMs, Math.max(this.#usedUntilMs, atMs - copyBurstMs)) + copyIntervalMs;
+    // Token bucket: each copy spends `copyIntervalMs` of elapsed time, and at most `copyBurstMs` can be saved up.
+    // Capping at `atMs` keeps copying from stalling if the system clock is set back.
+    const budgetStartMs = Math.min(atMs, Math.max(this.#usedUntilMs, atMs - copyBurstMs));
+    const usedUntilMs = budgetStartMs + copyIntervalMs;
     if (usedUntilMs > atMs) {
       this.#usedUntilMs = Math.min(this.#usedUntilMs, atMs);
       return step;
@@ -111,7 +113,8 @@ export class FlightRecorder {
     const entry = { number: count + 1, from: this.#lastEntry?.step.state, step };
     this.#lastEntry = entry;
     const evictedEntry = this.#ring[count % recordedStepsMax];
-    // A literal allocates one slot, whereas the first assignment would allocate 17. Many actors never change state.
+    // Many actors never change state, so start with an array literal of one slot. V8 would grow an empty array to 17
+    // slots.
     if (count === 0) this.#ring = [entry];
     else this.#ring[count % recordedStepsMax] = entry;
     if (evictedEntry === undefined || this.#ring.some((laterEntry) => isSameTransition(laterEntry, evictedEntry)))
@@ -140,7 +143,7 @@ export class FlightRecorder {
       .filter(({ number }) => number < before)
       .sort((a, b) => a.number - b.number)
       .slice(-limit)
-      .map(toPastStep);
+      .map(toHistoryStep);
   }
 }
 
@@ -149,7 +152,11 @@ interface HistoryRange {
   readonly limit?: number | undefined;
 }
 
-const toPastStep = ({ number, step: { atMs, type, value, details, exit } }: Entry): HistoryStep => ({
+/**
+ * Converts an entry to the format of `actor.history`, in which `cut` marks an event or a context whose data was
+ * omitted.
+ */
+const toHistoryStep = ({ number, step: { atMs, type, value, details, exit } }: Entry): HistoryStep => ({
   type: type === undefined ? '@xstate.actor' : '@xstate.snapshot',
   number,
   atMs,

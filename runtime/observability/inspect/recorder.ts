@@ -1,6 +1,9 @@
 /**
  * Records the activity of the actors in any XState application. XState calls the recorder during transitions, so it
  * only stores references, and `take` serialises them later. This module also runs in browsers.
+ *
+ * A step is an actor's start, an event sent to it, or the resulting snapshot. A report is a batch of steps for the web
+ * UI.
  */
 import type { ActorRefLike, AnyActorLogic, AnyActorRef, AnyEventObject, InspectionEvent, Snapshot } from 'xstate';
 import type { PreviewReply, ProgramMessage } from '../../../protocol/programs/reports.ts';
@@ -117,7 +120,9 @@ export class Recorder {
     if (event.type === '@xstate.event') this.#recordEvent(actorRef, event.event, event.sourceRef);
     else if (event.type === '@xstate.snapshot') this.#recordSnapshot(actorRef, event.event, event.snapshot);
     else if (event.type === '@xstate.microstep')
-      this.#updateTracked(actorRef, ({ taken }) => taken.push(...takenTransitionsOf(event)));
+      this.#updateTracked(actorRef, ({ taken: takenTransitions }) =>
+        takenTransitions.push(...takenTransitionsOf(event)),
+      );
     else if (event.type === '@xstate.action')
       this.#updateTracked(actorRef, ({ actions }) => actions.push(event.action.type));
   }
@@ -135,24 +140,32 @@ export class Recorder {
     if (event.type !== 'xstate.init' && snapshot.status !== 'active') {
       // XState silently drops events to a finished actor, so the step is recorded here.
       if (existingActor === undefined) this.#trackedActors.delete(ref);
-      this.#push({ type: '@xstate.event', trackedActor, event, source: sender });
-      this.#push({ type: '@xstate.snapshot', trackedActor, event, snapshot, taken: [] });
+      this.#addStep({ type: '@xstate.event', trackedActor, event, source: sender });
+      this.#addStep({ type: '@xstate.snapshot', trackedActor, event, snapshot, taken: [] });
       return;
     }
     trackedActor.pendingEvents.push(event);
-    if (existingActor === undefined) this.#push({ type: '@xstate.actor', trackedActor, snapshot });
-    else this.#push({ type: '@xstate.event', trackedActor, event, source: sender });
+    if (existingActor === undefined) this.#addStep({ type: '@xstate.actor', trackedActor, snapshot });
+    else this.#addStep({ type: '@xstate.event', trackedActor, event, source: sender });
   }
 
   #recordSnapshot(ref: ActorRefLike, event: AnyEventObject, snapshot: Snapshot<unknown>): void {
     const trackedActor = this.#track(ref);
-    const { taken, actions, refusal, pendingEvents: waiting } = trackedActor;
+    const { taken: takenTransitions, actions, refusal, pendingEvents } = trackedActor;
     Object.assign(trackedActor, { taken: [], actions: [], refusal: undefined });
-    waiting.splice(0, waiting.indexOf(event) + 1);
+    pendingEvents.splice(0, pendingEvents.indexOf(event) + 1);
     // Some actor types keep the status `active` after they are stopped.
     trackedActor.isStopped = event.type === 'xstate.stop';
     if (trackedActor.isStopped || snapshot.status !== 'active') this.#trackedActors.delete(ref);
-    this.#push({ type: '@xstate.snapshot', trackedActor, event, snapshot, taken, actions, refusal });
+    this.#addStep({
+      type: '@xstate.snapshot',
+      trackedActor,
+      event,
+      snapshot,
+      taken: takenTransitions,
+      actions,
+      refusal,
+    });
   }
 
   #track(ref: ActorRefLike): TrackedActor {
@@ -173,7 +186,7 @@ export class Recorder {
     return trackedActor;
   }
 
-  #push(step: Omit<InspectedStep, 'atMs'>): void {
+  #addStep(step: Omit<InspectedStep, 'atMs'>): void {
     if (!this.#isRecording) return;
     if (this.#unreportedActors.has(step.trackedActor)) {
       countDropped(step);
@@ -206,8 +219,16 @@ export class Recorder {
       step.type !== '@xstate.snapshot';
     const index = steps.findLastIndex(isFailingStep);
     const atMs = steps[index]?.atMs ?? this.#options.now();
-    const { taken, actions } = trackedActor;
-    const step = { type: '@xstate.snapshot', trackedActor, atMs, event, snapshot, taken, actions } as const;
+    const { taken: takenTransitions, actions } = trackedActor;
+    const step = {
+      type: '@xstate.snapshot',
+      trackedActor,
+      atMs,
+      event,
+      snapshot,
+      taken: takenTransitions,
+      actions,
+    } as const;
     steps.splice(index < 0 ? steps.length : index + 1, 0, step);
   }
 }
@@ -222,7 +243,7 @@ const computePreview = (ref: AnyActorRef | undefined, event: AnyEventObject): Pr
   }
 };
 
-/** An event and its snapshot count as one step. */
+/** Counts a dropped step. Only snapshots are counted, so that an event and its snapshot do not count twice. */
 const countDropped = ({ type, trackedActor }: Pick<InspectedStep, 'type' | 'trackedActor'>): void => {
   if (type === '@xstate.snapshot') trackedActor.droppedSteps++;
 };

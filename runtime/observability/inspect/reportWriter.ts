@@ -1,4 +1,7 @@
-/** Serialises a recorder's steps into reports of bounded size. This module also runs in browsers. */
+/**
+ * Serialises recorded steps (actor starts, events and snapshots) into reports of bounded size for the web UI. In a
+ * report, `cut` marks truncated or omitted data. This module also runs in browsers.
+ */
 import type { AnyActorLogic, AnyActorRef, AnyEventObject, AnyStateMachine, Snapshot } from 'xstate';
 import type { ProgramEnvelope, Report } from '../../../protocol/programs/reports.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
@@ -68,15 +71,15 @@ export class ReportWriter {
   readonly #options: RecorderOptions;
   readonly #findActorId: (ref: unknown) => string | undefined;
   /**
-   * The keys of the machine definitions that were already reported. An application may create a new machine for every
-   * actor.
+   * The keys of the machine definitions that were already reported. The map is weak, because an application may create
+   * a new machine for every actor.
    */
   #definitionKeys = new WeakMap<object, string>();
   #lastKey = 0;
   /** The actors whose latest context was omitted. */
   #staleContexts = new Set<TrackedActor>();
   #definitions: Record<string, unknown> = {};
-  #bytesLeft = 0;
+  #remainingBytes = 0;
 
   constructor(options: RecorderOptions, findActorId: (ref: unknown) => string | undefined) {
     this.#options = options;
@@ -101,7 +104,7 @@ export class ReportWriter {
     const changedActors = new Set(steps.map(({ trackedActor }) => trackedActor));
     const staleActors = [...this.#staleContexts].filter((trackedActor) => !changedActors.has(trackedActor));
     this.#staleContexts.clear();
-    this.#bytesLeft = reportBytesMax;
+    this.#remainingBytes = reportBytesMax;
     this.#definitions = {};
     const currentStates = [...unreportedActors, ...staleActors].map((trackedActor) =>
       this.#serializeCurrentState(trackedActor),
@@ -124,13 +127,13 @@ export class ReportWriter {
       atMs: this.#options.now(),
       snapshot: trackedActor.ref.getSnapshot(),
     } as const;
-    return this.#serializeStep(step, true);
+    return this.#serializeStep(step, /* isLatest */ true);
   }
 
   #serializeStep(step: InspectedStep, isLatest: boolean): ProgramEnvelope {
-    const { type, trackedActor, atMs, event, source, snapshot, taken, actions, refusal } = step;
-    const dropped = snapshot === undefined ? 0 : trackedActor.droppedSteps;
-    if (dropped > 0) trackedActor.droppedSteps = 0;
+    const { type, trackedActor, atMs, event, source, snapshot, taken: takenTransitions, actions, refusal } = step;
+    const droppedSteps = snapshot === undefined ? 0 : trackedActor.droppedSteps;
+    if (droppedSteps > 0) trackedActor.droppedSteps = 0;
     return {
       v: 1,
       type,
@@ -140,10 +143,10 @@ export class ReportWriter {
       ...(event !== undefined && { event: this.#serializeEvent(event) }),
       ...(source !== undefined && { source }),
       ...(snapshot !== undefined && { snapshot: this.#serializeSnapshot(trackedActor, snapshot, isLatest) }),
-      ...(taken !== undefined && { taken: [...taken] }),
+      ...(takenTransitions !== undefined && { taken: [...takenTransitions] }),
       ...(actions !== undefined && actions.length > 0 && { actions: [...actions] }),
       ...(refusal !== undefined && { refusal }),
-      ...(dropped > 0 && { dropped }),
+      ...(droppedSteps > 0 && { dropped: droppedSteps }),
     };
   }
 
@@ -170,7 +173,7 @@ export class ReportWriter {
   }
 
   #serializeEvent(event: NonNullable<InspectedStep['event']>): NonNullable<ProgramEnvelope['event']> {
-    if (this.#bytesLeft <= 0) return { type: event.type, cut: true };
+    if (this.#remainingBytes <= 0) return { type: event.type, cut: true };
     const { value } = this.#serializeWithinBudget(event, 'event', eventBytesMax);
     return { ...(value as object), type: event.type };
   }
@@ -190,7 +193,7 @@ export class ReportWriter {
       ...(error !== undefined && { error: this.serializeError(error) }),
     };
     if (!('context' in snapshot)) return state;
-    if (this.#bytesLeft <= 0) {
+    if (this.#remainingBytes <= 0) {
       if (isLatest) this.#staleContexts.add(trackedActor);
       return { ...state, cut: true };
     }
@@ -204,7 +207,7 @@ export class ReportWriter {
     bytesMax: number,
   ): { readonly value: unknown; readonly isCut: boolean } {
     const copy = toBoundedPlainData(this.#sanitize(value, kind), bytesMax);
-    this.#bytesLeft -= copy.bytes;
+    this.#remainingBytes -= copy.bytes;
     return copy;
   }
 

@@ -87,21 +87,21 @@ type ErrorHandler = (actor: object, error: unknown) => boolean;
 /** Creates a simulated actor without starting it. */
 export const createSimulatedActor = (
   machine: AnyStateMachine,
-  { delays, input, inspect, refuse = () => false }: SimulationOptions,
+  { delays: timers, input, inspect, refuse: handleError = () => false }: SimulationOptions,
 ): AnyActor => {
   const inspectAndStub = (event: InspectionEvent): void => {
     // An invoked actor finishes only when the web UI sends its result.
     if (event.type === '@xstate.actor')
-      replaceLogic(event.actorRef, (logic) => (isMachine(logic) ? simulatedMachine(logic, refuse) : inertLogic));
+      replaceLogic(event.actorRef, (logic) => (isMachine(logic) ? simulatedMachine(logic, handleError) : inertLogic));
     inspect(event);
   };
-  const actor = createActor(machine, { input, clock: delays, inspect: inspectAndStub, logger: () => {} });
+  const actor = createActor(machine, { input, clock: timers, inspect: inspectAndStub, logger: () => {} });
   // Without an error listener, XState would rethrow a machine's error as an uncaught exception.
   actor.subscribe({ error: () => {} });
   return actor;
 };
 
-const simulatedMachine = (machine: AnyStateMachine, refuse: ErrorHandler): AnyStateMachine => {
+const simulatedMachine = (machine: AnyStateMachine, handleError: ErrorHandler): AnyStateMachine => {
   const copy = machine.provide({});
   const { implementations } = copy;
   implementations.guards = withDefault(implementations.guards, () => true);
@@ -116,7 +116,7 @@ const simulatedMachine = (machine: AnyStateMachine, refuse: ErrorHandler): AnySt
         try {
           return copy.transition(snapshot, event, withoutEffects(scope));
         } catch (error) {
-          if (!refuse(scope.self, error)) throw error;
+          if (!handleError(scope.self, error)) throw error;
           return snapshot;
         }
       },
@@ -136,7 +136,7 @@ const withoutEffects = (scope: AnyActorScope): AnyActorScope => ({
       try {
         send();
       } catch {
-        // The event's target depends on a skipped action or on missing input.
+        // Drop the event. In a simulation its target may not exist, because an action was skipped or input is missing.
       }
     }),
   actionExecutor: (action) =>

@@ -13,8 +13,10 @@ interface LocalSocket {
   readonly remotePort: number;
 }
 
+/** TCP states, as Linux writes them in its socket tables. */
 const listenState = '0A';
 const establishedState = '01';
+const userIdColumn = 7;
 /** The lookup is retried, because the kernel can omit a socket while the table is changing. */
 const lookupAttemptsMax = 3;
 
@@ -27,6 +29,7 @@ export const socketFiles = ['/proc/self/net/tcp', '/proc/self/net/tcp6'];
  */
 export const isOwnSocket = async (readText: ReadText, socket: LocalSocket): Promise<boolean | undefined> => {
   for (let attempt = 0; attempt < lookupAttemptsMax; attempt++) {
+    // A table that cannot be read counts as empty, because it is missing on other systems or without IPv6.
     const isOwn = isOwnSocketInTables(
       await Promise.all(socketFiles.map((file) => readText(file, 'utf8').catch(() => ''))),
       socket,
@@ -52,7 +55,7 @@ export const isOwnSocketInTables = (
         parsePort(remote) === remotePort &&
         state === (remotePort === 0 ? listenState : establishedState),
     )
-    .map((row) => Number(row[7]));
+    .map((row) => Number(row[userIdColumn]));
   return ownUserId === undefined || userIds.length === 0
     ? undefined
     : userIds.every((userId) => userId === ownUserId || userId === 0);

@@ -185,7 +185,9 @@ const stderrFd = 2;
 const writeLine = (line: string): void => {
   try {
     writeSync(stderrFd, `isochron: ${plain(toSingleLine(withoutSecrets(line)))}\n`);
-  } catch {}
+  } catch {
+    // There is nowhere left to report that standard error cannot be written.
+  }
 };
 
 /** Limits the number of lines written per period. */

@@ -33,15 +33,15 @@ class Burst {
   readonly reason: string;
   /** The number of events since the last line. */
   repeated = 0;
-  sinceMs: number;
-  lastMs: number;
+  lastReportMs: number;
+  lastEventMs: number;
   readonly endCheck: Timeout;
 
   constructor(action: string, reason: string, clock: Clock) {
     this.action = action;
     this.reason = reason;
-    this.sinceMs = clock.elapsed();
-    this.lastMs = this.sinceMs;
+    this.lastReportMs = clock.elapsed();
+    this.lastEventMs = this.lastReportMs;
     this.endCheck = new Timeout(clock);
   }
 }
@@ -87,14 +87,14 @@ class BurstLimitedLog implements BurstLog {
 
   #extendBurst(burst: Burst): void {
     burst.repeated++;
-    burst.lastMs = this.#clock.elapsed();
-    if (burst.lastMs - burst.sinceMs >= windowsPerReport * this.#windowMs) this.#report(burst);
+    burst.lastEventMs = this.#clock.elapsed();
+    if (burst.lastEventMs - burst.lastReportMs >= windowsPerReport * this.#windowMs) this.#report(burst);
   }
 
   /** Schedules the check for the end of a burst. There is one timer per burst rather than one per event. */
   #scheduleEndCheck(burst: Burst, delayMs: number): void {
     burst.endCheck.start(delayMs, () => {
-      const remainingMs = this.#windowMs - (this.#clock.elapsed() - burst.lastMs);
+      const remainingMs = this.#windowMs - (this.#clock.elapsed() - burst.lastEventMs);
       // The clock may read slightly less than the timer's delay, so without a minimum this would set tiny timers
       // forever.
       if (remainingMs >= remainingMsMin) this.#scheduleEndCheck(burst, remainingMs);
@@ -108,10 +108,10 @@ class BurstLimitedLog implements BurstLog {
   }
 
   #report(burst: Burst): void {
-    const { action, reason, repeated, sinceMs, lastMs } = burst;
-    if (repeated > 0) this.#log.warn(action, { reason, repeated, durationMs: Math.round(lastMs - sinceMs) });
+    const { action, reason, repeated, lastReportMs, lastEventMs } = burst;
+    if (repeated > 0) this.#log.warn(action, { reason, repeated, durationMs: Math.round(lastEventMs - lastReportMs) });
     burst.repeated = 0;
-    burst.sinceMs = lastMs;
+    burst.lastReportMs = lastEventMs;
   }
 }
 

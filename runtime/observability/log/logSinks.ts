@@ -76,7 +76,7 @@ class StreamSink implements LogSink {
   }
 
   #fail(error: unknown): void {
-    // A broken pipe is permanent, but a full disk may recover.
+    // Stop writing after a broken pipe, which is permanent. Keep trying after other errors, such as a full disk.
     this.#isBroken ||= error instanceof Error && 'code' in error && error.code === 'EPIPE';
     this.#onError(toError(error));
   }
@@ -93,7 +93,7 @@ class FileSink implements LogSink {
   #isOpen = true;
 
   constructor(file: string, clock: Pick<Clock, 'soon'>, onError: LogErrorHandler) {
-    // On Windows, creating the root of a drive fails even with `recursive`.
+    // Check for the folder first, because on Windows, creating the root of a drive fails even with `recursive`.
     if (!existsSync(dirname(file))) mkdirSync(dirname(file), { recursive: true });
     this.#fd = openSync(file, 'a');
     this.#clock = clock;

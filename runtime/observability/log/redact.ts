@@ -54,6 +54,7 @@ const safeStringify = (value: object): string => {
   try {
     return JSON.stringify(value) ?? String(value);
   } catch {
+    // The value has a cycle, a bigint or a throwing getter, so only its type is logged.
     return Object.prototype.toString.call(value);
   }
 };

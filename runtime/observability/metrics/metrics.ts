@@ -69,12 +69,14 @@ class BucketSeries implements Histogram {
       count += bucketCount;
       return count;
     });
-    const buckets = this.#bounds.map((le, i) => ({ le, count: cumulativeCounts[i] ?? 0 }));
+    const buckets = this.#bounds.map((upperBound, i) => ({ le: upperBound, count: cumulativeCounts[i] ?? 0 }));
     return { labels: this.labels, buckets, sum: this.#sum, count };
   }
 }
 
-/** The length prefix keeps the key unambiguous for any value. `JSON.stringify` would take several times as long. */
+/**
+ * Returns the map key of a label set. Length prefixes make it unambiguous, and are much faster than `JSON.stringify`.
+ */
 const labelsKey = (labels: readonly (readonly [string, string])[]): string => {
   let key = '';
   for (const [label, value] of labels) key += `${label}=${String(value).length}:${value}`;
@@ -241,14 +243,16 @@ class MetricRegistry implements Metrics {
 }
 
 /** Returns all combinations of label values, or none if the table does not enumerate them. */
-const labelCombinations = ([first, ...rest]: readonly (readonly [
+const labelCombinations = ([firstLabel, ...remainingLabels]: readonly (readonly [
   string,
   string | readonly string[],
 ])[]): readonly Labels[] => {
-  if (first === undefined) return [{}];
-  const [label, values] = first;
+  if (firstLabel === undefined) return [{}];
+  const [label, values] = firstLabel;
   if (typeof values === 'string') return [];
-  return labelCombinations(rest).flatMap((otherLabels) => values.map((value) => ({ [label]: value, ...otherLabels })));
+  return labelCombinations(remainingLabels).flatMap((otherLabels) =>
+    values.map((value) => ({ [label]: value, ...otherLabels })),
+  );
 };
 
 const checkGauge = (name: string, value: number): number => {

@@ -47,7 +47,7 @@ const ageBuckets = [0, 1e-3, 3e-3, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30] as const;
 /** These buckets range from one millisecond to 100 seconds. */
 const jobBuckets = [1e-3, 3e-3, 0.01, 0.03, 0.1, 0.3, 1, 3, 10, 30, 100] as const;
 
-const actor = 'name of the actor definition';
+const actorLabelHelp = 'name of the actor definition';
 const poolLabelHelp = 'name of the job';
 const childLabelHelp = 'child name; for a dynamic child, the name of its definition';
 const topChildrenLabelHelp = 'child id for the 20 highest values; the rest are aggregated as `other`';
@@ -62,14 +62,18 @@ export const runtimeMetrics = {
   ready: gauge('1 if this `/readyz` readiness check passes, otherwise 0.', {
     check: 'name of the check (docs/health.md)',
   }),
-  dispatches_total: counter('Events delivered to actors.', { actor }),
+  dispatches_total: counter('Events delivered to actors.', { actor: actorLabelHelp }),
   dispatch_seconds: histogram(
     'Time an actor took to handle an event (1 in 8 events is sampled).',
-    { actor },
+    { actor: actorLabelHelp },
     dispatchBuckets,
   ),
-  mailbox_depth: histogram('Number of messages already queued when a message arrives.', { actor }, depthBuckets),
-  mailbox_age_seconds: histogram('Time a message spent in the mailbox.', { actor }, ageBuckets),
+  mailbox_depth: histogram(
+    'Number of messages already queued when a message arrives.',
+    { actor: actorLabelHelp },
+    depthBuckets,
+  ),
+  mailbox_age_seconds: histogram('Time a message spent in the mailbox.', { actor: actorLabelHelp }, ageBuckets),
   unit_mailbox_depth: gauge('Messages currently queued.', { unit: topChildrenLabelHelp }),
   unit_mailbox_age_seconds: gauge(
     'Age of the oldest queued message; `other` is the maximum of the remaining children.',
@@ -84,44 +88,44 @@ export const runtimeMetrics = {
     reason: '`normal`, `shutdown`, `killed`, `error`, `timeout`, `hung`, `outOfMemory`',
   }),
   dead_letters_total: counter('Messages that could not be delivered or handled.', {
-    actor,
-    reason: 'why: `stopped`, `crashed`, `overflow`, …',
+    actor: actorLabelHelp,
+    reason: '`stopped`, `crashed`, `overflow`, …',
   }),
   http_streams: gauge('Open event streams of `httpHandler`.'),
   http_subscriptions: gauge('Subscriptions in the open event streams of `httpHandler`.'),
   http_streams_refused_total: counter('Event streams that were refused because of `streamsMax` or `subscriptionsMax`.'),
   storage_errors_total: counter('Failed storage operations of keyed actors, durable jobs and singletons.', {
-    actor,
+    actor: actorLabelHelp,
     operation: 'storage operation, such as `write`, `claim`, `scan` or `lease`',
   }),
   ownership_changes_total: counter(
     'Times this process gained, lost, paused or resumed ownership of a shard or singleton lease.',
     {
-      actor,
+      actor: actorLabelHelp,
       change: '`acquired`, `released`, `lost`, `paused` or `resumed`',
     },
   ),
   events_quarantined_total: counter('Poison messages that were dead-lettered instead of retried.', {
-    actor,
+    actor: actorLabelHelp,
     reason: '`hung` or `deadly`',
   }),
   events_dropped_total: counter('Events to keyed actors that were still unacknowledged when this process stopped.', {
-    actor,
+    actor: actorLabelHelp,
   }),
   dead_letters_kept: gauge('Dead letters currently stored for keyed actors and for jobs that have an id.', {
-    actor,
+    actor: actorLabelHelp,
   }),
   events_unhandled_total: counter('Events that no active state handled. They are ignored, which is not an error.', {
-    actor,
+    actor: actorLabelHelp,
   }),
   late_messages_total: counter('Messages and results dropped because the actor incarnation had already exited.', {
-    actor,
+    actor: actorLabelHelp,
   }),
-  late_errors_total: counter('Errors thrown by an actor incarnation after it had exited.', { actor }),
+  late_errors_total: counter('Errors thrown by an actor incarnation after it had exited.', { actor: actorLabelHelp }),
   store_failures_total: counter('Failed writes to the store.', { code: ['STORE_FULL', 'STORE_FAILED'] }),
   restore_failures_total: counter(
     'Times an actor started from its initial state because its saved state could not be restored.',
-    { actor },
+    { actor: actorLabelHelp },
   ),
   messages_refused_total: counter('Messages that were decoded but rejected.', {
     topic: 'message topic',

@@ -1,6 +1,10 @@
 /**
  * Watches the dispatches of durable actors. While a handler is merely slow, it sends the process's heartbeats, so that no
  * peer runs the event again. After `hungAfterMs`, it records which event hangs and kills the process.
+ *
+ * A dispatch is one synchronous run of an actor's code, and a watch covers one keyed definition or singleton. Its
+ * `standIn` says how to reach the storage on behalf of the blocked main thread: through NATS (`shared`) or a file
+ * (`local`).
  */
 import { writeFileSync } from 'node:fs';
 import { errorText } from '../../../protocol/errors.ts';
@@ -14,8 +18,9 @@ import { killProcess, stderr, write } from './process.ts';
 import { StandInLink } from './standInLink.ts';
 
 const tickMs = 100;
-/** A loop that has spent this many ticks in slow dispatches is about to miss its heartbeats. */
-const slowTicks = 3;
+/** While dispatches are slow, the watchdog sends a heartbeat for the main thread once per this many ticks. */
+const ticksPerHeartbeat = 3;
+/** Dispatches count as slow if one is running and fewer than this many have started since the last tick. */
 const slowDispatchesPerTick = 20;
 const recordTimeoutMs = 3_000;
 
@@ -32,11 +37,11 @@ export class DispatchMonitor {
   /** The watches with the same credentials share a connection. */
   readonly #links = new Map<string, StandInLink>();
   #tickController = new AbortController();
-  #lastCount = 0;
+  #lastDispatchCount = 0;
   #busyTicks = 0;
 
-  constructor(shared: SharedArrayBuffer, clock: Clock, report: (message: FromWatchdog) => void) {
-    this.#board = new DispatchBoard(shared);
+  constructor(sharedMemory: SharedArrayBuffer, clock: Clock, report: (message: FromWatchdog) => void) {
+    this.#board = new DispatchBoard(sharedMemory);
     this.#clock = clock;
     this.#report = report;
   }
@@ -47,7 +52,7 @@ export class DispatchMonitor {
       this.#tickController = new AbortController();
       every(this.#clock, tickMs, () => this.#tick(), this.#tickController.signal);
     }
-    const link = standIn?.kind === 'shared' ? this.#linkFor(standIn, standInSource) : undefined;
+    const link = standIn?.kind === 'shared' ? this.#getOrOpenLink(standIn, standInSource) : undefined;
     const detector = new HangDetector(hungAfterMs, this.#board.count, this.#clock.elapsed(), tickMs);
     this.#watches.set(watchId, { unit, hungAfterMs, standIn, detector, link });
     signal.addEventListener('abort', () => this.#remove(watchId));
@@ -56,10 +61,10 @@ export class DispatchMonitor {
   #remove(watchId: number): void {
     this.#watches.delete(watchId);
     if (this.#watches.size === 0) this.#tickController.abort();
-    for (const [name, link] of this.#links) {
+    for (const [credentialsKey, link] of this.#links) {
       if (this.#findWatchUsing(link) !== undefined) continue;
       link.close();
-      this.#links.delete(name);
+      this.#links.delete(credentialsKey);
     }
   }
 
@@ -67,28 +72,29 @@ export class DispatchMonitor {
     return [...this.#watches].find(([, watch]) => watch.link === link)?.[0];
   }
 
-  #linkFor({ credentials }: SharedStandIn, source: string): StandInLink {
-    const name = JSON.stringify(credentials);
+  #getOrOpenLink({ credentials }: SharedStandIn, source: string): StandInLink {
+    const credentialsKey = JSON.stringify(credentials);
     // The report is deferred, because the first failure may occur before `add` has registered the watch.
     const onFailure = (error: string): void =>
       this.#clock.soon(() => this.#report({ number: this.#findWatchUsing(link) ?? 0, error }));
-    const link = this.#links.get(name) ?? new StandInLink({ source, credentials, clock: this.#clock, onFailure });
-    this.#links.set(name, link);
+    const link =
+      this.#links.get(credentialsKey) ?? new StandInLink({ source, credentials, clock: this.#clock, onFailure });
+    this.#links.set(credentialsKey, link);
     return link;
   }
 
   #tick(): void {
-    const { watch: activeWatchId, count, isDebugged } = this.#board;
-    const isBusy = this.#watches.has(activeWatchId) && count - this.#lastCount < slowDispatchesPerTick;
+    const { watch: activeWatchId, count: dispatchCount, isDebugged } = this.#board;
+    const isBusy = this.#watches.has(activeWatchId) && dispatchCount - this.#lastDispatchCount < slowDispatchesPerTick;
     this.#busyTicks = isBusy ? this.#busyTicks + 1 : 0;
-    this.#lastCount = count;
+    this.#lastDispatchCount = dispatchCount;
     for (const [watchId, watch] of this.#watches) {
       const { detector, standIn, link } = watch;
-      if (detector.check(count, watchId !== activeWatchId || isDebugged, this.#clock.elapsed())) {
+      if (detector.check(dispatchCount, watchId !== activeWatchId || isDebugged, this.#clock.elapsed())) {
         void this.#reportHangAndKill(watch);
         return;
       }
-      if (isBusy && this.#busyTicks % slowTicks === 0 && standIn?.kind === 'shared')
+      if (isBusy && this.#busyTicks % ticksPerHeartbeat === 0 && standIn?.kind === 'shared')
         void link?.use((connection) => this.#watches.has(watchId) && connection.sendHeartbeat(standIn));
     }
   }
@@ -107,7 +113,7 @@ export class DispatchMonitor {
       // Without this record, the event is quarantined only after it has killed two more processes.
       write(stderr, `isochron: the hang was not recorded, so the event may run again: ${errorText(error)}\n`);
     }
-    killProcess(false);
+    killProcess({ withGroup: false });
   }
 }
 

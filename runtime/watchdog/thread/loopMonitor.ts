@@ -19,11 +19,11 @@ export const monitorLoop = (watch: LoopWatch, clock: Clock, signal: AbortSignal)
     const fields = { node: watch.name, action: 'loop_hung', actor, state, event, heldMs };
     const line = `${JSON.stringify({ level: 'error', time: Math.floor(clock.now()), ...fields })}\n`;
     if (!write(watch.watchFd, line)) write(stderr, line);
-    killProcess(watch.group);
+    killProcess({ withGroup: watch.group });
   };
 
   const checkLiveness = (): void => {
-    if (watch.parentPid !== undefined && process.ppid !== watch.parentPid) killProcess(watch.group);
+    if (watch.parentPid !== undefined && process.ppid !== watch.parentPid) killProcess({ withGroup: watch.group });
     if (detector.check(board.beats, board.waiting, clock.elapsed())) reportHangAndKill();
     else if (detector.busy) board.suspect();
   };

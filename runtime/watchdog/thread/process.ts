@@ -19,7 +19,7 @@ export const write = (fd: number | undefined, text: string): boolean => {
   }
 };
 
-export const killProcess = (withGroup: boolean): void => {
+export const killProcess = ({ withGroup }: { readonly withGroup: boolean }): void => {
   if (withGroup) {
     try {
       process.kill(-process.pid, 'SIGKILL');

@@ -1,6 +1,7 @@
 /**
- * The watchdog thread's own connection to NATS. It opens when the watch starts, because a machine that is busy enough to
- * stall a handler may not manage to load a client and connect before the peers take over.
+ * The watchdog thread's own connection to NATS, over which it sends heartbeats and hang reports for a blocked main
+ * thread. It is opened in advance, because an overloaded machine may not manage to connect before its peers take over
+ * its actors.
  */
 import { createRequire } from 'node:module';
 import { compileFunction } from 'node:vm';
@@ -13,11 +14,11 @@ const reconnectMs = 2_000;
 
 let connect: typeof connectStandIn | undefined;
 
-/** The script requires only built-in modules, so the path from which it resolves them does not matter. */
+/** Evaluates the bundled NATS client. It requires only built-in modules, so any base path works for `require`. */
 const loadConnector = (source: string): typeof connectStandIn => {
-  const exported = {} as { readonly connectStandIn: typeof connectStandIn };
-  compileFunction(source, ['exports', 'require'])(exported, createRequire(process.execPath));
-  return exported.connectStandIn;
+  const moduleExports = {} as { readonly connectStandIn: typeof connectStandIn };
+  compileFunction(source, ['exports', 'require'])(moduleExports, createRequire(process.execPath));
+  return moduleExports.connectStandIn;
 };
 
 interface LinkOptions {
@@ -30,22 +31,22 @@ interface LinkOptions {
 
 export class StandInLink {
   readonly #options: LinkOptions;
-  readonly #closed = new AbortController();
-  #connecting: Promise<StandInConnection> | undefined;
+  readonly #closeController = new AbortController();
+  #connectionPromise: Promise<StandInConnection> | undefined;
   #isFailing = false;
 
   constructor(options: LinkOptions) {
     this.#options = options;
     const keepOpen = (): void => void this.use(() => {});
     keepOpen();
-    every(options.clock, reconnectMs, keepOpen, this.#closed.signal);
+    every(options.clock, reconnectMs, keepOpen, this.#closeController.signal);
   }
 
   /** Calls `operation` with the connection. Resolves with false after a failure, which has then been reported. */
   async use(operation: (connection: StandInConnection) => unknown): Promise<boolean> {
     try {
-      this.#connecting ??= this.#connect();
-      await operation(await this.#connecting);
+      this.#connectionPromise ??= this.#connect();
+      await operation(await this.#connectionPromise);
       this.#isFailing = false;
       return true;
     } catch (error) {
@@ -56,17 +57,17 @@ export class StandInLink {
   }
 
   close(): void {
-    this.#closed.abort();
-    if (this.#connecting !== undefined) void this.use((connection) => connection.close());
+    this.#closeController.abort();
+    if (this.#connectionPromise !== undefined) void this.use((connection) => connection.close());
   }
 
   #connect(): Promise<StandInConnection> {
     connect ??= loadConnector(this.#options.source);
-    const connecting = connect(this.#options.credentials);
+    const connectionPromise = connect(this.#options.credentials);
     const discard = (): void => {
-      this.#connecting = undefined;
+      this.#connectionPromise = undefined;
     };
-    connecting.then((connection) => connection.closed()).then(discard, discard);
-    return connecting;
+    connectionPromise.then((connection) => connection.closed()).then(discard, discard);
+    return connectionPromise;
   }
 }

@@ -11,7 +11,7 @@ import { startNatsServer } from '../../../cluster/host/natsServer.ts';
 import { findFreePorts } from '../../../cluster/host/ports.ts';
 import { createJetStreamAccess } from '../../../replication/process/credentials.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
-import type { CreateSystemOptions } from '../../../runtime/system/createSystem.ts';
+import type { CreateSystemOptions } from '../../../runtime/system/createSystemOptions.ts';
 import { openWorld } from '../../../runtime/world/libraryWorld.ts';
 import { createRandom } from '../../../runtime/world/random.ts';
 import type { JetStreamAccess } from '../../../storage/jetstream/connection.ts';

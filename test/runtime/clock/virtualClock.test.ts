@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { TimerQueue } from '../../../runtime/clock/timeline.ts';
+import { TimerQueue } from '../../../runtime/clock/timerQueue.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import type { Timer } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';

@@ -6,7 +6,8 @@ import { action } from '../../../runtime/core/definition/placeholder.ts';
 import { createMetrics } from '../../../runtime/observability/metrics/metrics.ts';
 import { defineSupervisor, type SupervisorOptions } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildOptions, supervisor } from '../../../runtime/supervisor/tree.ts';
-import { type CreateSystemOptions, createSystem } from '../../../runtime/system/createSystem.ts';
+import { createSystem } from '../../../runtime/system/createSystem.ts';
+import type { CreateSystemOptions } from '../../../runtime/system/createSystemOptions.ts';
 import { createVirtualWorld } from '../../../runtime/world/libraryWorld.ts';
 import { atOnce } from '../../support/web/programs.ts';
 

@@ -1,7 +1,7 @@
 /** Tests in virtual time how hung and busy event loops are told apart, and how the cause is identified. */
 import { PassThrough } from 'node:stream';
 import { describe, expect, test } from 'vitest';
-import { SlowDispatchMonitor } from '../../../runtime/clock/eventLoopLag.ts';
+import { SlowDispatchMonitor } from '../../../runtime/clock/slowDispatchMonitor.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { ActivityBoard, HangDetector } from '../../../runtime/watchdog/activityBoard.ts';
 import { type Hang, LivenessMonitor, monitorWatchdogPipe } from '../../../runtime/watchdog/liveness.ts';

@@ -5,7 +5,8 @@ import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildOptions } from '../../../runtime/supervisor/tree.ts';
-import { type ActorSystem, createSystem } from '../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
+import { createSystem } from '../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { testWorld } from '../runtime/runtime.ts';
 

@@ -9,7 +9,7 @@ import { defineActor } from '../../../runtime/core/definition/define.ts';
 import type { View } from '../../../runtime/core/machine/view.ts';
 import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import type { JobDefinition } from '../../../runtime/jobs/job.ts';
-import type { ActorSystem } from '../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
 import { createDeployment, takeoverMs } from '../durable/deployment.ts';
 import { captureWarnings } from '../runtime/warnings.ts';
 import { type Combination, defineSubject, isJob } from './matrix.ts';

@@ -6,7 +6,8 @@ import { action } from '../../../../runtime/core/definition/placeholder.ts';
 import { Mailbox, Scheduler } from '../../../../runtime/core/messaging/mailbox.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { actor, type ChildOptions } from '../../../../runtime/supervisor/tree.ts';
-import { type ActorSystem, createSystem } from '../../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
+import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createVirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { atOnce } from '../../../support/web/programs.ts';
 

@@ -7,7 +7,8 @@ import { keyed } from '../../../../runtime/durable/keyed/keyed.ts';
 import { keyOf, tokenOf } from '../../../../runtime/durable/record.ts';
 import { defineSupervisor } from '../../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../../runtime/supervisor/tree.ts';
-import { type ActorSystem, createSystem } from '../../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
+import { createSystem } from '../../../../runtime/system/createSystem.ts';
 import { createVirtualWorld, type VirtualWorld } from '../../../../runtime/world/libraryWorld.ts';
 import { killedAtEachWrite } from '../../../support/faults/writes.ts';
 

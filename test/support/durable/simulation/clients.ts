@@ -1,6 +1,6 @@
 /** The bank's clients. They record what was sent and acknowledged, and check each read against that record. */
 
-import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { delay } from '../../../../timing/waiting.ts';
 import { type AccountEvent, account, accountKeys, auditor, statement } from './bank.ts';
 import { deletions } from './deletions.ts';

@@ -1,5 +1,5 @@
 /** Accounts that are opened before the faults begin, and are then deleted or left to expire. None of them may return. */
-import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { account } from './bank.ts';
 
 export const doomedKeys = ['gus', 'hal', 'ida'];

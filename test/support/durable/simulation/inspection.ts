@@ -1,5 +1,5 @@
 /** Reads the state of the simulated bank. */
-import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
 import { entryOf } from '../../../../storage/distributed/bucket.ts';
 import { dueHeader } from '../../../../storage/distributed/layout.ts';

@@ -10,7 +10,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { PersistedState } from '../../../../runtime/core/machine/persistedState.ts';
 import { decodeState } from '../../../../runtime/durable/state/values.ts';
-import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../../runtime/system/actorSystem.ts';
 import { reshard } from '../../../../storage/commitLog/resharding.ts';
 import { hashSlotCount, shardConfig } from '../../../../storage/distributed/layout.ts';
 import { decodeEntry } from '../../../../storage/entries.ts';
