@@ -26,7 +26,7 @@ export interface CallbackOwner {
 
 export interface ClockCallback {
   readonly owner: CallbackOwner;
-  readonly scope: AsyncResource;
+  readonly asyncResource: AsyncResource;
   readonly run: () => void;
   readonly isCancelled: boolean;
 }
@@ -36,7 +36,7 @@ export class VirtualTimer implements QueuedTimer, ClockCallback {
   readonly order: number;
   readonly owner: CallbackOwner;
   readonly run: () => void;
-  readonly scope = new AsyncResource('IsochronTimer');
+  readonly asyncResource = new AsyncResource('IsochronTimer');
   heapIndex = -1;
   isCancelled = false;
 
@@ -63,13 +63,13 @@ const runGuarded = (run: () => void, onThrow: ThrowHandler): void => {
 export const createCallback = (owner: CallbackOwner, run: () => void): ClockCallback => ({
   owner,
   run,
-  scope: new AsyncResource('IsochronSoon'),
+  asyncResource: new AsyncResource('IsochronSoon'),
   isCancelled: false,
 });
 
 const nextMacrotask = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
-export class TimeLine {
+export class Timeline {
   readonly timers = new TimerQueue<VirtualTimer>();
   readonly #onThrow: ThrowHandler;
   elapsedMs = 0;
@@ -78,7 +78,7 @@ export class TimeLine {
   #isAdvancing = false;
   #callbacksThisInstant = 0;
   /** Whether callbacks that are already due run automatically, without a call that advances the time. */
-  runsDueWork = false;
+  autoRunsDueCallbacks = false;
   #isStepScheduled = false;
   #advanceCount = 0;
 
@@ -96,7 +96,7 @@ export class TimeLine {
   }
 
   /** Calls `run` at `dueMs`, even if the clocks are paused or halted. */
-  at(dueMs: number, run: () => void): void {
+  scheduleAt(dueMs: number, run: () => void): void {
     this.add(dueMs, timelineOwner, run);
   }
 
@@ -123,7 +123,7 @@ export class TimeLine {
 
   /** Runs one round of due work in a later turn of the event loop, without moving the time. */
   #scheduleStep(): void {
-    if (!this.runsDueWork || this.#isAdvancing || this.#isStepScheduled) return;
+    if (!this.autoRunsDueCallbacks || this.#isAdvancing || this.#isStepScheduled) return;
     const nextDueMs = this.timers.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
     if (this.#immediateCallbacks.length === 0 && nextDueMs > this.elapsedMs) return;
     this.#isStepScheduled = true;
@@ -161,7 +161,7 @@ export class TimeLine {
     this.#immediateCallbacks = [...callbacks, ...this.#immediateCallbacks];
   }
 
-  moveSync(untilMs: number): void {
+  advanceUntilSync(untilMs: number): void {
     this.#beginAdvance();
     try {
       do this.#runImmediateCallbacks();
@@ -173,7 +173,7 @@ export class TimeLine {
   }
 
   /** Advances to `untilMs`, or to the first timer after which `isDone` returns true. */
-  async move(untilMs: number, isDone: () => boolean): Promise<void> {
+  async advanceUntil(untilMs: number, isDone: () => boolean): Promise<void> {
     this.#beginAdvance();
     try {
       do await this.#settle();
@@ -245,7 +245,7 @@ export class TimeLine {
   }
 
   #call(callback: ClockCallback): void {
-    const { owner, scope: asyncResource, run } = callback;
+    const { owner, asyncResource, run } = callback;
     if (owner.isHalted || callback.isCancelled) return;
     if (owner.overdueCallbacks !== undefined) {
       owner.overdueCallbacks.push(callback);

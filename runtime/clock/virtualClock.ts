@@ -14,7 +14,7 @@ import {
   type ClockCallback,
   createCallback,
   type ThrowHandler,
-  TimeLine,
+  Timeline,
   VirtualTimer,
 } from './timeline.ts';
 
@@ -52,7 +52,7 @@ interface Pause {
 }
 
 class LocalClock implements NodeClock, CallbackOwner {
-  readonly #timeline: TimeLine;
+  readonly #timeline: Timeline;
   readonly #originMs: number;
   readonly #rate: number;
   #wallAtOriginMs: number;
@@ -61,14 +61,14 @@ class LocalClock implements NodeClock, CallbackOwner {
   /** The number of pending timers, maintained by the timeline. */
   pendingTimers = 0;
 
-  constructor(timeline: TimeLine, wallMs: number, driftPpm: number) {
+  constructor(timeline: Timeline, wallMs: number, driftPpm: number) {
     this.#timeline = timeline;
     this.#originMs = timeline.elapsedMs;
     this.#rate = 1 + driftPpm / 1e6;
     this.#wallAtOriginMs = wallMs;
   }
 
-  static timelineOf(clock: object): TimeLine | undefined {
+  static timelineOf(clock: object): Timeline | undefined {
     return #timeline in clock ? clock.#timeline : undefined;
   }
 
@@ -136,7 +136,7 @@ class LocalClock implements NodeClock, CallbackOwner {
     this.#pause ??= { startMs, endMs, suspendedTimers: suspendTimers(), overdueCallbacks: [], queuedInput: [] };
     const pause = this.#pause;
     pause.endMs = Math.max(pause.endMs, endMs);
-    this.#timeline.at(endMs, () => {
+    this.#timeline.scheduleAt(endMs, () => {
       if (this.#pause === pause && this.#timeline.elapsedMs >= pause.endMs) this.#endPause(pause);
     });
   }
@@ -168,9 +168,9 @@ class LocalClock implements NodeClock, CallbackOwner {
  * Makes a virtual clock run zero-delay callbacks automatically, so that a test can await their results without
  * advancing the time. It has no effect on a real clock.
  */
-export const runDueWork = (clock: Clock): void => {
+export const autoRunDueCallbacks = (clock: Clock): void => {
   const timeline = LocalClock.timelineOf(clock);
-  if (timeline !== undefined) timeline.runsDueWork = true;
+  if (timeline !== undefined) timeline.autoRunsDueCallbacks = true;
 };
 
 /**
@@ -228,16 +228,16 @@ export interface VirtualClock extends NodeClock {
 }
 
 class TimelineClock extends LocalClock implements VirtualClock {
-  readonly #timeline: TimeLine;
+  readonly #timeline: Timeline;
 
-  constructor(timeline: TimeLine, startMs: number) {
+  constructor(timeline: Timeline, startMs: number) {
     super(timeline, startMs, 0);
     this.#timeline = timeline;
   }
 
   async advance(byMs: number): Promise<void> {
     checkDelay(byMs);
-    await this.#timeline.move(this.#timeline.elapsedMs + byMs, () => false);
+    await this.#timeline.advanceUntil(this.#timeline.elapsedMs + byMs, () => false);
   }
 
   async advanceTo(wallMs: number): Promise<void> {
@@ -246,14 +246,14 @@ class TimelineClock extends LocalClock implements VirtualClock {
 
   advanceSync(byMs: number): void {
     checkDelay(byMs);
-    this.#timeline.moveSync(this.#timeline.elapsedMs + byMs);
+    this.#timeline.advanceUntilSync(this.#timeline.elapsedMs + byMs);
   }
 
   async runUntil(predicate: () => boolean, limitMs: number, conditionName = 'the condition'): Promise<number> {
     checkDelay(limitMs);
     const startMs = this.#timeline.elapsedMs;
     let isSatisfied = false;
-    await this.#timeline.move(startMs + limitMs, () => {
+    await this.#timeline.advanceUntil(startMs + limitMs, () => {
       isSatisfied = predicate();
       return isSatisfied;
     });
@@ -291,5 +291,5 @@ const rethrow: ThrowHandler = (error) => {
 export const createVirtualClock = (options: VirtualClockOptions = {}): VirtualClock => {
   const { startMs = 0, onThrow = rethrow } = options;
   if (!Number.isFinite(startMs)) throw new RangeError(`startMs must be a finite number; got ${startMs}`);
-  return new TimelineClock(new TimeLine(onThrow), startMs);
+  return new TimelineClock(new Timeline(onThrow), startMs);
 };

@@ -33,7 +33,7 @@ export interface AccessGrant {
 const callerLengthMax = 1_000;
 
 /** @throws IsochronError with the status 403, or TypeError if a grant is malformed */
-export const grantOf = (result: unknown, { action }: Access): Partial<AccessGrant> => {
+export const parseAccessGrant = (result: unknown, { action }: Access): Partial<AccessGrant> => {
   if (result === true) return {};
   const { caller, audience } = (typeof result === 'object' ? (result ?? {}) : {}) as Partial<AccessGrant>;
   if (!caller) throw new IsochronError('FORBIDDEN', 403, `the application does not allow this ${action} request`);

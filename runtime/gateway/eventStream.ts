@@ -12,7 +12,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
-import type { SharedState, StateFeeds } from './stateFeeds.ts';
+import type { StateEncoder, StateFeeds } from './stateFeeds.ts';
 
 /**
  * The heartbeat interval. Heartbeats stop proxies from closing an idle connection, and let clients detect a dead one.
@@ -53,7 +53,7 @@ export class EventStream {
   readonly #endController = new AbortController();
   /** The functions that end the active subscriptions. */
   readonly #unsubscribers = new Map<Subscription, () => void>();
-  readonly #unsentStates = new Map<Subscription, SharedState>();
+  readonly #unsentStates = new Map<Subscription, StateEncoder>();
   readonly #sentIds = new Map<Subscription, string>();
   #unsentText = openingMessage;
   #wakeReader: (() => void) | undefined;
@@ -86,10 +86,10 @@ export class EventStream {
    * Sends an actor's current state, which is `null` if the key has none, and then its changes.
    * @throws if the state cannot be read. The caller must then reject the subscription or end the stream.
    */
-  async follow(target: KeyedActorTarget, subscription: Subscription): Promise<void> {
+  async subscribe(target: KeyedActorTarget, subscription: Subscription): Promise<void> {
     if (this.#endController.signal.aborted) return;
     let hasState = false;
-    const onState = (state: SharedState): void => {
+    const onState = (state: StateEncoder): void => {
       hasState = true;
       this.#unsentStates.set(subscription, state);
       this.#wakeReader?.();
@@ -147,7 +147,7 @@ export class EventStream {
     return Buffer.concat(parts);
   }
 
-  #encodeUpdate(subscription: Subscription, state: SharedState): readonly Uint8Array[] {
+  #encodeUpdate(subscription: Subscription, state: StateEncoder): readonly Uint8Array[] {
     const { index, audience, lastId, hidesState } = subscription;
     try {
       const { id: stateId, opaqueId, message } = state(audience);

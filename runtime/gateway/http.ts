@@ -18,10 +18,10 @@ import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
 import type { ActorSystem } from '../system/actorSystem.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
-import { type Access, type AccessGrant, grantOf } from './access.ts';
+import { type Access, type AccessGrant, parseAccessGrant } from './access.ts';
 import type { EventStream, Subscription } from './eventStream.ts';
 import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './externalRequest.ts';
-import { parseActorAddress, readJson, requestIdOf, wantsEventStream } from './httpRequest.ts';
+import { parseActorAddress, parseRequestId, readJson, wantsEventStream } from './httpRequest.ts';
 import { describeError, errorResponse, httpStatusOf, jsonResponse, streamResponse } from './httpResponse.ts';
 import { openStreamsOf, type StreamLimits } from './openStreams.ts';
 import { projectView } from './projection.ts';
@@ -118,7 +118,7 @@ class HttpHandler {
 
   async #send(definition: AnyDefinition, target: RequestTarget): Promise<Response> {
     const { request, key } = target;
-    const id = requestIdOf(request);
+    const id = parseRequestId(request);
     const rawEvent = await this.#readBody(request, eventSchema, this.#options.bodyBytesMax ?? defaultBodyBytesMax);
     // Strip any caller identity that the client put into the event, before `authorize` sees it.
     const event = withCaller(rawEvent, undefined);
@@ -159,7 +159,7 @@ class HttpHandler {
     const stream = this.#openStream(request, 1);
     const subscription = { index: undefined, audience, lastId: request.headers.get('last-event-id') ?? undefined };
     try {
-      await this.#withActor(definition, key, (actor) => stream.follow(actor, subscription));
+      await this.#withActor(definition, key, (actor) => stream.subscribe(actor, subscription));
     } catch (error) {
       stream.end();
       throw error;
@@ -192,7 +192,9 @@ class HttpHandler {
     if (allowedSubscriptions.length === 0) stream.end();
     void inParallel(allowedSubscriptions, subscribeConcurrency, async (subscription) => {
       try {
-        await this.#withActor(subscription.definition, subscription.key, (actor) => stream.follow(actor, subscription));
+        await this.#withActor(subscription.definition, subscription.key, (actor) =>
+          stream.subscribe(actor, subscription),
+        );
       } catch (error) {
         stream.reject(subscription, error);
       }
@@ -218,7 +220,7 @@ class HttpHandler {
   }
 
   async #requireAccess(access: Access): Promise<Partial<AccessGrant>> {
-    return grantOf(await this.#options.authorize(access), access);
+    return parseAccessGrant(await this.#options.authorize(access), access);
   }
 
   /**
@@ -230,7 +232,7 @@ class HttpHandler {
     key: string,
     call: (actor: KeyedActorTarget) => Promise<T>,
   ): Promise<T> {
-    const { byKey: resolveKeyed, stopping } = this.#system.internals;
+    const { resolveKeyed, stopping } = this.#system.internals;
     try {
       return await call(resolveKeyed(definition, key));
     } catch (error) {

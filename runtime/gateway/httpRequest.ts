@@ -48,7 +48,7 @@ export const wantsEventStream = ({ headers }: Request): boolean =>
   headers.get('accept')?.includes('text/event-stream') === true;
 
 /** @throws BadRequestError */
-export const requestIdOf = ({ headers }: Request): string | undefined => {
+export const parseRequestId = ({ headers }: Request): string | undefined => {
   const id = headers.get('idempotency-key') ?? undefined;
   if (id === undefined || requestIdSchema.safeParse(id).success) return id;
   throw new BadRequestError('Idempotency-Key', `must have 1 to ${requestIdSchema.maxLength} characters`);

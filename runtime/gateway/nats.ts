@@ -17,7 +17,7 @@ import { requestKeyedActor } from '../durable/requests.ts';
 import { type Schema, validateBySchema } from '../system/userVerbs.ts';
 import type { World } from '../world/world.ts';
 import { checkExternalEvent, checkKey, toWireOutcome, viewOfOutcome } from './externalRequest.ts';
-import { type Projecting, projectView } from './projection.ts';
+import { type ProjectionSource, projectView } from './projection.ts';
 
 /** Serves requests until the returned function is called. */
 export const serveKeyed = (actors: KeyedActors, subject: string, { bus, log }: World): Unsubscribe => {
@@ -50,14 +50,14 @@ export const serveKeyed = (actors: KeyedActors, subject: string, { bus, log }: W
   };
 };
 
-const stateMessage = (actors: Projecting, key: string, view: MachineView | undefined) => ({
+const stateMessage = (actors: ProjectionSource, key: string, view: MachineView | undefined) => ({
   key,
   view: view ? projectView(actors, view) : null,
 });
 
 /** Returns a function that publishes a committed record's state. It never throws, because the commit has succeeded. */
 export const createChangePublisher =
-  (actors: Projecting, subject: string, { bus, log }: World) =>
+  (actors: ProjectionSource, subject: string, { bus, log }: World) =>
   (token: string, key: string, data: Uint8Array | undefined): void => {
     const { definition } = actors;
     try {

@@ -9,11 +9,11 @@ import type { KeyedActors } from '../core/messaging/keyedActors.ts';
 import { withoutExcepted } from '../durable/keyed/remoteViews.ts';
 import { toWire } from './json.ts';
 
-export type Projecting = Pick<KeyedActors, 'definition' | 'project'>;
+export type ProjectionSource = Pick<KeyedActors, 'definition' | 'project'>;
 
 /** @throws if the application's projection fails */
 export const projectView = (
-  { definition, project }: Projecting,
+  { definition, project }: ProjectionSource,
   view: Omit<MachineView, 'error'>,
   audience?: string,
 ): WireView => {

@@ -10,7 +10,7 @@ import type { MachineView } from '../core/machine/view.ts';
 import type { KeyedActorTarget } from '../core/messaging/keyedActors.ts';
 import type { ActorSystem } from '../system/actorSystem.ts';
 import { digestOf } from './json.ts';
-import { type Projecting, projectView } from './projection.ts';
+import { type ProjectionSource, projectView } from './projection.ts';
 
 interface EncodedState {
   readonly id: string;
@@ -24,13 +24,13 @@ interface EncodedState {
 }
 
 /** Returns one state as an audience sees it. @throws if the projection fails */
-export type SharedState = (audience: string | undefined) => EncodedState;
+export type StateEncoder = (audience: string | undefined) => EncodedState;
 
 const createStateEncoder = (
-  actors: Projecting,
+  actors: ProjectionSource,
   salt: string,
   view: Omit<MachineView, 'error'> | undefined,
-): SharedState => {
+): StateEncoder => {
   const statesByAudience = new Map<string | undefined, EncodedState>();
   return (requestedAudience) => {
     const audience = actors.project === undefined ? undefined : requestedAudience;
@@ -46,14 +46,14 @@ const createStateEncoder = (
 };
 
 export interface FeedListener {
-  onState(state: SharedState): void;
+  onState(state: StateEncoder): void;
   /** Called when the child that hosts the actor has exited. No more states follow, so the listener must unsubscribe. */
   onInterrupted(): void;
 }
 
 interface Feed {
   readonly listeners: Set<FeedListener>;
-  readonly read: () => Promise<SharedState>;
+  readonly read: () => Promise<StateEncoder>;
   readonly unsubscribers: readonly (() => void)[];
 }
 

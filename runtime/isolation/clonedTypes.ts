@@ -8,7 +8,7 @@ import { decodeValue, encodeValue } from '../durable/state/values.ts';
 /** A `Buffer`, or an error with its encoded form. */
 export type TypeNote = readonly [value: object, encodedError?: unknown];
 
-export const noteTypes = (message: object): readonly TypeNote[] => {
+export const collectTypeNotes = (message: object): readonly TypeNote[] => {
   const notes: TypeNote[] = [];
   // A set serves as the work queue: iteration also visits objects that are added later, and visits each only once.
   const objects = new Set<object>([message]);

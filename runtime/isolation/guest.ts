@@ -117,7 +117,7 @@ class Guest {
       idOf: (name) => prefix + name,
       // Only the host knows whether the second argument is a key or the name of a child.
       idOfOwn: (...args) => callHost(this.#port, { port: 'router', method: 'idOfOwn', args }) as string,
-      send: (to, event) => this.#calls.make((callId) => this.#send(callId, to, event)) as Promise<boolean>,
+      send: (to, event) => this.#calls.request((callId) => this.#send(callId, to, event)) as Promise<boolean>,
       post: (to, event) => {
         // Piggyback the acknowledgement on this message, so that the host wakes up only once.
         this.#port.send({ type: 'send', id: to, event, handled: this.#isHandling });
@@ -141,7 +141,7 @@ class Guest {
       undelivered: (event, reason, cause) => this.#sendUndelivered(event, reason, cause),
       dispatched: () => this.#outbox?.flush(),
       discarded: () => {
-        for (const { call: callId } of this.#outbox?.discard() ?? []) this.#calls.answered(callId, { value: false });
+        for (const { call: callId } of this.#outbox?.discard() ?? []) this.#calls.settle(callId, { value: false });
       },
       applied: () => {
         if (this.#isHandling) port.send({ type: 'applied' });
@@ -195,7 +195,7 @@ class Guest {
         this.#inspect(message);
         break;
       case 'sent':
-        this.#calls.answered(message.call, { value: message.taken });
+        this.#calls.settle(message.call, { value: message.taken });
         break;
       case 'fact':
         this.#guestWorld.facts.receive(message.name, message.value);

@@ -16,7 +16,7 @@ import {
   type ToGuest,
   type ToHost,
 } from './messages.ts';
-import { guardMissingParts, sendMessage } from './serialization.ts';
+import { prepareReceivedMessage, sendMessage } from './serialization.ts';
 
 const readExactly = (bytes: number): Buffer => {
   const buffer = Buffer.alloc(bytes);
@@ -56,7 +56,8 @@ const createProcessPort = (): GuestPort => {
   };
   return {
     send: (message) => sendMessage(message, send),
-    onMessage: (handler) => void process.on('message', (message) => handler(guardMissingParts(message as ToGuest))),
+    onMessage: (handler) =>
+      void process.on('message', (message) => handler(prepareReceivedMessage(message as ToGuest))),
     call: (call) => {
       writeAll(encodeFrame(call));
       const bodyBytes = readExactly(frameHeaderBytes).readUInt32LE();

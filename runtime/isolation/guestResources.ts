@@ -24,11 +24,11 @@ export class InFlightEvents {
     this.#events.put(event);
   }
 
-  handled(): void {
+  acknowledgeOldest(): void {
     this.#events.take();
   }
 
-  unsent(): void {
+  recordUnsent(): void {
     this.#unsentCount++;
   }
 
@@ -71,7 +71,7 @@ export class InFlightEvents {
  * subprocesses are killed but remain zombies until the host exits. The subprocesses of an actor's process are adopted
  * and reaped by the operating system.
  */
-export class HostProcesses {
+export class SubprocessTracker {
   readonly #onKilled: (pid: number) => void;
   readonly #runningPids = new Set<number>();
   /** The processes that were killed but not yet reaped. */
@@ -88,12 +88,12 @@ export class HostProcesses {
     return this.#runningPids.size === 0 && this.#unreapedPids.size === 0;
   }
 
-  started(pid: number): void {
+  recordSpawned(pid: number): void {
     this.#runningPids.add(pid);
-    if (this.#isKilling) this.end();
+    if (this.#isKilling) this.killAll();
   }
 
-  reaped(pid: number): void {
+  recordReaped(pid: number): void {
     this.#runningPids.delete(pid);
     this.#unreapedPids.delete(pid);
     if (this.isEmpty) this.#onAllReaped?.();
@@ -102,7 +102,7 @@ export class HostProcesses {
   /**
    * Kills the running processes and any that start later. Calls `whenReaped` when the guest has reaped the last one.
    */
-  end(whenReaped = this.#onAllReaped): void {
+  killAll(whenReaped = this.#onAllReaped): void {
     this.#isKilling = true;
     this.#onAllReaped = whenReaped;
     for (const pid of this.#runningPids) {

@@ -4,7 +4,7 @@ import { setBoard } from '../watchdog/activityBoard.ts';
 import { isGuest } from './builtModule.ts';
 import { runGuest } from './guest.ts';
 import type { CallResult, GuestPort, ThreadData, ToGuest } from './messages.ts';
-import { guardMissingParts, sendMessage, transferListOf } from './serialization.ts';
+import { prepareReceivedMessage, sendMessage, transferListOf } from './serialization.ts';
 
 const createThreadPort = (): GuestPort => {
   const { calls: callPort, signal: replyReadyBuffer, shared: activityBoardBuffer } = workerData as ThreadData;
@@ -13,7 +13,7 @@ const createThreadPort = (): GuestPort => {
   setBoard(activityBoardBuffer);
   return {
     send: (message) => sendMessage(message, (cloneable) => port.postMessage(cloneable, transferListOf(cloneable))),
-    onMessage: (handler) => void port.on('message', (message: ToGuest) => handler(guardMissingParts(message))),
+    onMessage: (handler) => void port.on('message', (message: ToGuest) => handler(prepareReceivedMessage(message))),
     call: (call) => {
       callPort.postMessage(call);
       Atomics.wait(replyReady, 0, 0);

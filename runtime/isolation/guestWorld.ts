@@ -86,11 +86,11 @@ export const createGuestWorld = (spec: GuestSpec, port: GuestPort): GuestWorld =
  * @throws the host's error
  */
 export const callHost = (port: GuestPort, call: SyncCall): unknown => {
-  board.waits(true);
+  board.setWaiting(true);
   try {
     return unwrapResult(port.call(call));
   } finally {
-    board.waits(false);
+    board.setWaiting(false);
   }
 };
 
@@ -131,7 +131,7 @@ export class HostCalls {
   async ask(method: 'ask' | 'flush', args: readonly unknown[], signal?: AbortSignal): Promise<unknown> {
     signal?.throwIfAborted();
     let abort = (): void => {};
-    const reply = this.#pendingCalls.make((callId) => {
+    const reply = this.#pendingCalls.request((callId) => {
       abort = () => this.send('bus', 'end', callId);
       this.#port.send({ type: 'bus', method, args, number: callId });
     });
@@ -152,7 +152,7 @@ export class HostCalls {
 
   /** Calls a subscribing method with a listener. Returns a function that unsubscribes. */
   listen(type: 'bus' | 'notices', method: string, listener: Listener, ...args: readonly unknown[]): Unsubscribe {
-    const callId = this.#pendingCalls.next();
+    const callId = this.#pendingCalls.nextId();
     this.register(callId, listener);
     this.#port.send({ type, method, args, number: callId });
     return () => {
@@ -162,7 +162,7 @@ export class HostCalls {
 
   receive(message: Extract<ToGuest, { readonly type: 'heard' | 'answered' }>): void {
     if (message.type === 'answered') {
-      this.#pendingCalls.answered(message.call, message.outcome);
+      this.#pendingCalls.settle(message.call, message.outcome);
       return;
     }
     const { listener, what: payload, call } = message;

@@ -70,7 +70,7 @@ export class HostWorld {
     this.#unsubscribeFacts();
     for (const cancel of this.#cancellers.values()) cancel();
     this.#cancellers.clear();
-    this.#requests.end(new UnitStateError(this.#id, 'exited before it replied'));
+    this.#requests.rejectAll(new UnitStateError(this.#id, 'exited before it replied'));
   }
 
   /** Applies a metric update. Errors are logged, because the guest's call has already returned. */
@@ -101,7 +101,7 @@ export class HostWorld {
     const target = (this.#world[type] ?? {}) as unknown as Methods;
     try {
       if (method === 'end') this.#cancel(Number(args[0]));
-      else if (method === 'answered') this.#requests.answered(Number(args[0]), args[1] as CallResult);
+      else if (method === 'answered') this.#requests.settle(Number(args[0]), args[1] as CallResult);
       else if (callId === undefined) target[method]?.(...args);
       else if (method === 'ask' || method === 'flush') this.#forwardBusRequest(callId, call);
       else this.#subscribe(callId, target, call);
@@ -133,7 +133,7 @@ export class HostWorld {
   #subscribe(listenerId: number, target: Methods, { method, args }: RemoteCall): void {
     const forward = (payload: unknown): unknown =>
       method === 'answer'
-        ? this.#requests.make((call) => this.#send({ type: 'heard', listener: listenerId, what: payload, call }))
+        ? this.#requests.request((call) => this.#send({ type: 'heard', listener: listenerId, what: payload, call }))
         : this.#send({ type: 'heard', listener: listenerId, what: payload });
     const [name, ...extraArgs] = args;
     try {

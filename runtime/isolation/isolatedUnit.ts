@@ -35,7 +35,7 @@ import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../supe
 import { type Activity, hungAfterMsDefault } from '../watchdog/activityBoard.ts';
 import type { Observer, RuntimeWorld } from '../world/runtimeWorld.ts';
 import { guestArgument, invalidModuleMessage, isModuleUrl, resolveCompiledModule } from './builtModule.ts';
-import { HostProcesses, InFlightEvents } from './guestResources.ts';
+import { InFlightEvents, SubprocessTracker } from './guestResources.ts';
 import { HostWorld } from './hostWorld.ts';
 import { type GuestLink, type LinkHooks, ProcessLink, ThreadLink } from './link.ts';
 import type {
@@ -205,7 +205,7 @@ export class IsolatedUnit implements ChildHandle {
   readonly #link: GuestLink;
   readonly #hostWorld: HostWorld;
   readonly #inFlightEvents = new InFlightEvents();
-  readonly #processes: HostProcesses;
+  readonly #processes: SubprocessTracker;
   readonly #queries = new PendingCalls();
   #observer: Observer | undefined;
   #state = 'starting';
@@ -233,7 +233,7 @@ export class IsolatedUnit implements ChildHandle {
     this.#options = options;
     this.#phaseTimer = new Timeout(world.clock);
     this.#observer = world.observerOf(id);
-    this.#processes = new HostProcesses((pid) => world.log.warn('process_reaped', { unit: id, pid }));
+    this.#processes = new SubprocessTracker((pid) => world.log.warn('process_reaped', { unit: id, pid }));
     const spec = buildGuestSpec(definition, module, options);
     const linkOptions = {
       id,
@@ -257,10 +257,10 @@ export class IsolatedUnit implements ChildHandle {
     return {
       message: (message) => this.#receive(message),
       call: (callId) => this.#serveBlockingCall(callId),
-      hung: (activity, blockedMs) => this.#onHung(activity, blockedMs),
-      unsent: () => this.#inFlightEvents.unsent(),
-      gone: () => this.#options.hooks.ending?.(),
-      ended: (reason) => this.#onTerminated(reason),
+      onHung: (activity, blockedMs) => this.#onHung(activity, blockedMs),
+      onEventUnsent: () => this.#inFlightEvents.recordUnsent(),
+      onExited: () => this.#options.hooks.ending?.(),
+      onTerminated: (reason) => this.#onTerminated(reason),
     };
   }
 
@@ -344,7 +344,7 @@ export class IsolatedUnit implements ChildHandle {
 
   async #inspectGuest(preview?: AnyEventObject): Promise<unknown> {
     if (this.#isExiting) throw new UnitStateError(this.id, 'has ended');
-    return this.#queries.make((callId) => this.#send({ type: 'inspect', call: callId, preview }));
+    return this.#queries.request((callId) => this.#send({ type: 'inspect', call: callId, preview }));
   }
 
   // ── Messages from the guest ───────────────────────────────────────────────
@@ -364,8 +364,8 @@ export class IsolatedUnit implements ChildHandle {
 
   /** Handles a message. Most messages are ignored once the guest has been killed or has reported its exit. */
   #receive(message: ToHost): void {
-    if (message.type === 'spawned') this.#processes.started(message.pid);
-    else if (message.type === 'reaped') this.#processes.reaped(message.pid);
+    if (message.type === 'spawned') this.#processes.recordSpawned(message.pid);
+    else if (message.type === 'reaped') this.#processes.recordReaped(message.pid);
     // Process acknowledgements even while the guest is exiting, so that a handled event is not redelivered.
     else if (message.type === 'handled') this.#onHandled();
     else if (this.#isExiting) this.#countLateMessage();
@@ -377,7 +377,7 @@ export class IsolatedUnit implements ChildHandle {
 
   #onHandled(): void {
     this.#isApplied = false;
-    this.#inFlightEvents.handled();
+    this.#inFlightEvents.acknowledgeOldest();
     if (!this.#isExiting) this.#options.hooks.handled?.();
   }
 
@@ -422,7 +422,7 @@ export class IsolatedUnit implements ChildHandle {
         this.#notifyObserver(message);
         break;
       case 'inspected':
-        this.#queries.answered(message.call, message.outcome);
+        this.#queries.settle(message.call, message.outcome);
         break;
       case 'send':
         this.#forward(message);
@@ -522,7 +522,7 @@ export class IsolatedUnit implements ChildHandle {
     if (this.#phase === 'exiting' && this.#options.isolation === 'thread' && !isHung && !this.#processes.isEmpty) {
       this.#phase = 'reaping';
       this.#phaseTimer.start(reapGraceMs, () => this.#kill());
-      this.#processes.end(() => this.#kill());
+      this.#processes.killAll(() => this.#kill());
     } else if (this.#phase === 'exiting' || this.#phase === 'reaping') {
       this.#phase = 'killed';
       this.#phaseTimer.start(killGraceMs, () => {
@@ -539,8 +539,8 @@ export class IsolatedUnit implements ChildHandle {
     this.#phase = 'terminated';
     this.#phaseTimer.cancel();
     this.#disconnect();
-    this.#processes.end();
-    this.#queries.end(new UnitStateError(this.id, 'has ended'));
+    this.#processes.killAll();
+    this.#queries.rejectAll(new UnitStateError(this.id, 'has ended'));
     const exitReason = this.#exitReason ?? reason;
     this.#returnEvents(exitReason !== 'ignored' && isAbnormal(exitReason));
     if (exitReason === 'ignored') this.#options.hooks.ignored?.();

@@ -9,7 +9,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { every } from '../../timing/waiting.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import { type Activity, ActivityBoard, checkIntervalMsOf, HangDetector } from '../watchdog/activityBoard.ts';
+import { type Activity, ActivityBoard, HangDetector, hangCheckIntervalMs } from '../watchdog/activityBoard.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
 import { guestArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
@@ -25,7 +25,7 @@ import {
   type ToGuest,
   type ToHost,
 } from './messages.ts';
-import { guardMissingParts, sendMessage, transferListOf } from './serialization.ts';
+import { prepareReceivedMessage, sendMessage, transferListOf } from './serialization.ts';
 
 /** How long the guest may take to start its heartbeat or watchdog. It takes about 100 ms on an idle machine. */
 const startTimeoutMs = 10_000;
@@ -44,13 +44,13 @@ export interface LinkHooks {
   /** Handles one of the guest's blocking calls. */
   call(call: SyncCall): CallResult;
   /** Reports that the guest's event loop has been blocked or silent for `blockedMs`. */
-  hung(activity: Activity | undefined, blockedMs: number): void;
+  onHung(activity: Activity | undefined, blockedMs: number): void;
   /** Reports that an event did not reach the guest, and that no later one will. */
-  unsent(): void;
+  onEventUnsent(): void;
   /** Reports that the guest has exited. Its last messages may still arrive. */
-  gone(): void;
+  onExited(): void;
   /** Reports that the guest has terminated completely. `reason` is what the host can infer by itself. */
-  ended(reason: ExitReason): void;
+  onTerminated(reason: ExitReason): void;
 }
 
 export interface GuestLink {
@@ -137,14 +137,14 @@ export class ThreadLink implements GuestLink {
       Atomics.store(this.#replyReady, 0, 1);
       Atomics.notify(this.#replyReady, 0);
     });
-    this.#worker.on('message', (message: ToHost) => hooks.message(guardMissingParts(message)));
+    this.#worker.on('message', (message: ToHost) => hooks.message(prepareReceivedMessage(message)));
     this.#worker.on('error', (error: unknown) => {
       this.#error = error;
     });
     this.#worker.once('exit', (code) => {
       this.#monitorController.abort();
       this.#callPort.close();
-      hooks.ended(guestThreadExitReason(code, this.#error));
+      hooks.onTerminated(guestThreadExitReason(code, this.#error));
     });
   }
 
@@ -155,15 +155,15 @@ export class ThreadLink implements GuestLink {
     let detector: HangDetector | undefined;
     const check = (): void => {
       const nowMs = clock.elapsed();
-      if (board.beats === 0 && nowMs - startedAtMs < startTimeoutMs) return;
-      detector ??= new HangDetector(hungAfterMs, board.beats, nowMs);
+      if (board.heartbeatCount === 0 && nowMs - startedAtMs < startTimeoutMs) return;
+      detector ??= new HangDetector(hungAfterMs, board.heartbeatCount, nowMs);
       // A thread that is paused in a debugger is not hung. Threads are debugged through the main thread's inspector.
-      if (detector.check(board.beats, board.waiting || isInspectorOpen(), nowMs)) {
+      if (detector.check(board.heartbeatCount, board.isWaiting || isInspectorOpen(), nowMs)) {
         this.#monitorController.abort();
-        hooks.hung(board.activity(), detector.quietMs);
-      } else if (detector.busy) board.suspect();
+        hooks.onHung(board.activity(), detector.blockedMs);
+      } else if (detector.isBusy) board.recordBlocker();
     };
-    every(clock, checkIntervalMsOf(hungAfterMs), check, this.#monitorController.signal);
+    every(clock, hangCheckIntervalMs(hungAfterMs), check, this.#monitorController.signal);
   }
 }
 
@@ -203,7 +203,7 @@ export class ProcessLink implements GuestLink {
     });
     const timeoutMs = startTimeoutMs + (Number.isFinite(hungAfterMs) ? hungAfterMs : 0);
     this.#startupTimer = new Timeout(clock);
-    this.#startupTimer.start(timeoutMs, () => hooks.hung(undefined, timeoutMs));
+    this.#startupTimer.start(timeoutMs, () => hooks.onHung(undefined, timeoutMs));
     this.#listen();
   }
 
@@ -214,7 +214,7 @@ export class ProcessLink implements GuestLink {
   send(message: ToGuest): void {
     // An error here means that the process has exited. The `exit` event follows shortly.
     const onSent = (error: Error | null): void => {
-      if (error !== null && message.type === 'event') this.#hooks.unsent();
+      if (error !== null && message.type === 'event') this.#hooks.onEventUnsent();
     };
     if (message.type === 'event') checkDepth(message.event);
     sendMessage(message, (cloneable) => void this.#child.send(cloneable, undefined, undefined, onSent));
@@ -230,10 +230,10 @@ export class ProcessLink implements GuestLink {
     const { clock, hungAfterMs } = this.#options;
     child.on('message', (message: ToHost) => {
       if (message.type === 'watched') this.#startupTimer.cancel();
-      this.#hooks.message(guardMissingParts(message));
+      this.#hooks.message(prepareReceivedMessage(message));
     });
     child.once('exit', () => {
-      this.#hooks.gone();
+      this.#hooks.onExited();
       this.#unwatch();
       this.#killGroup();
     });
@@ -241,7 +241,7 @@ export class ProcessLink implements GuestLink {
       guestProcessExitReason(code, signal, this.#stderrTail);
     onProcessExit(child, clock, getExitReason, (reason) => {
       this.#startupTimer.cancel();
-      this.#hooks.ended(reason);
+      this.#hooks.onTerminated(reason);
     });
     child.stderr?.on('data', (chunk: Buffer) => {
       process.stderr.write(chunk);
@@ -252,7 +252,7 @@ export class ProcessLink implements GuestLink {
     serveBlockingCalls(pipes[callsFd] as Duplex | undefined, this.#hooks);
     const watchdogPipe = pipes[guestWatchFd] as Readable | undefined;
     this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs: blockedMs }) =>
-      this.#hooks.hung(activity, blockedMs),
+      this.#hooks.onHung(activity, blockedMs),
     );
   }
 

@@ -10,7 +10,7 @@ import { StoreError, type StoreErrorCode, storeErrorCodes } from '../../storage/
 import type { MachineView } from '../core/machine/view.ts';
 import { withoutLiveRefs } from '../durable/state/actorRefs.ts';
 import { toPlainData } from '../observability/plain.ts';
-import { noteTypes, restoreTypes, type TypeNote } from './clonedTypes.ts';
+import { collectTypeNotes, restoreTypes, type TypeNote } from './clonedTypes.ts';
 import type { CallResult, SerializedError, SerializedView, ToGuest, ToHost } from './messages.ts';
 import { markedBuffersOf } from './transfer.ts';
 
@@ -63,7 +63,7 @@ export class PendingCalls {
   #lastId = 0;
 
   /** Returns an unused call id. */
-  next(): number {
+  nextId(): number {
     return ++this.#lastId;
   }
 
@@ -71,13 +71,13 @@ export class PendingCalls {
    * Sends a call with a new id and resolves with its reply.
    * @throws synchronously, any error thrown by `send`
    */
-  make(send: (callId: number) => void): Promise<unknown> {
-    const call = this.next();
+  request(send: (callId: number) => void): Promise<unknown> {
+    const call = this.nextId();
     send(call);
     return new Promise((resolve, reject) => void this.#pending.set(call, { resolve, reject }));
   }
 
-  answered(callId: number, outcome: CallResult): void {
+  settle(callId: number, outcome: CallResult): void {
     const pendingCall = this.#pending.get(callId);
     this.#pending.delete(callId);
     if ('error' in outcome) pendingCall?.reject(deserializeError(outcome.error));
@@ -85,7 +85,7 @@ export class PendingCalls {
   }
 
   /** Rejects all pending calls, because the other side has exited. */
-  end(error: Error): void {
+  rejectAll(error: Error): void {
     for (const { reject } of this.#pending.values()) reject(error);
     this.#pending.clear();
   }
@@ -128,7 +128,7 @@ type ReceivedMessage<T> = T & { readonly missing?: readonly MissingPart[]; reado
  */
 export const sendMessage = <T extends ToGuest | ToHost>(message: T, send: (message: T) => void): void => {
   try {
-    const types = valueMessageTypes.has(message.type) ? noteTypes(message) : [];
+    const types = valueMessageTypes.has(message.type) ? collectTypeNotes(message) : [];
     send(types.length === 0 ? message : { ...message, types });
   } catch (error) {
     const { copy, missing: missingParts } = copyCloneable(message);
@@ -152,7 +152,7 @@ const mayBePartial = ({ type }: ToGuest | ToHost, missingParts: readonly Missing
   !intactMessageTypes.has(type) || (type === 'start' && missingParts.every(({ path }) => path[1] === 'facts'));
 
 /** Prepares a received message by restoring its types, and installing a throwing getter for each missing part. */
-export const guardMissingParts = <T extends ToGuest | ToHost>(message: ReceivedMessage<T>): T => {
+export const prepareReceivedMessage = <T extends ToGuest | ToHost>(message: ReceivedMessage<T>): T => {
   if (message.types !== undefined) restoreTypes(message.types);
   for (const part of message.missing ?? []) installThrowingGetter(message, part);
   return message;

@@ -35,7 +35,7 @@ export type AttemptCounts = Pick<Extract<AttemptEvent, { readonly type: 'begin' 
 export class RunningJobs {
   readonly #jobs = new Set<JobAttempts>();
   /** For each job id, a promise that resolves when the job's actor has left the state in which it runs the job. */
-  readonly ends = new Map<string, Promise<void>>();
+  readonly attemptEndsById = new Map<string, Promise<void>>();
   #lastExclusiveRun: Promise<unknown> = Promise.resolve();
 
   /** Withdraws the attempts of all running jobs during a graceful stop, so that they are not counted as crashes. */
@@ -46,7 +46,7 @@ export class RunningJobs {
   async run<T>(job: JobAttempts, run: () => Promise<T>): Promise<T> {
     this.#jobs.add(job);
     try {
-      return await (job.deaths > 1 ? this.#runExclusively(run) : run());
+      return await (job.crashCount > 1 ? this.#runExclusively(run) : run());
     } finally {
       this.#jobs.delete(job);
     }
@@ -67,7 +67,7 @@ interface JobAttemptsOptions extends Pick<ActorWorld, 'clock' | 'store'> {
   /** The id of the job. */
   readonly key: string;
   readonly actors: () => KeyedActors | undefined;
-  readonly running: RunningJobs;
+  readonly runningJobs: RunningJobs;
 }
 
 /** The attempts of one job, for one incarnation of its actor. */
@@ -82,7 +82,7 @@ export class JobAttempts {
   }
 
   /** The number of processes that are known to have died while running the job. */
-  get deaths(): number {
+  get crashCount(): number {
     if (this.#isFirstAttempt) return 0;
     const survivors = this.#attemptedBy.filter((processId) => this.#liveness?.hasDied(processId) === false);
     const attemptCount = 1 + this.#laterAttempts;
@@ -128,19 +128,19 @@ export class JobAttempts {
    * @param run runs the job in a worker. It must await `beforeStart`, which commits the attempt, before the job starts.
    */
   async run<T>(signal: AbortSignal, run: (beforeStart: () => Promise<void>) => Promise<T>): Promise<T> {
-    if (this.deaths >= crashesMax) throw new ProgramDiedError(this.#options.key, crashesMax);
+    if (this.crashCount >= crashesMax) throw new ProgramDiedError(this.#options.key, crashesMax);
     const beforeStart = async (): Promise<void> => {
       this.#hasBegun = true;
       this.#attemptRecorded ??= this.#recordAttempt(signal);
       await this.#attemptRecorded;
     };
-    const { key, running: runningJobs } = this.#options;
+    const { key, runningJobs } = this.#options;
     const attemptEnded = deferred<void>();
     let isRunning = true;
-    if (!signal.aborted) runningJobs.ends.set(key, attemptEnded.promise);
+    if (!signal.aborted) runningJobs.attemptEndsById.set(key, attemptEnded.promise);
     const onEnded = (): void => {
       if (isRunning && isAbortedByActorExit(signal)) void this.release();
-      if (runningJobs.ends.get(key) === attemptEnded.promise) runningJobs.ends.delete(key);
+      if (runningJobs.attemptEndsById.get(key) === attemptEnded.promise) runningJobs.attemptEndsById.delete(key);
       attemptEnded.resolve();
     };
     signal.addEventListener('abort', onEnded);
@@ -178,7 +178,7 @@ export class JobAttempts {
     const liveness = this.#liveness;
     const deadProcesses = this.#attemptedBy.filter((processId) => liveness?.hasDied(processId) !== false);
     return {
-      tries: this.deaths,
+      tries: this.crashCount,
       triedBy: liveness === undefined ? deadProcesses : [...deadProcesses, liveness.processId],
     };
   }

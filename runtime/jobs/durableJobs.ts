@@ -90,7 +90,7 @@ interface JobStorageOptions {
 interface OwningPool {
   /** Runs a job in one of this process's workers. */
   readonly run: (input: unknown, options: TaskOptions) => Promise<unknown>;
-  readonly running: RunningJobs;
+  readonly runningJobs: RunningJobs;
   /** Returns the keyed actors of the pool's jobs, once they are available. */
   readonly actors: () => KeyedActors | undefined;
 }
@@ -168,7 +168,7 @@ export interface DurableJob {
  * Submits a durable job unless it exists, and waits for its result.
  * @throws like `Pool.run`
  */
-export const runDurable = async (job: DurableJob, input: unknown, options: RunOptions): Promise<unknown> => {
+export const runDurableJob = async (job: DurableJob, input: unknown, options: RunOptions): Promise<unknown> => {
   const { ref, clock } = job;
   const { signal, withinMs, onProgress } = options;
   encodeWithin(input, 'input', valueBytesMax);
@@ -228,7 +228,7 @@ const waitForEnd = (ref: DurableJob['ref'], withinMs: number, signal: AbortSigna
     });
 
 /** Cancels a job. Returns false if it is not running. */
-export const cancelDurable = async (ref: ActorRef<DurableJobMachine>): Promise<boolean> =>
+export const cancelDurableJob = async (ref: ActorRef<DurableJobMachine>): Promise<boolean> =>
   (await ref.snapshot()).value === 'working' && (await ref.send({ type: 'cancel' }));
 
 const unwrapJobResult = ({ value, context }: View<DurableJobMachine>): unknown => {

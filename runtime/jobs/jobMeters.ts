@@ -29,7 +29,7 @@ export class JobMeters {
     this.#unregister = metrics.beforeRead(() => this.#updateGauges(readCounts()));
   }
 
-  settled(outcome: TaskOutcome, durationMs: number): void {
+  recordOutcome(outcome: TaskOutcome, durationMs: number): void {
     this.#durationHistogram.observe(durationMs * secondsPerMs);
     if (outcome === 'done') {
       this.counts.done++;
@@ -46,7 +46,7 @@ export class JobMeters {
   }
 
   /** Counts an unexpected worker exit. */
-  lost(worker: string, reason: ExitReason): void {
+  recordWorkerExit(worker: string, reason: ExitReason): void {
     this.#world.metrics.count('job_workers_lost_total', { pool: this.#pool, reason: reason.type });
     this.#world.log.warn('worker_replaced', { unit: worker, reason: describeExit(reason) });
   }

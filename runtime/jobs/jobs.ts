@@ -16,7 +16,7 @@ import {
 } from '../supervisor/tree.ts';
 import type { ActorRef } from '../system/ref.ts';
 import { workerDefinition } from './defineJob.ts';
-import { cancelDurable, type DurableJobMachine, runDurable } from './durableJobs.ts';
+import { cancelDurableJob, type DurableJobMachine, runDurableJob } from './durableJobs.ts';
 import type { JobDefinition, Pool } from './job.ts';
 import { JobPool } from './pool.ts';
 import { PoolStoppedError } from './task.ts';
@@ -100,9 +100,9 @@ export const createPoolHandle = <Input, Output>(
       if (pool.byKey === undefined)
         throw new UnitStateError(id, 'keeps no jobs: a job with an id needs the pool option keepMs');
       const { id: jobId } = options;
-      const findLocalAttemptEnd = () => pool.runningDurable.ends.get(jobId);
+      const findLocalAttemptEnd = () => pool.runningDurableJobs.attemptEndsById.get(jobId);
       try {
-        return (await runDurable(
+        return (await runDurableJob(
           { ref: getJobActor(jobId), clock: pool.clock, findLocalAttemptEnd },
           input,
           options,
@@ -113,11 +113,11 @@ export const createPoolHandle = <Input, Output>(
         throw error;
       }
     },
-    cancel: async (jobId) => requireRunningPool().byKey !== undefined && (await cancelDurable(getJobActor(jobId))),
+    cancel: async (jobId) => requireRunningPool().byKey !== undefined && (await cancelDurableJob(getJobActor(jobId))),
     forget: async (jobId) => {
       const { byKey: jobActors } = requireRunningPool();
       if (jobActors === undefined) return false;
-      await cancelDurable(getJobActor(jobId));
+      await cancelDurableJob(getJobActor(jobId));
       return jobActors.forget(tokenOf(jobActors.definition.name, jobId), jobId);
     },
     room: async () => requireRunningPool().room(),

@@ -70,7 +70,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly #abortListeners = new AbortListeners();
   /** The child that runs the actors of durable jobs. */
   readonly #durableJobs: ChildHandle | undefined;
-  readonly runningDurable = new RunningJobs();
+  readonly runningDurableJobs = new RunningJobs();
   #areDurableJobsUp = false;
   /** The backoff timers, each with the task to retry, or undefined if it restarts a worker. */
   readonly #backoffTimers = new Map<Timer, Task | undefined>();
@@ -103,7 +103,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const hooks: ChildHooks = {
       started: () => {
         this.#areDurableJobsUp = true;
-        this.up();
+        this.onWorkerUp();
       },
       exited: (reason) => {
         this.#areDurableJobsUp = false;
@@ -114,7 +114,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
     return startProgram(
-      defineDurableJobs(name, { keepMs, shards: this.#options.shards }, { run, running: this.runningDurable, actors }),
+      defineDurableJobs(
+        name,
+        { keepMs, shards: this.#options.shards },
+        { run, runningJobs: this.runningDurableJobs, actors },
+      ),
       hooks,
       this.#context,
     );
@@ -152,11 +156,12 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
       const submittedAtMs = clock.elapsed();
-      const onSettled = (outcome: TaskOutcome): void => this.#meters.settled(outcome, clock.elapsed() - submittedAtMs);
+      const onSettled = (outcome: TaskOutcome): void =>
+        this.#meters.recordOutcome(outcome, clock.elapsed() - submittedAtMs);
       const task = new Task(++this.#lastCallId, input, {
         resolve,
         reject,
-        settled: onSettled,
+        onSettled,
         onProgress,
         beforeStart,
       });
@@ -174,7 +179,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   room(): Promise<void> {
-    return this.#queue.room();
+    return this.#queue.waitForCapacity();
   }
 
   #assignTasks(): void {
@@ -207,7 +212,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #dispatch(worker: Worker, task: Task): void {
-    const { call: callId, input } = task;
+    const { callId, input } = task;
     task.state = 'running';
     try {
       worker.send(transfer({ type: 'job', call: callId, input }, markedBuffersOf(input)));
@@ -227,13 +232,13 @@ export class JobPool implements ChildHandle, WorkerHooks {
       this.#releaseWorker(worker);
       return;
     }
-    worker.send({ type: 'abort', call: task.call });
+    worker.send({ type: 'abort', call: task.callId });
     this.#context.world.clock.after(abortGraceMs, () => {
       if (worker.task === task) worker.kill();
     });
   }
 
-  up(): void {
+  onWorkerUp(): void {
     const isStorageReady = this.#durableJobs === undefined || this.#areDurableJobsUp;
     if (this.#state.phase === 'starting' && isStorageReady && this.#workers.every(({ isUp }) => isUp)) {
       this.#state = { phase: 'running' };
@@ -242,16 +247,16 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#assignTasks();
   }
 
-  reported(worker: Worker, report: JobReport): void {
+  onWorkerReport(worker: Worker, report: JobReport): void {
     const { task } = worker;
-    if (task?.call !== report.call) return;
+    if (task?.callId !== report.call) return;
     if (report.type === 'job.progress') {
       task.reportProgress(report.value);
       return;
     }
     worker.task = undefined;
     worker.failures = 0;
-    if (report.type === 'job.done') task.done(report.value);
+    if (report.type === 'job.done') task.succeed(report.value);
     else this.#retryOrFail(task, deserializeFailure(report.error), 'failed', this.#options.job.retriesErrors);
     this.#releaseWorker(worker);
   }
@@ -262,7 +267,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     else worker.stop();
   }
 
-  ended(worker: Worker, reason: ExitReason, task: Task | undefined): void {
+  onWorkerExited(worker: Worker, reason: ExitReason, task: Task | undefined): void {
     if (task !== undefined) this.#onTaskInterrupted(task, reason);
     if (this.#state.phase === 'starting') this.#beginExit(reason);
     else if (this.#state.phase === 'running') this.#restartWorker(worker, reason, task !== undefined);
@@ -297,7 +302,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** Restarts a worker: at once if a job killed it, and otherwise after a backoff. */
   #restartWorker(worker: Worker, reason: ExitReason, wasKilledByJob: boolean): void {
-    this.#meters.lost(worker.id, reason);
+    this.#meters.recordWorkerExit(worker.id, reason);
     if (wasKilledByJob) {
       worker.start();
       return;
@@ -321,7 +326,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     // Withdraw the attempts of durable jobs first, because they will resume elsewhere or later. Stopping their actors
     // then stops the pool.
     if (this.#durableJobs !== undefined && this.#isOpen) {
-      void this.runningDurable.release().then(() => this.#durableJobs?.stop());
+      void this.runningDurableJobs.release().then(() => this.#durableJobs?.stop());
       return;
     }
     this.#beginExit({ type: 'shutdown' });
@@ -350,7 +355,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   #reportExit(): void {
     const { phase, exit } = this.#state;
-    if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ isGone }) => !isGone)) return;
+    if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ hasExited: isGone }) => !isGone)) return;
     this.#state = { phase: 'exited', exit };
     this.#meters.close();
     this.#hooks.exited(exit);

@@ -27,11 +27,11 @@ interface TaskHooks {
   readonly beforeStart?: TaskOptions['beforeStart'] | undefined;
   resolve(value: unknown): void;
   reject(reason: unknown): void;
-  settled(outcome: TaskOutcome): void;
+  onSettled(outcome: TaskOutcome): void;
 }
 
 export class Task {
-  readonly call: number;
+  readonly callId: number;
   readonly input: unknown;
   readonly #hooks: TaskHooks;
   #cleanups: (() => void)[] | undefined;
@@ -42,7 +42,7 @@ export class Task {
   state: 'waiting' | 'running' | 'settled' = 'waiting';
 
   constructor(callId: number, input: unknown, hooks: TaskHooks) {
-    this.call = callId;
+    this.callId = callId;
     this.input = input;
     this.#hooks = hooks;
   }
@@ -55,7 +55,7 @@ export class Task {
     if (this.state !== 'settled') this.#hooks.onProgress?.(progress);
   }
 
-  done(value: unknown): void {
+  succeed(value: unknown): void {
     if (this.#end('done')) this.#hooks.resolve(value);
   }
 
@@ -73,7 +73,7 @@ export class Task {
     if (this.state === 'settled') return false;
     this.state = 'settled';
     for (const release of this.#cleanups ?? []) release();
-    this.#hooks.settled(outcome);
+    this.#hooks.onSettled(outcome);
     return true;
   }
 }
@@ -186,7 +186,7 @@ export class TaskQueue {
   }
 
   /** Resolves when the queue has free capacity. Each freed slot releases one producer. */
-  room(): Promise<void> {
+  waitForCapacity(): Promise<void> {
     if (this.#hasCapacity) return Promise.resolve();
     return new Promise((resolve) => this.#blockedProducers.put(resolve));
   }

@@ -22,10 +22,10 @@ export interface WorkerOptions {
 
 /** The callbacks through which a worker reports to its pool. */
 export interface WorkerHooks {
-  up(worker: Worker): void;
-  reported(worker: Worker, report: JobReport): void;
+  onWorkerUp(worker: Worker): void;
+  onWorkerReport(worker: Worker, report: JobReport): void;
   /** `task` is the task that was assigned to the worker. */
-  ended(worker: Worker, reason: ExitReason, task: Task | undefined): void;
+  onWorkerExited(worker: Worker, reason: ExitReason, task: Task | undefined): void;
 }
 
 export class Worker implements ChildHooks {
@@ -58,7 +58,7 @@ export class Worker implements ChildHooks {
       const report = event as JobReport;
       if (report.type !== 'job.progress')
         this.#endSpan(report.type === 'job.failed' ? report.error.message : undefined);
-      hooks.reported(this, report);
+      hooks.onWorkerReport(this, report);
       return true;
     };
     this.#router = {
@@ -77,7 +77,7 @@ export class Worker implements ChildHooks {
   }
 
   /** Whether the worker has exited completely. */
-  get isGone(): boolean {
+  get hasExited(): boolean {
     return this.#unit === undefined;
   }
 
@@ -143,7 +143,7 @@ export class Worker implements ChildHooks {
 
   started(): void {
     this.#isUp = true;
-    this.#hooks.up(this);
+    this.#hooks.onWorkerUp(this);
   }
 
   /** The worker is exiting, and accepts no more jobs. */
@@ -164,6 +164,6 @@ export class Worker implements ChildHooks {
     this.#isUp = false;
     this.#unit = undefined;
     this.task = undefined;
-    this.#hooks.ended(this, reason, task);
+    this.#hooks.onWorkerExited(this, reason, task);
   }
 }

@@ -11,22 +11,22 @@ export const lenient = (base: OptionRule, isTolerated: OptionRule['isValid'] = (
   isTolerated,
 });
 
-export const alsoCalled = (base: OptionRule, ...synonyms: readonly string[]): OptionRule => ({ ...base, synonyms });
+export const withSynonyms = (base: OptionRule, ...synonyms: readonly string[]): OptionRule => ({ ...base, synonyms });
 
-export const numberWhere = (expected: string, predicate: (value: number) => boolean): OptionRule =>
+export const numberMatching = (expected: string, predicate: (value: number) => boolean): OptionRule =>
   rule(expected, (value) => typeof value === 'number' && predicate(value));
 
 /** Tolerates a valid number that is given as text, as it comes from an environment variable, and `null` for 0. */
 export const orNumericText = (base: OptionRule): OptionRule =>
   lenient(base, (value) => (typeof value === 'string' || value === null) && base.isValid(Number(value)));
 
-export const integerFrom = (min: number): OptionRule =>
-  numberWhere(`must be a whole number, ${min} or more`, (value) => Number.isSafeInteger(value) && value >= min);
+export const integerAtLeast = (min: number): OptionRule =>
+  numberMatching(`must be a whole number, ${min} or more`, (value) => Number.isSafeInteger(value) && value >= min);
 
 export const oneOf = (...choices: readonly string[]): OptionRule =>
   rule(`must be one of ${choices.join(', ')}`, (value) => choices.includes(value as string));
 
-export const duration = numberWhere(
+export const duration = numberMatching(
   'must be a finite number of milliseconds, 0 or more',
   (ms) => Number.isFinite(ms) && ms >= 0,
 );

@@ -9,15 +9,14 @@ import { type Backoff, withBackoffDefaults } from '../supervisor/model.ts';
 import { busyAfterMs } from '../watchdog/activityBoard.ts';
 import type { OptionRule, OptionRules } from './check.ts';
 import {
-  alsoCalled,
   anything,
   callback,
   duration,
   flag,
   group,
-  integerFrom,
+  integerAtLeast,
   lenient,
-  numberWhere,
+  numberMatching,
   object,
   oneOf,
   orNumericText,
@@ -26,6 +25,7 @@ import {
   schema,
   text,
   textList,
+  withSynonyms,
 } from './rules.ts';
 
 /** Maximum length of a name. Names are restricted because they become parts of ids and NATS subjects. */
@@ -39,8 +39,8 @@ const historyMsMin = 1_000;
 const requestIdLengthMax = 1_000;
 
 const name = rule(invalidNameMessage, isActorName);
-const count = integerFrom(1);
-const shards = numberWhere(`must be one of ${shardCounts.join(', ')}`, (value) => shardCounts.includes(value));
+const count = integerAtLeast(1);
+const shards = numberMatching(`must be one of ${shardCounts.join(', ')}`, (value) => shardCounts.includes(value));
 const isolation = oneOf('inline', 'thread', 'process');
 const mailbox = group({ capacity: count, overflow: oneOf(...overflowPolicies) });
 const shutdown = rule(
@@ -48,19 +48,22 @@ const shutdown = rule(
   (value) => value === 'kill' || value === 'infinity' || duration.isValid(value),
 );
 const hungAfterMs = orNumericText(
-  numberWhere(`must be above ${busyAfterMs}: a shorter delay only means a busy event loop`, (ms) => ms > busyAfterMs),
+  numberMatching(
+    `must be above ${busyAfterMs}: a shorter delay only means a busy event loop`,
+    (ms) => ms > busyAfterMs,
+  ),
 );
-const withinMs = alsoCalled(lenient(duration), 'timeout', 'timeoutMs');
+const withinMs = withSynonyms(lenient(duration), 'timeout', 'timeoutMs');
 const signal = lenient(object);
-const limit = lenient(numberWhere('must be a number, 0 or more', (value) => value >= 0));
+const limit = lenient(numberMatching('must be a number, 0 or more', (value) => value >= 0));
 
 /**
  * The retention time of a result. Negative numbers, booleans and `null` only cause a warning, because they merely
  * expire the result at once. Strings and `NaN` are errors, because they would corrupt the stored expiry time.
  */
 const keepMs = lenient(
-  alsoCalled(
-    numberWhere('must be a number of milliseconds, 0 or more, or Infinity', (ms) => ms >= 0),
+  withSynonyms(
+    numberMatching('must be a number of milliseconds, 0 or more, or Infinity', (ms) => ms >= 0),
     'ttl',
     'retentionMs',
   ),
@@ -72,8 +75,8 @@ const backoffMatching =
   (value: unknown): boolean =>
     value !== null && predicate(withBackoffDefaults(value as Partial<Backoff>));
 
-const jitter = orNumericText(numberWhere('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
-const resetAfterMs = orNumericText(numberWhere('must be 0 or more', (ms) => ms >= 0));
+const jitter = orNumericText(numberMatching('must be between 0 and 1', (fraction) => fraction >= 0 && fraction <= 1));
+const resetAfterMs = orNumericText(numberMatching('must be 0 or more', (ms) => ms >= 0));
 
 const backoff = {
   ...rule(
@@ -138,11 +141,11 @@ const restore = group({
 const nats: OptionRule = {
   ...anything,
   fields: {
-    servers: alsoCalled(anything, 'url'),
+    servers: withSynonyms(anything, 'url'),
     seed: anything,
     creds: anything,
     user: anything,
-    pass: alsoCalled(anything, 'password'),
+    pass: withSynonyms(anything, 'password'),
     token: anything,
     tls: anything,
     insecure: anything,
@@ -183,14 +186,14 @@ export const optionTable = {
     name: required(name),
     module: lenient(text),
     run: required(callback),
-    retries: integerFrom(0),
+    retries: integerAtLeast(0),
     retriesErrors: lenient(flag),
   },
   defineSupervisor: {
     name: required(name),
     strategy: required(oneOf('one_for_one', 'one_for_all', 'rest_for_one', 'dynamic')),
-    intensity: required(integerFrom(0)),
-    periodMs: required(numberWhere('must be positive', (ms) => Number.isFinite(ms) && ms > 0)),
+    intensity: required(integerAtLeast(0)),
+    periodMs: required(numberMatching('must be positive', (ms) => Number.isFinite(ms) && ms > 0)),
     autoShutdown: oneOf('never', 'any', 'all'),
     children: anything,
     template: anything,
@@ -203,14 +206,14 @@ export const optionTable = {
   child,
   actor: { ...child, input: anything },
   singleton: { ...child, input: anything, capacity: count },
-  jobs: { ...child, workers: alsoCalled(count, 'concurrency'), queue: mailbox, keepMs, shards },
+  jobs: { ...child, workers: withSynonyms(count, 'concurrency'), queue: mailbox, keepMs, shards },
   keyed: {
     shutdown,
     backoff: keyedBackoff,
-    idleMs: numberWhere('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
+    idleMs: numberMatching('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
     keepMs,
     historyMs: orNumericText(
-      numberWhere(`must be a number of milliseconds, at least ${historyMsMin}`, (ms) => ms >= historyMsMin),
+      numberMatching(`must be a number of milliseconds, at least ${historyMsMin}`, (ms) => ms >= historyMsMin),
     ),
     sanitize: lenient(callback),
     subject: lenient(text),
@@ -231,11 +234,11 @@ export const optionTable = {
   // ── Systems ──
   createSystem: {
     tree: anything,
-    children: alsoCalled(anything, 'actors'),
+    children: withSynonyms(anything, 'actors'),
     inspect: lenient(flag),
     world: object,
     name: anything,
-    store: alsoCalled(anything, 'storage', 'database', 'db'),
+    store: withSynonyms(anything, 'storage', 'database', 'db'),
     nats,
     namespace: rule('must be at most 32 letters, digits or - _', (value) => /^[\w-]{0,32}$/.test(String(value))),
     log: lenient(object),
@@ -270,17 +273,17 @@ export const optionTable = {
   },
   httpHandler: {
     authorize: required(rule('is missing: return true for each access that you allow', callback.isValid)),
-    bodyBytesMax: numberWhere('must be a positive number of bytes', (bytes) => Number.isInteger(bytes) && bytes > 0),
+    bodyBytesMax: numberMatching('must be a positive number of bytes', (bytes) => Number.isInteger(bytes) && bytes > 0),
     basePath: rule("must be a path that starts with '/'", (path) => typeof path === 'string' && path.startsWith('/')),
     streamsMax: count,
     subscriptionsMax: count,
-    reauthorizeMs: numberWhere('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
+    reauthorizeMs: numberMatching('must be a positive number of milliseconds', (ms) => Number.isFinite(ms) && ms > 0),
   },
 
   // ── Calls ──
   request: {
     // An empty id is most likely a missing value, and would make different requests look like retries.
-    id: alsoCalled(
+    id: withSynonyms(
       rule(
         `must be a string of 1 to ${requestIdLengthMax} characters`,
         (id) => typeof id === 'string' && id.length > 0 && id.length <= requestIdLengthMax,
@@ -296,8 +299,8 @@ export const optionTable = {
     ),
   },
   wait: { withinMs, signal },
-  run: { withinMs, signal, onProgress: lenient(callback), id: alsoCalled(anything, 'idempotencyKey', 'jobId') },
-  ask: { ...sendOptions, timeoutMs: alsoCalled(anything, 'withinMs'), signal, also: lenient(callback) },
+  run: { withinMs, signal, onProgress: lenient(callback), id: withSynonyms(anything, 'idempotencyKey', 'jobId') },
+  ask: { ...sendOptions, timeoutMs: withSynonyms(anything, 'withinMs'), signal, also: lenient(callback) },
   say: { ...sendOptions, offline: lenient(oneOf('drop', 'keep')) },
   startChild: { name: anything, input: anything },
   stop: { withinMs },

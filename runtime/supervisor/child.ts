@@ -47,8 +47,8 @@ import {
   type ChildDefinition,
   type ChildHandle,
   type ChildHooks,
+  childNameOf,
   fromTemplate,
-  nameOf,
   type SupervisorDefinition,
 } from './tree.ts';
 
@@ -84,9 +84,9 @@ export interface ParentSupervisor extends ChildHandle {
   readonly state: SupervisorState;
   readonly hasExited: boolean;
   input(input: SupervisorInput): void;
-  childEnded(child: Child, exitInput: ChildExitInput): void;
+  onChildExited(child: Child, exitInput: ChildExitInput): void;
   command(type: ChildCommand, name: string, onSettled?: (outcome: ChildOutcome) => void): void;
-  nest(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle;
+  createNestedSupervisor(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle;
   childState(name: string): ChildState | undefined;
   childSpec(name: string): ChildDefinition | undefined;
   explain(name: string, reason?: ExitReason): ExitPrediction | undefined;
@@ -98,9 +98,9 @@ export class Child implements MailboxHost, DirectoryEntry {
   readonly name: string;
   readonly mailbox: Mailbox;
   /** The child's definition, or the template that it was created from. */
-  base: ChildDefinition;
+  baseDefinition: ChildDefinition;
   /** Set if the child was created from a template. */
-  readonly ownOptions: DynamicChildOptions | undefined;
+  readonly dynamicOptions: DynamicChildOptions | undefined;
   current: Incarnation | undefined;
   /** The last good state, if a failure rule may need it. */
   lastState: PersistedState | undefined;
@@ -110,7 +110,7 @@ export class Child implements MailboxHost, DirectoryEntry {
    * Whether the next start reruns a durable actor that has reached its final state. Children added at run time always
    * rerun.
    */
-  completion: CompletionPolicy = 'repeat';
+  completionPolicy: CompletionPolicy = 'repeat';
   /** The final state of a durable actor that stays finished. */
   finalView: MachineView | undefined;
   /** The number of the current or last incarnation, or 0 before the first start. */
@@ -129,9 +129,9 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   constructor(supervisor: ParentSupervisor, base: ChildDefinition, ownOptions?: DynamicChildOptions) {
     this.supervisor = supervisor;
-    this.base = base;
-    this.ownOptions = ownOptions;
-    this.name = ownOptions?.name ?? nameOf(base);
+    this.baseDefinition = base;
+    this.dynamicOptions = ownOptions;
+    this.name = ownOptions?.name ?? childNameOf(base);
     this.id = supervisor.directory.idOf(this.name);
     const { mailbox } = base.options;
     this.mailbox = new Mailbox(this, mailbox === undefined ? defaultMailbox : resolveMailboxOptions(mailbox));
@@ -139,18 +139,20 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   /** The definition for the next incarnation. */
   get definition(): ChildDefinition {
-    return this.ownOptions === undefined ? this.base : fromTemplate(this.base, this.ownOptions);
+    return this.dynamicOptions === undefined
+      ? this.baseDefinition
+      : fromTemplate(this.baseDefinition, this.dynamicOptions);
   }
 
   /** Whether the child hosts keyed actors. */
   get hasKeys(): boolean {
-    const { kind, definition } = this.base;
+    const { kind, definition } = this.baseDefinition;
     return kind === 'program' && definition.hasKeys === true;
   }
 
   /** The target for events and reads. It is cached only for a singleton, because other destinations are stateless. */
   get destination(): Destination {
-    const { kind, definition } = this.base;
+    const { kind, definition } = this.baseDefinition;
     if (kind !== 'program' || !definition.isSingleton) return new ChildDestination(this);
     this.#singletonDestination ??= this.directory.durable?.singletonDestination(this);
     return this.#singletonDestination ?? new ChildDestination(this);
@@ -170,9 +172,9 @@ export class Child implements MailboxHost, DirectoryEntry {
    * Starts a new incarnation. It may report a start or an exit synchronously, which the supervisor handles as usual.
    */
   start(action: StartAction): void {
-    this.disarm();
+    this.cancelTimer();
     // Register the child's kind again, because `changeChildren` may have replaced its definition.
-    if (this.ownOptions === undefined) this.directory.declare(this.base);
+    if (this.dynamicOptions === undefined) this.directory.registerKinds(this.baseDefinition);
     const incarnation = new Incarnation(this, action.incarnation);
     this.current = incarnation;
     this.incarnation = action.incarnation;
@@ -213,7 +215,7 @@ export class Child implements MailboxHost, DirectoryEntry {
         });
       }
       case 'supervisor':
-        return this.supervisor.nest(definition.definition, id, incarnation);
+        return this.supervisor.createNestedSupervisor(definition.definition, id, incarnation);
       case 'program':
         return definition.definition.start(incarnation, number, { id, world, reach: directory, completion });
     }
@@ -222,19 +224,19 @@ export class Child implements MailboxHost, DirectoryEntry {
   /** Prepares a start by command, which also runs a finished workflow again. */
   prepareManualStart(): void {
     this.mailbox.open();
-    if (this.finalView !== undefined) this.completion = 'reset';
+    if (this.finalView !== undefined) this.completionPolicy = 'reset';
   }
 
   #takeCompletionPolicy(): CompletionPolicy {
-    const { completion } = this;
+    const { completionPolicy: completion } = this;
     this.finalView = undefined;
-    if (completion === 'reset') this.completion = 'keep';
-    return (this.base.options.restart ?? 'permanent') === 'permanent' ? 'repeat' : completion;
+    if (completion === 'reset') this.completionPolicy = 'keep';
+    return (this.baseDefinition.options.restart ?? 'permanent') === 'permanent' ? 'repeat' : completion;
   }
 
   /** Records that the child's machine has reached a final state. */
-  finished(unit: ChildHandle | undefined): void {
-    const { options } = this.base;
+  recordFinalState(unit: ChildHandle | undefined): void {
+    const { options } = this.baseDefinition;
     const actor = this.destination.definition;
     if (actor?.durable === undefined) return;
     this.finalView = unit?.finalView ?? this.directory.durable?.finalViewOf(this.id, actor);
@@ -243,13 +245,13 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   /** Whether a failure rule may restart the child from its last good state. */
   get mayResume(): boolean {
-    return this.base.options.failures?.some(({ remedy }) => remedy === 'resume') ?? false;
+    return this.baseDefinition.options.failures?.some(({ remedy }) => remedy === 'resume') ?? false;
   }
 
   /** Records a state change. Dynamic children can be numerous, so their payloads and contexts are not copied. */
   record(state: string, event: AnyEventObject | undefined, view: MachineView): void {
     const atMs = this.clock.now();
-    if (this.ownOptions === undefined) this.#stepCopier ??= new StepCopier();
+    if (this.dynamicOptions === undefined) this.#stepCopier ??= new StepCopier();
     this.recorder.add(this.#stepCopier?.copy(atMs, state, event, view) ?? stepWithoutPayload(atMs, state, event, view));
   }
 
@@ -257,7 +259,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   attach({ unit }: Incarnation): void {
     if (unit === undefined || this.current?.unit !== unit) return;
     // A child without `deliver` would never consume its messages, so close its mailbox.
-    if (unit.deliver === undefined) this.mailbox.shut('unsendable');
+    if (unit.deliver === undefined) this.mailbox.close('unsendable');
     else if (this.supervisor.childState(this.name)?.status === 'up') this.mailbox.attach(unit as Required<ChildHandle>);
   }
 
@@ -271,7 +273,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     current.end('stop');
     // Most actors exit synchronously, and then need no shutdown timer.
     if (deadlineMs === undefined || this.current !== current) return;
-    this.arm(deadlineMs, () => {
+    this.startTimer(deadlineMs, () => {
       this.#noteUnresponsive();
       onOverdue();
     });
@@ -287,7 +289,7 @@ export class Child implements MailboxHost, DirectoryEntry {
 
   /** Kills the child because its supervisor is being terminated. */
   killWithSupervisor(): void {
-    this.disarm();
+    this.cancelTimer();
     this.#noteUnresponsive();
     this.current?.end('kill');
   }
@@ -302,18 +304,18 @@ export class Child implements MailboxHost, DirectoryEntry {
     const state = this.supervisor.childState(this.name);
     if (state === undefined || state.wanted || state.status !== 'down') return;
     // Cancel the backoff timer, which is still running if a pending restart was cancelled.
-    this.disarm();
-    this.mailbox.shut();
-    this.settle({ type: 'down', reason: state.lastExit });
+    this.cancelTimer();
+    this.mailbox.close();
+    this.notifyWaiters({ type: 'down', reason: state.lastExit });
   }
 
   /** Cleans up after the child was removed or its supervisor exited. */
-  dismiss(): void {
-    this.disarm();
+  dispose(): void {
+    this.cancelTimer();
     const { children } = this.directory;
     if (children.get(this.id) === this) children.delete(this.id);
-    this.mailbox.shut();
-    this.settle({ type: 'forgotten', reason: this.lastExit });
+    this.mailbox.close();
+    this.notifyWaiters({ type: 'forgotten', reason: this.lastExit });
   }
 
   // ── Waiting ───────────────────────────────────────────────────────────────
@@ -324,15 +326,15 @@ export class Child implements MailboxHost, DirectoryEntry {
     else this.#waiters.push(onSettled);
   }
 
-  settle(outcome: ChildOutcome): void {
+  notifyWaiters(outcome: ChildOutcome): void {
     const waiters = this.#waiters;
     this.#waiters = undefined;
     for (const onSettled of waiters ?? []) onSettled(outcome);
   }
 
   /** Starts the timer for a shutdown timeout or a restart backoff. */
-  arm(delayMs: number, run: () => void): void {
-    this.disarm();
+  startTimer(delayMs: number, run: () => void): void {
+    this.cancelTimer();
     this.#timerDueMs = this.clock.elapsed() + delayMs;
     this.#timer = this.clock.after(delayMs, () => {
       this.#timer = undefined;
@@ -340,7 +342,7 @@ export class Child implements MailboxHost, DirectoryEntry {
     });
   }
 
-  disarm(): void {
+  cancelTimer(): void {
     if (this.#timer !== undefined) this.clock.cancel(this.#timer);
     this.#timer = undefined;
   }
@@ -366,7 +368,7 @@ export class Child implements MailboxHost, DirectoryEntry {
   }
 
   get actor(): string {
-    return this.base.definition.name;
+    return this.baseDefinition.definition.name;
   }
 
   get meters(): ActorMeters | undefined {
@@ -416,7 +418,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     if (!this.#isCurrent) return;
     child.supervisor.input({ type: 'child.started', id: child.name, incarnation: number });
     // A child that was told to stop meanwhile does not count as up.
-    if (child.supervisor.childState(child.name)?.status === 'up') child.settle({ type: 'up' });
+    if (child.supervisor.childState(child.name)?.status === 'up') child.notifyWaiters({ type: 'up' });
     child.attach(this);
     child.directory.notices.publish({ type: 'started', id: child.id, incarnation: number });
   }
@@ -428,7 +430,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   recorded(step: RecordedStep): void {
     const { child } = this;
     const { details: _, ...summary } = step;
-    if (this.#isCurrent) child.recorder.add(child.ownOptions === undefined ? step : summary);
+    if (this.#isCurrent) child.recorder.add(child.dynamicOptions === undefined ? step : summary);
   }
 
   ignored(): void {
@@ -436,27 +438,27 @@ export class Incarnation implements ChildHooks, AttributionTarget {
     if (!this.#isCurrent) return;
     this.#detachFromChild();
     // Notify callers first. The supervisor may remove the child immediately, which they would mistake for a failure.
-    child.settle({ type: 'declined' });
-    child.supervisor.childEnded(child, { type: 'child.ignored', id: child.name, incarnation: number });
+    child.notifyWaiters({ type: 'declined' });
+    child.supervisor.onChildExited(child, { type: 'child.ignored', id: child.name, incarnation: number });
   }
 
   exited(reason: ExitReason): void {
     const { child, number, killReason } = this;
     if (!this.#isCurrent) return;
     const exitReason = killReason !== undefined && reason.type === 'killed' ? killReason : reason;
-    child.mailbox.ended(isAbnormal(exitReason));
-    if (exitReason.type === 'normal') child.finished(this.unit);
+    child.mailbox.onReceiverExited(isAbnormal(exitReason));
+    if (exitReason.type === 'normal') child.recordFinalState(this.unit);
     this.#detachFromChild();
     child.lastExit = exitReason;
     child.killedBy = exitReason.type === 'killed' ? this.killedBy : undefined;
     child.recorder.addExit(child.clock.now(), exitReason, child.killedBy);
     const input = { type: 'child.exited', id: child.name, incarnation: number, reason: exitReason } as const;
-    child.supervisor.childEnded(child, input);
+    child.supervisor.onChildExited(child, input);
   }
 
   #detachFromChild(): void {
     this.child.current = undefined;
-    this.child.disarm();
+    this.child.cancelTimer();
   }
 
   /**
@@ -494,7 +496,7 @@ export class Incarnation implements ChildHooks, AttributionTarget {
   }
 
   applied(): void {
-    if (this.#isCurrent) this.child.mailbox.applied();
+    if (this.#isCurrent) this.child.mailbox.markApplied();
   }
 
   handled(): void {

@@ -46,7 +46,7 @@ export interface Destination {
 /** What a destination needs from a supervised child. */
 export interface AddressedChild {
   readonly id: string;
-  readonly base: ChildDefinition;
+  readonly baseDefinition: ChildDefinition;
   readonly hasKeys: boolean;
   readonly mailbox: Mailbox;
   /** The running incarnation and its handle, if any. */
@@ -83,7 +83,7 @@ export class ChildDestination implements Destination {
   }
 
   get definition(): AnyDefinition | undefined {
-    const { kind, definition } = this.child.base;
+    const { kind, definition } = this.child.baseDefinition;
     if (kind === 'program') return definition.actor ?? this.unit?.byKey?.definition;
     return kind === 'actor' ? definition : undefined;
   }

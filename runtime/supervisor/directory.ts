@@ -16,7 +16,7 @@ import { type Addressee, DeadLetters } from '../system/deadLetters.ts';
 import { Notices } from '../system/notices.ts';
 import type { RuntimeWorld } from '../world/runtimeWorld.ts';
 import type { AddressedChild, Destination, DurableExtension } from './destination.ts';
-import { type ChildDefinition, leavesOf, nameOf } from './tree.ts';
+import { type ChildDefinition, childNameOf, leafChildrenOf } from './tree.ts';
 
 /** What the directory needs from a child in order to route messages to it. */
 export interface DirectoryEntry extends AddressedChild {
@@ -46,9 +46,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
   /** Sends a request to a keyed actor. The running system provides it. */
   request: NonNullable<ActorRouter['request']> = throwRequestUnavailable;
   /** Called when a child has been removed. */
-  forgotten: (id: string) => void = () => {};
+  onChildRemoved: (id: string) => void = () => {};
   /** Called when a supervisor has exited and will not be restarted. */
-  gone: () => void = () => {};
+  onSubtreeExited: () => void = () => {};
 
   constructor(
     { clock, log, metrics }: RuntimeWorld,
@@ -68,9 +68,9 @@ export class Directory<Entry extends DirectoryEntry = DirectoryEntry> implements
    * Records which children of a subtree are keyed or singletons, so that their addresses can be computed before they
    * start.
    */
-  declare(subtree: ChildDefinition): void {
-    for (const child of leavesOf(subtree)) {
-      const id = this.idOf(nameOf(child));
+  registerKinds(subtree: ChildDefinition): void {
+    for (const child of leafChildrenOf(subtree)) {
+      const id = this.idOf(childNameOf(child));
       if (child.kind === 'program' && child.definition.hasKeys) this.#durableKinds.set(id, 'keyed');
       else if (child.kind === 'program' && child.definition.isSingleton) this.#durableKinds.set(id, 'singleton');
       else this.#durableKinds.delete(id);

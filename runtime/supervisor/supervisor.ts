@@ -39,14 +39,14 @@ import {
   type ChildHandle,
   type ChildHooks,
   type ChildView,
+  childNameOf,
   fromTemplate,
-  nameOf,
   rulesOf,
   type SupervisorDefinition,
   subtreeNamesOf,
   supervisorRulesOf,
 } from './tree.ts';
-import { toTreeNode, transitionsBetween, viewOf } from './views.ts';
+import { toSupervisorView, toTreeNode, transitionsBetween } from './views.ts';
 
 export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   readonly id: string;
@@ -81,7 +81,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     this.#definition = definition;
     this.state = initialState(supervisorRulesOf(definition));
     this.#observer = world.observerOf(id);
-    for (const child of definition.children) this.#register(child).completion = 'keep';
+    for (const child of definition.children) this.#register(child).completionPolicy = 'keep';
   }
 
   start(): void {
@@ -111,7 +111,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   }
 
   /** Creates a supervisor below this one. */
-  nest(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle {
+  createNestedSupervisor(definition: SupervisorDefinition, id: string, hooks: ChildHooks): ChildHandle {
     return new SupervisorUnit(definition, id, this.world, hooks, this.directory);
   }
 
@@ -191,22 +191,24 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
   change(definition: SupervisorDefinition): void {
     checkSupervisor(definition);
     const { template } = definition;
-    const templateChildren = [...this.#children.values()].flatMap(({ ownOptions }) =>
+    const templateChildren = [...this.#children.values()].flatMap(({ dynamicOptions: ownOptions }) =>
       template === undefined || ownOptions === undefined ? [] : fromTemplate(template, ownOptions),
     );
     const children = [...definition.children, ...templateChildren];
     const input = { type: 'command.change', rules: supervisorRulesOf({ ...definition, children }) } as const;
     this.#checkCommand(input, this.#definition.name);
-    const newChildren = children.filter((child) => !this.#children.has(nameOf(child)));
+    const newChildren = children.filter((child) => !this.#children.has(childNameOf(child)));
     this.#checkNames(newChildren.flatMap(subtreeNamesOf));
     this.#definition = definition;
     for (const child of children) {
-      const existingChild = this.#children.get(nameOf(child));
-      if (existingChild === undefined) this.#register(child).completion = 'keep';
-      else existingChild.base = existingChild.ownOptions === undefined || template === undefined ? child : template;
+      const existingChild = this.#children.get(childNameOf(child));
+      if (existingChild === undefined) this.#register(child).completionPolicy = 'keep';
+      else
+        existingChild.baseDefinition =
+          existingChild.dynamicOptions === undefined || template === undefined ? child : template;
     }
     this.input(input);
-    for (const child of definition.children) this.#requireChild(nameOf(child)).closeIfDown();
+    for (const child of definition.children) this.#requireChild(childNameOf(child)).closeIfDown();
   }
 
   /** Kills a child immediately. Its rules decide whether it restarts. */
@@ -230,7 +232,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     const child = new Child(this, definition, ownOptions);
     this.#children.set(child.name, child);
     this.directory.children.set(child.id, child);
-    this.directory.declare(child.definition);
+    this.directory.registerKinds(child.definition);
     return child;
   }
 
@@ -275,11 +277,11 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     const exitDetails = { id: this.directory.idOf(id), incarnation, reason, restarts: willRestart };
     this.directory.notices.publish({ type: 'ended', ...exitDetails, ...(withSupervisor && { withSupervisor }) });
     // If a supervisor is not restarted, its whole subtree is permanently gone.
-    if (!willRestart && this.childSpec(id)?.kind === 'supervisor') this.directory.gone();
+    if (!willRestart && this.childSpec(id)?.kind === 'supervisor') this.directory.onSubtreeExited();
   }
 
   /** Handles a child that has exited or declined to start. */
-  childEnded(child: Child, exitInput: ChildExitInput): void {
+  onChildExited(child: Child, exitInput: ChildExitInput): void {
     if (!this.hasExited) {
       this.input(exitInput);
       child.closeIfDown();
@@ -320,7 +322,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
         break;
       case 'waitBackoff': {
         const { id, incarnation, delayMs } = action;
-        this.#requireChild(id).arm(delayMs, () => this.input({ type: 'backoff.ended', id, incarnation }));
+        this.#requireChild(id).startTimer(delayMs, () => this.input({ type: 'backoff.ended', id, incarnation }));
         break;
       }
       case 'report':
@@ -361,8 +363,8 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     const child = this.#children.get(name);
     if (child === undefined || this.childState(name) !== undefined) return;
     this.#children.delete(name);
-    child.dismiss();
-    this.directory.forgotten(child.id);
+    child.dispose();
+    this.directory.onChildRemoved(child.id);
   }
 
   // ── Exit ──────────────────────────────────────────────────────────────────
@@ -376,8 +378,8 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     this.#pendingActions.takeAll();
     this.#killChildren();
     for (const child of this.#children.values()) {
-      child.dismiss();
-      if (this.#definition.strategy === 'dynamic') this.directory.forgotten(child.id);
+      child.dispose();
+      if (this.#definition.strategy === 'dynamic') this.directory.onChildRemoved(child.id);
     }
     this.#reportExitIfEmpty();
   }
@@ -402,7 +404,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
 
   /** Returns the supervisor's state in the form of a machine snapshot. */
   look(): MachineView {
-    return viewOf(this.state);
+    return toSupervisorView(this.state);
   }
 
   watch(observer: Observer | undefined): void {
@@ -414,7 +416,7 @@ export class SupervisorUnit implements ParentSupervisor, AttributionTarget {
     previousPhase: SupervisorPhase,
     actions: readonly SupervisorAction[],
   ): void {
-    this.#observer?.(event, viewOf(this.state, actions), transitionsBetween(previousPhase, this.state.phase));
+    this.#observer?.(event, toSupervisorView(this.state, actions), transitionsBetween(previousPhase, this.state.phase));
   }
 
   /** The current definition, which `change` replaces. */

@@ -189,7 +189,7 @@ export interface PoolDefinition<M extends AnyStateMachine = AnyStateMachine> ext
 const workerShutdownMs = 5_000;
 
 /** Returns a child's name within its tree. */
-export const nameOf = ({ definition, options }: ChildDefinition): string => options.name ?? definition.name;
+export const childNameOf = ({ definition, options }: ChildDefinition): string => options.name ?? definition.name;
 
 /** Creates a dynamic child's definition from the template and the child's own name and input. */
 export const fromTemplate = (template: ChildDefinition, overrides: { readonly name: string }): ChildDefinition =>
@@ -197,20 +197,22 @@ export const fromTemplate = (template: ChildDefinition, overrides: { readonly na
 
 /** Returns the names of a child and all its descendants. */
 export const subtreeNamesOf = (child: ChildDefinition): readonly string[] =>
-  child.kind === 'supervisor' ? [nameOf(child), ...child.definition.children.flatMap(subtreeNamesOf)] : [nameOf(child)];
+  child.kind === 'supervisor'
+    ? [childNameOf(child), ...child.definition.children.flatMap(subtreeNamesOf)]
+    : [childNameOf(child)];
 
 /** Returns the actors and programs in a child's subtree, including the templates of dynamic supervisors. */
-export const leavesOf = (child: ChildDefinition): readonly ChildDefinition[] => {
+export const leafChildrenOf = (child: ChildDefinition): readonly ChildDefinition[] => {
   if (child.kind !== 'supervisor') return [child];
   const { children, template } = child.definition;
-  return [...children, ...(template === undefined ? [] : [template])].flatMap(leavesOf);
+  return [...children, ...(template === undefined ? [] : [template])].flatMap(leafChildrenOf);
 };
 
 /** Converts a child's options to rules for `decide`. As in OTP, a supervisor has no shutdown timeout by default. */
 export const rulesOf = (child: ChildDefinition): ChildRules => {
   const { kind, options } = child;
   return {
-    id: nameOf(child),
+    id: childNameOf(child),
     kind: kind === 'supervisor' ? 'supervisor' : 'worker',
     restart: options.restart ?? 'permanent',
     shutdown: options.shutdown ?? (kind === 'supervisor' ? 'infinity' : workerShutdownMs),

@@ -13,7 +13,7 @@ import {
   type SupervisorPhase,
 } from './model.ts';
 import type { SupervisorState } from './state.ts';
-import { type ChildDefinition, type ChildHandle, nameOf, subtreeNamesOf } from './tree.ts';
+import { type ChildDefinition, type ChildHandle, childNameOf, subtreeNamesOf } from './tree.ts';
 
 // ── Phase ───────────────────────────────────────────────────────────────────
 
@@ -78,7 +78,7 @@ export interface SupervisorContext {
 }
 
 /** Presents a supervisor's state as a snapshot of `supervisorMachine`. */
-export const viewOf = (state: SupervisorState, actions: readonly SupervisorAction[] = []): MachineView => {
+export const toSupervisorView = (state: SupervisorState, actions: readonly SupervisorAction[] = []): MachineView => {
   const { phase, children, restartTimes } = state;
   const context: SupervisorContext = {
     state: { ...state, children: [...children], restartTimes: [...restartTimes] },
@@ -116,8 +116,8 @@ export const toTreeNode = (state: ChildState, child: Child, nowMs: number): Tree
     restarts,
     incarnation,
     mailbox: mailbox.depth + (view?.mailbox ?? 0),
-    ...(mailbox.depth > 0 && { oldestMs: Math.round(mailbox.oldestMs) }),
-    ...(mailbox.received > 0 && { messages: mailbox.received }),
+    ...(mailbox.depth > 0 && { oldestMs: Math.round(mailbox.oldestAgeMs) }),
+    ...(mailbox.deliveredCount > 0 && { messages: mailbox.deliveredCount }),
     uptimeMs: upSinceMs === undefined ? 0 : Math.round(nowMs - upSinceMs),
     isolation: view?.isolation ?? (definition.kind === 'program' ? 'process' : state.isolation),
     pid: view?.pid ?? null,
@@ -140,7 +140,7 @@ const describePendingRestart = ({ startsInMs }: Child, lastExit: ExitReason | un
 const stoppedChildren = (supervisor: ChildDefinition, idOf: (name: string) => string): TreeNode[] => {
   if (supervisor.kind !== 'supervisor') return [];
   return supervisor.definition.children.map((child) => ({
-    id: idOf(nameOf(child)),
+    id: idOf(childNameOf(child)),
     actor: definitionNameOf(child),
     state: '',
     status: 'stopped',

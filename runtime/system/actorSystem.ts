@@ -22,7 +22,7 @@ import type { SupervisorUnit } from '../supervisor/supervisor.ts';
 import {
   type ActorChild,
   type ChildDefinition,
-  nameOf,
+  childNameOf,
   type PoolDefinition,
   type SupervisorDefinition,
   supervisor as supervisorChild,
@@ -108,7 +108,7 @@ export class ActorSystem {
     this.#lifetime = new ProcessLifetime(customWorld === undefined ? tree.name : undefined, staysUp);
     this.#world = world;
     this.#storageChoice = { store, nats, world: customWorld };
-    const system = new System({ world, tree, metered, onExit: () => {}, namesHolders: log !== undefined });
+    const system = new System({ world, tree, metered, onExit: () => {}, logsSlowDispatches: log !== undefined });
     const cleanupSkipped = new Promise<void>((resolve) => {
       this.#skipCleanup = resolve;
     });
@@ -280,7 +280,12 @@ export class ActorSystem {
   get internals(): SystemInternals {
     const isKeyed = (name: string) =>
       this.#system.has(this.#toFullId(name)) && this.#system.child(this.#toFullId(name)).hasKeys;
-    return { world: this.#world, stopping: this.#stopController.signal, isKeyed, byKey: this.#resolveKeyed.bind(this) };
+    return {
+      world: this.#world,
+      stopping: this.#stopController.signal,
+      isKeyed,
+      resolveKeyed: this.#resolveKeyed.bind(this),
+    };
   }
 
   // ── Children ──────────────────────────────────────────────────────────────
@@ -307,7 +312,7 @@ export class ActorSystem {
     const supervisor = this.#findSupervisor(parent);
     if ('kind' in child) {
       // A malformed child may have no name, so the name is read only after `add` has checked it.
-      const getId = (): string => this.#toFullId(nameOf(child));
+      const getId = (): string => this.#toFullId(childNameOf(child));
       await startAndWait(getId, (onSettled) => supervisor.add(child, onSettled));
       warnIfStoreMissing(child, this.#storageChoice);
       return createActorRef(this.#system, getId());
@@ -412,7 +417,7 @@ export class ActorSystem {
 
   #generateChildName(pool: SupervisorDefinition): string {
     const suffix = `-${++this.#lastChildNumber}`;
-    const baseName = pool.template === undefined ? pool.name : nameOf(pool.template);
+    const baseName = pool.template === undefined ? pool.name : childNameOf(pool.template);
     const name = `${baseName.slice(0, nameLengthMax - suffix.length)}${suffix}`;
     return this.#system.has(this.#toFullId(name)) ? this.#generateChildName(pool) : name;
   }

@@ -4,10 +4,10 @@
  */
 
 import { createClock } from '../clock/clock.ts';
-import { runDueWork } from '../clock/virtualClock.ts';
+import { autoRunDueCallbacks } from '../clock/virtualClock.ts';
 import { DefinitionError } from '../core/errors.ts';
 import { createActor, createMachine, requireXStateParts } from '../core/machine/xstate.ts';
-import { missingInternalsOf } from '../core/machine/xstatePrivate.ts';
+import { findMissingInternals } from '../core/machine/xstatePrivate.ts';
 import { isModuleLoading } from '../isolation/builtModule.ts';
 import { checkOptions } from '../options/check.ts';
 import { optionTable } from '../options/table.ts';
@@ -57,13 +57,13 @@ const resolveTree = (options: CreateSystemOptions | OptionsWithChildren): Superv
 const startSystem = async (options: CreateSystemOptions): Promise<ActorSystem> => {
   if (isModuleLoading()) throw new DefinitionError(options.tree.name, 'module', startedOnImportMessage);
   checkOptions(options.tree?.name ?? 'createSystem', options, optionTable.createSystem);
-  requireXStateParts(missingInternalsOf(createActor(createMachine({}))));
+  requireXStateParts(findMissingInternals(createActor(createMachine({}))));
   checkSupervisor(options.tree);
   checkNesting(options.tree);
   warnIfStoreMissing(supervisorChild(options.tree), options);
   warnIfModuleMissing(supervisorChild(options.tree));
   const { world, close } = await resolveWorld(options);
-  runDueWork(world.clock);
+  autoRunDueCallbacks(world.clock);
   const stopAttributingErrors = options.attributeErrors === false ? doNothing : attributeStrayErrors();
   const untrackSignals = options.world === undefined ? trackSignals() : doNothing;
   const cleanUp = async (): Promise<void> => {

@@ -23,7 +23,7 @@ import type { Metrics } from '../world/world.ts';
  *
  * These reasons apply only to keyed actors and singletons:
  *
- * - `hung`: handling the message blocked the event loop for one second and was interrupted.
+ * - `hung`: handling the message blocked the event loop for `hungAfterMs`, so its process was killed.
  * - `deadly`: it is a poison message; two or three processes died while handling it.
  * - `unreadable`: no running process can read the actor's stored state.
  * - `away`: the message was not acknowledged in time, but may still be handled.

@@ -11,5 +11,5 @@ export interface SystemInternals {
    * Resolves a key to its keyed actor.
    * @throws UnitNotFoundError while the actors are not running
    */
-  readonly byKey: (definition: { readonly name: string }, key: string) => KeyedActorTarget;
+  readonly resolveKeyed: (definition: { readonly name: string }, key: string) => KeyedActorTarget;
 }

@@ -5,10 +5,10 @@
 import { existsSync } from 'node:fs';
 import { resolveCompiledModule } from '../isolation/builtModule.ts';
 import { warnOnce } from '../options/warnings.ts';
-import { type ChildDefinition, leavesOf } from '../supervisor/tree.ts';
+import { type ChildDefinition, leafChildrenOf } from '../supervisor/tree.ts';
 
 export const warnIfModuleMissing = (child: ChildDefinition): void => {
-  for (const { kind, definition, options } of leavesOf(child)) {
+  for (const { kind, definition, options } of leafChildrenOf(child)) {
     const mayBeIsolated = (options.isolation ?? 'inline') !== 'inline' || options.promoteAfter !== undefined;
     if (kind !== 'actor' || !mayBeIsolated || !definition.module?.startsWith('file:')) continue;
     if (existsSync(resolveCompiledModule(new URL(definition.module)))) continue;

@@ -3,7 +3,7 @@
  * set.
  */
 import { warnOnce } from '../options/warnings.ts';
-import { type ChildDefinition, leavesOf } from '../supervisor/tree.ts';
+import { type ChildDefinition, leafChildrenOf } from '../supervisor/tree.ts';
 
 /** The options of `createSystem` that determine where state is stored. */
 export type StorageChoice = Readonly<Partial<Record<'store' | 'nats' | 'world', unknown>>>;
@@ -14,7 +14,7 @@ export const warnIfStoreMissing = (child: ChildDefinition, { store, nats, world 
     if (kind === 'actor') return definition.durable !== undefined;
     return kind === 'program' && nats === undefined && (definition.hasKeys === true || definition.isSingleton === true);
   };
-  const durableChild = leavesOf(child).find(needsStore);
+  const durableChild = leafChildrenOf(child).find(needsStore);
   if (durableChild === undefined) return;
   warnOnce(
     'ISOCHRON_NO_STORE',

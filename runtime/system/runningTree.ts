@@ -35,7 +35,7 @@ export interface TreeOptions {
   /** Whether dispatches and mailboxes are measured. Default: true. */
   readonly metered?: boolean;
   /** Whether to log inline actors that block the event loop. Default: false. */
-  readonly namesHolders?: boolean;
+  readonly logsSlowDispatches?: boolean;
 }
 
 export class RunningTree {
@@ -50,10 +50,7 @@ export class RunningTree {
   readonly #startedAtMs: number;
   readonly #subtreeExitListeners = new Set<() => void>();
 
-  constructor(
-    { world, tree, idOf, metered, namesHolders: logsSlowDispatches = false }: TreeOptions,
-    hooks: ChildHooks,
-  ) {
+  constructor({ world, tree, idOf, metered, logsSlowDispatches = false }: TreeOptions, hooks: ChildHooks) {
     const { name } = world.identity;
     this.#world = world;
     this.#startedAtMs = world.clock.elapsed();
@@ -77,10 +74,10 @@ export class RunningTree {
       createDurableExtension(world),
     );
     this.watching = new Observers(world, this.directory, (id) => this.destination(id).peek());
-    this.directory.gone = () => {
+    this.directory.onSubtreeExited = () => {
       for (const listener of [...this.#subtreeExitListeners]) listener();
     };
-    this.directory.forgotten = (id) => {
+    this.directory.onChildRemoved = (id) => {
       this.watching.forget(id);
       this.notices.forget(id);
     };

@@ -7,7 +7,7 @@
  */
 
 import { createClock } from '../clock/clock.ts';
-import { currentUnit } from '../core/instance/attribution.ts';
+import { currentAttributionTarget } from '../core/instance/attribution.ts';
 
 const rejectionEvent = 'unhandledRejection';
 
@@ -36,7 +36,7 @@ export const attributeStrayErrors = (): (() => void) => {
 export const installCrashHandlers = (onUnattributed: (error: unknown) => void): (() => void) => {
   const release = attributeStrayErrors();
   const onStrayError = (error: unknown): void => {
-    if (currentUnit() === undefined) onUnattributed(error);
+    if (currentAttributionTarget() === undefined) onUnattributed(error);
   };
   process.on('uncaughtException', onStrayError).on(rejectionEvent, onStrayError);
   return () => {
@@ -49,7 +49,7 @@ export const installCrashHandlers = (onUnattributed: (error: unknown) => void): 
 
 /** Node calls this for every uncaught error, then ends the process unless there is an `uncaughtException` listener. */
 const onUncaught = (error: unknown, origin: NodeJS.UncaughtExceptionOrigin): void => {
-  const incarnation = currentUnit();
+  const incarnation = currentAttributionTarget();
   const isRejection = origin === rejectionEvent;
   if (incarnation === undefined) {
     if (isRejection && isAttributedToRejecter && process.listenerCount('uncaughtException') === 0) printRejectionHint();
@@ -93,7 +93,7 @@ const unwrapRejectionReason = (error: unknown): unknown =>
  */
 
 const onRejected = (reason: unknown): void => {
-  const incarnation = currentUnit();
+  const incarnation = currentAttributionTarget();
   if (incarnation === undefined) stopListening();
   else incarnation.crash(reason, /* isRejection */ true);
 };

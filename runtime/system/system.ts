@@ -93,7 +93,7 @@ export class System extends RunningTree {
     this.#phase = 'ended';
     this.watching.close();
     // Wake the callers that are waiting for a child to start, because none will start now.
-    this.directory.gone();
+    this.directory.onSubtreeExited();
     for (const release of this.#cleanups.splice(0)) release();
     this.#startupOutcome.resolve(reason);
     this.#exited.resolve(reason);
@@ -115,7 +115,7 @@ export class System extends RunningTree {
       const state = child.supervisor.state.children.get(child.name);
       const { restarts = 0 } = state ?? {};
       const status = state === undefined ? 'stopped' : childStatusOf(state);
-      const { depth, oldestMs } = child.mailbox;
+      const { depth, oldestAgeMs: oldestMs } = child.mailbox;
       const inFlightCount = child.current?.unit?.view().mailbox ?? 0;
       yield {
         id: child.id,

@@ -93,20 +93,20 @@ export const serveSystemMethods = (
       };
     },
     'actor.letters': ({ payload }) => listDeadLetters(tree, payload),
-    'actor.resend': async ({ payload: { id, letter: deadLetter, event = {} } }) => {
+    'actor.resend': async ({ payload: { id, letter: letterNumber, event = {} } }) => {
       const queue = new DeadLetterQueue(() => tree.deadLettersOf(id));
-      return queue.resend(deadLetter, (original) => ({
+      return queue.resend(letterNumber, (original) => ({
         ...original,
         ...(applyOperatorEdits(original, event) as object),
         type: original.type,
       }));
     },
-    'actor.discard': async ({ payload: { id, letter: deadLetter } }) => {
-      if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(deadLetter)) return { done: true };
-      throw new LetterNotFoundError(id, deadLetter);
+    'actor.discard': async ({ payload: { id, letter: letterNumber } }) => {
+      if (await new DeadLetterQueue(() => tree.deadLettersOf(id)).remove(letterNumber)) return { done: true };
+      throw new LetterNotFoundError(id, letterNumber);
     },
     'actor.definition': ({ payload: { id } }) => {
-      const { base, current } = tree.child(id);
+      const { baseDefinition: base, current } = tree.child(id);
       // Return the statechart even if the actor is down, because it is needed to show the history.
       const { name, machine } =
         current === undefined && base.kind === 'actor' ? base.definition : describeMachine(tree, id);

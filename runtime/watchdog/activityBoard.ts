@@ -60,7 +60,7 @@ export class ActivityBoard {
 
   // ── Writing ───────────────────────────────────────────────────────────────
 
-  beat(isDebugged = false): void {
+  recordHeartbeat(isDebugged = false): void {
     Atomics.store(this.#ints, isDebuggedCell, isDebugged ? 1 : 0);
     this.recordProgress();
   }
@@ -70,7 +70,7 @@ export class ActivityBoard {
     Atomics.add(this.#ints, heartbeatCountCell, 1);
   }
 
-  waits(isWaiting: boolean): void {
+  setWaiting(isWaiting: boolean): void {
     Atomics.store(this.#ints, isWaitingCell, isWaiting ? 1 : 0);
   }
 
@@ -78,13 +78,13 @@ export class ActivityBoard {
   intern(text: string): number {
     const existingSlot = this.#internedSlots.get(text);
     if (existingSlot !== undefined) return existingSlot;
-    const slot = this.hold(text);
+    const slot = this.allocateString(text);
     if (slot !== 0) this.#internedSlots.set(text, slot);
     return slot;
   }
 
   /** Allocates a slot for a string until it is released. Returns 0 if the table is full. */
-  hold(text: string): number {
+  allocateString(text: string): number {
     const slot = this.#allocateSlot();
     if (slot === 0) return 0;
     const start = (slot - 1) * stringSlotBytes;
@@ -93,7 +93,7 @@ export class ActivityBoard {
     return slot;
   }
 
-  release(slot: number): void {
+  releaseString(slot: number): void {
     if (slot !== 0) this.#freeSlots.put(slot);
   }
 
@@ -104,8 +104,8 @@ export class ActivityBoard {
     return count + 1;
   }
 
-  /** Marks the start of a dispatch. The caller must call `leave` afterwards. */
-  enter(actor: number, state: number): void {
+  /** Marks the start of a dispatch. The caller must call `endDispatch` afterwards. */
+  beginDispatch(actor: number, state: number): void {
     const ints = this.#ints;
     const depth = ints[depthCell] ?? 0;
     const offset = stackOffset + (depth & (stackLevels - 1)) * fieldsPerLevel;
@@ -116,14 +116,14 @@ export class ActivityBoard {
   }
 
   /** Sets the event of the innermost dispatch. */
-  handles(event: string): void {
+  setCurrentEvent(event: string): void {
     const ints = this.#ints;
     const level = ((ints[depthCell] ?? 0) - 1) & (stackLevels - 1);
     const offset = stackOffset + level * fieldsPerLevel;
     ints[offset + 2] = this.intern(event);
   }
 
-  leave(): void {
+  endDispatch(): void {
     const ints = this.#ints;
     ints[depthCell] = (ints[depthCell] ?? 1) - 1;
   }
@@ -133,13 +133,13 @@ export class ActivityBoard {
     return this.#ints[depthCell] ?? 0;
   }
 
-  /** Resets the depth after dispatches were interrupted and so never called `leave`. */
+  /** Resets the depth after dispatches were interrupted and so never called `endDispatch`. */
   set depth(depth: number) {
     this.#ints[depthCell] = depth;
   }
 
   /** Returns and clears the activity that the monitor saw blocking the loop. */
-  takeSuspect(): Activity | undefined {
+  takeBlocker(): Activity | undefined {
     const activity = this.#activityAt(blockerCell);
     this.#ints.fill(0, blockerCell, blockerCell + fieldsPerLevel);
     return activity.actor === '' ? undefined : activity;
@@ -148,18 +148,18 @@ export class ActivityBoard {
   // ── Reading ───────────────────────────────────────────────────────────────
 
   /** Records what is blocking the loop now, so that the loop can log it afterwards. */
-  suspect(): void {
+  recordBlocker(): void {
     const offset = this.#topFrameOffset();
     if (offset !== undefined) this.#ints.copyWithin(blockerCell, offset, offset + fieldsPerLevel);
   }
 
   /** The heartbeat counter, which increases as long as the event loop is running. */
-  get beats(): number {
+  get heartbeatCount(): number {
     return Atomics.load(this.#ints, heartbeatCountCell);
   }
 
   /** Whether the loop is waiting for a blocking call, or may be waiting at a breakpoint. */
-  get waiting(): boolean {
+  get isWaiting(): boolean {
     return Atomics.load(this.#ints, isWaitingCell) === 1 || Atomics.load(this.#ints, isDebuggedCell) === 1;
   }
 
@@ -207,7 +207,7 @@ export const heartbeatMs = 100;
 const processHeartbeatMsMax = 1_000;
 
 /** Returns how often to check the heartbeat. */
-export const checkIntervalMsOf = (hungAfterMs: number): number =>
+export const hangCheckIntervalMs = (hungAfterMs: number): number =>
   Math.max(heartbeatMs / 2, Math.min(heartbeatMs * 2, hungAfterMs / 5));
 
 /** Returns the interval at which heartbeats are sent to another process and checked there. */
@@ -226,7 +226,12 @@ export class HangDetector {
   #blockedMs = 0;
 
   /** `intervalMs` is the time between two checks. */
-  constructor(hungAfterMs: number, heartbeatCount: number, nowMs: number, intervalMs = checkIntervalMsOf(hungAfterMs)) {
+  constructor(
+    hungAfterMs: number,
+    heartbeatCount: number,
+    nowMs: number,
+    intervalMs = hangCheckIntervalMs(hungAfterMs),
+  ) {
     this.#hungAfterMs = hungAfterMs;
     this.#intervalMs = intervalMs;
     this.#lastHeartbeatCount = heartbeatCount;
@@ -234,11 +239,11 @@ export class HangDetector {
   }
 
   /** How long the loop has been blocked, as far as the checks can tell. */
-  get quietMs(): number {
+  get blockedMs(): number {
     return this.#blockedMs;
   }
 
-  get busy(): boolean {
+  get isBusy(): boolean {
     return this.#blockedMs >= busyAfterMs;
   }
 

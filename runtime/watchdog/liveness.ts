@@ -51,7 +51,7 @@ export class LivenessMonitor {
       lastCheckMs = nowMs;
       if (!detector.check(this.#heartbeatCount, isLate, nowMs)) return;
       this.stop();
-      this.#onSilent(detector.quietMs);
+      this.#onSilent(detector.blockedMs);
     };
     every(clock, intervalMs, check, this.#monitorController.signal);
   }

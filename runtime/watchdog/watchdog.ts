@@ -79,13 +79,13 @@ export const startHeartbeat = ({ clock, log }: HeartbeatOptions): (() => void) =
     const nowMs = clock.elapsed();
     const lateMs = nowMs - lastHeartbeatMs - heartbeatMs;
     lastHeartbeatMs = nowMs;
-    board.beat(isInspectorOpen());
+    board.recordHeartbeat(isInspectorOpen());
     if (lateMs <= busyAfterMs) return;
-    const activity = board.takeSuspect();
+    const activity = board.takeBlocker();
     busyLog.warn('loop_busy', { reason: burstKeyOf(activity), ...activity, lateMs: Math.round(lateMs) });
   };
   // The first heartbeat ends the startup phase. From now on, a blocked loop counts as hung.
-  board.beat(isInspectorOpen());
+  board.recordHeartbeat(isInspectorOpen());
   every(clock, heartbeatMs, writeHeartbeat, controller.signal);
   return () => {
     controller.abort();

@@ -35,7 +35,7 @@ export class ActorStatus {
     this.#log = log;
     this.#hooks = hooks;
     this.#publishedFacts = factsPublishedBy(definition);
-    this.#actorNumber = board.hold(id);
+    this.#actorNumber = board.allocateString(id);
   }
 
   get state(): string {
@@ -47,20 +47,20 @@ export class ActorStatus {
     return Math.round(this.#world.clock.elapsed() - this.#stateEnteredAtMs);
   }
 
-  /** Marks the start of a dispatch. The caller must call `leave` afterwards. */
-  enter(): void {
-    board.enter(this.#actorNumber, this.#stateNumber);
+  /** Marks the start of a dispatch. The caller must call `endDispatch` afterwards. */
+  beginDispatch(): void {
+    board.beginDispatch(this.#actorNumber, this.#stateNumber);
   }
 
-  leave(): void {
-    board.leave();
+  endDispatch(): void {
+    board.endDispatch();
   }
 
   /**
    * Publishes facts and state after a transition.
    * @throws any error thrown by the definition's `states`
    */
-  changed(snapshot: MachineView, event: AnyEventObject | undefined): void {
+  publishTransition(snapshot: MachineView, event: AnyEventObject | undefined): void {
     const { clock, facts } = this.#world;
     for (const { fact, of: deriveValue } of this.#publishedFacts) {
       const value = deriveValue(snapshot);
@@ -81,13 +81,13 @@ export class ActorStatus {
   /**
    * Publishes, for each of the actor's facts, the value that applies once its publisher has stopped (`Fact.orphaned`).
    */
-  orphan(): void {
+  orphanFacts(): void {
     for (const { fact } of this.#publishedFacts) this.#world.facts.orphan(fact);
   }
 
   /** Frees the actor's slot on the activity board. */
   end(): void {
-    board.release(this.#actorNumber);
+    board.releaseString(this.#actorNumber);
     this.#actorNumber = 0;
   }
 }

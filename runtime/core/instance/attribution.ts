@@ -40,7 +40,7 @@ export const dispatchAttributedTo = <U extends AttributionTarget, A>(
  */
 export const runUnattributed = <T>(run: () => T): T => attributionStorage.exit(run);
 
-export const currentUnit = (): AttributionTarget | undefined => attributionStorage.getStore();
+export const currentAttributionTarget = (): AttributionTarget | undefined => attributionStorage.getStore();
 
 const realClock = createClock();
 

@@ -42,7 +42,7 @@ import {
   type InstanceParts,
   type StartOptions,
 } from './instanceParts.ts';
-import type { HeldResources, Scope, ScopeOwner } from './scope.ts';
+import type { ResourceCounts, Scope, ScopeOwner } from './scope.ts';
 import { type Subscriber, Subscriptions } from './subscriptions.ts';
 
 /**
@@ -81,7 +81,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   readonly id: string;
   readonly definition: AnyDefinition;
   /** The event being handled, for crash reports. */
-  handling: AnyEventObject | undefined;
+  currentEvent: AnyEventObject | undefined;
   /** The effect that is running synchronously: a task's path, or `''` for an action. */
   effect: string | undefined;
   readonly #environment: InstanceEnvironment;
@@ -278,7 +278,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   #sendWithListener(event: AnyEventObject, listener: DeliveryListener): void {
-    this.handling = event;
+    this.currentEvent = event;
     listener.before(event, this.look());
     this.#parts.engine.send(event);
     if (this.#isOpen) listener.after(this.look(), this.#lastUnhandledEvent !== event);
@@ -350,7 +350,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   /** Sets the observer of every dispatch. Pass `undefined` to remove it. */
   watch(observer: Observer | undefined): void {
     this.#observer = observer;
-    this.#parts.engine.listen(this.wantsEmitted);
+    this.#parts.engine.setEmitForwarding(this.wantsEmitted);
   }
 
   /** Returns whether only an external event can change the state. */
@@ -376,8 +376,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   }
 
   /** Counts of the resources that the instance owns. All are zero after its exit. */
-  get held(): HeldResources {
-    return this.#parts.scope.held;
+  get held(): ResourceCounts {
+    return this.#parts.scope.resourceCounts;
   }
 
   // ── Stopping and crashing ────────────────────────────────────────────────
@@ -411,7 +411,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
       log.warn('late_error', fields);
       return;
     }
-    const crashLocation = { state: this.#status.state, event: this.handling?.type ?? '' };
+    const crashLocation = { state: this.#status.state, event: this.currentEvent?.type ?? '' };
     if (this.#hooks.isExpected?.(error) !== true) {
       log.error('actor_crashed', { ...fields, ...crashLocation, ...(isRejection && { unhandled: 'rejection' }) });
       world.tracing?.fail?.(redactedErrorText(error));
@@ -428,7 +428,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    */
   #removeCrashCause(error: unknown): boolean {
     try {
-      const verdict = this.#saver?.onCrashed(this.#parts.engine, error, this.handling);
+      const verdict = this.#saver?.onCrashed(this.#parts.engine, error, this.currentEvent);
       if (verdict?.deadLetter !== undefined)
         this.#reportDeadLetter(verdict.deadLetter, 'crashed', redactedErrorText(error));
       return verdict !== undefined;
@@ -472,21 +472,21 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     return this.#dispatchDepth > 0;
   }
 
-  abandoned(event: AnyEventObject): void {
+  onTaskAbandoned(event: AnyEventObject): void {
     this.#environment.log.error('work_abandoned', { child: String(event.actorId) });
     this.#reportDeadLetter(event, 'crashed', errorText(event.error));
   }
 
-  orphaned(event: AnyEventObject): void {
+  onOrphanedTimer(event: AnyEventObject): void {
     this.#reportDeadLetter(event, 'crashed', 'the machine no longer has the `after` of this timer');
   }
 
-  get watched(): boolean {
+  get isObserved(): boolean {
     return this.#observer !== undefined;
   }
 
   get wantsEmitted(): boolean {
-    return this.watched || this.#hooks.emitted !== undefined;
+    return this.isObserved || this.#hooks.emitted !== undefined;
   }
 
   observe(...observation: Parameters<Observer>): void {
@@ -505,7 +505,7 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
    * Counts a result that arrived after the instance stopped. Results of effects whose state was merely exited are not
    * counted.
    */
-  late(): void {
+  onLateResult(): void {
     if (!this.#isOpen) this.#environment.world.metrics.count('late_messages_total', { actor: this.definition.name });
   }
 
@@ -536,11 +536,11 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     // Results of XState's own logic, such as `fromPromise`, arrive outside a dispatch if the actor does not save its
     // state. Open a dispatch for them, so that errors are attributed to this instance.
     if (this.#dispatchDepth === 0) {
-      this.guard(() => this.#status.changed(snapshot, this.handling));
+      this.guard(() => this.#status.publishTransition(snapshot, this.currentEvent));
       return;
     }
     try {
-      this.#status.changed(snapshot, this.handling);
+      this.#status.publishTransition(snapshot, this.currentEvent);
     } catch (error) {
       // Crash here, because XState would rethrow the error as an uncaught exception.
       this.crash(error);
@@ -596,18 +596,18 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
   #beginDispatch(): void {
     const { holders: dispatchHooks } = this.#environment.world;
     if (this.#dispatchDepth++ === 0 && dispatchHooks !== undefined) this.#dispatchStartMs = dispatchHooks.begins();
-    this.#status.enter();
+    this.#status.beginDispatch();
   }
 
   /** Ends a dispatch. After the outermost dispatch, the state is saved if the instance is healthy. */
   #endDispatch(): void {
-    this.#status.leave();
+    this.#status.endDispatch();
     if (--this.#dispatchDepth > 0) return;
-    this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.handling);
+    this.#environment.world.holders?.ends(this.#dispatchStartMs, this.id, this.#status.state, this.currentEvent);
     if (this.#saver !== undefined && this.#isHealthy) this.#save(this.#saver);
     if (this.#isHealthy) this.#hooks.dispatched?.();
     this.#parts.engine.cause = undefined;
-    this.handling = undefined;
+    this.currentEvent = undefined;
     if (this.#deferredEvents !== undefined) this.#replayDeferred();
   }
 
@@ -651,8 +651,8 @@ export class Instance implements ChildHandle, Subscriber, EngineHost, ScopeOwner
     const pendingWork = this.#parts.scope.close();
     this.#observer = undefined;
     this.#parts.engine.stop();
-    this.handling = undefined;
-    this.#status.orphan();
+    this.currentEvent = undefined;
+    this.#status.orphanFacts();
     return pendingWork;
   }
 

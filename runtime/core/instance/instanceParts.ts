@@ -115,7 +115,7 @@ export const createParts = (
           (task) => slotsFor(definition, environment.world.random, task),
           (path) => environment.forgetKey?.(path),
         );
-      if (owner.wantsEmitted) engine.listen(true);
+      if (owner.wantsEmitted) engine.setEmitForwarding(true);
       return { scope, world, effects, engine };
     });
   } catch (error) {

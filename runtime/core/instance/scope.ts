@@ -16,7 +16,7 @@ export interface ScopeOwner {
 }
 
 /** Counts of the resources that an incarnation owns. */
-export interface HeldResources {
+export interface ResourceCounts {
   readonly timers: number;
   readonly subscriptions: number;
   readonly effects: number;
@@ -48,7 +48,7 @@ export class Scope implements Clock {
     return this.#isOpen;
   }
 
-  get held(): HeldResources {
+  get resourceCounts(): ResourceCounts {
     return {
       timers: this.#timers?.size ?? 0,
       subscriptions: this.#cleanups?.size ?? 0,
@@ -71,8 +71,8 @@ export class Scope implements Clock {
     this.#cleanups?.delete(release);
   }
 
-  /** Registers a running effect. It is aborted by `end` or when the scope closes. */
-  begin(controller: AbortController): void {
+  /** Registers a running effect. It is aborted by `endEffect` or when the scope closes. */
+  beginEffect(controller: AbortController): void {
     if (!this.#isOpen) {
       controller.abort(actorExitedReason);
       return;
@@ -81,13 +81,13 @@ export class Scope implements Clock {
     this.#effectControllers.add(controller);
   }
 
-  end(controller: AbortController): void {
+  endEffect(controller: AbortController): void {
     this.#effectControllers?.delete(controller);
     controller.abort(stateExitedReason);
   }
 
   /** Makes a graceful stop wait for `work`, whether it succeeds or fails. */
-  settle(work: PromiseLike<unknown>): void {
+  awaitOnStop(work: PromiseLike<unknown>): void {
     this.#pendingWork ??= new Set();
     const pendingWork = this.#pendingWork;
     const completion: Promise<unknown> = Promise.resolve(work).then(

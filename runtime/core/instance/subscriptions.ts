@@ -257,7 +257,7 @@ export class Subscriptions {
     const event = runAttributedTo(this.#subscriber, () => requestHandler.event(request));
     // Register the request like an effect, so that the caller gets an error immediately if the incarnation exits.
     const requestController = new AbortController();
-    scope.begin(requestController);
+    scope.beginEffect(requestController);
     const waitForReply = (signal: AbortSignal) => this.#replyTo(requestHandler, request, event, signal);
     try {
       const reply = await deadline(scope, requestHandler.withinMs, waitForReply, {
@@ -274,7 +274,7 @@ export class Subscriptions {
         ? new UnitStateError(this.#subscriber.id, 'exited before it could reply')
         : error;
     } finally {
-      scope.end(requestController);
+      scope.endEffect(requestController);
     }
   }
 

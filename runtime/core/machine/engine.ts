@@ -48,6 +48,7 @@ import { createActor } from './xstate.ts';
 import {
   afterEventPrefix,
   collectMicrosteps,
+  createRejectionEvent,
   delayedSendsOf,
   interceptEvents,
   isHandledIn,
@@ -56,7 +57,6 @@ import {
   onActorStart,
   parentActorOf,
   type Relay,
-  rejectionEventOf,
   replaceLogic,
   runningActorsOf,
   sendToParent,
@@ -70,13 +70,13 @@ export type Effects = Readonly<Record<string, (...args: readonly unknown[]) => u
 /** What the engine needs from the instance whose machine it runs. */
 export interface EngineHost {
   /** The event being handled, for crash reports. The engine sets it and the host clears it. */
-  handling: AnyEventObject | undefined;
+  currentEvent: AnyEventObject | undefined;
   /** The effect that is running synchronously, before its first `await`: the task's path, or `''` for an action. */
   effect: string | undefined;
   /** An XState inspector, which also sees events inside child actors. */
   readonly inspect: ((event: object) => void) | undefined;
   /** Whether an observer is attached. Observations are built only when there is an observer. */
-  readonly watched: boolean;
+  readonly isObserved: boolean;
   /** Whether the state is saved after each dispatch. */
   readonly isSaved: boolean;
   readonly isDispatching: boolean;
@@ -92,11 +92,11 @@ export interface EngineHost {
   /** Delivers an event that an activity has sent to its machine. */
   deliver(event: AnyEventObject, activity?: AnyActorRef): unknown;
   /** Reports an interrupted task that cannot be retried and has no `onError` handler. */
-  abandoned(event: AnyEventObject): void;
+  onTaskAbandoned(event: AnyEventObject): void;
   /** Reports a restored timer whose `after` is no longer in the machine. */
-  orphaned(event: AnyEventObject): void;
+  onOrphanedTimer(event: AnyEventObject): void;
   /** Reports a result or event from an effect that has already been aborted. */
-  late(): void;
+  onLateResult(): void;
   /** Reports an event for which no active state has a transition. */
   unhandled(event: AnyEventObject): void;
   /** Runs `run` and attributes its errors to the host. */
@@ -180,14 +180,14 @@ export class Engine {
     else if (!this.#host.isDispatching) this.#host.guard(() => this.#onInterceptedEvent(...relayArgs));
     else {
       this.cause ??= { source, target, event };
-      if (source === target && isOrphanedTimer(target, event)) this.#host.orphaned(event);
+      if (source === target && isOrphanedTimer(target, event)) this.#host.onOrphanedTimer(event);
       this.#relay?.(source, target, event);
     }
   }
 
   /** Starts the machine. After a restore, the caller must call `resumeWork` next. */
   start(): void {
-    this.#host.handling = initEvent;
+    this.#host.currentEvent = initEvent;
     this.#actor.start();
     if (this.#restoration === undefined) return;
     this.#restoration.resumeState(this.state, this.#clock.now());
@@ -203,7 +203,7 @@ export class Engine {
       step: (cause, run) => this.#runStep({ cause, isResuming: true }, run),
       // A delayed retry also continues the stored task, so it must get the same idempotency key.
       stepAfter: (delayMs, cause, run) => this.#runStepAfter(delayMs, { cause, isResuming: true }, run),
-      abandoned: (event) => this.#host.abandoned(event),
+      abandoned: (event) => this.#host.onTaskAbandoned(event),
     };
     restoration?.resumeWork(host, this.#clock.now());
     this.#restoration = undefined;
@@ -270,7 +270,7 @@ export class Engine {
   }
 
   /** Enables or disables the forwarding of emitted events to the host. */
-  listen(isEnabled: boolean): void {
+  setEmitForwarding(isEnabled: boolean): void {
     if (isEnabled === (this.#emitSubscription !== undefined)) return;
     this.#emitSubscription?.unsubscribe();
     this.#emitSubscription = isEnabled
@@ -421,9 +421,9 @@ const withEventReporting = (machine: AnyStateMachine): AnyStateMachine =>
     transition: {
       value: (snapshot: Snapshot<unknown>, event: AnyEventObject, scope: TransitionScope) => {
         const host = requireHost(scope.system);
-        host.handling = event;
-        board.handles(event.type);
-        const nextSnapshot = host.watched
+        host.currentEvent = event;
+        board.setCurrentEvent(event.type);
+        const nextSnapshot = host.isObserved
           ? observedTransition(machine, snapshot, event, scope)
           : machine.transition(snapshot as never, event, scope as never);
         if (nextSnapshot === snapshot && !isHandledIn(snapshot, event.type)) host.unhandled(event);
@@ -456,7 +456,7 @@ const runAction = (system: object, name: string, params: unknown): void => {
   host.effect = '';
   try {
     const result: unknown = requireEffect(host, name).call(host.effects, params);
-    if (isPromiseLike(result)) host.scope.settle(result.then(undefined, (error: unknown) => host.crash(error)));
+    if (isPromiseLike(result)) host.scope.awaitOnStop(result.then(undefined, (error: unknown) => host.crash(error)));
   } finally {
     host.effect = outerEffect;
   }
@@ -488,7 +488,7 @@ const createEffectLogic = (name: string, isTask: boolean) => ({
       if (!controller.signal.aborted) host.guard(() => self.send(event));
     };
     const onDone = (output: unknown) => {
-      if (controller.signal.aborted) host.late();
+      if (controller.signal.aborted) host.onLateResult();
       else report({ type: effectDoneType, output });
     };
     const onFailed = (error: unknown) => report({ type: effectFailedType, error });
@@ -525,10 +525,10 @@ const startEffect = (
 ): unknown => {
   const { scope } = host;
   const { signal } = controller;
-  scope.begin(controller);
+  scope.beginEffect(controller);
   const path = taskPathOf(self);
   const send = (event: AnyEventObject): void => {
-    if (signal.aborted) host.late();
+    if (signal.aborted) host.onLateResult();
     else if (path === self.id) host.deliver(event, self);
     else host.guard(() => sendToParent(self, event));
   };
@@ -536,10 +536,10 @@ const startEffect = (
   host.effect = path;
   try {
     const result = requireEffect(host, name).call(host.effects, input, signal, send);
-    if (isPromiseLike(result)) scope.settle(result);
+    if (isPromiseLike(result)) scope.awaitOnStop(result);
     return result;
   } catch (error) {
-    scope.end(controller);
+    scope.endEffect(controller);
     throw error;
   } finally {
     host.effect = outerEffect;
@@ -575,11 +575,11 @@ const startQueuedTask = (logic: AnyActorLogic, task: AnyActorRef, scope: Transit
   try {
     if (task.getSnapshot().status === 'active') logic.start?.(task.getSnapshot(), scope);
   } catch (error) {
-    task.send(placeholderKind(logic) === 'task' ? { type: effectFailedType, error } : rejectionEventOf(error));
+    task.send(placeholderKind(logic) === 'task' ? { type: effectFailedType, error } : createRejectionEvent(error));
   }
 };
 
 const endEffect = (self: AnyActorRef, system: AnySystem): void => {
   const controller = controllers.get(self);
-  if (controller !== undefined) requireHost(system).scope.end(controller);
+  if (controller !== undefined) requireHost(system).scope.endEffect(controller);
 };

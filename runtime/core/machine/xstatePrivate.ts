@@ -43,7 +43,7 @@ const hasPath = (value: unknown, [name, ...rest]: readonly string[]): boolean =>
   name === undefined || (name in Object(value) && hasPath(Reflect.get(Object(value), name), rest));
 
 /** Returns the paths in `internalPaths` that the installed XState does not provide. */
-export const missingInternalsOf = (actor: object): readonly string[] =>
+export const findMissingInternals = (actor: object): readonly string[] =>
   internalPaths.filter((path) => !hasPath(actor, path.split('.')));
 
 // ── Transitions ─────────────────────────────────────────────────────────────
@@ -268,7 +268,10 @@ export const isPromiseResult = (event: AnyEventObject | undefined): boolean =>
   event?.type.startsWith('xstate.promise.') === true;
 
 /** The event with which `fromPromise` fails. */
-export const rejectionEventOf = (error: unknown): AnyEventObject => ({ type: 'xstate.promise.reject', data: error });
+export const createRejectionEvent = (error: unknown): AnyEventObject => ({
+  type: 'xstate.promise.reject',
+  data: error,
+});
 
 export const isObservableSnapshot = (snapshot: object): boolean => '_subscription' in snapshot;
 

@@ -104,7 +104,7 @@ export class Mailbox {
   #queue: Fifo<Envelope> | undefined;
   #blockedSenders: Fifo<BlockedSender> | undefined;
   /** The number of messages delivered to incarnations so far. */
-  received = 0;
+  deliveredCount = 0;
   /** Whether the mailbox is in the scheduler's run queue. */
   #isScheduled = false;
 
@@ -124,7 +124,7 @@ export class Mailbox {
   }
 
   /** The age of the oldest queued message in milliseconds, or 0 if the mailbox is empty. */
-  get oldestMs(): number {
+  get oldestAgeMs(): number {
     const oldest = this.#queue?.first;
     return oldest === undefined ? 0 : this.#host.clock.elapsed() - oldest.atMs;
   }
@@ -157,7 +157,7 @@ export class Mailbox {
   }
 
   /** Handles the exit of an incarnation. If it crashed, the message that it was handling becomes a dead letter. */
-  ended(hasCrashed: boolean): void {
+  onReceiverExited(hasCrashed: boolean): void {
     this.#receiver = undefined;
     const currentEvent = this.#currentEvent;
     this.#currentEvent = undefined;
@@ -165,7 +165,7 @@ export class Mailbox {
   }
 
   /** Records that the message being handled has taken effect, so that a later crash does not make it a dead letter. */
-  applied(): void {
+  markApplied(): void {
     this.#currentEvent = undefined;
   }
 
@@ -182,7 +182,7 @@ export class Mailbox {
   }
 
   /** Closes the mailbox of a child that will not restart. Queued and new messages become dead letters. */
-  shut(reason: DeadLetterReason = 'stopped'): void {
+  close(reason: DeadLetterReason = 'stopped'): void {
     this.#closedReason = reason;
     this.#receiver = undefined;
     for (let envelope = this.#queue?.take(); envelope !== undefined; envelope = this.#queue?.take())
@@ -290,7 +290,7 @@ export class Mailbox {
     const meters = this.#meters;
     const { tracing } = this.#host;
     this.#currentEvent = event;
-    this.received++;
+    this.deliveredCount++;
     meters?.recordDequeue(waitedMs);
     const startMs = meters?.begin() ?? 0;
     let isDelivered = true;

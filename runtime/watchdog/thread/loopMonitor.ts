@@ -5,17 +5,17 @@
 
 import type { Clock } from '../../../timing/clock.ts';
 import { every } from '../../../timing/waiting.ts';
-import { ActivityBoard, checkIntervalMsOf, HangDetector, processHeartbeatMsOf } from '../activityBoard.ts';
+import { ActivityBoard, HangDetector, hangCheckIntervalMs, processHeartbeatMsOf } from '../activityBoard.ts';
 import type { LoopWatch } from '../messages.ts';
 import { killProcess, stderr, write } from './process.ts';
 
 export const monitorLoop = (watch: LoopWatch, clock: Clock, signal: AbortSignal): void => {
   const board = new ActivityBoard(watch.shared);
-  const detector = new HangDetector(watch.hungAfterMs, board.beats, clock.elapsed());
+  const detector = new HangDetector(watch.hungAfterMs, board.heartbeatCount, clock.elapsed());
 
   const reportHangAndKill = (): void => {
     const { actor = '', state = '', event = '' } = board.activity() ?? {};
-    const heldMs = Math.round(detector.quietMs);
+    const heldMs = Math.round(detector.blockedMs);
     const fields = { node: watch.name, action: 'loop_hung', actor, state, event, heldMs };
     const line = `${JSON.stringify({ level: 'error', time: Math.floor(clock.now()), ...fields })}\n`;
     if (!write(watch.watchFd, line)) write(stderr, line);
@@ -24,8 +24,8 @@ export const monitorLoop = (watch: LoopWatch, clock: Clock, signal: AbortSignal)
 
   const checkLiveness = (): void => {
     if (watch.parentPid !== undefined && process.ppid !== watch.parentPid) killProcess({ withGroup: watch.group });
-    if (detector.check(board.beats, board.waiting, clock.elapsed())) reportHangAndKill();
-    else if (detector.busy) board.suspect();
+    if (detector.check(board.heartbeatCount, board.isWaiting, clock.elapsed())) reportHangAndKill();
+    else if (detector.isBusy) board.recordBlocker();
   };
 
   /** An empty line is a heartbeat. */
@@ -34,6 +34,6 @@ export const monitorLoop = (watch: LoopWatch, clock: Clock, signal: AbortSignal)
   };
 
   sendHeartbeat();
-  every(clock, checkIntervalMsOf(watch.hungAfterMs), checkLiveness, signal);
+  every(clock, hangCheckIntervalMs(watch.hungAfterMs), checkLiveness, signal);
   if (watch.watchFd !== undefined) every(clock, processHeartbeatMsOf(watch.hungAfterMs), sendHeartbeat, signal);
 };

@@ -10,7 +10,7 @@ import { inheritedOptions } from '../../../runtime/isolation/link.ts';
 import type { ToGuest, ToHost } from '../../../runtime/isolation/messages.ts';
 import {
   deserializeError,
-  guardMissingParts,
+  prepareReceivedMessage,
   sendMessage,
   serializeError,
 } from '../../../runtime/isolation/serialization.ts';
@@ -123,7 +123,7 @@ describe('module resolution', () => {
 const carried = <T extends ToGuest | ToHost>(message: T): T => {
   let arrived: T | undefined;
   sendMessage(message, (one) => {
-    arrived = guardMissingParts(structuredClone(one));
+    arrived = prepareReceivedMessage(structuredClone(one));
   });
   return arrived as T;
 };

@@ -89,9 +89,11 @@ test('4,000 dynamic children that crash or stop leak nothing', {
     live: [Child, Incarnation, Instance, Mailbox, Scope].map((one) => queryObjects(one, { format: 'count' })),
   });
   // Other tests may have left entries on this thread's board.
-  const held = Array.from({ length: stringsMax }, (_, n) => board.hold(`other-${n}`)).filter((number) => number !== 0);
+  const held = Array.from({ length: stringsMax }, (_, n) => board.allocateString(`other-${n}`)).filter(
+    (number) => number !== 0,
+  );
   const others = held.slice(freeSlots);
-  for (const number of held.slice(0, freeSlots)) board.release(number);
+  for (const number of held.slice(0, freeSlots)) board.releaseString(number);
   const [some, more] = [anyDefinition(worker), anyDefinition(plain)];
   churn(some, 0, 500);
   churn(more, 500, 1_000);
@@ -107,28 +109,30 @@ test('4,000 dynamic children that crash or stop leak nothing', {
 
   // A new child still gets a slot on the board.
   pool.add(actor(worker, { name: 'newcomer' }));
-  const number = board.hold('node-1/newcomer');
-  board.enter(number, board.intern('on'));
+  const number = board.allocateString('node-1/newcomer');
+  board.beginDispatch(number, board.intern('on'));
   expect(new ActivityBoard(board.shared).activity()).toMatchObject({ actor: 'node-1/newcomer', state: 'on' });
-  board.leave();
-  for (const one of [number, ...others]) board.release(one);
+  board.endDispatch();
+  for (const one of [number, ...others]) board.releaseString(one);
   pool.stop();
 });
 
 test('the activity board reuses released slots, but not held or interned ones', () => {
   const full = new ActivityBoard();
   const event = full.intern('event');
-  const kept = full.hold('kept');
-  const first = full.hold('gone-1');
-  for (let n = 2; n <= stringsMax - 2; n++) full.hold(`gone-${n}`);
-  expect([full.hold('one too many'), full.intern('another')]).toEqual([0, 0]);
-  full.release(0);
-  full.release(first);
-  expect(full.hold('gone-1')).toBe(first);
-  full.release(first);
-  expect(full.hold('newcomer with an id that is much longer than any id can be, so long that it is cut')).toBe(first);
-  full.enter(first, kept);
-  full.handles('event');
+  const kept = full.allocateString('kept');
+  const first = full.allocateString('gone-1');
+  for (let n = 2; n <= stringsMax - 2; n++) full.allocateString(`gone-${n}`);
+  expect([full.allocateString('one too many'), full.intern('another')]).toEqual([0, 0]);
+  full.releaseString(0);
+  full.releaseString(first);
+  expect(full.allocateString('gone-1')).toBe(first);
+  full.releaseString(first);
+  expect(
+    full.allocateString('newcomer with an id that is much longer than any id can be, so long that it is cut'),
+  ).toBe(first);
+  full.beginDispatch(first, kept);
+  full.setCurrentEvent('event');
   expect(new ActivityBoard(full.shared).activity()).toEqual({
     actor: 'newcomer with an id that is much longer than any id can be, so long that',
     state: 'kept',

@@ -1,7 +1,7 @@
 /** Tests the supervisor behaviour that otp.test.ts, decide.test.ts and supervisor.properties.test.ts do not cover. */
 import { expect, test } from 'vitest';
 import { anyDefinition } from '../../../runtime/core/definition/define.ts';
-import { currentUnit } from '../../../runtime/core/instance/attribution.ts';
+import { currentAttributionTarget } from '../../../runtime/core/instance/attribution.ts';
 import type { Instance } from '../../../runtime/core/instance/instance.ts';
 import { supervisorMachine } from '../../../runtime/supervisor/views.ts';
 import { type Place, troubled } from '../../support/cluster/troubled.ts';
@@ -81,9 +81,9 @@ test('an error in the supervisor kills its children and becomes its exit reason'
 
 test('a stray error in a `program` child is attributed to that child, not to its supervisor', () => {
   const stage = new Stage();
-  const accounts: ReturnType<typeof currentUnit>[] = [];
+  const accounts: ReturnType<typeof currentAttributionTarget>[] = [];
   const start = (hooks: { started(): void }) => {
-    accounts.push(currentUnit());
+    accounts.push(currentAttributionTarget());
     hooks.started();
   };
   const { unit, node, logged } = supervise([stage.program('a', { start }), stage.program('b')]);

@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { treeNodeSchema } from '../../../protocol/supervisor/verbs.ts';
-import { currentUnit, runAttributedTo } from '../../../runtime/core/instance/attribution.ts';
+import { currentAttributionTarget, runAttributedTo } from '../../../runtime/core/instance/attribution.ts';
 import type { ExitReason } from '../../../runtime/supervisor/model.ts';
 import { supervisor } from '../../../runtime/supervisor/tree.ts';
 import { System } from '../../../runtime/system/system.ts';
@@ -75,7 +75,11 @@ describe('the lifecycle of a system', () => {
   test('stop shuts down the tree, calls onExit once without attribution, and stops serving requests', async () => {
     const { world, clock, ask, pending } = testWorld();
     const accounts: unknown[] = [];
-    const system = new System({ world, tree: group([child()]), onExit: () => void accounts.push(currentUnit()) });
+    const system = new System({
+      world,
+      tree: group([child()]),
+      onExit: () => void accounts.push(currentAttributionTarget()),
+    });
     await system.start();
     runAttributedTo({ id: 'somebody', crash: () => {} }, () => system.stop());
     system.stop();

@@ -37,25 +37,25 @@ describe('the activity board', () => {
     const board = new ActivityBoard();
     const reader = new ActivityBoard(board.shared);
     expect(reader.activity()).toBeUndefined();
-    board.enter(board.intern('node-1/a'), board.intern('idle'));
-    board.handles('go');
+    board.beginDispatch(board.intern('node-1/a'), board.intern('idle'));
+    board.setCurrentEvent('go');
     expect(reader.activity()).toEqual({ actor: 'node-1/a', state: 'idle', event: 'go' });
-    reader.suspect();
-    board.enter(board.intern('node-1/b'), board.intern('busy.ä'));
+    reader.recordBlocker();
+    board.beginDispatch(board.intern('node-1/b'), board.intern('busy.ä'));
     expect(reader.activity()).toEqual({ actor: 'node-1/b', state: 'busy.ä', event: '' });
-    board.leave();
+    board.endDispatch();
     expect(reader.activity()?.actor).toBe('node-1/a');
-    board.leave();
+    board.endDispatch();
     expect(reader.activity()).toBeUndefined();
-    expect(board.takeSuspect()).toEqual({ actor: 'node-1/a', state: 'idle', event: 'go' });
-    expect(board.takeSuspect()).toBeUndefined();
+    expect(board.takeBlocker()).toEqual({ actor: 'node-1/a', state: 'idle', event: 'go' });
+    expect(board.takeBlocker()).toBeUndefined();
   });
 
   test('still shows that something is running when its string table is full', () => {
     const board = new ActivityBoard();
     for (let index = 0; index < 20_000; index++) board.intern(`actor ${index}`);
     expect(board.intern('one more')).toBe(0);
-    board.enter(0, 0);
+    board.beginDispatch(0, 0);
     expect(board.activity()).toEqual({ actor: '', state: '', event: '' });
     expect(board.intern('actor 7')).toBe(8);
   });

@@ -223,10 +223,10 @@ describe('remote input cannot crash an actor', () => {
       throw new Error('cannot look');
     });
     instance.start();
-    expect(instance.watched).toBe(true);
+    expect(instance.isObserved).toBe(true);
     instance.deliver({ type: 'tick' });
     instance.deliver({ type: 'tick' });
-    expect(instance.watched).toBe(false);
+    expect(instance.isObserved).toBe(false);
     expect(exits).toEqual([]);
     expect(instance.look().context).toMatchObject({ ticks: 2 });
     expect(world.logged('observer_failed')).toMatchObject([{ level: 'warn', fields: { error: 'cannot look' } }]);

@@ -15,7 +15,7 @@ import { decodeRecord } from '../../../../runtime/durable/record.ts';
 import { singleton } from '../../../../runtime/durable/singleton/singleton.ts';
 import { valueFromBytes, valueToBytes } from '../../../../runtime/durable/state/valueBytes.ts';
 import { decodeState, encodeState, encodeValue } from '../../../../runtime/durable/state/values.ts';
-import { guardMissingParts, sendMessage } from '../../../../runtime/isolation/serialization.ts';
+import { prepareReceivedMessage, sendMessage } from '../../../../runtime/isolation/serialization.ts';
 import { readSharedItems } from '../../../../storage/distributed/storedItems.ts';
 import { readLocalItems } from '../../../../storage/embedded/storedItems.ts';
 import { createMemoryStore } from '../../../../storage/memory/store.ts';
@@ -84,7 +84,7 @@ test('the encodings for stores, messages and threads preserve every value', () =
     deepStrictEqual(decodeState(store.get('state')), { value });
     deepStrictEqual(valueFromBytes(valueToBytes(value, 'value', Infinity)), value);
     const message = { type: 'event', incarnation: 1, event: { type: 'put', value } } as const;
-    sendMessage(message, (sent) => deepStrictEqual(guardMissingParts(structuredClone(sent)).event, message.event));
+    sendMessage(message, (sent) => deepStrictEqual(prepareReceivedMessage(structuredClone(sent)).event, message.event));
   };
   fc.assert(fc.property(anyValue, check), { numRuns: 300, examples: [[boundaries]] });
 });
