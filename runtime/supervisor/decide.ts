@@ -167,7 +167,7 @@ const wasMeantToStop = ({ status, recycle, wanted }: ChildState): boolean =>
 /** Reports a child that exited abnormally while it was being stopped. */
 const reportUnexpected = (exitedChild: ExitedChild): Actions => {
   const { afterExit, reason } = exitedChild;
-  const wasKilled = down.rules.shutdown === 'kill' && reason.type === 'killed';
+  const wasKilled = afterExit.rules.shutdown === 'kill' && reason.type === 'killed';
   return wasKilled || !isAbnormal(reason)
     ? noActions
     : [reportAction(exitedChild, afterExit.wanted ? 'restart' : 'stay down')];

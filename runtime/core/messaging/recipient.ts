@@ -98,7 +98,7 @@ interface SendingIncarnation {
   /** Closed when the incarnation exits. Later sends are dropped. */
   readonly scope: { readonly open: boolean };
   /** Counts sends that happen after the exit. */
-  readonly unit: { late(): void };
+  readonly unit: { onLateResult(): void };
 }
 
 class ActorAddress implements Recipient {
@@ -114,7 +114,7 @@ class ActorAddress implements Recipient {
     checkEvent(event);
     const { scope, reach: router, unit: incarnation } = this.#sender;
     if (scope.open) return router.send(this.id, event);
-    incarnation.late();
+    incarnation.onLateResult();
     return false;
   }
 
@@ -124,13 +124,13 @@ class ActorAddress implements Recipient {
   ): Promise<RequestOutcome<AnyStateMachine, Reply, Refusal>> {
     const { scope, reach: router, unit: incarnation } = this.#sender;
     if (scope.open) return (router.request ?? throwRequestUnavailable)(this.id, event, options) as Promise<never>;
-    incarnation.late();
+    incarnation.onLateResult();
     return { outcome: 'failed', reason: 'stopped' };
   }
 
   post(event: AnyEventObject): void {
     const { scope, reach: router, unit: incarnation } = this.#sender;
-    if (!scope.open) incarnation.late();
+    if (!scope.open) incarnation.onLateResult();
     else if (router.post === undefined) void router.send(this.id, event);
     else router.post(this.id, event);
   }
