@@ -141,8 +141,8 @@ describe('a worker pool', () => {
     const { clock, pool, began, ends } = await open({ workers: 1 }, 1);
     const given = new AbortController();
     // This imitates a durable job, whose attempts are committed before they start.
-    const begins = () => (began.length === 0 ? Promise.resolve() : delay(clock, 1_000));
-    const options = { signal: given.signal, begins };
+    const beforeStart = () => (began.length === 0 ? Promise.resolve() : delay(clock, 1_000));
+    const options = { signal: given.signal, beforeStart };
     const waits = pool.run({ id: 1, kills: 1 }, options).catch(() => 'given up');
     await clock.advance(200);
     const [next] = ends([2]);
