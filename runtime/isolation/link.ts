@@ -1,4 +1,4 @@
-/** The transport to an isolated actor: spawns, connects, monitors and kills its thread or process. */
+/** The transport to an isolated actor: spawns, connects, monitors and kills its thread or process (the guest). */
 import { type ChildProcess, fork } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import type { Duplex, Readable } from 'node:stream';
@@ -9,7 +9,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { every } from '../../timing/waiting.ts';
 import type { ExitReason } from '../supervisor/model.ts';
-import { type Activity, ActivityBoard, checkIntervalMsOf, HangDetector } from '../watchdog/activityBoard.ts';
+import { type Activity, ActivityBoard, HangDetector, hangCheckIntervalMs } from '../watchdog/activityBoard.ts';
 import { isInspectorOpen } from '../watchdog/inspector.ts';
 import { monitorWatchdogPipe } from '../watchdog/liveness.ts';
 import { guestArgument, isGuest, resolveCompiledModule } from './builtModule.ts';
@@ -25,7 +25,7 @@ import {
   type ToGuest,
   type ToHost,
 } from './messages.ts';
-import { guardMissingParts, sendMessage, transferListOf } from './serialization.ts';
+import { prepareReceivedMessage, sendMessage, transferListOf } from './serialization.ts';
 
 /** How long the guest may take to start its heartbeat or watchdog. It takes about 100 ms on an idle machine. */
 const startTimeoutMs = 10_000;
@@ -43,20 +43,20 @@ export interface LinkHooks {
   message(message: ToHost): void;
   /** Handles one of the guest's blocking calls. */
   call(call: SyncCall): CallResult;
-  /** Reports that the guest's event loop has been blocked or silent for `heldMs`. */
-  hung(activity: Activity | undefined, heldMs: number): void;
+  /** Reports that the guest's event loop has been blocked or silent for `blockedMs`. */
+  onHung(activity: Activity | undefined, blockedMs: number): void;
   /** Reports that an event did not reach the guest, and that no later one will. */
-  unsent(): void;
+  onEventUnsent(): void;
   /** Reports that the guest has exited. Its last messages may still arrive. */
-  gone(): void;
+  onExited(): void;
   /** Reports that the guest has terminated completely. `reason` is what the host can infer by itself. */
-  ended(reason: ExitReason): void;
+  onTerminated(reason: ExitReason): void;
 }
 
 export interface GuestLink {
   readonly pid: number | null;
   send(message: ToGuest): void;
-  /** Kills the guest immediately. `ended` is called afterwards. */
+  /** Kills the guest immediately. Its termination is reported through the hooks. */
   kill(): void;
 }
 
@@ -80,6 +80,7 @@ const resolveEntryFile = (name: 'guestThread' | 'guestProcess'): URL => {
 const threadEntry = resolveEntryFile('guestThread');
 const processEntry = fileURLToPath(resolveEntryFile('guestProcess'));
 
+// In a single-file bundle, the guest runs this very file, and must load its real entry point from here.
 if (isGuest && threadEntry.href === moduleUrl)
   void (isMainThread ? import('./guestProcess.ts') : import('./guestThread.ts'));
 
@@ -99,7 +100,7 @@ export class ThreadLink implements GuestLink {
   readonly #callPort: MessagePort;
   readonly #replyReady = new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
   readonly #board = new ActivityBoard();
-  readonly #monitoring = new AbortController();
+  readonly #monitorController = new AbortController();
   #error: unknown;
 
   constructor(options: LinkOptions, hooks: LinkHooks) {
@@ -136,33 +137,33 @@ export class ThreadLink implements GuestLink {
       Atomics.store(this.#replyReady, 0, 1);
       Atomics.notify(this.#replyReady, 0);
     });
-    this.#worker.on('message', (message: ToHost) => hooks.message(guardMissingParts(message)));
+    this.#worker.on('message', (message: ToHost) => hooks.message(prepareReceivedMessage(message)));
     this.#worker.on('error', (error: unknown) => {
       this.#error = error;
     });
     this.#worker.once('exit', (code) => {
-      this.#monitoring.abort();
+      this.#monitorController.abort();
       this.#callPort.close();
-      hooks.ended(guestThreadExitReason(code, this.#error));
+      hooks.onTerminated(guestThreadExitReason(code, this.#error));
     });
   }
 
   /** Monitors the heartbeat. Until the first heartbeat, the startup timeout applies instead. */
   #monitorHeartbeat({ clock, hungAfterMs }: LinkOptions, hooks: LinkHooks): void {
     const board = this.#board;
-    const sinceMs = clock.elapsed();
+    const startedAtMs = clock.elapsed();
     let detector: HangDetector | undefined;
     const check = (): void => {
       const nowMs = clock.elapsed();
-      if (board.beats === 0 && nowMs - sinceMs < startTimeoutMs) return;
-      detector ??= new HangDetector(hungAfterMs, board.beats, nowMs);
-      // A debugger reaches a thread through the inspector of the main thread.
-      if (detector.check(board.beats, board.waiting || isInspectorOpen(), nowMs)) {
-        this.#monitoring.abort();
-        hooks.hung(board.activity(), detector.quietMs);
-      } else if (detector.busy) board.suspect();
+      if (board.heartbeatCount === 0 && nowMs - startedAtMs < startTimeoutMs) return;
+      detector ??= new HangDetector(hungAfterMs, board.heartbeatCount, nowMs);
+      // A thread that is paused in a debugger is not hung. Threads are debugged through the main thread's inspector.
+      if (detector.check(board.heartbeatCount, board.isWaiting || isInspectorOpen(), nowMs)) {
+        this.#monitorController.abort();
+        hooks.onHung(board.activity(), detector.blockedMs);
+      } else if (detector.isBusy) board.recordBlocker();
     };
-    every(clock, checkIntervalMsOf(hungAfterMs), check, this.#monitoring.signal);
+    every(clock, hangCheckIntervalMs(hungAfterMs), check, this.#monitorController.signal);
   }
 }
 
@@ -188,12 +189,12 @@ export class ProcessLink implements GuestLink {
   constructor(options: LinkOptions, hooks: LinkHooks) {
     this.#options = options;
     this.#hooks = hooks;
-    const { clock, heap, hungAfterMs } = options;
+    const { clock, heap: heapMb, hungAfterMs } = options;
     this.#child = fork(processEntry, [guestArgument], {
       // The heap limit comes last, so that it overrides an inherited value.
       execArgv: [
         ...inheritedOptions(process.execArgv),
-        ...(heap === undefined ? [] : [`--max-old-space-size=${heap}`]),
+        ...(heapMb === undefined ? [] : [`--max-old-space-size=${heapMb}`]),
       ],
       serialization: 'advanced',
       // Windows has no process groups. There, Node kills the children of an exiting process unless they are detached.
@@ -202,7 +203,7 @@ export class ProcessLink implements GuestLink {
     });
     const timeoutMs = startTimeoutMs + (Number.isFinite(hungAfterMs) ? hungAfterMs : 0);
     this.#startupTimer = new Timeout(clock);
-    this.#startupTimer.start(timeoutMs, () => hooks.hung(undefined, timeoutMs));
+    this.#startupTimer.start(timeoutMs, () => hooks.onHung(undefined, timeoutMs));
     this.#listen();
   }
 
@@ -213,7 +214,7 @@ export class ProcessLink implements GuestLink {
   send(message: ToGuest): void {
     // An error here means that the process has exited. The `exit` event follows shortly.
     const onSent = (error: Error | null): void => {
-      if (error !== null && message.type === 'event') this.#hooks.unsent();
+      if (error !== null && message.type === 'event') this.#hooks.onEventUnsent();
     };
     if (message.type === 'event') checkDepth(message.event);
     sendMessage(message, (cloneable) => void this.#child.send(cloneable, undefined, undefined, onSent));
@@ -229,18 +230,18 @@ export class ProcessLink implements GuestLink {
     const { clock, hungAfterMs } = this.#options;
     child.on('message', (message: ToHost) => {
       if (message.type === 'watched') this.#startupTimer.cancel();
-      this.#hooks.message(guardMissingParts(message));
+      this.#hooks.message(prepareReceivedMessage(message));
     });
     child.once('exit', () => {
-      this.#hooks.gone();
+      this.#hooks.onExited();
       this.#unwatch();
       this.#killGroup();
     });
-    const reasonOf = (code: number | null, signal: string | null) =>
+    const getExitReason = (code: number | null, signal: string | null) =>
       guestProcessExitReason(code, signal, this.#stderrTail);
-    onProcessExit(child, clock, reasonOf, (reason) => {
+    onProcessExit(child, clock, getExitReason, (reason) => {
       this.#startupTimer.cancel();
-      this.#hooks.ended(reason);
+      this.#hooks.onTerminated(reason);
     });
     child.stderr?.on('data', (chunk: Buffer) => {
       process.stderr.write(chunk);
@@ -250,8 +251,8 @@ export class ProcessLink implements GuestLink {
     const pipes: readonly unknown[] = child.stdio ?? [];
     serveBlockingCalls(pipes[callsFd] as Duplex | undefined, this.#hooks);
     const watchdogPipe = pipes[guestWatchFd] as Readable | undefined;
-    this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs }) =>
-      this.#hooks.hung(activity, heldMs),
+    this.#unwatch = monitorWatchdogPipe(watchdogPipe, { clock, hungAfterMs }, ({ activity, heldMs: blockedMs }) =>
+      this.#hooks.onHung(activity, blockedMs),
     );
   }
 
@@ -263,16 +264,16 @@ export class ProcessLink implements GuestLink {
 
 /** Serves the blocking calls of a process. */
 const serveBlockingCalls = (pipe: Duplex | undefined, hooks: LinkHooks): void => {
-  let buffered = Buffer.alloc(0);
-  // The guest may be killed in the middle of a frame.
+  let unparsedBytes = Buffer.alloc(0);
+  // The pipe fails if the guest is killed during a call. The error is ignored, because the exit is reported separately.
   pipe?.on('error', () => {});
   pipe?.on('data', (chunk: Buffer) => {
-    buffered = Buffer.concat([buffered, chunk]);
-    while (buffered.length >= frameHeaderBytes) {
-      const end = frameHeaderBytes + buffered.readUInt32LE();
-      if (buffered.length < end) return;
-      const call = deserialize(buffered.subarray(frameHeaderBytes, end)) as SyncCall;
-      buffered = buffered.subarray(end);
+    unparsedBytes = Buffer.concat([unparsedBytes, chunk]);
+    while (unparsedBytes.length >= frameHeaderBytes) {
+      const frameEnd = frameHeaderBytes + unparsedBytes.readUInt32LE();
+      if (unparsedBytes.length < frameEnd) return;
+      const call = deserialize(unparsedBytes.subarray(frameHeaderBytes, frameEnd)) as SyncCall;
+      unparsedBytes = unparsedBytes.subarray(frameEnd);
       pipe.write(encodeFrame(hooks.call(call)));
     }
   });
@@ -293,7 +294,7 @@ const checkDepth = (value: object): void => {
       throw new RangeError(`an event sent to a process must not be nested more than ${depthMax} levels deep`);
     ancestors.add(item);
     if (item instanceof Map) for (const entry of item) entry.forEach(visit);
-    else if (item instanceof Set || Array.isArray(item)) for (const inner of item) visit(inner);
+    else if (item instanceof Set || Array.isArray(item)) for (const element of item) visit(element);
     else for (const key in item) visit((item as Readonly<Record<string, unknown>>)[key]);
     ancestors.delete(item);
   };
