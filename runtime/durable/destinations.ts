@@ -1,4 +1,7 @@
-/** The destinations of keyed actors and singletons, which a system plugs into its supervision tree. */
+/**
+ * Lets the supervision tree address keyed actors and singletons. A `Destination` is what an actor id resolves to: it
+ * accepts events for that actor and reads its state.
+ */
 import type { AnyEventObject } from 'xstate';
 import type { AnyDefinition } from '../core/definition/define.ts';
 import type { RequestError } from '../core/definition/replies.ts';
@@ -116,6 +119,7 @@ class InboxDestination extends ChildDestination {
     });
   }
 
+  /** Whether the singleton is restarting, or earlier senders are still waiting and must not be overtaken. */
   get #mustWait(): boolean {
     return !this.child.mailbox.isClosed && (this.unit === undefined || this.#waitingCount > 0);
   }

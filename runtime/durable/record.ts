@@ -24,7 +24,7 @@ const hashedTokenPattern = /^==[\w-]{43}$/;
 const literalPrefix = '== ';
 const safePattern = /^[\w:@+~!-]+$/;
 
-/** Most keys need no escaping. */
+/** Whether a key can be used as a token without escaping, which is true of most keys. */
 const isTokenSafe = (key: string): boolean =>
   typeof key === 'string' && key.length <= tokenLengthMax && safePattern.test(key);
 
@@ -102,7 +102,7 @@ export interface KeyedRecord {
   readonly senders: Readonly<Record<string, HandledBatch>>;
   /** The final state, once the actor has reached it. */
   readonly done?: FinalState | undefined;
-  /** It increases with each stored state. Releases up to 0.4 drop it. */
+  /** A counter that increases with each stored state. Releases up to 0.4 drop it. */
   readonly version?: number | undefined;
 }
 
@@ -128,7 +128,7 @@ interface FinalState {
   readonly atMs?: number | undefined;
   /** The version of the definition. */
   readonly version?: number | undefined;
-  /** See `PersistedState.fields`. */
+  /** The signature of the machine's context fields (see `PersistedState.fields`). */
   readonly fields?: string | undefined;
 }
 
@@ -168,7 +168,7 @@ const recordSchema = z.object({
 /** The entry of a durable job that lists the processes that have attempted it. */
 export const triedByKey = 'triedBy';
 
-/** A message on the server has at most 1 MiB, including its headers. */
+/** The size limit of a record. It leaves space for headers within the default NATS message limit of 1 MiB. */
 export const recordBytesMax = 1_000_000;
 
 /** The space in a message for its headers and for the framing of a record. */

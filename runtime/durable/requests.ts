@@ -87,9 +87,11 @@ const readCurrentView = async (
     const view = await actors.reading.peek(token);
     if (view !== undefined || !isRequired) return view;
   } catch {
+    // The stored state is unavailable. An optional view is omitted, and a required view is requested from the owner.
     if (!isRequired) return undefined;
   }
-  // The owner is asked with retries. If it does not reply either, the caller must repeat the request.
+  // Ask the owner, with retries. If that fails too, the outcome is reported as `unknown`, and the caller repeats the
+  // request.
   return actors.lookAt(token, key).catch(() => undefined);
 };
 
@@ -100,7 +102,10 @@ interface LazyView {
   view?: unknown;
 }
 
-/** All outcomes share this getter. V8 would keep a getter of their own, and its state, alive until a full collection. */
+/**
+ * One `view` getter for all outcomes. With a closure per outcome, V8 would retain each state until a full garbage
+ * collection.
+ */
 const viewProperty = {
   get(this: { readonly [lazyView]: LazyView }): unknown {
     const lazy = this[lazyView];
@@ -138,7 +143,7 @@ export class DeadLetterQueue {
 
   /** @internal Use `system.deadLettersOf`. */
   constructor(find: () => KeyedActors);
-  /** @internal The form for singletons. */
+  /** @internal The overload for singletons. */
   constructor(find: () => DeadLetterSource);
   constructor(find: () => DeadLetterSource) {
     this.#getSource = find;
@@ -183,7 +188,7 @@ export class DeadLetterQueue {
     checkOptions('resendAll', options, optionTable.resendAll);
     const { key, mend = identityTransform } = options;
     let handledCount = 0;
-    // A task that fails again adds a new dead letter, which must not prolong this loop.
+    // Resend only as many dead letters as exist now, because a task that fails again adds a new one.
     let remaining = (await this.list({ key, limit: 1 })).total;
     for (let after = 0; ; ) {
       const letters = (await this.list({ key, after })).letters.slice(0, remaining);

@@ -47,14 +47,11 @@ type ZonedSchedule = { readonly at: string; readonly timeZone?: string };
 type PendingSchedule = EventSchedule & { readonly sinceMs: number };
 type EventSchedule = ZonedSchedule & { readonly type: string };
 
-/** The clock is checked at least this often, because timers stop while the machine is suspended. */
+/** The wall clock is checked at least this often, because timers stop while the computer is suspended. */
 const checkIntervalMs = 60_000;
-/** The maximum number of times for one event type. Each is computed at every activation. */
+/** The maximum number of schedules for one event type. It is limited because every activation evaluates all of them. */
 const schedulesPerEventMax = 100;
-/**
- * The clock may have been ahead when the last event was sent. If that is further in the future than this, it counts as
- * now.
- */
+/** A last-sent time further in the future than this came from a wrong clock, and is replaced by the current time. */
 const clockAheadMaxMs = 600_000;
 
 const toZonedSchedule = (time: ScheduleTime): ZonedSchedule => (typeof time === 'string' ? { at: time } : time);
@@ -91,7 +88,7 @@ const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): numbe
 
 const isDate = (zonedTime: ZonedSchedule): boolean => parseCron(zonedTime).getOnce() !== null;
 
-/** Returns the last occurrence that has passed, given that `firstMs` has. */
+/** Returns the most recent occurrence up to `nowMs`. `firstMs` is an occurrence that is known to have passed. */
 const lastPassedOccurrence = (zonedTime: ZonedSchedule, firstMs: number, nowMs: number): number =>
   Math.max(firstMs, isDate(zonedTime) ? 0 : (parseCron(zonedTime).previousRuns(1, new Date(nowMs))[0]?.getTime() ?? 0));
 
@@ -146,7 +143,7 @@ const readPendingSchedules = (times: Times, store: Pick<Store, 'get'>, id: strin
   return Object.entries(times).flatMap(([type, time = '']) => {
     if (typeof time === 'function') return computed.filter((schedule) => schedule.type === type);
     const sinceMs = lastSent[type];
-    // This schedule may be new in the definition.
+    // A schedule that was just added to the definition has no stored time, and is not pending until the actor runs.
     return sinceMs === undefined ? [] : { type, ...toZonedSchedule(time), sinceMs };
   });
 };
@@ -217,7 +214,7 @@ export class ScheduleRunner {
   readonly #store: Store;
   readonly #send: SendScheduled;
   readonly #dependsOnState: boolean;
-  /** It is undefined until the times have been computed. */
+  /** The schedules that the actor is waiting for. Undefined until they are first computed. */
   #pending: readonly PendingSchedule[] | undefined;
   #savedSchedules: readonly PendingSchedule[] | undefined;
   /** The state from which the times were computed. */
@@ -257,7 +254,7 @@ export class ScheduleRunner {
       for (const schedule of dueSchedules) this.#send(toScheduledEvent(schedule, nowMs));
       this.#isSending = false;
     }
-    // This follows the events, so that they are sent again if the process dies in between.
+    // Store the new times only after sending, so that the events are sent again if the process dies in between.
     this.#reschedule(nowMs);
   }
 

@@ -5,6 +5,10 @@
  *
  * The loop awaits only what is really asynchronous. With a synchronous store and an inline machine, an event is
  * therefore durable when `handle` returns, which singletons on SQLite promise.
+ *
+ * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). A *task* is one item in the loop's
+ * queue, such as a batch of events, and a *round* is the group of tasks that share one commit. *Crash marks* identify
+ * events that may be killing the process (quarantine.ts).
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -29,7 +33,7 @@ import type { SenderSweep } from './senderSweep.ts';
 import { commitWaiterOf, runTask, settle, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
 
-/** `error` is the message of what the actor threw. */
+/** The result of dispatching one event. If the actor threw, `error` holds the error message. */
 export type DispatchResult = {
   readonly outcome: EventOutcome;
   readonly error?: string | undefined;
@@ -38,7 +42,7 @@ export type DispatchResult = {
 
 /** Runs the user's machine for an activation. */
 export interface Runner {
-  /** The record may be replaced, for example when the actor is deleted. */
+  /** The actor's current record. Do not cache it: deleting the actor replaces it with a new record. */
   readonly record: ActorRecord;
   /** When the machine must run again without an event from outside, in Unix milliseconds. */
   readonly dueMs: number | undefined;
@@ -61,7 +65,7 @@ export interface ActivationHost {
   readonly deadLetters: DeadLetterStore;
   readonly probation: Probation;
   readonly senderSweep: SenderSweep;
-  /** It is undefined for a singleton, which is only one actor. */
+  /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
   readonly slices?: TimeSlices;
   /** Reports an event that was not handled to the supervisor. */
   readonly undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
@@ -75,6 +79,7 @@ export interface CommitDetails {
 export interface ActivationOptions<R extends Runner> {
   readonly host: ActivationHost;
   readonly id: string;
+  /** The actor's key, escaped for use in subjects and store keys. */
   readonly token: string;
   readonly ownership: Ownership;
   readonly load: () => Awaitable<R>;
@@ -91,16 +96,16 @@ export interface HandleOptions<R, T> {
 }
 
 export class Activation<R extends Runner> {
-  /** It is undefined until the record has been loaded. */
+  /** Runs the actor's machine. Undefined until the record has been loaded. */
   runner: R | undefined;
   readonly #options: ActivationOptions<R>;
   readonly #tasks: Task<R>[] = [];
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
-  /** It exists while ownership is in doubt, and resolves when the activation resumes or ends. */
+  /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
   #pause: Deferred<void> | undefined;
-  /** Whether a batch has been handled without killing this process. */
+  /** Whether a batch has been handled without killing this process. After a crash, events are suspects until then. */
   #hasSurvivedBatch = false;
-  /** Lets the next suspected poison message run (see `Probation`). */
+  /** Releases the process-wide lock under which suspected poison messages run one at a time (see `Probation`). */
   #releaseProbationLock: (() => void) | undefined;
 
   constructor(options: ActivationOptions<R>) {
@@ -124,7 +129,7 @@ export class Activation<R extends Runner> {
     const maySend = (): boolean => !this.hasEnded && ownership.isHeld;
     // An effect may be in the middle of several writes, so the commit waits for the current work to finish.
     const onChange = (): void => {
-      // A running loop commits every change before it ends.
+      // If the loop is already running, it commits this change before it goes idle, so no flush is needed.
       if (this.#phase === 'idle') clock.soon(() => this.flush());
     };
     return {
@@ -204,7 +209,8 @@ export class Activation<R extends Runner> {
           if (writing !== false) runner.record.committed();
           for (const task of round) settle(task);
         } catch (error) {
-          // The failure is handled after the sender's call has returned, even with a synchronous store.
+          // Yield once, so that the failure is handled after the sender's call has returned, even with a synchronous
+          // store.
           await undefined;
           this.#retrySeparately(round, error);
         }
@@ -226,7 +232,7 @@ export class Activation<R extends Runner> {
     else if (runner.record.unreadable === undefined) runner.record.outbox.flush();
   }
 
-  /** Runs the tasks that share a commit. They are settled only after it. */
+  /** Runs the tasks that share a commit, in order. Their callers get the results only after that commit. */
   #runRound(runner: R, round: readonly Task<R>[]): Awaitable<void> {
     return forEachSequentially(round, (task) => andThen(this.#whenActive(), () => runTask(task, runner)));
   }
@@ -239,7 +245,7 @@ export class Activation<R extends Runner> {
     this.#tasks.unshift(...round.map((task) => ({ ...task, isAlone: true })));
   }
 
-  /** Returns false if there is nothing to write. */
+  /** Starts writing the record. Returns false if it has no changes to write. */
   #beginCommit(runner: R, round: readonly Task<R>[]): Awaitable<void> | false {
     const { record } = runner;
     if (!record.isChanged) return false;
@@ -250,7 +256,8 @@ export class Activation<R extends Runner> {
     try {
       return this.#options.write(pending, details);
     } catch (error) {
-      // The state takes priority over the history steps in the same record.
+      // If the record is too large, drop its history steps and write it again. The state takes priority over the
+      // history.
       if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
       return this.#options.write({ ...pending, record: record.snapshot() }, details);
     }
@@ -263,7 +270,8 @@ export class Activation<R extends Runner> {
     if (storedOutcomes !== undefined) return storedOutcomes;
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
-    // The loop runs in the context of whichever sender started it, so tasks that start here need the right one.
+    // The loop inherits the trace context of whichever sender started it. Switch to this batch's context, so that
+    // anything the machine invokes at its start belongs to the right trace.
     const prepared = tracing && traces ? tracing.within(traces[0], () => runner.prepare(batch)) : runner.prepare(batch);
     return andThen(prepared, () => this.#dispatchAll(runner, batch));
   }
@@ -301,7 +309,8 @@ export class Activation<R extends Runner> {
       return andThen(attempt, (dispatch) => {
         const { outcome, error, result }: DispatchResult =
           (dispatch.outcome === false && lostEventResult(host.definition.machine, batch, index)) || dispatch;
-        // An abort kills the machine, but the event is not to blame, and the next activation will handle it.
+        // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
+        // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#movedError;
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
@@ -319,7 +328,7 @@ export class Activation<R extends Runner> {
         settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
         fences,
       );
-      // A dead letter that fails again stays as it is, so that it can be resent once more.
+      // Do not record a resent dead letter that failed again, or the next resend would be dropped as a duplicate.
       if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
       const handled = { number, atMs: ownership.clock.now(), ...encodeOutcomes(outcomes) };
       record.recordBatch(sender, handled, results, batch.fingerprint);
@@ -328,8 +337,9 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * Another version may handle an outbox event that is invalid here. Without its dead letter, the batch therefore fails
-   * at that event, and the sender's retry continues from there.
+   * Stores dead letters in the middle of a batch. An outbox event that is invalid here may be valid for another version
+   * of the machine, so it must not be lost. If its dead letter cannot be stored, the batch fails, and the sender's
+   * retry continues from that event.
    */
   async #storeBeforeContinuing(
     record: ActorRecord,
@@ -342,7 +352,10 @@ export class Activation<R extends Runner> {
     await this.#whenActive();
   }
 
-  /** Marks an event before its dispatch, or quarantines it. See quarantine.ts. */
+  /**
+   * Commits a crash mark for a suspected poison message and then dispatches it. An event that has already hung a
+   * process or killed too many is quarantined instead (quarantine.ts).
+   */
   async #markOrQuarantine(
     runner: R,
     event: AnyEventObject,
@@ -358,7 +371,7 @@ export class Activation<R extends Runner> {
       marks.remove(event);
       return this.quarantined(runner.record, event, isHung ? 'hung' : 'deadly');
     }
-    // A finished actor runs no code.
+    // A finished actor runs no code and cannot crash the process, so its events need no mark.
     if (done === undefined) {
       if (crashes > 0) this.#releaseProbationLock ??= await host.probation.takeTurn();
       marks.add(event, crashes > 0);
@@ -394,7 +407,8 @@ export class Activation<R extends Runner> {
   async commitMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
     try {
       await this.#whenActive();
-      // If the actor was deleted earlier in this round, the snapshot no longer refers to its pages.
+      // If the actor was deleted earlier in this round, the snapshot no longer refers to its request table's pages, so
+      // this write must delete them.
       const pages = record.requests.takePageChanges();
       await this.#options.write({ record: record.withMarks(snapshot), erases: false, pages }, { dueMs });
       await this.#whenActive();
@@ -441,6 +455,7 @@ export class Activation<R extends Runner> {
     this.#pause = undefined;
   }
 
+  /** Waits while the activation is paused, and rejects if it has ended. */
   #whenActive(): Awaitable<void> {
     if (this.hasEnded) return Promise.reject(this.#movedError);
     return this.#pause?.promise.then(() => this.#whenActive());
@@ -449,12 +464,12 @@ export class Activation<R extends Runner> {
   /** Commits everything, and then ends the activation. */
   async drain(): Promise<void> {
     this.runner?.record.marks.withdraw();
-    // A failure has been reported through `onFailure`, and has ended the activation.
+    // The rejection can be ignored: the failure has been reported through `onFailure`, and has ended the activation.
     while (!this.hasEnded && !this.isSettled) await this.execute(() => undefined).catch(() => undefined);
     this.passivate();
   }
 
-  /** Ends an activation that is settled. */
+  /** Ends the activation and stops its machine. The caller must ensure that all changes are committed. */
   passivate(): void {
     if (!this.#end()) return;
     this.runner?.stop();
@@ -490,6 +505,7 @@ export class Activation<R extends Runner> {
   }
 }
 
+/** A consistent copy of the record, with which crash marks can be committed in the middle of a batch. */
 export interface Checkpoint {
   readonly snapshot: RecordSnapshot;
   readonly dueMs: number | undefined;

@@ -1,6 +1,9 @@
 /**
  * The in-memory form of an activated actor's record. The machine's state, the outbox, the deduplication tables and the
  * newest history steps are committed in one write, which is what makes event handling exactly-once.
+ *
+ * There are three kinds of deduplication: `senders` recognises retried batches, `origins` recognises events from other
+ * actors' outboxes, and `requests` recognises requests with an id.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
@@ -21,24 +24,30 @@ import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 
 export interface RecordOptions {
-  /** `<process>/<name>`, followed by `/<token>` for a keyed actor. */
+  /** The actor's id: `<process>/<name>`, followed by `/<token>` for a keyed actor. */
   readonly id: string;
   readonly key: string;
   readonly ownership: Ownership;
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange'>;
-  /** It is undefined for a singleton, whose requests are only its resent dead letters. */
+  /**
+   * Stores the overflow of a long request table. A singleton has none, because its only requests are resent dead
+   * letters.
+   */
   readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
   /** How many outbox senders stay in the deduplication table after they have confirmed that they will not retry. */
   readonly settledOriginsMax?: number | undefined;
   /** Whether the record is stored even if no event has been handled, and is committed after every batch. */
   readonly isPermanent?: boolean;
-  /** It is undefined if no history is kept. */
+  /** Opens the actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory?: ((stored: StoreValue | undefined) => ActorHistory) | undefined;
 }
 
-/** A record to commit, or undefined to delete it. `erases` asks for older versions to be erased from disk. */
+/**
+ * The content of one commit. An undefined `record` deletes the actor, and `erases` also wipes its older versions from
+ * disk.
+ */
 export interface PendingRecord<Form = KeyedRecord> {
   readonly record: Form | undefined;
   readonly erases: boolean;
@@ -47,11 +56,15 @@ export interface PendingRecord<Form = KeyedRecord> {
 
 export const outboxSuffix = '.outbox';
 export const originsSuffix = '.heard';
-/** A request without an id needs its stored reply only if it is retried across a failover, so few bytes are spent on it. */
+/**
+ * The size limit for the stored replies of one batch. It is low, because a request without an id needs its stored reply
+ * only if it is retried across a failover.
+ */
 const batchRepliesBytesMax = 4_000;
 
-/** A sender retries a batch for seconds only. The newest senders are kept longer, because clocks may differ. */
+/** How long a sender's last batch is remembered for deduplication. A sender retries for only a few seconds. */
 const senderLifetimeMs = 300_000;
+/** This many recent senders are remembered regardless of their age, because the owners' clocks may differ. */
 const sendersMin = 16;
 
 export class ActorRecord {
@@ -67,7 +80,7 @@ export class ActorRecord {
   exists: boolean;
   /** Why this process cannot use the stored state. Such a record is never written. */
   unreadable: string | undefined;
-  /** It increases with each state of a keyed actor. */
+  /** A counter that increases whenever a keyed actor saves a new state. */
   version: number;
   readonly #options: RecordOptions;
   /** The results of the batches in `senders` that this process has handled. */
@@ -156,7 +169,7 @@ export class ActorRecord {
     return lastBatch?.answer.map((_, index) => ({ reply: lastBatch.replies?.[index] })) ?? [];
   }
 
-  /** Whether a request with this id was made for another event. */
+  /** Whether this request id was already used for an event with a different fingerprint. */
   isReused(sender: string, fingerprint: number): boolean {
     return (this.requests.table?.detailsOf(sender).fingerprint ?? fingerprint) !== fingerprint;
   }
@@ -167,7 +180,7 @@ export class ActorRecord {
     this.#emitted.add(event);
   }
 
-  /** Accepts what a successful dispatch has sent and emitted. */
+  /** Adds the events that a successful dispatch has sent and emitted to the next commit. */
   acceptDispatch(): void {
     this.outbox.acceptDispatch();
     if (this.#emitted?.acceptDispatch() === true) this.#markChanged();
@@ -187,7 +200,8 @@ export class ActorRecord {
   ): void {
     const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
     if (isRequest(sender)) this.#forgetLastRequest();
-    // Deleting moves the sender to the end. Most actors have only one, and deleting that would reallocate the map.
+    // Deleting and re-inserting moves the sender to the end of the map. Skip the deletion in the common case of a
+    // single sender, where it would only reallocate the map.
     if (this.senders.size > 1) this.senders.delete(sender);
     if (results === undefined) this.#results?.delete(sender);
     else {
@@ -199,7 +213,7 @@ export class ActorRecord {
     if (!isRequest(sender)) return;
     this.requests.table ??= new RequestTable();
     this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
-    // A retry gets the same outcome, even if that was a refusal.
+    // Commit even a refused request, so that its retry gets the same outcome.
     if (this.exists) this.#isChanged = true;
   }
 
@@ -224,16 +238,16 @@ export class ActorRecord {
     this.#isChanged = false;
     outbox.beginCommit();
     if (history !== undefined) history.isChanged = false;
-    // A machine that has sent something would send it again if it started from scratch.
+    // An actor with outgoing events must be stored too, or it would start from scratch and send them again.
     this.exists ||= this.#finalState !== undefined || hasDueTime || (!outbox.isEmpty && this.store.has(this.stateKey));
     const wasStored = this.#isStored;
     const erases = this.#erasesOldVersions;
     this.#isStored = this.exists || !outbox.isEmpty;
-    // The outbox of a deleted actor has to be erased too, once it has drained.
+    // A deleted actor's record remains until its outbox has drained, so keep erasing old versions until then.
     this.#erasesOldVersions &&= this.#isStored && !this.exists;
     if (this.exists) this.requests.repage();
     const pages = this.requests.takePageChanges();
-    // A poison message may be an actor's first event, and its crashes must still add up.
+    // Store the crash marks even if the actor does not exist yet, because its very first event may be a poison message.
     if (!this.#isStored && this.marks.hasSuspects)
       return { record: this.withMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
     if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
@@ -247,7 +261,10 @@ export class ActorRecord {
     void this.history?.onCommitted();
   }
 
-  /** The result shares `senders` with this record, so it must be encoded or copied before the next batch. */
+  /**
+   * Returns the record for writing. The result shares `senders` with this object, so it must be encoded or copied
+   * before the next batch.
+   */
   snapshot(): RecordSnapshot {
     const { id } = this.#options;
     const entries = this.store.encodeEntries();
@@ -273,7 +290,10 @@ export class ActorRecord {
     return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
   }
 
-  /** The table deduplicates requests. Only the newest stays among the senders, for its time and its results. */
+  /**
+   * Removes the previous request from `senders`. The request table deduplicates requests, so `senders` needs only the
+   * newest request, for its timestamp and its results.
+   */
   #forgetLastRequest(): void {
     for (const sender of this.senders.keys()) {
       if (!isRequest(sender)) continue;

@@ -21,20 +21,26 @@ import type { StagingStore } from '../state/durable.ts';
 /** An encoded entry, or a value that has not been serialised yet. */
 type Entry = Uint8Array | { readonly staged: StoreValue };
 
-/** An actor's id begins with the name of its process, which its record omits so that any process can read it. */
+/**
+ * Returns the key of an actor's state within its record. It omits the process name with which the id begins, so that
+ * any process can read the record.
+ */
 export const recordKeyOf = (id: string): string => `actor.${id.slice(id.indexOf('/') + 1)}`;
 
 export class ActorStore implements StagingStore {
   /** The key of the machine's state. */
   readonly stateKey: string;
   readonly #id: string;
-  /** The same key as it appears in the record. */
+  /** The form of `stateKey` that is used within the record, without the process name. */
   readonly #recordKey: string;
   readonly #entries: Map<string, Entry>;
   readonly #onWrite: () => void;
   readonly #bytesMax: number;
   #hasUncommittedState = false;
-  /** A state with a `Date` or an `undefined` usually keeps it, so a failed attempt is not repeated. */
+  /**
+   * False once a state has failed the fast path for plain data, for example because it holds a `Date`. Later states
+   * would probably fail too, so they skip the fast path.
+   */
   #isStatePlain = true;
   #isOpen = true;
 
@@ -71,7 +77,7 @@ export class ActorStore implements StagingStore {
 
   putPlainState(entry: StateEntry): boolean {
     if (this.#hasUncommittedState || !this.#isStatePlain) return false;
-    // `stage` validates a new key, and reports a closed store.
+    // Leave a new key or a closed store to the slow path, `stage`, which validates the key and throws the right error.
     const name = this.#recordKey;
     if (!this.#isOpen || !this.#entries.has(name)) return false;
     const encoded = encodeEntryIfPlain(name, entry, this.#bytesMax);

@@ -1,34 +1,47 @@
-/** The unit in which events reach an activation. */
+/** A batch is a numbered list of events from one sender to one actor. It is delivered and retried as a whole. */
 import type { AnyEventObject } from 'xstate';
 import type { EventOrigin } from '../../core/messaging/recipient.ts';
 import type { Fences } from './deduplication.ts';
 import { withoutUnknownScope } from './requestScopes.ts';
 
-/** Events of one sender, in order. Batches also travel between processes of different versions, so this is a format. */
+/** Events of one sender, in order. This is a wire format between releases, so its fields must stay compatible. */
 export interface Batch {
   readonly sender: string;
-  /** It increases with each batch of the sender. A batch that is retried keeps its number. */
+  /** The batch's sequence number, which increases with each batch of the sender. A retry keeps its number. */
   readonly number: number;
   /** The number of the first event among all events of the sender. Releases up to 0.3 omit it. */
   readonly first?: number | undefined;
   readonly events: readonly AnyEventObject[];
-  /** Whether a process may have begun this batch and died. */
+  /**
+   * Whether this is a retry after a timeout. The first attempt may have killed its process, so the events are suspects.
+   */
   readonly isRepeated?: boolean | undefined;
   /** Whether the sender splits the batch if the resulting record is too large, so that only the culprit fails. */
   readonly isDivisible?: boolean | undefined;
-  /** For events from outboxes, their identity in the sender's record. They may be resent in other batches. */
+  /**
+   * For outbox events, the sender id and sequence number of each, which identify it even if it is resent in another
+   * batch.
+   */
   readonly origins?: readonly EventOrigin[] | undefined;
-  /** For events from outboxes, the sender's `handlersSignatureOf` each. Releases up to 0.5 omit and ignore it. */
+  /**
+   * For outbox events, a signature of the states that handle each event in the sender's version of the machine
+   * (`handlersSignatureOf`). Releases up to 0.5 omit and ignore it.
+   */
   readonly handlers?: readonly string[] | undefined;
-  /** Earlier origins that will never be resent. */
+  /** Earlier outbox events that will never be resent, so the receiver can drop their deduplication entries. */
   readonly settled?: readonly EventOrigin[] | undefined;
   /** The fencing tokens of the actors that sent the events. */
   readonly fences?: Fences | undefined;
-  /** Whether each event is a request, whose sender wants an `EventResult`. Releases up to 0.4 ignore this and the rest. */
+  /**
+   * Whether the sender wants an `EventResult` for each event. Releases up to 0.4 ignore this and the following fields.
+   */
   readonly wantsResults?: boolean | undefined;
-  /** The fingerprint of the event of a request with an id. */
+  /** For a request with an id, a checksum of its event, which detects reuse of the id for a different event. */
   readonly fingerprint?: number | undefined;
-  /** Who has sent the requests (requestScopes.ts). Release 0.5 omits and ignores it. */
+  /**
+   * Identifies the caller, whose request ids are kept apart from others (requestScopes.ts). Release 0.5 omits and
+   * ignores it.
+   */
   readonly scope?: string | undefined;
   /** The machine's input, in case this batch creates the actor. */
   readonly input?: unknown;

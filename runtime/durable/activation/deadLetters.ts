@@ -42,7 +42,7 @@ const storedReasons: ReadonlySet<DeadLetterReason> = new Set([
 ]);
 const internalTypePattern = /^(?:xstate|invoke)\./;
 const defaultLimit = 100;
-/** A page must fit into one message. */
+/** The size limit for one page of listed dead letters, which must fit into one NATS message. */
 const pageBytesMax = 900_000;
 const errorLengthMax = 2_000;
 const summaryBytesMax = 16_384;
@@ -71,12 +71,14 @@ export class DeadLetterStore implements StoredDeadLetters {
     this.#storage = storage;
     this.#world = world;
     this.#actor = actor;
-    // Other processes also add and remove dead letters. The count is asynchronous, so it appears in the next scrape.
+    // Recount at each metrics scrape, because other processes also add and remove dead letters. The count is
+    // asynchronous, so its result appears in the following scrape.
     this.#stopUpdatingGauge = world.metrics.beforeRead(() => void this.#updateGauge());
     void this.#updateGauge();
   }
 
   async #updateGauge(): Promise<void> {
+    // While the storage is unreachable, the gauge keeps its last value.
     const count = await this.#storage.count().catch(() => undefined);
     if (count !== undefined) this.#world.metrics.gauge('dead_letters_kept', count, { actor: this.#actor });
   }
@@ -90,7 +92,7 @@ export class DeadLetterStore implements StoredDeadLetters {
 
   /** Like `add`, for events whose sender will deliver them again. @throws if the dead letters are not stored */
   async addOrThrow(token: string, key: string, letters: readonly FailedEvent[]): Promise<void> {
-    // The storage's own error could make the sender conclude that the event itself is unsendable.
+    // Throw a generic, retryable error. The storage's own error could make the sender discard the event as unsendable.
     if (!(await this.#tryAdd(token, key, letters))) throw new UnitStateError(this.#actor, 'cannot store a dead letter');
   }
 
@@ -157,7 +159,10 @@ export class DeadLetterStore implements StoredDeadLetters {
   }
 }
 
-/** A task's result may be any value. If it cannot be stored in full, the dead letter holds a readable summary. */
+/**
+ * Encodes an event for its dead letter. An event that is unstorable or too large, such as an arbitrary task result, is
+ * replaced by a readable summary.
+ */
 const encodeEvent = (event: AnyEventObject, limit: number): unknown => {
   const encoded = isStorable(event) ? encodeValue(event, 'event') : undefined;
   if (encoded !== undefined && encodeCbor(encoded).length <= limit) return encoded;
@@ -176,7 +181,8 @@ const decodeDeadLetter = ({
     isInternal: isMarked,
     ...letter
   } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<StoredDeadLetter, 'number'>;
-  // Releases up to 0.5 stored no mark. An event that `accepts` has rejected came from outside, whatever its type.
+  // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
+  // outside, whatever its type.
   const isInternal = isMarked ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   return { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
 };

@@ -5,6 +5,8 @@
  * An event is identified by its sender's activation and a sequence number. The receiver drops that entry once the
  * sender has committed the acknowledgement, because a table of all senders would outgrow a busy receiver's record in
  * minutes. No other entry is ever evicted; `senderSweep.ts` finds the settlements that were not reported.
+ *
+ * That identifier is the event's *origin*. An origin is *settled* once its sender will never retry it.
  */
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { StoreValue } from '../../../storage/store.ts';
@@ -53,7 +55,7 @@ export class DeduplicationTable {
     return Array.from(this.#lastSequences, ([senderId, number]) => ({ from: senderId, number }));
   }
 
-  /** @throws StaleFenceError */
+  /** @throws StaleFenceError if this table has seen a higher fencing token for one of the partitions */
   check(fences: Fences): void {
     const newerFences = [...this.#fences].filter(([partition, number]) => number > (fences[partition] ?? number));
     if (newerFences.length > 0) throw new StaleFenceError(Object.fromEntries(newerFences));
@@ -104,7 +106,7 @@ export class DeduplicationTable {
   }
 }
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/** The stored form of the table. It is a type alias, because an interface is not assignable to `StoreValue`. */
 type SerializedTable = {
   readonly last: Readonly<Record<string, number>>;
   readonly fences: Fences;

@@ -12,7 +12,7 @@ export const emittedSuffix = '.emitted';
 
 export const missedReason = 'a listener fell behind, and the emitted events were no longer stored';
 
-/** A watcher that has missed a write reads the record again sooner than this. */
+/** How long an event stays in the record. A watcher that has missed a write rereads the record within this time. */
 const retentionMs = 15_000;
 /** Every commit writes all retained events, so these limits bound the cost for a busy actor. */
 const eventsMax = 1_000;
@@ -20,9 +20,11 @@ const bytesMax = 64_000;
 
 type EmittedEntry = readonly [atMs: number, data: Uint8Array];
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/** The stored form of the log. It is a type alias, because an interface is not assignable to `StoreValue`. */
 type SerializedLog = {
-  /** When the log began. It tells the log of a deleted actor from that of its successor. */
+  /**
+   * When the log was created. A different value tells a listener that the actor was deleted and has started a new log.
+   */
   readonly sinceMs: number;
   /** The number of events ever emitted. */
   readonly count: number;
@@ -82,7 +84,7 @@ export class EmittedCursor {
   #count = 0;
   #afterMs: number | undefined;
 
-  /** @param afterMs skips the events in the first log that were emitted up to this time */
+  /** @param afterMs if given, the first `advance` skips the events that were emitted up to this time */
   constructor(afterMs?: number) {
     this.#afterMs = afterMs;
   }

@@ -50,7 +50,7 @@ const segmentStepsMax = 20;
 const segmentBytesMax = 16_384;
 /** While segments cannot be written, the oldest steps beyond this size are discarded. */
 const backlogBytesMax = 200_000;
-/** These limits match those of live observers (observers.ts). */
+/** Larger events and contexts are truncated. Live observers have the same limits (observers.ts). */
 const eventBytesMax = 16_384;
 const contextBytesMax = 65_536;
 
@@ -59,14 +59,19 @@ type Fields = Readonly<Record<string, unknown>>;
 /** The stored form of a step. */
 interface Step extends Omit<HistoryStep, 'snapshot' | 'type' | 'taken'> {
   readonly taken: readonly TakenTransition[];
-  /** It is undefined for an event that failed, which leaves the state unchanged. */
+  /** The state after the event. Undefined if the event failed, which leaves the state unchanged. */
   readonly state?: { readonly value: unknown; readonly tags: readonly string[]; readonly status: string };
   /** The context fields that changed, or all fields if `isWhole` is set. */
   readonly fields?: Fields;
   readonly isWhole?: boolean;
+  /** The names of the context fields that were removed. */
   readonly gone?: readonly string[];
+  /** Whether `fields` was truncated to the size limit. */
   readonly isCut?: boolean;
-  /** The fields of the event and of the context that differ from their copies for display, in CBOR. */
+  /**
+   * `event` and `fields` are lossy JSON copies. These two hold, in CBOR, the values that JSON has changed, such as
+   * dates.
+   */
   readonly exactEvent?: Uint8Array | undefined;
   readonly exactFields?: Uint8Array | undefined;
   readonly error?: string | undefined;
@@ -86,7 +91,7 @@ type SerializedHistory = {
 
 export class ActorHistory {
   isChanged = false;
-  /** Resolves when `forget` has finished. */
+  /** Resolves when `deleteSegments` has finished. */
   removal: Promise<void> | undefined;
   readonly #options: HistoryOptions;
   readonly #token: string;
@@ -177,7 +182,7 @@ export class ActorHistory {
   }
 
   forget(): void {
-    // Segments that stay behind cannot be decrypted any more, and expire.
+    // A failure can be ignored: without the record's key, the remaining segments are unreadable, and they expire.
     this.removal = this.#options.segments.removeAll(this.#token).catch(() => undefined);
   }
 
@@ -186,7 +191,10 @@ export class ActorHistory {
     return { event: { ...plain, type: event.type, ...(isCut && { cut: true }) }, exactEvent: exact };
   }
 
-  /** The event has already taken effect, so a `sanitize` that fails must not fail it. The step shows the error instead. */
+  /**
+   * Applies the user's `sanitize`. If that throws, the step records the error, because the event has already taken
+   * effect.
+   */
   #sanitize(value: Fields, kind: 'event' | 'context'): Fields {
     const { sanitize = noSanitize } = this.#options;
     try {
@@ -238,13 +246,16 @@ export class ActorHistory {
   }
 }
 
-/** Copies an event or a context. A value that is too large or cannot be stored has only its copy for display. */
+/**
+ * Copies an event or a context as `plain` data for display. `exact` adds the fields that this copy has altered, unless
+ * they are unstorable or too large.
+ */
 const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uint8Array; isCut: boolean } => {
   const { value, isCut } = toBoundedPlainData(fields, limit);
   const plain = value as Fields;
   if (isCut) return { plain, isCut };
   const exactFields = Object.keys(plain ?? {}).flatMap((name) => {
-    // Most fields are short texts and counters, which need no second look.
+    // Fast path: most fields are short strings and numbers, whose plain copy is already exact.
     if (plain[name] === fields[name] && isSimple(fields[name])) return [];
     const entry = { [name]: fields[name] };
     if (!isStorable(entry) || !Object.hasOwn(fields, name)) return [];
@@ -258,7 +269,9 @@ const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uin
 
 const isSimple = (value: unknown): boolean => value !== undefined && encodeValue(value, '') === value;
 
-/** A history outlives the state, so it never stores the credentials that can be recognised in a text. */
+/**
+ * Redacts recognisable credentials in all strings, because a history retains values after the state has dropped them.
+ */
 const withoutCredentials = (encoded: unknown): unknown => {
   if (typeof encoded === 'string') return withoutSecrets(encoded);
   if (typeof encoded !== 'object' || encoded === null || encoded instanceof Uint8Array) return encoded;
@@ -269,7 +282,10 @@ const withoutCredentials = (encoded: unknown): unknown => {
 const withExactFields = <T extends object>(plain: T, exact: Uint8Array | undefined): T =>
   exact === undefined ? plain : Object.assign({ ...plain }, ...(valueFromBytes(exact) as readonly Fields[]));
 
-/** The largest step does not count, because the first one holds the whole context, and would fill each segment alone. */
+/**
+ * Whether there are enough steps for a segment. The largest step's size is ignored, because the first step holds the
+ * whole context, and could otherwise fill every segment on its own.
+ */
 const fillsSegment = (steps: readonly Uint8Array[]): boolean =>
   steps.length >= segmentStepsMax ||
   totalBytes(steps) - Math.max(0, ...steps.map(({ length }) => length)) >= segmentBytesMax;
@@ -288,7 +304,7 @@ export const decodeSteps = (
   const { data } = serializedHistorySchema.safeParse(stored);
   if (data === undefined) return [];
   const segmentSteps = segments.flatMap((part) => decrypt(data.key, part));
-  // Steps that have just moved may be in both the record and a segment.
+  // Deduplicate by step number, because steps that have just moved to a segment are still in the record too.
   const steps = new Map(
     [...segmentSteps, ...data.steps].map((bytes) => decodeCbor(bytes) as Step).map((step) => [step.number, step]),
   );

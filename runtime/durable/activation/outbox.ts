@@ -56,8 +56,8 @@ export class Outbox {
   /** The receivers to which a delivery is in progress. */
   #busyReceivers: Set<string> | undefined;
   /**
-   * The sender id of this activation. Stored numbers cannot be continued, because a power cut may have rolled them
-   * back.
+   * A random sender id for this activation. Continuing under a stored id would be unsafe: a power cut may have rolled
+   * its sequence number back, and receivers would drop the new events as duplicates.
    */
   #senderId: string | undefined;
   #lastSequence = 0;
@@ -71,6 +71,7 @@ export class Outbox {
     this.#entries = ((stored ?? []) as readonly StoredEntry[]).map((entry) => new OutboxEntry(this, entry, 'stored'));
   }
 
+  /** Whether events may be sent now, because the outbox is open and this process still runs the actor. */
   get mayLeave(): boolean {
     return !this.#isClosed && this.#options.maySend();
   }
@@ -90,12 +91,14 @@ export class Outbox {
   }
 
   /**
-   * Returns the `ActorRouter` through which the actor's own code sends.
-   * @param effect returns the running effect, like `EngineHost.effect`
+   * Returns the router for the actor's own code, which diverts events for durable actors into this outbox.
+   * @param effect tells which code is sending, like `EngineHost.effect`: an empty string stands for an action, and
+   * undefined for code outside a dispatch
    */
   reach(effect: () => string | undefined): ActorRouter {
     const { reach: router } = this.#options;
     const send = (id: string, event: AnyEventObject) => {
+      // Only a durable receiver has an address that stays valid in other processes.
       const to = router.lastingPlace?.(id);
       // A task bypasses the outbox, unless its event would overtake one that an action has sent.
       const isStored = to !== undefined && (effect() === '' || this.#hasPendingFor(to));
@@ -136,7 +139,7 @@ export class Outbox {
     return [...this.#entries, ...this.#uncommitted].some(({ to, phase }) => to === receiver && phase !== 'arrived');
   }
 
-  /** Returns undefined if the event is not plain data, or is too large. */
+  /** Queues an event, and resolves with whether it was handled. Returns undefined if it is unstorable or too large. */
   #add(to: string, event: AnyEventObject, isOutsideDispatch: boolean): Promise<boolean> | undefined {
     const data = tryEncodeEvent(event);
     if (data === undefined) return undefined;
@@ -167,14 +170,16 @@ export class Outbox {
     this.#uncommitted = [];
   }
 
-  /** Called when a commit begins that contains the current `serialize`. */
+  /** Notes which entries the commit that is starting adds or removes, for `onCommitted`. */
   beginCommit(): void {
     this.isChanged = false;
     if (this.#entries.length === 0) return;
     this.#committing = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'arrived');
   }
 
-  /** Called when that commit is durable. */
+  /**
+   * Called when a commit is durable. Sends the entries that it added, and drops those that it recorded as delivered.
+   */
   onCommitted(): void {
     if (this.#entries.length === 0) return;
     for (const entry of this.#committing) {
@@ -206,7 +211,7 @@ export class Outbox {
       for (const [i, entry] of entries.entries()) {
         const reportedOutcome = Array.isArray(outcomes) ? outcomes[i] : undefined;
         const outcome = isUnknown ? false : reportedOutcome;
-        // A direct send turns the event into a dead letter.
+        // Hand the event to the ordinary router, which turns an event for an unknown receiver into a dead letter.
         if (isUnknown) void router.send(router.idOf(to), entry.event);
         if (outcome !== undefined) entry.settle(outcome);
       }
@@ -278,6 +283,7 @@ const tryEncodeEvent = (event: AnyEventObject): Uint8Array | undefined => {
   try {
     return valueToBytes(event, 'event', eventBytesMax);
   } catch {
+    // The event then bypasses the outbox, and the ordinary router reports why it cannot be sent.
     return undefined;
   }
 };

@@ -1,3 +1,10 @@
+/**
+ * Encodes what a record stores about handled events: their outcomes, the sender ids of requests, and event
+ * fingerprints.
+ *
+ * A request with an id, or a resent dead letter, counts as a sender of its own. Its sender id consists of a prefix, the
+ * hash of its id and an optional suffix, such as the caller's scope (requestScopes.ts).
+ */
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { EventOutcome, StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
@@ -22,7 +29,7 @@ export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): reado
     ? answer
     : answer.map((isHandled, i) => (reasons[i] as DeadLetterReason | undefined) ?? isHandled);
 
-/** The first character of the sender id. */
+/** The first character of a sender id marks it as a request or as a resent dead letter. */
 const senderPrefixes = { request: '#', letter: '!' } as const;
 
 /**
@@ -34,10 +41,13 @@ export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string)
 
 export const isResentDeadLetter = (sender: string): boolean => sender[0] === senderPrefixes.letter;
 
-/** Follows the hash in the sender id. It is no hex digit, so releases up to 0.5 ignore it. */
+/** Marks the sender id of a resent timer or task event. It is not hexadecimal, so releases up to 0.5 ignore it. */
 const internalMark = '!!';
 
-/** The sender id is the one part of a resent event that no caller can choose, so it carries `StoredDeadLetter.isInternal`. */
+/**
+ * Returns the sender id for resending a dead letter. The id also carries `StoredDeadLetter.isInternal`, because it is
+ * the only part of a resent event that a caller cannot forge.
+ */
 export const resendingSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
   syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalMark : '');
 
@@ -50,7 +60,9 @@ export const isRequest = (sender: string): boolean =>
 
 /** The size limit of one reply, and of all replies in the table. */
 export const repliesBytesMax = 32_000;
-/** Stands for a reply that is no longer stored. No CBOR item is empty. */
+/**
+ * A sentinel for a reply that is no longer stored. It cannot be mistaken for a real reply, because CBOR is never empty.
+ */
 export const expiredReply = new Uint8Array();
 
 /** Returns a checksum of an encoded event that does not depend on the order of its fields. It is never 0. */
@@ -68,11 +80,15 @@ const hashText = (seed: number, text: string): number => {
   return hash;
 };
 
+/**
+ * Hashes a value recursively. Each type has its own seed (1 to 7), and fields are summed so that their order is
+ * irrelevant.
+ */
 const hashValue = (value: unknown): number => {
   if (typeof value !== 'object' || value === null) return hashText(typeof value === 'string' ? 1 : 2, String(value));
   if (value instanceof Uint8Array) return value.reduce(mix, 3);
   if (Array.isArray(value)) return value.map(hashValue).reduce(mix, 4);
-  // Release 0.5 has stored the fingerprints of these values without their tags.
+  // Hash a `Buffer`, a negative zero or ill-formed text without its type tag, to match the fingerprints of release 0.5.
   if (isRefinement(value)) return hashValue(decodeValue(value));
   let sum = 5;
   for (const [name, field] of Object.entries(value))

@@ -3,6 +3,8 @@
  * one too. Marking every event before its dispatch would double the writes, so only suspects are marked: retried events,
  * and each actor's first event after a crash. An event is quarantined as a dead letter once two processes have died with
  * its mark in place. Together with the first, unmarked attempt, a poison message costs three processes.
+ *
+ * A *crash mark* is a note in the actor's record that a process has begun an event. It is removed when the event ends.
  */
 import type { AnyEventObject } from 'xstate';
 import { encodeCbor } from '../../../bus/codec.ts';
@@ -19,11 +21,13 @@ export const crashesMax = 3;
 export const markedCrashesMax = crashesMax - 1;
 
 export const marksSuffix = '.tried';
-/** A sender retries a poison message sooner than this. */
+/** Crash marks expire after this time. A real poison message is retried much sooner. */
 const markLifetimeMs = 3_600_000;
 const digestLength = 16;
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/**
+ * The stored attempts at one suspect event. It is a type alias, because an interface is not assignable to `StoreValue`.
+ */
 type CrashMark = {
   /** A digest of the event. */
   readonly event: string;
@@ -55,7 +59,7 @@ export class CrashMarks {
     return { crashes: processIds.filter((processId) => this.#ownership.hasDied(processId)).length, wasAlone: isAlone };
   }
 
-  /** Whether an event is still suspected. */
+  /** Whether any event has an unexpired crash mark. */
   get hasSuspects(): boolean {
     const oldestMs = this.#ownership.clock.now() - markLifetimeMs;
     return this.#marks.some(({ by: processIds, atMs }) => processIds.length > 0 && atMs > oldestMs);
@@ -95,10 +99,15 @@ export class CrashMarks {
 }
 
 const waveCount = 4;
-/** After a start, the suspects are found over a short time, as their records are read. */
+/**
+ * How long to collect suspects before the first wave. After a start, they appear gradually as their records are read.
+ */
 const suspectCollectionMs = 250;
 
-/** Keeps suspects apart, so that the next crash does not blame the harmless ones that were marked beside the culprit. */
+/**
+ * Runs suspected poison messages separately, so that the next crash is not blamed on harmless events that merely ran at
+ * the same time.
+ */
 export class Probation {
   readonly #clock: Clock;
   #lastTurn: Promise<void> = Promise.resolve();
@@ -109,7 +118,7 @@ export class Probation {
     this.#clock = clock;
   }
 
-  /** Events take only milliseconds, so they run one at a time. Resolves with the function that ends the turn. */
+  /** Waits until no other suspect event is running, and resolves with the function that releases the lock. */
   async takeTurn(): Promise<() => void> {
     const previous = this.#lastTurn;
     const turn = deferred<void>();
@@ -119,8 +128,9 @@ export class Probation {
   }
 
   /**
-   * Tasks take seconds to prove harmless, so they run in four waves (group testing). Recovery time is therefore bounded
-   * for any number of suspects, and each further crash clears three quarters of them.
+   * Queues the trial run of a suspect task. A task takes seconds to prove harmless, so the trials run in four groups,
+   * called waves, instead of one by one (group testing). This bounds the recovery time for any number of suspects, and
+   * each further crash clears three quarters of them.
    */
   admit(trial: (isAlone: boolean) => Promise<void>): void {
     this.#waitingTrials.push(trial);

@@ -1,9 +1,10 @@
 /**
- * Separates the request ids of the application, of anonymous remote callers, and of each identified caller.
+ * A *scope* is a namespace for request ids. The application has one, anonymous remote callers share one, and each
+ * identified caller has its own.
  *
- * The scope travels and is stored beside the hash of an id, and is not part of that hash. Release 0.5 knows no scopes, so
- * this lets a retry find its first attempt, whichever release sent, handled or stored either of them. A request whose
- * scope is unknown matches every scope.
+ * The scope is sent and stored next to the hash of an id, instead of being part of that hash. Release 0.5 has no
+ * scopes, so this lets a retry find its first attempt across an upgrade. A request whose scope is unknown matches every
+ * scope.
  */
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import { tagBytes } from './requests/requestRow.ts';
@@ -19,11 +20,13 @@ export const remoteScopeOf = (caller: string | undefined): string =>
 export const callerOfScope = (scope: string | undefined): string | undefined =>
   scope?.startsWith(callerPrefix) ? scope.slice(callerPrefix.length) : undefined;
 
-/** A tag is the hash of a scope, in hex. */
+/** The request table stores a scope as a *tag*, which is its hash in hex. These two tags are reserved. */
 const unknownTag = '00'.repeat(tagBytes);
 const localTag = 'ff'.repeat(tagBytes);
 
-/** The owner appends one of these marks to the sender id of a request. A hash follows all but the first. */
+/**
+ * One of these characters is appended to a request's sender id. Unless the scope is unknown, the scope's hash follows.
+ */
 const marks = { unknown: '*', local: '+', anonymous: '~', identified: '@' } as const;
 const remoteSuffixPattern = new RegExp(`^[${marks.anonymous}${marks.identified}][0-9a-f]+$`);
 
@@ -33,15 +36,17 @@ const markOf = (scope: string): string => {
 };
 
 /**
- * Returns the sender id under which the owner handles a request. The idempotency keys of actions are derived from it, so
- * it includes the actor: one id may be sent to many actors, and a provider would drop all their payments but one.
+ * Appends the scope to a request's sender id. The hash also covers the actor, because actions derive their idempotency
+ * keys from the sender id. If one request id is sent to many actors, each must still get different keys.
  */
 export const scopedSender = (sender: string, scope: string | undefined, actor: string): string => {
   if (scope === undefined) return sender + marks.unknown;
   return sender + markOf(scope) + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
 };
 
-/** An event from release 0.5 keeps the id that an owner of that release gave it. */
+/**
+ * Strips the marker of an unknown scope, so that a request from release 0.5 gets the same event id as in that release.
+ */
 export const withoutUnknownScope = (sender: string): string =>
   sender.endsWith(marks.unknown) ? sender.slice(0, -1) : sender;
 

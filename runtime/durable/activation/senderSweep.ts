@@ -1,7 +1,8 @@
 /**
- * Garbage collection for deduplication tables. A sender whose process stops before it has reported its settlement leaves
- * an entry behind. Neither the age nor the number of entries shows which of them are still needed, so a large table is
- * compared with all stored outboxes: an event that has left its outbox is never sent again.
+ * Garbage collection for deduplication tables (deduplication.ts). A sender normally tells the receiver when an event is
+ * *settled*, meaning that it will never be retried. If the sender's process stops first, its entry stays behind. Age
+ * does not show whether an entry is still needed, so a *sweep* compares a large table with all stored outboxes: an
+ * event that has left its outbox is never sent again.
  */
 
 import { errorText } from '../../../protocol/errors.ts';
@@ -13,7 +14,10 @@ import type { DeduplicationTable } from './deduplication.ts';
 /** A sweep reads the whole store, so it waits until a table has gained this many senders. */
 export const sweepSenders = 2_000;
 const retryMs = 60_000;
-/** Results wait for the next event of this many receivers. Any other receiver is swept again. */
+/**
+ * A sweep's result is held until its receiver's next event, for at most this many receivers. An evicted sweep is
+ * repeated.
+ */
 const resultsMax = 100;
 
 interface Sweep {
@@ -24,7 +28,9 @@ interface Sweep {
 
 export class SenderSweep {
   readonly #world: World;
-  /** The results are not kept in the activations, which may end before a sweep does. */
+  /**
+   * The last sweep of each receiver. It is held here, because the receiver's activation may end before the sweep does.
+   */
   readonly #sweeps = new Map<string, Sweep>();
   #retryAtMs = 0;
 

@@ -1,4 +1,7 @@
-/** A unit of work in an activation's queue. It runs between two commits, and its caller learns the result after the second. */
+/**
+ * A unit of work in an activation's queue, such as a batch of events or a read. Its caller gets the result only after
+ * the task's changes are committed. The tasks that share one commit are called a round.
+ */
 import type { CommitWaiter } from '../../../storage/actorStorage.ts';
 import type { Awaitable } from './awaitable.ts';
 
@@ -8,7 +11,10 @@ export interface Task<Runner> {
   readonly reject: (error: unknown) => void;
   /** Returns the process that waits for this task's commit. */
   readonly waiter?: ((result: unknown) => CommitWaiter) | undefined;
-  /** Whether it shares its commit with no other task, because together their record was too large. */
+  /**
+   * Set after a shared commit made the record too large. The task is then retried alone, to find out whether it was the
+   * cause.
+   */
   readonly isAlone?: boolean;
   /** What `run` has returned or thrown. */
   result?: unknown;
@@ -20,7 +26,10 @@ const setResult = <Runner>(task: Task<Runner>, result: unknown, hasFailed: boole
   task.hasFailed = hasFailed;
 };
 
-/** A task that throws has changed nothing. A failure of storage, in contrast, has already ended the activation. */
+/**
+ * Runs a task and saves its result or error for `settleTask`. An error need not fail the round: a task that throws has
+ * changed nothing, and a storage failure ends the activation by itself.
+ */
 export const runTask = <Runner>(task: Task<Runner>, runner: Runner): Awaitable<void> => {
   try {
     const result = task.run(runner);
@@ -34,7 +43,10 @@ export const runTask = <Runner>(task: Task<Runner>, runner: Runner): Awaitable<v
   }
 };
 
-/** The server can notify only one process besides this one, so a commit that several tasks share has no waiter. */
+/**
+ * Returns the remote process to which the server should also acknowledge the commit. The server can notify only one
+ * such process, so a round with several tasks has none.
+ */
 export const commitWaiterOf = <Runner>(round: readonly Task<Runner>[]): CommitWaiter | undefined => {
   const task = round.length === 1 ? round[0] : undefined;
   return task?.hasFailed === false ? task.waiter?.(task.result) : undefined;

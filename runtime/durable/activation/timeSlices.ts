@@ -6,13 +6,13 @@
 import type { Clock } from '../../../timing/clock.ts';
 import { Fifo } from '../../core/messaging/fifo.ts';
 
-/** No activation begins another batch once they have used this much of a turn. */
+/** Once the activations have run for this long in one event-loop turn, further batches wait for the next turn. */
 const sliceMs = 50;
 
 export class TimeSlices {
   readonly #clock: Pick<Clock, 'elapsed' | 'immediate'>;
   readonly #waiting = new Fifo<() => void>();
-  /** It is undefined until an activation runs in the current turn. */
+  /** When the current slice ends. Undefined until an activation runs in the current event-loop turn. */
   #endMs: number | undefined;
 
   constructor(clock: Pick<Clock, 'elapsed' | 'immediate'>) {
@@ -21,7 +21,7 @@ export class TimeSlices {
 
   /** Returns undefined if the caller may run now, and otherwise a promise that resolves in a later turn. */
   enter(): Promise<void> | undefined {
-    // A virtual clock has no turns, and does not advance while an actor runs.
+    // A virtual clock has no `immediate` and does not advance while an actor runs, so it needs no time slicing.
     if (this.#clock.immediate === undefined || (this.#waiting.size === 0 && this.#hasTimeLeft())) return undefined;
     return new Promise((resolve) => this.#waiting.put(resolve));
   }
@@ -39,7 +39,7 @@ export class TimeSlices {
     this.#endMs = undefined;
     while (this.#waiting.size > 0 && this.#hasTimeLeft()) {
       this.#waiting.take()?.();
-      // The activation that was resumed runs before the time is checked again.
+      // Yield, so that the resumed activation runs before the time is checked again.
       await undefined;
     }
   }

@@ -71,6 +71,7 @@ export const writeActorBackup = async (
     await rename(temporaryFile, file);
     return actorCount;
   } catch (error) {
+    // The original error is the one to report, even if closing fails too.
     await handle.close().catch(() => undefined);
     await rm(temporaryFile, { force: true });
     throw error;
@@ -113,6 +114,7 @@ export async function* readBackup(file: string): AsyncGenerator<StoredItem> {
     if (data === undefined) throw new BackupInvalidError(file, lineNumber, 'this line is damaged');
     yield { ...data, data: fromBase64(data.data) };
   }
+  // Every line except the header and the trailer is an item.
   if (declaredItemCount !== lineNumber - 2)
     throw new BackupInvalidError(file, lineNumber, 'the rest of the file is missing');
 }
@@ -121,6 +123,7 @@ const tryParseJson = (line: string): unknown => {
   try {
     return JSON.parse(line);
   } catch {
+    // The caller reports the invalid line with its number.
     return undefined;
   }
 };

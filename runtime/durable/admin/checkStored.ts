@@ -1,4 +1,9 @@
-/** Checks before a deployment which stored actors could not resume with the new definitions. */
+/**
+ * Checks before a deployment which stored actors could not resume with the new definitions.
+ *
+ * Several services may store actors under the same definition name, each in its own namespace, so results are collected
+ * per service. An actor that could not resume is called *stuck*.
+ */
 import { decodeCborExactly } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { SingletonItem, StoredItem } from '../../../storage/actorStorage.ts';
@@ -48,7 +53,7 @@ interface ServiceCheckResult {
   readonly warnings: KeysByReason;
 }
 
-/** A plain durable actor is stored like a singleton. */
+/** Checks the stored state of a singleton or a plain durable actor, which have the same format. */
 const singletonFindings = (definition: NamedDefinition, data: Uint8Array): readonly Finding[] => {
   const { name, durable } = definition;
   const { entries } = decodeCborExactly(data) as SingletonItem;

@@ -8,7 +8,7 @@ export const openFileSpool = (): { readonly spool: Spool; readonly close: () => 
   const directory = mkdtempSync(join(tmpdir(), 'isochron-spool-'));
   const file = openSync(join(directory, 'records'), 'a+', 0o600);
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
-  // A killed process then leaves no data behind.
+  // Unlink the file while it is open, so that a killed process leaves no data behind. Windows does not allow this.
   if (process.platform !== 'win32') remove();
   let end = 0;
   const readerOf = (position: number, length: number) => (): Uint8Array => {

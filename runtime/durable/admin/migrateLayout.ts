@@ -14,11 +14,11 @@ import { openServer, type ServerOptions } from './stores.ts';
 export interface MigrateOptions {
   readonly server: string;
   readonly login: ServerOptions;
-  /** The default is all namespaces. */
+  /** The namespace to migrate. By default, all namespaces are migrated. */
   readonly namespace: string | undefined;
   /** The name of one definition, without its namespace. The default is all definitions. */
   readonly actor?: string | undefined;
-  /** By default, each definition keeps its shard count. */
+  /** The new shard count. By default, each definition keeps its current count. */
   readonly shards?: number | undefined;
   readonly clock: Clock;
   readonly random: Random;
@@ -33,6 +33,7 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
   try {
     const unmigrated = await findUnmigrated(broker, standaloneClusterName);
     const states = await registeredStates(broker, standaloneClusterName);
+    /** Returns the shard count to change to, if any. Without `shards`, only an interrupted resharding is completed. */
     const newShardCount = (name: string): number | undefined => {
       if (shards === undefined) return reshardingTarget(states.get(name));
       return states.get(name) === readyState(shards) ? undefined : shards;

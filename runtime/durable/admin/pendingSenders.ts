@@ -18,7 +18,7 @@ const noData = new Uint8Array();
 const mayHaveOutbox = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
   Buffer.from(buffer, byteOffset, length).includes(outboxSuffix);
 
-/** Few records have an outbox, so they fit into memory. */
+/** Retains only the records that may have an outbox. There are few of them, so they fit into memory. */
 const spool: Spool = (data) => {
   const copy = mayHaveOutbox(data) ? Uint8Array.from(data) : noData;
   return () => copy;

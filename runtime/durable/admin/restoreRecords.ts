@@ -47,12 +47,17 @@ export interface RestoreSettings {
 
 const keysShownMax = 5;
 const batchSize = 500;
-/** An inbox may still hold the events that the restore skips. The next process sets its own capacity. */
+/**
+ * Effectively unlimited, because an inbox may still be full of old events that the restore skips. The next process that
+ * runs the singleton sets the real capacity.
+ */
 const inboxCapacity = 1_000_000_000;
 const pollMs = 50;
-/** A claim takes a few seconds at most, unless a process has started in the meantime. */
+/**
+ * How long to wait for a partition or a lease. This takes only seconds, unless an application has started and holds it.
+ */
 const claimTimeoutMs = 60_000;
-/** The first process that runs the actors replaces this with its own `historyMs`. */
+/** A provisional history retention of one year. The first process that runs the actors sets its own `historyMs`. */
 const historyMs = 365 * 86_400_000;
 
 class ActorsExistError extends IsochronError {
@@ -70,7 +75,7 @@ export class ActorsRunningError extends IsochronError {
   }
 }
 
-/** The differences between a database and a server. */
+/** The operations of a restore that differ between a SQLite database and a NATS server. */
 interface RestoreTarget {
   /** @throws ActorsRunningError */
   checkStopped(actors: readonly string[]): Promise<void>;
@@ -83,7 +88,7 @@ interface RestoreTarget {
 }
 
 const ignore = (): void => {};
-/** Failures that outlast their retries reach the caller as errors. */
+/** Storage failures need no logging here, because any that outlast their retries are thrown to the caller. */
 const noopStorageObserver: StorageObserver = { failed: ignore, succeeded: ignore, ownershipChanged: ignore };
 /** The restore owns partitions like any other process, but activates no actor. */
 const noopPlacementListener: PlacementListener = {
@@ -151,7 +156,10 @@ class Restore {
       item.kind === 'singleton' ? this.#target.hasSingleton(item) : stored.has(`${item.actor}/${item.name}`);
   }
 
-  /** Omits histories and dead letters too, because they are in streams of their own and would be duplicated. */
+  /**
+   * Yields the states of the actors that the target lacks. Histories and dead letters are skipped, because they are in
+   * separate streams and would be duplicated.
+   */
   async *absent(items: AsyncIterable<StoredItem>): AsyncGenerator<StoredItem> {
     const exists = await this.#readExisting();
     for await (const item of items) if (isActor(item) && !(await exists(item))) yield item;
@@ -195,11 +203,14 @@ class Restore {
   }
 }
 
-/** A restored record refers to no pages, so those of the record that it replaces would outlive the actor's expiry. */
+/**
+ * Returns deletions for the request table pages of the record that is being replaced. The restored record does not
+ * refer to those pages, so they would otherwise outlive the actor.
+ */
 const findPageDeletions = async (partition: Partition, token: string): Promise<PageChanges | undefined> => {
   const oldRecord = canHavePages(partition, token) ? await partition.get(token) : undefined;
   if (oldRecord === undefined) return undefined;
-  // A damaged record does not show whether it had pages.
+  // Only an intact record can prove that it has no pages. For a damaged record, probe every slot.
   if (!mayReferToPages(oldRecord.data) && tryDecodeRecord(oldRecord.data) !== undefined) return undefined;
   const deletions = new Map<number, undefined>();
   for (const slot of pageSlots)
@@ -213,11 +224,11 @@ const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find
   return result;
 };
 
-/** A database holds one service, so its names have no namespace. */
+/** Opens a SQLite database as the target. A database holds one service, so namespaces are stripped from actor names. */
 const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreTarget => {
   const store = openApplicationStore(place);
   return {
-    // The file lock has already refused a database that is in use.
+    // There is nothing to check: opening the database has already failed if another process is using it.
     checkStopped: async () => {},
     storageOf: (actor) =>
       createLocalActorStorage({ store, clock, random, name: withoutNamespace(actor), reporter: noopStorageObserver }),

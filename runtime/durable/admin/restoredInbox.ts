@@ -18,7 +18,11 @@ export interface RestoredSingleton {
   readonly inbox: SingletonItem['inbox'];
 }
 
-/** @param restoreId a new id, because a server that has just stored these events would drop them under their old ids */
+/**
+ * Returns the record entries and the inbox events to write for a singleton from a backup.
+ * @param restoreId a unique id for the events' new sender. Under their old ids, the server might drop them as
+ * duplicates.
+ */
 export const restoredSingleton = (
   { actor, data }: StoredItem,
   restoreId: string,
@@ -40,7 +44,8 @@ export const restoredSingleton = (
   const deduplication = new DeduplicationTable(read(originsKey), Number.POSITIVE_INFINITY);
   const sender = restoredSenderPrefix + restoreId;
   const events: OutboxEntry[] = [];
-  // The restored senders may resend these events, so the events count as received already.
+  // The original senders are restored too and may resend these events, so record the events' origins as already
+  // handled.
   for (const { origins, event } of queuedEvents) {
     if (!deduplication.areNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
     deduplication.recordHandled(origins);

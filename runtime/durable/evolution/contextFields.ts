@@ -1,6 +1,9 @@
 /**
- * Finds the context fields that a machine has gained since a state was stored. An actor's input is not stored, so a
- * context function is called once with a stand-in, which also shows whether the function depends on its arguments.
+ * Finds the context fields that a machine has gained since a state was stored. Each state is stored with a *signature*,
+ * which is a checksum of the field names in the machine's initial context.
+ *
+ * An actor's input is not stored, so a context function is evaluated with a *stand-in*: a proxy that accepts any
+ * access. Counting the accesses also shows whether the function depends on its arguments.
  */
 import type { AnyStateMachine } from 'xstate';
 import { deepCopy } from '../../core/machine/deepCopy.ts';
@@ -12,13 +15,13 @@ import { signatureOf } from './signature.ts';
 type Fields = Readonly<Record<string, unknown>>;
 
 interface InitialContext {
-  /** It is undefined if the context function needs a real input. */
+  /** The initial context. Undefined if the context function cannot run without a real input. */
   readonly values: Fields | undefined;
   readonly usesArguments: boolean;
   readonly signature: string;
 }
 
-/** The stand-in is endlessly deep, so a loop over it must be ended. */
+/** Aborts a context function that loops over the stand-in, whose properties are nested without end. */
 const readsMax = 10_000;
 
 const namesSignature = (names: readonly string[]): string => signatureOf(names.toSorted().join());
@@ -43,7 +46,8 @@ const evaluateInitialContext = (machine: AnyStateMachine, hasUnstoredFields: boo
     usesArguments: true,
     signature: signatureOf(isFunction ? String(context) : ''),
   };
-  // Unstored fields hold clients and connections, which must not be created from a stand-in.
+  // Do not call the function if it sets `durable.except` fields, because it might open real connections with a fake
+  // input.
   if (isFunction && hasUnstoredFields) return unknownContext;
   let reads = 0;
   const standIn = createStandIn(() => {
@@ -53,7 +57,7 @@ const evaluateInitialContext = (machine: AnyStateMachine, hasUnstoredFields: boo
     const values: Fields = { ...(isFunction ? context(standIn) : context) };
     return { values, usesArguments: reads > 0, signature: namesSignature(Object.keys(values)) };
   } catch {
-    // The function validates its input. `matchContext` reports that it could not compare the fields.
+    // The function has rejected the fake input. `matchContext` then warns that it could not compare the fields.
     return unknownContext;
   }
 };
@@ -73,18 +77,25 @@ const initialContextOf = (machine: AnyStateMachine, except: readonly string[]): 
   return initial;
 };
 
-/** The value of `PersistedState.fields`. */
+/** Returns the signature of the machine's initial context fields, which is stored as `PersistedState.fields`. */
 export const fieldsSignatureOf = (machine: AnyStateMachine, except: readonly string[] = []): string =>
   initialContextOf(machine, except).signature;
 
-/** A child whose context cannot be stored needs no signature, and its context function may have side effects. */
+/**
+ * Like `fieldsSignatureOf`, for a child machine. Returns undefined for an unstorable context, which needs no signature,
+ * to avoid running a context function that may have side effects.
+ */
 export const childFieldsSignatureOf = (machine: AnyStateMachine, context: unknown): string | undefined =>
   caches.complete.has(originalOf(machine)) || isStorable(context) ? fieldsSignatureOf(machine) : undefined;
 
+/** Matches `name: value` in source text, where the value is a primitive literal or an empty collection. */
 const literalFieldPattern =
   /[{,\n]\s*['"]?([\w$]+)['"]?\s*:\s*(?:[-!]?\d[\d_.en]*|true|false|null|undefined|void 0|'[^']*'|"[^"]*"|\[\]|\{\}|new (?:Map|Set)(?:\(\))?)\s*(?=[,}]|\/\/)/g;
 
-/** No stand-in reveals that `input.plan === 'pro'` depends on the input, so only a literal in the source is trusted. */
+/**
+ * Whether the context function's source sets a field to a literal. Its evaluated value cannot prove that it is
+ * constant, because `input.plan === 'pro'` also yields an ordinary boolean.
+ */
 const isLiteralField = (machine: AnyStateMachine, name: string): boolean => {
   const source = String(machine.config.context);
   const isMentionedOnce = source.split(/[^\w$]+/).filter((word) => word === name).length === 1;
@@ -102,12 +113,12 @@ const isInConditionalObject = (source: string, position: number): boolean => {
   return false;
 };
 
-/** Each doubtful name doubles the search, and the chance that a signature matches by accident. */
+/** Limits the search in `findEarlierNames`. Each further name doubles both its cost and the chance of a false match. */
 const doubtfulNamesMax = 8;
 
 /**
- * Finds the names that a stored signature covers. A context alone does not tell, because an actor may lack an optional
- * field, or have gained one through `assign`.
+ * Recovers the field names behind a stored signature, by trying each subset of the candidate names. The stored context
+ * does not reveal them, because an actor may lack an optional field, or have gained a field through `assign`.
  */
 const findEarlierNames = (
   signature: string,
@@ -130,11 +141,16 @@ export interface StoredContext {
 
 export interface ContextOptions {
   readonly except?: readonly string[] | undefined;
-  /** Whether the actor's real input is available when it is restored, and supplies the fields that are left open here. */
+  /**
+   * Whether the restore has the actor's real input, from which it can compute the new fields that depend on the input.
+   */
   readonly hasInput?: boolean;
 }
 
-/** Returns the context with the initial values of new fields. `fields` stays outdated while some may still be missing. */
+/**
+ * Adds the initial values of new fields to a stored context. The signature is updated only if no field can still be
+ * missing.
+ */
 export const matchContext = (
   machine: AnyStateMachine,
   { context = {}, fields }: StoredContext,
@@ -157,7 +173,8 @@ export const matchContext = (
   const earlierNames = fields === undefined ? undefined : findEarlierNames(fields, presentNames, doubtfulNames);
   const newNames = absentNames.filter((name) => !earlierNames?.includes(name));
   const removedName = extraNames.find((name) => earlierNames?.includes(name) ?? true);
-  // A value such as a random id must differ between actors.
+  // Evaluate the context again instead of using the cache, because a value such as a random id must differ between
+  // actors.
   const initialValues = usesArguments ? values : (evaluateInitialContext(machine, false).values ?? values);
   const addedFields: Record<string, unknown> = {};
   for (const name of newNames) {

@@ -24,7 +24,10 @@ export interface Declaration extends Origin {
   readonly source: string;
   /** The stored form of the origin. */
   readonly origin: string;
-  /** Whether its completion always exits the state, so that an actor in that state must still be waiting for it. */
+  /**
+   * Whether this timer or invoke always exits its state when it completes. An actor in that state must then still be
+   * waiting for it.
+   */
   readonly exitsState: boolean;
   readonly systemId?: string | undefined;
   readonly syncSnapshot?: boolean;
@@ -82,7 +85,7 @@ const declarationsByState = (machine: AnyStateMachine): ReadonlyMap<string, read
   return byState;
 };
 
-/** Returns what these states declare. It runs after every event, and usually allocates nothing. */
+/** Returns the timers and invokes that these states declare. This runs after every event, so it avoids allocations. */
 export const declarationsOf = (machine: AnyStateMachine, states: readonly AnyStateNode[]): readonly Declaration[] => {
   const byState = declarationsByState(machine);
   let declarations = noDeclarations;

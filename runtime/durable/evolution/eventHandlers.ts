@@ -1,6 +1,7 @@
 /**
- * Tells an outbox event that a state ignores by design from one that another version of the machine would have handled.
- * The sender of an outbox event never learns its outcome, so the second kind becomes a dead letter.
+ * Decides whether an ignored outbox event may be dropped. A state may ignore an event by design, but during a rolling
+ * upgrade the sender's version of the machine may have handled it. The sender never learns the outcome, so in that case
+ * the event becomes a dead letter.
  */
 import type { AnyStateMachine } from 'xstate';
 import { hasEventType, stateNodesOf } from '../../core/definition/machineNames.ts';
@@ -30,12 +31,12 @@ export const handlersSignatureOf = (machine: AnyStateMachine, type: string): str
 
 /** Returns the result that makes an ignored event a dead letter, or undefined if it may be dropped. */
 export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: number) => {
-  // The sender of any other event receives the refusal.
+  // An event that is not from an outbox needs no dead letter, because its sender is told that it was refused.
   if (batch.origins?.[index] === undefined) return undefined;
   const { type = '' } = batch.events[index] ?? {};
   const id = eventIdOf(batch, index);
   const deadLetterResult = (error: string) => ({ outcome: 'invalid', error }) as const;
-  // A dead letter is removed as soon as it is in a singleton's inbox.
+  // A singleton's dead letter is removed as soon as it has been resent to the inbox, so it must be stored again.
   if (isResentDeadLetter(id)) return deadLetterResult('the actor ignored this event when it was resent');
   if (!hasEventType(machine, type))
     return deadLetterResult('the machine that received this event does not know its type');

@@ -3,6 +3,10 @@
  *
  * Releases up to 0.5 stored neither origins nor spent work, so a new timer looks like one that has fired. Their states
  * resume whenever those releases would have resumed them, and a mismatch is only reported.
+ *
+ * Terms: *work* means timers and invoked children. A *declaration* is the `after` or `invoke` that starts work, and an
+ * *origin* is the stored fingerprint of that declaration (declarations.ts). Work is *spent* if it has already ended
+ * although its state is still active.
  */
 import type { AnyStateMachine, AnyStateNode } from 'xstate';
 import { hasEventType, isMachine, stateNodesOf } from '../../core/definition/machineNames.ts';
@@ -44,7 +48,7 @@ interface Level {
   readonly names: StateNames;
   readonly storedPath: ActorPath;
   readonly path: ActorPath;
-  /** Whether release 0.5 or earlier stored it. */
+  /** Whether this machine's state was stored by release 0.5 or earlier. */
   readonly isLegacy: boolean;
   readonly report: ReportFinding;
 }
@@ -131,7 +135,8 @@ class TreeMatcher {
     const spentWithOrigin = spent.filter(({ origin }) => origin !== undefined);
     const pairs = pairWork([...timers, ...children.keys(), ...spentWithOrigin], declarations, level.names);
     const pairedIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
-    // Work without an origin keeps its id, and a migration skips a declaration by listing its id as spent.
+    // These ids also count as matched: unpaired children without an origin keep their ids, and a migration can skip a
+    // new declaration by listing its id in `spent`.
     const unchangedIds = [...children.keys(), ...spent].flatMap((work) =>
       work.origin || pairs.get(work) ? [] : work.id,
     );
@@ -145,7 +150,8 @@ class TreeMatcher {
       const isObsolete = declaration === undefined && !work.isPending && (work.origin || pairedIds.has(work.id));
       if (isObsolete) return [];
       if (declaration !== undefined) return this.#matchChild(level, asDeclared(child, declaration), child.id);
-      // The result of a removed invoke must not reach the one that has taken its id.
+      // Rename a removed invoke whose id now belongs to another invoke, so that its result does not reach the wrong
+      // handler.
       const id = pairedIds.has(child.id) ? `removed.${child.id}` : child.id;
       return this.#matchChild(level, withSpawnedSource(level, { ...child, id }), child.id);
     });
@@ -211,12 +217,15 @@ const asDeclared = (child: InvokedWork, { id, source, systemId, syncSnapshot = f
   const { systemId: _, failure, ...rest } = child;
   if (!hasFinished(child))
     return { ...rest, id, source, syncSnapshot, ...(systemId && { systemId }), ...(failure && { failure }) };
-  // The stored input of a failed task does not fit another logic.
+  // If the invoke now runs different logic, drop the stored failure, whose input was meant for the old logic.
   const isReplaced = child.source !== source && !isInlineSource(source);
   return { ...rest, id, source, ...(failure && !isReplaced && { failure }) };
 };
 
-/** Inline logic is named after its position in the machine, so it is looked up by its signature first. */
+/**
+ * Updates the source name of a spawned child with inline logic. That name is a position in the machine, which an edit
+ * may shift, so the logic is looked up by its signature.
+ */
 const withSpawnedSource = ({ machine }: Level, child: InvokedWork): InvokedWork => {
   if (child.logic === undefined) return child;
   const matches = new Map([...logicByName(machine)].filter(([, logic]) => logicSignature(logic) === child.logic));
@@ -224,7 +233,11 @@ const withSpawnedSource = ({ machine }: Level, child: InvokedWork): InvokedWork 
   return matches.has(child.source) || new Set(matches.values()).size > 1 ? child : { ...child, source };
 };
 
-/** A hand-written migration leaves the old ids here. They stand for the active states that are not listed. */
+/**
+ * Translates the stored order in which states were entered to current state ids. A hand-written migration may leave
+ * obsolete ids in the list. Each is replaced by an active state that is not listed yet, preferably one with the same
+ * key.
+ */
 const matchEntryOrder = (
   names: StateNames,
   order: readonly string[],
@@ -242,7 +255,7 @@ const matchHistory = (
   { machine, names, isLegacy, report }: Level,
   history: PersistedState['history'],
 ): PersistedState['history'] => {
-  // Without any history state, the stored one cannot have been renamed, and nothing will read it.
+  // If the machine has no history states any more, nothing can read the stored history, so drop it without a finding.
   if (Object.keys(history).length === 0 || !stateNodesOf(machine.root).some(({ type }) => type === 'history'))
     return {};
   const currentId = (id: string): readonly string[] => {

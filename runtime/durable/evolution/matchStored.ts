@@ -92,7 +92,8 @@ export const matchFinalState = (
     state: { value: state.value, context: state.context, ...(output !== undefined && { output }) },
     findings,
   });
-  // A migration must not run twice. Without a version, only a missing state proves that the result is outdated.
+  // Releases up to 0.5 stored no version, and a migration must not run twice. Assume the previous version only if the
+  // machine lacks the stored state, and otherwise assume the current version.
   const fromVersion = version ?? Math.max(1, durable.version - Number(names.value(value) === undefined));
   if (fromVersion > durable.version) return resultOf({ value, context });
   try {

@@ -26,7 +26,7 @@ export const migrateState = (options: DurableOptions, version: number, state: Pe
   if (migrate === undefined)
     throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);
   const originalIdentities = new Set([...collectTimers(state), ...collectChildren(state).values()].map(identityOf));
-  // Work to which the migration has given an id belongs there, whatever its origin was.
+  // Drop the origin of any timer or child that the migration has changed, so that it is matched by its new id instead.
   const withCurrentOrigin = <T extends DelayedEvent | InvokedWork>(work: T): T => {
     const { origin: _, ...rest } = work;
     return originalIdentities.has(identityOf(work)) ? work : (rest as T);

@@ -1,4 +1,7 @@
-/** What is stored with a machine's work, so that a later version of the machine can recognise it (pairing.ts). */
+/**
+ * Computes the metadata that is stored with timers and children, so that a later version of the machine can recognise
+ * them (pairing.ts). An *origin* is a fingerprint of the `after` or `invoke` that started them (declarations.ts).
+ */
 import type { AnyMachineSnapshot, Snapshot } from 'xstate';
 import { hasEventType } from '../../core/definition/machineNames.ts';
 import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
@@ -10,6 +13,7 @@ import { logicSignature } from './signature.ts';
 const activeDeclarations = (snapshot: AnyMachineSnapshot): readonly Declaration[] =>
   declarationsOf(snapshot.machine, activeStatesOf(snapshot));
 
+/** Returns the origin of an `after` timer. Any other delayed event gets an empty origin if its receiver handles it. */
 export const findTimerOrigin = (receiver: Snapshot<unknown>, type: string): string | undefined => {
   if (!('machine' in receiver)) return undefined;
   const snapshot = receiver as AnyMachineSnapshot;
@@ -27,13 +31,17 @@ export const findChildOrigin = (
   return logic === undefined ? {} : { logic: logicSignature(logic) };
 };
 
-/** Returns the declarations of the active states that are in none of these lists, or undefined if there are none. */
+/**
+ * Returns the timers and invokes of the active states that have already ended, meaning that they are in none of
+ * `lists`. Returns undefined if there are none.
+ */
 export const findSpentWork = (
   snapshot: AnyMachineSnapshot,
   ...lists: readonly (readonly { readonly id: string }[] | undefined)[]
 ): PersistedState['spent'] => {
   const { value, machine } = snapshot;
-  // Release 0.5 kept an actor running in a state that had become final, and that actor must stay readable.
+  // Release 0.5 kept an actor running in a state that an edit had made final. Listing that state as spent keeps the
+  // next restore from rejecting the actor.
   const isFinal = typeof value === 'string' && machine.states[value]?.type === 'final';
   let spent: PersistedState['spent'] = isFinal ? [{ id: value }] : undefined;
   for (const { id, origin } of activeDeclarations(snapshot)) {

@@ -1,6 +1,8 @@
 /**
  * Pairs the stored timers and invoked children of one machine with the declarations of its active states. Like a
  * structural diff, it applies rules from the strongest evidence to the weakest, and accepts only one-to-one matches.
+ *
+ * *Work* means a timer or a child. declarations.ts defines *declarations* and *origins*.
  */
 import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { isInlineSource } from '../state/actorSources.ts';
@@ -12,9 +14,12 @@ export interface StoredWork {
   readonly id: string;
   /** The name of a child's logic. */
   readonly source?: string | undefined;
-  /** It is missing if release 0.5 or earlier stored the work, or if a migration has assigned its id. */
+  /**
+   * Identifies the work's declaration. Absent if release 0.5 or earlier stored the work, or if a migration assigned its
+   * id.
+   */
   readonly origin?: string | undefined;
-  /** Whether the machine is still waiting for it. */
+  /** Whether the machine is still waiting for this timer or child. */
   readonly isPending: boolean;
 }
 
@@ -32,7 +37,7 @@ type Rule = (stored: Candidate, declared: Declaration) => boolean;
 /** XState's id for an invoke that has none is `<index>.<state id>`. */
 const generatedIdPattern = /^(\d+)\.(.+)$/s;
 
-/** Returns undefined for a spawned child. */
+/** Prepares stored work for pairing. Returns undefined for a spawned child, which has no declaration. */
 const toCandidate = (work: StoredWork, declared: readonly Declaration[], names: StateNames): Candidate | undefined => {
   const { id, source = '', origin } = work;
   const kind = id.startsWith(afterEventPrefix) ? 'timer' : 'invoke';
@@ -59,11 +64,17 @@ const samePosition: Rule = ({ kind, name, work }, declared) =>
 const hasNoOrigin: Rule = ({ work }) => work.origin === undefined;
 const isPending: Rule = ({ work }) => work.isPending;
 const hasExplicitId: Rule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
-/** A number of milliseconds is no name, because it may belong to another transition by now. */
+/**
+ * Whether a declaration has a real name. A numeric delay does not count, because another transition may use that number
+ * by now.
+ */
 const isNamed: Rule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
 const hasLostState: Rule = ({ path }) => path === undefined;
 
-/** The input or snapshot of one named logic must never reach another. */
+/**
+ * Forbids pairing a running child with differently named logic, which would receive an input or a snapshot not meant
+ * for it.
+ */
 const isCompatible: Rule = ({ kind, work: { source, isPending } }, declared) =>
   kind === declared.kind &&
   (source === undefined || source === declared.source || !isPending || [source, declared.source].every(isInlineSource));
@@ -89,6 +100,7 @@ export const pairWork = (
       [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, to: target })),
     );
     for (const { stored, to: target } of edges) {
+      // Skip an ambiguous match, where another edge shares exactly one end with this edge.
       if (edges.some((rival) => (rival.stored === stored) !== (rival.to.id === target.id))) continue;
       pairs.set(stored, target);
       // Several states may declare the same id, but a machine has only one child for it.
@@ -113,7 +125,7 @@ export const pairWork = (
   pairBy(sameState, sameHandlers);
   pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged);
   pairBy(sameState, isPending, isOnlyOne);
-  // A hand-written migration has renamed the state, but not everything that belongs to it.
+  // These rules cover a hand-written migration that renamed a state, but not the state's timers and invokes.
   pairBy(hasLostState, sameName, sameHandlers, samePosition);
   pairBy(hasLostState, sameName, samePosition);
   return new Map(candidates.map((stored) => [stored.work, pairs.get(stored)]));

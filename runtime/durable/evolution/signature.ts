@@ -1,6 +1,6 @@
 /**
- * Short checksums of parts of a machine. They include source text, which a build may change, so equal signatures show
- * that a part has moved, but different ones never prove that it was edited.
+ * Signatures are short checksums of parts of a machine. Equal signatures identify a part that has moved. Different
+ * signatures do not prove an edit, because they cover source text, which a bundler may change.
  */
 import type { AnyActorLogic, AnyTransitionDefinition } from 'xstate';
 import { isMachine } from '../../core/definition/machineNames.ts';
@@ -8,10 +8,12 @@ import { isPlainObject } from '../state/values.ts';
 
 export const signatureLength = 4;
 const radix = 36;
-/** This reaches the fields of an `assign` and the parameters of a named action. */
+/**
+ * How deeply values are inspected. This suffices for the fields of an `assign` and the parameters of a named action.
+ */
 const depthMax = 4;
 
-/** FNV-1a. Signatures are stored, so this function is part of the format. */
+/** Hashes a text with FNV-1a. Signatures are stored, so the algorithm must not change. */
 export const signatureOf = (text: string): string => {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);

@@ -49,7 +49,7 @@ export const checkRenamedStates = (actor: string, root: AnyStateMachine, renamed
 export class StateNames {
   readonly #machine: AnyStateMachine;
   readonly #index: StateIndex;
-  /** The most specific rename comes first. */
+  /** This machine's renames, longest old path first, so that the most specific rename wins. */
   readonly #renames: readonly { readonly from: string; readonly to: string }[];
 
   /** @param source the name of a child machine's logic, or undefined for the root machine */
@@ -62,7 +62,10 @@ export class StateNames {
       .sort((a, b) => b.from.length - a.from.length);
   }
 
-  /** A state and its parent may have been renamed at different times, so several renames can apply. */
+  /**
+   * Finds the current state for a stored path. Several renames may apply in turn, such as those of a state and its
+   * parent.
+   */
   byPath(path: string, renames = this.#renames): AnyStateNode | undefined {
     const node = this.#index.byPath.get(path);
     const rename = renames.find(({ from }) => `${path}.`.startsWith(`${from}.`));
@@ -71,14 +74,17 @@ export class StateNames {
     return this.byPath(rename.to + path.slice(rename.from.length), remainingRenames);
   }
 
-  /** A generated id is the machine's id, which may have changed too, followed by the state's path. */
+  /**
+   * Finds the current state for a stored id. XState generates ids as `<machine id>.<path>`, and both parts may have
+   * changed.
+   */
   byId(id: string): AnyStateNode | undefined {
     const { root } = this.#machine;
     const node = id === defaultMachineId ? root : this.#index.byId.get(id);
     if (node !== undefined) return node;
     const dot = id.startsWith(`${root.id}.`) ? root.id.length : id.indexOf('.');
     if (dot >= 0) return this.byPath(id.slice(dot + 1));
-    // An explicit id often repeats the name of its state, and is renamed with it.
+    // An explicit id often equals its state's name and is renamed with it, so look for a unique rename of that name.
     const [rename, secondRename] = this.#renames.filter(({ from }) => `.${from}`.endsWith(`.${id}`));
     return rename === undefined || secondRename !== undefined ? undefined : this.byPath(rename.to);
   }

@@ -30,7 +30,10 @@ export const currentKeys = (state: PersistedState, stored: TaskKeys): TaskKeys =
   return { ...Object.fromEntries(nestedKeys), ...collectKeys(state) };
 };
 
-/** Runs a migration, which may build its tasks from scratch. Such a task is recognised by its logic or its id. */
+/**
+ * Runs a migration and preserves the idempotency keys. If the migration rebuilds a task without its key, the new task
+ * is identified by its logic or its id, and gets the key back.
+ */
 export const migrateWithKeys = (
   state: PersistedState,
   migrate: (state: PersistedState) => PersistedState,

@@ -9,7 +9,10 @@ import type { Clock } from '../../../timing/clock.ts';
 
 const pendingMax = 100_000;
 const pendingBytesMax = 64_000_000;
-/** Up to this multiple of the limits, an actor with a short queue accepts more, so that a busy one starves no others. */
+/**
+ * Actors with short queues accept events up to this multiple of the limits, so that one busy actor cannot starve the
+ * rest.
+ */
 const sharedLoadMax = 2;
 const shortQueueMax = 64;
 /** A backlog begins at this number or size of pending events. */
@@ -22,7 +25,10 @@ export class Admission {
   readonly #clock: Pick<Clock, 'soon'>;
   readonly #capacity: number;
   #bytes = 0;
-  /** Whether the whole backlog comes from one synchronous loop. That is finite, and the actors have had no chance to run. */
+  /**
+   * Whether the backlog was built up by one synchronous loop. Such a burst is not overload, because the actors have had
+   * no chance to run yet, so short queues keep accepting events.
+   */
   #isBurst = false;
 
   /** @param capacity a strict limit for the number of pending events, in addition to the default limits */

@@ -28,7 +28,10 @@ export const bundleWaitMs = 1_000;
 
 export const encodeBundle = (requests: readonly Uint8Array[]): Uint8Array => encodePlain({ bundle: requests });
 
-/** Returns undefined if the partition that received the bundle refuses every request. */
+/**
+ * Decodes the reply to a bundle. Returns undefined if the receiving partition sent one refusal instead of a list of
+ * replies.
+ */
 export const decodeBundleReply = (response: Uint8Array): BundleReply | undefined => {
   const decoded = decodeCbor(response) as BundleReply;
   return Array.isArray(decoded.replies) ? decoded : undefined;
@@ -36,13 +39,13 @@ export const decodeBundleReply = (response: Uint8Array): BundleReply | undefined
 
 /** Returns the requests of a bundle, or undefined if the message is a single request or is malformed. */
 export const decodeBundle = (message: Uint8Array): readonly Uint8Array[] | undefined => {
-  // A single request has several fields, so it need not be decoded here.
+  // Only a bundle is a map with one field, so the first byte rules out a single request without decoding it.
   if (message[0] !== mapOfOneField) return undefined;
   try {
     const { bundle } = decodeCbor(message) as { readonly bundle?: unknown };
     return Array.isArray(bundle) && bundle.every((request) => request instanceof Uint8Array) ? bundle : undefined;
   } catch {
-    // The caller rejects it like any other malformed request.
+    // Treat invalid CBOR as a single request, which the caller then rejects as malformed.
     return undefined;
   }
 };

@@ -10,11 +10,11 @@ export const decodeBatch = (batch: Batch, name: string, token: string): Pick<Bat
   const { sender, wantsResults } = batch;
   const scope = isResentDeadLetter(sender) ? localScope : batch.scope;
   const events = batch.events.map((event) => decodeValue(event) as AnyEventObject);
-  // In every release, the events of remote callers want results.
+  // A batch that wants no results cannot be from a remote caller, in any release, so it needs no attribution.
   if (wantsResults !== true && scope === undefined) return { sender, events };
   return {
     sender: isRequest(sender) ? scopedSender(sender, scope, `${name}/${token}`) : sender,
-    // This also removes a forged caller, even if the event came through a gateway of release 0.5.
+    // Overwriting the caller also removes a forged one, which a gateway of release 0.5 would have let through.
     events: scope === localScope ? events : events.map((event) => withCaller(event, callerOfScope(scope))),
   };
 };

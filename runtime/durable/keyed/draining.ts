@@ -20,7 +20,10 @@ export interface DrainableActor {
 }
 
 export const interruptedReason = 'the task did not finish within the shutdown time';
-/** In a test, `await system.stop()` waits for this many real milliseconds for somebody to advance the virtual clock. */
+/**
+ * With a virtual clock, `system.stop()` stops waiting for tasks if the test has not advanced the clock for this many
+ * real milliseconds.
+ */
 export const stalledStopMs = 100;
 /** The share of the shutdown time for accepted events and running tasks. The rest is for releasing the actors. */
 const drainShare = 0.8;
@@ -30,7 +33,7 @@ export const tasksMsOf = (shutdown: Shutdown): number =>
   typeof shutdown === 'number' ? drainShare * shutdown : { kill: 0, infinity: Number.POSITIVE_INFINITY }[shutdown];
 
 const pollMs = 20;
-/** Senders retry for twice as long, so no event fails because it was turned away. */
+/** The longest time for which events are turned away. Senders retry for twice as long, so their events do not fail. */
 const closedPhaseMsMax = 10_000;
 /** The share of the time limit that is reserved for the last closed phase. */
 const closedPhaseFraction = 0.8;
@@ -46,7 +49,10 @@ export class TaskDrainer {
     this.#endMs = clock.elapsed() + withinMs;
   }
 
-  /** Resolves when none of the actors runs a task, or the time is up. It stays closed afterwards. */
+  /**
+   * Resolves when no actor is running a task, or at the deadline. Events that could start a task stay blocked
+   * afterwards.
+   */
   async run(actors: () => readonly DrainableActor[]): Promise<void> {
     const clock = this.#clock;
     const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
@@ -93,6 +99,7 @@ export const createTaskStartPredicate = (machine: AnyStateMachine): ((type: stri
   const nodes = stateNodesOf(machine.root);
   const hasInvoke = (node: AnyStateNode): boolean => node.invoke.length > 0;
   if (!nodes.some(hasInvoke)) return () => false;
+  // A nested final state or a history state may lead anywhere, so both are assumed to start a task.
   const entersTask = (target: AnyStateNode, source: AnyStateNode): boolean =>
     target.type === 'final'
       ? target.parent !== machine.root

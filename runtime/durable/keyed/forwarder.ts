@@ -16,30 +16,45 @@ import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/messaging/fifo.ts';
 import { type BundledReply, bundleWaitMs, decodeBundleReply, encodeBundle } from './bundles.ts';
 
-/** With smaller bundles, the sender prepares one while the owner serves another. */
+/**
+ * Bundles are kept small for pipelining: the sender prepares the next bundle while the owner serves the previous one.
+ */
 const bundleMax = 128;
 const bundleBytesMax = 256_000;
-/** An owner that has rejected a bundle gets single requests for this long. It may have been upgraded by then. */
+/**
+ * After an owner rejects a bundle, as releases up to 0.4 do, requests are sent singly for this long before bundling is
+ * retried.
+ */
 const unbundledMs = 10_000;
 
 /** The congestion window, in requests. */
 const windowLimits = { min: 4, first: 32, max: 2_048 };
-/** The window doubles with each round trip below the first time, and halves above the second. */
+/**
+ * The window doubles with each round trip faster than `fastRoundTripMs`, and halves after one slower than
+ * `slowRoundTripMs`.
+ */
 const fastMs = 200;
 const slowMs = 500;
-/** This many blocked actors bypass the windows and the bundles. */
+/**
+ * The maximum number of unresponsive actors that are tracked. Their requests are sent singly, outside the congestion
+ * window.
+ */
 const blockedMax = 64;
 const noReply = new Uint8Array();
 
-/** Accumulates the time that a request has waited for a destination that was replying to others. That is no failure. */
+/**
+ * The time that a request has spent queued for a busy but responsive owner. It does not count towards the request's
+ * timeout.
+ */
 export interface Queueing {
   queuedMs: number;
 }
 
 /** Where the requests for one partition go. */
 interface Route {
+  /** The destination of this partition alone, which is used while its owner is unknown. */
   readonly own: Destination;
-  /** The destination of all partitions that this process is known to serve. */
+  /** Once the partition's owner is known, the destination that all partitions of that owner share. */
   shared?: { readonly owner: string; readonly destination: Destination } | undefined;
 }
 
@@ -70,7 +85,7 @@ export class Forwarder {
     this.#options = options;
   }
 
-  /** Like `Placement.forward`. */
+  /** Sends a request to the actor's owner and resolves with the reply, like `Placement.forward`. */
   forward(token: string, data: Uint8Array, queueing?: Queueing): Promise<Uint8Array> {
     const partition = this.#options.placement.partitionOf(token);
     const route = this.#routes.get(partition) ?? { own: this.#createDestination() };
@@ -154,7 +169,7 @@ class Destination {
       this.#shrunkMs = clock.elapsed();
     } else if (tookMs <= slowMs && error === undefined && this.#queue.size > 0)
       this.#window = Math.min(windowLimits.max, this.#window + (tookMs < fastMs ? requests.length : 1));
-    // The waiting requests return to their senders, who retry them for as long as their own timeouts allow.
+    // The owner has been silent for a whole timeout, so fail the queued requests too. Their senders retry them.
     if (error instanceof AskTimeoutError && this.#repliedMs <= sentMs) {
       const silenceError = new UnitStateError(id, 'runs in a process that is not responding');
       for (const request of this.#queue.takeAll()) this.#fail(request, silenceError);
@@ -187,7 +202,8 @@ class Destination {
       const { owner, replies } = decodeBundleReply(response) ?? {
         replies: requests.map(({ route }): BundledReply => (route === requests[0].route ? response : noReply)),
       };
-      // If nothing has finished, the owner is slow, and no actor in particular.
+      // An unfinished actor is marked as blocked only if other requests in its bundle have finished. Otherwise, the
+      // whole owner process is slow.
       const hasProgress = replies.some((reply) => reply !== 'unfinished');
       if (replies.some((reply) => reply !== 'unfinished' && reply.length > 0)) this.#repliedMs = clock.elapsed();
       for (const [index, request] of requests.entries()) {
@@ -213,7 +229,10 @@ class Destination {
     }
   }
 
-  /** @param repliedMs when the destination last replied before the request left the queue */
+  /**
+   * Rejects a request, and credits it with the time that it was queued behind successful requests.
+   * @param repliedMs when the destination last replied before the request left the queue
+   */
   #fail({ route, sinceMs, queueing, reject }: ForwardedRequest, error: unknown, repliedMs = this.#repliedMs): void {
     route.shared = undefined;
     if (queueing !== undefined) queueing.queuedMs += Math.max(0, repliedMs - sinceMs);

@@ -1,3 +1,9 @@
+/**
+ * Detects a handler that blocks the event loop. Each dispatch is noted in shared memory (the `DispatchBoard`), which a
+ * watchdog thread polls. If a dispatch exceeds `hungAfterMs`, that thread records the event and kills the process, and
+ * the next owner quarantines the event. The `StandIn` tells the thread how to reach the storage on behalf of the
+ * blocked main thread.
+ */
 import type { AnyEventObject } from 'xstate';
 import type { StandIn } from '../../../storage/actorStorage.ts';
 import { source } from '../../../storage/jetstream/standIn.embedded.ts';

@@ -1,4 +1,7 @@
-/** The sender's half of evolution/eventHandlers.ts, which also covers owners that run release 0.5 or earlier. */
+/**
+ * Keeps an outbox event from being lost when its receiver runs another version of the machine and ignores it. The
+ * receiver normally detects this (evolution/eventHandlers.ts), but releases up to 0.5 do not, so the sender checks too.
+ */
 import type { AnyEventObject } from 'xstate';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import { eventIdOf } from '../activation/batch.ts';
@@ -7,7 +10,10 @@ import { handlersSignatureOf, otherVersionError } from '../evolution/eventHandle
 import { decodeValue } from '../state/values.ts';
 import type { DeliverBatch } from './router.ts';
 
-/** Stores a dead letter for each outbox event that such an owner ignores. If that fails, the batch is retried. */
+/**
+ * Wraps `deliver` to store a dead letter for each event that another version ignores. If storing fails, the batch is
+ * retried.
+ */
 export const withDeadLettersForIgnoredEvents =
   (
     deliver: DeliverBatch,

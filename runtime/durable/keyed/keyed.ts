@@ -81,11 +81,14 @@ export interface KeyedOptions<M extends AnyStateMachine = AnyStateMachine> exten
 }
 
 const defaultIdleMs = 30_000;
-/** Senders to the other keys of a hung process wait for 20 seconds, which leaves time for the takeover and a retry. */
+/**
+ * Events for a hung process's other actors time out after 20 seconds. This default leaves them time for a takeover and
+ * a retry.
+ */
 const defaultHungAfterMs = 8_000;
 /** The name is part of the keys in the store, whose length is limited. */
 const nameLengthMax = 64;
-/** These fields need a running actor. */
+/** These fields of a definition need an actor that is always running, but keyed actors are passivated. */
 const unsupportedFields = ['receives', 'answers', 'hears', 'serves', 'states', 'defers'] as const;
 
 /**
@@ -116,9 +119,10 @@ export const keyed = <M extends AnyStateMachine>(
     );
   const actor = {
     ...anyDefinition(definition),
-    // Only the wall clock can count the delays of a passivated actor.
+    // Timers must keep their wall-clock deadlines, because time passes while an actor is passivated.
     restore: { ...restore, delays: { '*': 'deadline' } as const },
-    // A mistake in a new version must not destroy stored state.
+    // By default, refuse an unreadable state instead of starting from scratch, so that a faulty deployment destroys no
+    // data.
     durable: { ...durable, unreadable: durable.unreadable ?? 'refuse' },
   };
   const settings = {

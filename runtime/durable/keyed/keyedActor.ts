@@ -1,3 +1,11 @@
+/**
+ * One keyed actor while it is in memory. It connects the activation loop to the actor's partition, which is the group
+ * of keys that this process owns and commits together. It loads and writes the record, and passivates the actor when it
+ * is idle.
+ *
+ * An actor is *due* when it must be activated without an event: for a timer, a task, an undelivered outbox event or the
+ * expiry of its final state.
+ */
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import { isStoreError } from '../../../storage/errors.ts';
@@ -40,7 +48,7 @@ export interface KeyedHost extends MachineHost {
   /** How long a partition that has to move waits for running tasks. */
   readonly tasksMs: number;
   readonly reportInterrupted: (id: string) => void;
-  /** It is undefined if no history is kept. */
+  /** Opens an actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory:
     | ((token: string, partition: Partition, stored: StoreValue | undefined) => ActorHistory)
     | undefined;
@@ -53,7 +61,7 @@ export interface KeyedHost extends MachineHost {
 
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
-/** A final state expires only after its actor is passivated, so a longer `idleMs` does not apply to it. */
+/** Caps `idleMs` for a finished actor with an expiry time, because its state can expire only after it is passivated. */
 const expiringIdleMaxMs = 30_000;
 
 const noTraces: readonly string[] = [];
@@ -70,7 +78,7 @@ export class KeyedActor implements DrainableActor {
   #committedVersion: number | undefined;
   #lastUsedMs: number;
   readonly #idleTimer: Timeout;
-  /** It is undefined until a start has been scheduled. */
+  /** Starts the machine after a delay, such as a restart backoff. It is created on first use. */
   #startTimer: Timeout | undefined;
 
   constructor(
@@ -114,7 +122,7 @@ export class KeyedActor implements DrainableActor {
   }
 
   dispatched(): Promise<unknown> | undefined {
-    // A failure has been reported, and has ended the activation.
+    // The rejection can be ignored: the failure has been reported, and has ended the activation.
     return this.activation.isSettled ? undefined : this.activation.execute(() => undefined).catch(() => undefined);
   }
 
@@ -123,10 +131,12 @@ export class KeyedActor implements DrainableActor {
     this.#touch();
     const { fingerprint, wantsResults, traces = noTraces } = wireBatch;
     const { sender, events } = decodeBatch(wireBatch, this.#host.name, this.token);
-    // On Node.js 20, a field that is added after a spread costs a hidden class for each object.
+    // `Object.assign` is faster than a spread here. On Node.js 20, adding fields after a spread creates a hidden class
+    // per object.
     const batch = Object.assign({}, wireBatch, { sender, traces, events });
     const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined, error?: Error): BatchResult => {
-      // A duplicate batch activates the actor without starting its machine, and has taken the place of its wake-up.
+      // Activating the actor has cancelled its scheduled wake-up, but a duplicate batch does not start the machine.
+      // Start it now, so that its timers and tasks run.
       if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
       if (wireBatch.origins !== undefined && answers.includes(false))
         return {
@@ -173,7 +183,7 @@ export class KeyedActor implements DrainableActor {
       machine.record.requests.deletePages(storedSlots);
       return exists;
     });
-    // A remote caller would time out while a server removes a long history.
+    // On a server, do not wait for the history's deletion, which can take longer than a remote caller's timeout.
     if (!this.partition.isShared) await history?.removal;
     if (existed) await this.partition.erased();
     return existed;
@@ -199,12 +209,13 @@ export class KeyedActor implements DrainableActor {
     const record = new ActorRecord(options, data && (storedRecord ?? { key: this.#key, entries: {}, senders: {} }));
     const scheduleStart = (delayMs: number): void => this.#scheduleStart(delayMs);
     const machine = new KeyedMachine({ host, activation, partition, id: this.#id, token, scheduleStart }, record);
-    // Among thousands of actors, nobody would notice one that started from scratch, so that needs an explicit option.
+    // An unreadable state is discarded only with an explicit option, because one reset among thousands of actors would
+    // go unnoticed.
     const { unreadable, version = 0 } = definition.durable ?? {};
     const mayDiscard = unreadable === 'restart';
     if (data !== undefined && storedRecord === undefined) {
       record.exists = true;
-      // The machine rejects this entry, keeps a copy of it and starts from scratch.
+      // Store the damaged bytes as the state. The machine rejects that state, sets it aside and starts from scratch.
       if (mayDiscard) record.store.put(record.stateKey, { damaged: data });
       else record.unreadable = 'its record is damaged, or was written by a later version of Isochron';
     }
@@ -213,20 +224,25 @@ export class KeyedActor implements DrainableActor {
       record.unreadable = laterVersionText(definition, storedVersion);
       partition.requireVersion(storedVersion);
     }
-    // Recovery writes crash marks before the machine starts, and an unreadable record must stay as it is.
+    // Check the state before the machine starts, because crash recovery would otherwise write its marks to an
+    // unreadable record.
     if (partition.followsCrash && !mayDiscard && machine.dueMs !== undefined)
       record.unreadable ??= machine.stored.mismatch;
     if (record.unreadable !== undefined) host.reportUnreadable(this.#id, record.unreadable);
     machine.stored.applyRetention(host.keepMs);
     this.#committedDueMs = this.#dueMsOf(machine);
-    // The machine would be told that the task was interrupted, and might start it a second time.
+    // The previous owner may still be running a task. Starting now would report that task as interrupted, and the
+    // machine might run it twice.
     if (partition.mayRunElsewhere && machine.stored.hasNonIdempotentTasks)
       throw new UnitStateError(this.#id, 'waits: its work may still run in a process that is not responding');
     if (partition.followsCrash) machine.planRecovery();
     return machine;
   }
 
-  /** A retry cannot read a damaged part of a file either, so senders need not wait for their timeout. */
+  /**
+   * Rethrows a read error. A damaged database file is reported as permanent, so that senders fail at once instead of
+   * retrying.
+   */
   #throwReadError(error: unknown): never {
     if (!isStoreError(error, 'STORE_UNREADABLE')) throw error;
     this.#host.reportUnreadable(this.#id, errorText(error));
@@ -236,7 +252,7 @@ export class KeyedActor implements DrainableActor {
   #createPageStorage(loader: RecordLoader, checkActive: () => void): PageStorage {
     const { partition, token } = this;
     const { world } = this.#host;
-    // A record and its pages must fit into one message.
+    // A record and its pages are committed in one message, so pages are disabled if the server's message limit is low.
     const isWritable = canHavePages(partition, token) && recordLimitOf(world) === recordBytesMax;
     return {
       isWritable,
@@ -249,13 +265,16 @@ export class KeyedActor implements DrainableActor {
     };
   }
 
-  /** Once ids are lost, any request with an id may be a retry. It is refused unless the definition accepts data loss. */
+  /**
+   * Handles a damaged page of the request table. If request ids were lost, retries can no longer be recognised, so the
+   * request is refused unless the definition accepts data loss.
+   */
   #onPageLoss(loss: PageLoss): void {
     const { definition, world } = this.#host;
     const reason = pageLossReasons[loss];
     if (loss === 'ids' && definition.durable?.unreadable !== 'restart') {
       this.#host.reportUnreadable(this.#id, reason);
-      // On a broker, the page may be intact, and merely rewritten by a process that has taken over.
+      // On a broker, the error counts as temporary, because a new owner may simply have rewritten the page.
       throw new UnreadableRecordError(this.#id, reason, this.partition.isShared);
     }
     world.log.error('store_entry_damaged', { key: this.#id, reason });
@@ -302,13 +321,14 @@ export class KeyedActor implements DrainableActor {
     const remainingMs = this.#lastUsedMs + idleMs - clock.elapsed();
     const timerMs = machine?.record.done === undefined ? machine?.dueMs : undefined;
     const untilTimerMs = (timerMs ?? 0) - clock.now();
-    // An actor that would soon be preloaded again stays, so that it is not reloaded just when others are due.
+    // Keep the actor in memory if its timer is due soon, because it would have to be reloaded almost at once.
     if (untilTimerMs > 0 && untilTimerMs <= 2 * preloadMs)
       this.#checkIdleAfter(Math.max(remainingMs, untilTimerMs + idleMs));
     else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
       this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
     else if (machine?.record.outbox.isEmpty === false && machine.record.unreadable === undefined) {
-      // The outbox may wait for days, and needs no machine for that. A timer does.
+      // An actor with undelivered outbox events stays active, possibly for days. Stop its machine unless a timer needs
+      // it.
       if (machine.dueMs === undefined) machine.stop();
       else if (machine.needsStart) void this.wake();
       this.#checkIdleAfter(idleMs);
@@ -338,7 +358,10 @@ export class KeyedActor implements DrainableActor {
   }
 }
 
-/** After a failover, the state that the last event produced is still known if no other batch has followed. */
+/**
+ * Returns the results of a sender's last batch. Their views are lost in a failover, but if no other batch has followed,
+ * the current state serves as the last event's view.
+ */
 const resultsOf = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
   const { record } = machine;
   const results = record.resultsOf(sender);

@@ -52,7 +52,7 @@ export interface KeyedMachineOptions {
   readonly host: MachineHost;
   readonly activation: Activation<KeyedMachine>;
   readonly partition: Partition;
-  /** `<process>/<name>/<token>` */
+  /** The actor's id: `<process>/<name>/<token>`. */
   readonly id: string;
   readonly token: string;
   /** Asks for the machine to be started after a delay, without waiting for an event. */
@@ -66,7 +66,7 @@ export class KeyedMachine implements Runner, ChildHooks {
   record: ActorRecord;
   stored: StoredMachine;
   readonly #options: KeyedMachineOptions;
-  /** It is undefined while the machine is not running. */
+  /** The running incarnation of the machine, if there is one. */
   #instance: Instance | undefined;
   #recovery: Recovery<KeyedMachine> | undefined;
   /** Whether the previous owner hung while it started this new actor. */
@@ -77,7 +77,7 @@ export class KeyedMachine implements Runner, ChildHooks {
   #refusal: DeadLetterReason | undefined;
   /** The event being dispatched, and how many idempotency keys its actions have requested. */
   #currentDispatch: { readonly id: string; readonly event: AnyEventObject; keys: number } | undefined;
-  /** It exists while the event of a request is being dispatched. */
+  /** Collects the reply while a request's event is being dispatched. */
   #reply: PendingReply | undefined;
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
@@ -94,7 +94,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     return this.stored.dueMs;
   }
 
-  /** Whether stopping the machine loses nothing. */
+  /** Whether the machine can be stopped without interrupting a task or a crash recovery. */
   get isIdle(): boolean {
     return (
       this.#recovery === undefined &&
@@ -143,7 +143,10 @@ export class KeyedMachine implements Runner, ChildHooks {
     if (this.record.done === undefined) this.#start();
   }
 
-  /** A read or a refused request may have started the machine with another input, without creating the actor. */
+  /**
+   * Sets the input of an actor that does not exist yet. A read or a refused request may already have started the
+   * machine with another input, in which case that state is discarded.
+   */
   #startWith(input: unknown): void {
     const { exists, done, outbox, store, stateKey } = this.record;
     const hasStarted = store.has(stateKey);
@@ -171,7 +174,8 @@ export class KeyedMachine implements Runner, ChildHooks {
     try {
       reply.after(this.view(), false);
     } catch (error) {
-      // The request is refused in any case, and there is no machine left that could crash.
+      // Only log an error from the user's `errors` function: the request is refused anyway, and the machine has already
+      // ended.
       if (!reply.threw(error)) host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
     }
   }
@@ -209,7 +213,10 @@ export class KeyedMachine implements Runner, ChildHooks {
     return instance.look();
   }
 
-  /** @param isJustSaved whether the context cannot have been changed in place since it was saved */
+  /**
+   * Returns the current state in the wire encoding.
+   * @param isJustSaved whether the state was saved by this dispatch, so that its serialised context can be reused
+   */
   encodedView(isJustSaved = false): unknown {
     const view = this.view();
     const { version } = this.record;
@@ -265,7 +272,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       const version = record.version;
       const restoredState = record.store.encodedState;
       instance.start();
-      // A restored machine saves its state again, which is no new version if nothing has changed.
+      // A restored machine saves its state again. Undo the version increment if that state is unchanged.
       if (
         restoredState !== undefined &&
         record.done === undefined &&
@@ -301,7 +308,10 @@ export class KeyedMachine implements Runner, ChildHooks {
 
   started(): void {}
 
-  /** `crashed` concerns a task or a timer that failed. The other reasons concern the event being dispatched. */
+  /**
+   * The instance reports a failed task or timer as `crashed`, which gets a dead letter here. Any other reason means
+   * that it has refused the current event.
+   */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (reason === 'crashed') this.#addDeadLetter(event, cause);
     else this.#refusal = reason;
@@ -356,7 +366,10 @@ export class KeyedMachine implements Runner, ChildHooks {
     activation.addDeadLetter({ event, id: randomId(host.world.random), reason: 'crashed', error });
   }
 
-  /** The workflow has run, so it finishes even if its output cannot be stored. @throws if its context cannot */
+  /**
+   * Stores the final state. An unstorable output is dropped and reported, so that the workflow does not run again.
+   * @throws if the context cannot be stored
+   */
   #storeResult(view: MachineView): void {
     const { host, id, partition } = this.#options;
     this.#reply?.after(view, true);
@@ -390,7 +403,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     if (task !== undefined && storedKey === undefined)
       stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
     this.#keyPendingFor = task;
-    // The machine may be in the middle of a dispatch that no task of the activation has started.
+    // Yield first, so that the commit does not begin in the middle of a dispatch, such as one that a timer started.
     await Promise.resolve();
     await activation.execute(() => undefined);
     this.#keyPendingFor = undefined;

@@ -1,3 +1,7 @@
+/**
+ * Opens the storage for one definition's keyed actors: shared storage if the World has a broker, and otherwise the
+ * local store.
+ */
 import type { ActorStorage } from '../../../storage/actorStorage.ts';
 import { type Broker, isBrokerFailure } from '../../../storage/broker.ts';
 import { createLocalActorStorage } from '../../../storage/embedded/actorStorage.ts';
@@ -21,7 +25,7 @@ interface StorageUser<T> {
   readonly id: string;
   readonly world: RuntimeWorld;
   readonly monitor: StorageMonitor;
-  /** Whether a timeout is still worth a retry. */
+  /** Whether the child is still starting. Timeouts are retried only while this returns true. */
   readonly isWanted: () => boolean;
   /** Registers a function to call when the child exits. */
   readonly onCleanup: (cleanup: () => void) => void;

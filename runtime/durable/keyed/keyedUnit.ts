@@ -62,7 +62,7 @@ export interface KeyedSettings {
   readonly tasksMs: number;
 }
 
-/** What exists once the storage is open. */
+/** The components that are created once the storage is open. */
 interface OpenResources {
   readonly storage: ActorStorage;
   readonly actors: LocalActors;
@@ -76,6 +76,7 @@ const failureBurstMs = 60_000;
 
 export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly id: string;
+  /** Tells the supervision tree that this child hosts keyed actors, and gives access to them. */
   readonly byKey: KeyedActors = this;
   readonly definition: AnyDefinition;
   readonly project: Projection | undefined;
@@ -92,7 +93,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   /** The reasons for unreadable states that have been logged. One reason may apply to thousands of actors. */
   readonly #loggedReasons = new Set<string>();
   readonly #cleanups: (() => void)[] = [];
-  /** The requests that are waiting for a state. */
+  /** The requests that are waiting for their actor to reach a state (`until`). A graceful stop waits for them. */
   readonly #waitingRequests = new Set<Promise<unknown>>();
   #openResources: OpenResources | undefined;
   #stopServing: (() => void) | undefined;
@@ -212,6 +213,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return this.#openResources;
   }
 
+  /** This process's id, and the liveness of the other processes that run these actors. */
   get lives(): KeyedActors['lives'] {
     const placement = this.#openResources?.placement;
     if (placement === undefined) return undefined;
@@ -220,6 +222,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return { processId, hasDied, holder: processId, isLiving: (id) => !hasDied(id) };
   }
 
+  /** Queries the stored actors without activating them. */
   get reading(): StoredActorReader {
     return this.#resources.reading;
   }
@@ -265,16 +268,19 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     return result ?? { outcome };
   }
 
+  /** Delivers an outbox event. Resolves with whether it was handled, or with undefined if the outbox must retry. */
   async bring(token: string, key: string, stored: StoredEvent): Promise<boolean | undefined> {
     const event = encodeValue(stored.event, 'event') as AnyEventObject;
     const outcome = await this.#outboxRouter.send(token, key, event, { stored, traceparent: stored.traceparent });
     return outcome === 'away' ? undefined : outcome === true;
   }
 
+  /** Reads an actor's state from its owner, which activates the actor if necessary. */
   async lookAt(token: string, key: string): Promise<MachineView> {
     return decodeView(await this.#retry(() => this.#route({ do: 'look', token, key })));
   }
 
+  /** Deletes an actor and its dead letters, and resolves with whether the actor existed. */
   async forget(token: string, key: string): Promise<boolean> {
     const deletion = () => this.#route({ do: 'forget', token, key });
     const attempt = () => this.#resources.storage.withRoomToDelete?.(token, deletion) ?? deletion();
@@ -296,7 +302,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   #enqueue(...[token, key, encoded, sendOptions]: Parameters<KeyedRouter['send']>): Promise<EventOutcome> {
     const traceparent = currentCarrier(this.#context.world.tracing);
     const options = traceparent === undefined ? sendOptions : { ...sendOptions, traceparent };
-    // The receiver must not run inside the sender's dispatch, where its time would be charged to the sender.
+    // Inside a dispatch, send one microtask later. The hang watchdog would otherwise charge the receiver's time to the
+    // sender.
     const precondition = this.#watchers.positioning(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
     if (precondition === undefined) return this.#router.send(token, key, encoded, options);
     return precondition.then(() => this.#router.send(token, key, encoded, options));
@@ -313,12 +320,18 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     }
   }
 
-  /** During a failover, a partition has no owner for a few seconds. */
+  /**
+   * Retries a request until this child exits or time runs out, because a failover leaves a partition without an owner
+   * for a few seconds.
+   */
   #retry<T>(request: () => Promise<T>): Promise<T> {
     return retryRequest(this.#context.world.clock, request, () => this.#exitReason === undefined);
   }
 
-  /** @throws synchronously if the storage is not open */
+  /**
+   * Serves a request locally if this process owns its key, and otherwise forwards it.
+   * @throws synchronously if the storage is not open
+   */
   #route(request: Request, queueing?: Queueing): Promise<unknown> {
     const { actors, placement } = this.#resources;
     const partition = placement.owned(request.token);
@@ -334,13 +347,13 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   #reportFailure(unit: string, error: unknown): void {
     const { log, metrics } = this.#context.world;
     const reason = errorText(error);
-    // It is no failure that another process owns the actor now.
+    // These errors only mean that another process has taken over the actor, so they do not count as storage errors.
     if (error instanceof UnitStateError || (error instanceof IsochronError && error.code === 'LEASE_LOST')) {
       log.debug('actor_moved', { unit, reason });
       return;
     }
     metrics.count('storage_errors_total', { actor: this.definition.name, operation: 'commit' });
-    // A full server rejects the records of all actors.
+    // The log is rate-limited, because a full server makes the commits of all actors fail.
     this.#failureLog.warn('actor_not_stored', { unit, reason });
   }
 
@@ -357,7 +370,10 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#reportExit(reason);
   }
 
-  /** Finishes the accepted events, then the running tasks, and then the requests that those or the application have made. */
+  /**
+   * Waits for the accepted events, then for the running tasks, and then for the events and requests that were sent
+   * meanwhile.
+   */
   async #drain({ actors, placement }: OpenResources): Promise<void> {
     const { clock } = this.#context.world;
     const { drainMs, tasksMs } = this.#settings;
@@ -377,7 +393,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     actors.stopBy(beganMs + tasksMs);
     await waitWithin(drainMs, this.#router.drained());
     await waitWithin(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
-    // Without another process, nothing would serve them any more.
+    // Wait for the events sent during the handover. A local store has no handover, and no other process that could
+    // serve them.
     if (placement.handOver !== undefined) await waitWithin(drainMs, this.#router.drained());
     await waitWithin(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
     stopWatching();

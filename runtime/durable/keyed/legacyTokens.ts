@@ -47,7 +47,10 @@ const moveActor = (store: Store, actor: string, oldToken: string, newToken: stri
   for (const key of keys) store.delete(key);
 };
 
-/** The names of a record's entries contain its token, and their checksums cover those names. */
+/**
+ * Rewrites a record for a new token. Each entry is re-encoded, because its name contains the token and its checksum
+ * covers the name.
+ */
 const withToken = (data: Uint8Array, oldToken: string, newToken: string): Uint8Array => {
   const record = decodeRecord(data);
   const entries = Object.entries(record.entries).map(([name, entry]) => {

@@ -1,4 +1,9 @@
-/** The keyed actors of the partitions that this process owns: it activates them on demand and when they are due. */
+/**
+ * The keyed actors of the partitions that this process owns: it activates them on demand and when they are due.
+ *
+ * A *partition* is a group of keys that has one owner at a time. An actor is *due* when a timer, a task or an expiry
+ * needs it to run. The storage layer reports ownership changes through the methods of `PlacementListener`.
+ */
 import type { Partition, PartitionOwner, Placement, PlacementListener } from '../../../storage/actorStorage.ts';
 import { dueScanIntervalMs } from '../../../storage/actorStorage.ts';
 import { type FailureReporter, retry } from '../../../storage/retry.ts';
@@ -14,7 +19,9 @@ import { RecordLoader } from './recordLoader.ts';
 import { RetentionSweep } from './retention.ts';
 import { encodeRefusal, type Request, serveForwarded, type WaiterFactory } from './rpc.ts';
 
-/** After a start, thousands of actors may be due at once, and the server could not serve that many reads in time. */
+/**
+ * Limits concurrent wake-ups. After a start, thousands of actors may be due at once, and their reads would time out.
+ */
 const concurrentWakesMax = 128;
 /** An actor that is due while its partition is paused or closed is checked again after this delay. */
 const pausedRetryMs = 1_000;
@@ -24,7 +31,7 @@ interface OwnedActors {
   readonly due: DueTimes;
   readonly nextDueScan: Timeout;
   readonly loader: RecordLoader;
-  /** It exists once the partition is about to move. */
+  /** Waits for running tasks. It is created when the partition is about to move to another process. */
   draining?: TaskDrainer;
 }
 
@@ -57,7 +64,8 @@ export class LocalActors implements PlacementListener {
       request.events.some(({ type }) => this.#mayStartTask(type))
     )
       throw new UnitStateError(this.#host.id, 'is handing this actor over to another process');
-    // Other requests need no such check, because their commits are fenced.
+    // Confirm ownership before a read, or a deposed owner could return a stale state. Writes are fenced by their
+    // commit.
     const confirming = request.do === 'look' ? partition.confirmed?.() : undefined;
     if (confirming !== undefined) return confirming.then(() => this.#run(partition, request));
     return this.#run(partition, request, waiter);
@@ -144,7 +152,7 @@ export class LocalActors implements PlacementListener {
         if (partition.hasLaterDueTimes === true && isWanted())
           nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, partitionActors));
       },
-      // The scan ends only when the partition is gone, and its next owner scans it again.
+      // The retries give up only when this process has lost the partition. Its next owner repeats the scan.
       () => undefined,
     );
   }

@@ -31,13 +31,17 @@ export class PendingReply implements DeliveryListener {
     this.data = encodeError(error);
   }
 
-  /** An event whose guards all fail counts as handled, unless the definition has an error for it. */
+  /**
+   * Called before the dispatch. If the definition has an `errors` entry for the event, failing all guards counts as a
+   * refusal.
+   */
   before(event: AnyEventObject, view: MachineView): void {
     this.#event = event;
     if (findEventFunction(this.#definition.errors, event) !== undefined)
       this.isRefused = !(view as AnyMachineSnapshot).can(event);
   }
 
+  /** Called after the dispatch. Computes the reply, or the error if the event was refused. */
   after({ value, context, output }: MachineView, isHandled: boolean): void {
     const event = this.#event;
     const { replies, errors } = this.#definition;
@@ -63,7 +67,10 @@ const findEventFunction = (functions: Replying['replies'], { type }: AnyEventObj
 
 const unprocessableStatus = 422;
 
-/** The runtime's own errors are subclasses with other statuses, such as 409 or 413, and must remain crashes. */
+/**
+ * Whether the application threw this error to refuse the request. The runtime's own errors are subclasses with statuses
+ * such as 409 or 413, and still count as crashes.
+ */
 const isBusinessError = (error: unknown): boolean =>
   error instanceof IsochronError &&
   (error.status === unprocessableStatus ||
@@ -72,7 +79,10 @@ const isBusinessError = (error: unknown): boolean =>
 /** @throws if the value is not plain data, or is too large */
 const encodeReply = (value: unknown): Uint8Array => valueToBytes(value, 'reply', repliesBytesMax);
 
-/** The text of other errors is meant for operators, who find it in the dead letter. */
+/**
+ * Encodes an `IsochronError` for the caller. Any other error is withheld, and operators find its text in the dead
+ * letter.
+ */
 export const encodeError = (error: unknown): Uint8Array | undefined => {
   if (!(error instanceof IsochronError)) return undefined;
   const { code, status, details } = error;

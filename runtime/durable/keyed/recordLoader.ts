@@ -5,6 +5,7 @@
 import type { Partition, StoredRecord } from '../../../storage/actorStorage.ts';
 import { Fifo } from '../../core/messaging/fifo.ts';
 
+/** The limit scales with the partition's share of the keys, which is measured in hash slots. */
 const readsPerHashSlot = 32;
 
 export class RecordLoader {

@@ -1,6 +1,9 @@
 /**
  * Restarts a keyed actor after a crash. Its overdue timers and interrupted tasks run again without any sender, and may be
  * what crashed the process, so they are marked and quarantined like events (activation/quarantine.ts).
+ *
+ * Such a timer or task is a *suspect*. Suspects that were marked during an earlier crash restart in groups, called
+ * *waves*, so that the next crash narrows down the culprit.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
@@ -11,12 +14,15 @@ import { markedCrashesMax, type Probation } from '../activation/quarantine.ts';
 import { taskEventPrefix } from '../state/storedTree.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
-/** By then, a machine that has just started has received its overdue timers. */
+/** How long to wait after starting a machine, so that its overdue timers have fired. */
 const settleMs = 5;
-/** A task that has run for this long is not what crashes the process. */
+/** A suspect task is cleared once it has run for this long without crashing the process. */
 const probationMs = 3_000;
 const pollMs = 100;
-/** Group testing isolates one of 65,000 suspects in fewer crashes, so this only ends a loop that it cannot explain. */
+/**
+ * A suspect that did not run alone is quarantined after this many crashes. This is only a backstop, because the waves
+ * isolate one culprit among 65,000 suspects in fewer crashes.
+ */
 const sharedCrashesMax = 10;
 
 export interface RecoveryOptions<R extends Runner> {
@@ -32,7 +38,10 @@ export interface RecoveryOptions<R extends Runner> {
   readonly onAdmitted: () => void;
 }
 
-/** Quarantines what is known to be poison, and returns the recovery of what else is due, if anything. */
+/**
+ * Quarantines the due timers and tasks that have proved to be poison. Returns a `Recovery` for the next due one, if
+ * any.
+ */
 export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Recovery<R> | undefined => {
   const { activation, runner, stored, ownership, id, token } = options;
   const { marks } = runner.record;
@@ -47,7 +56,7 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
     activation.addDeadLetter({ event, id: `${id}.${event.type}.${Math.round(stored.dueMs ?? 0)}`, reason, error });
     stored.skip(event);
     marks.remove(event);
-    // The verdict concerns one dispatch, and not whatever is due when the actor is activated again.
+    // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.
     if (isHung) ownership.hungDispatch = undefined;
     isHung = false;
   }
@@ -55,12 +64,12 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
 };
 
 export class Recovery<R extends Runner> {
-  /** Whether the machine should not start by itself yet. */
+  /** Whether the suspect's wave has not begun, so that only an incoming request may start the machine. */
   isWaiting: boolean;
   readonly #options: RecoveryOptions<R>;
   readonly #event: AnyEventObject;
   readonly #crashes: number;
-  /** Resolves with whether the suspect runs alone. */
+  /** Resolves when the suspect's wave begins, with true if the wave contains no other suspect. */
   readonly #admitted = deferred<boolean>();
   readonly #finished = deferred<void>();
 
@@ -103,7 +112,8 @@ export class Recovery<R extends Runner> {
     const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
     if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: probationMs });
     marks.remove(this.#event);
-    // If the activation has ended instead, its wave must still continue.
+    // Wait until the mark's removal is committed. A rejection means that the activation has ended, and the next wave
+    // must start anyway.
     await activation.execute(() => undefined).catch(() => undefined);
     this.cancel();
   }

@@ -1,4 +1,6 @@
-/** The state of a keyed actor on its way to a caller, who may be in another process. */
+/**
+ * Encodes and decodes a keyed actor's view (its state as callers see it), so that it can be sent to another process.
+ */
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
@@ -14,12 +16,16 @@ const encodeViewFields = ({ status, value, context, tags, output }: MachineView,
   try {
     return encodeValue(view, 'state', stateDepth);
   } catch {
-    // Few states contain refs, and searching for them takes longer than the copy.
+    // The state may contain actor refs, so retry without them. Refs are rare, and searching for them first would be
+    // slower.
     return encodeValue(withoutLiveRefs(view), 'state', stateDepth);
   }
 };
 
-/** The stored part of a state always fits into a message. The fields in `durable.except` are left out if they do not. */
+/**
+ * Encodes a view. The fields in `durable.except` are omitted if they are unstorable or make the view too large for a
+ * message.
+ */
 export const encodeView = (view: MachineView, definition: AnyDefinition, version: number): unknown => {
   const { except = [] } = definition.durable ?? {};
   if (except.length === 0) return encodeViewFields(view, version);

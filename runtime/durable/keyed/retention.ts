@@ -1,7 +1,7 @@
 /**
- * Applies the current `keepMs` to finished actors. An activation corrects the expiry in its record, which covers a longer
- * retention, because the actor is activated at its old expiry. For a shorter one, a background scan finds the actors.
- * Once a scan has found none, the storage remembers that, and later starts skip it.
+ * Applies a changed `keepMs` to actors that have already finished. Each activation corrects the expiry time in its
+ * record. That suffices if `keepMs` has grown, because the actor is activated at its old expiry time. If `keepMs` has
+ * shrunk, a background scan finds the actors that now expire sooner. Once a scan finds none, later starts skip it.
  */
 import type { AppliedRetention, RecordSource } from '../../../storage/actorStorage.ts';
 import { CborItem } from '../../../storage/cborItem.ts';
@@ -14,12 +14,13 @@ import { Timeout } from '../../../timing/timeout.ts';
 export interface Retention {
   /** When the actor finished. Releases up to 0.5 did not store it. */
   readonly atMs?: number | undefined;
+  /** When the final state expires. */
   readonly untilMs?: number | undefined;
 }
 
 /**
- * Returns the times of a final state under `keepMs`. An unknown finishing time is estimated so that an unchanged
- * `keepMs` deletes nothing early.
+ * Returns when an actor finished, and when its state expires under `keepMs`. A missing finishing time is estimated so
+ * that an unchanged `keepMs` deletes nothing early.
  */
 export const retentionOf = (
   stored: Retention,
@@ -33,14 +34,19 @@ export const retentionOf = (
   return { atMs, untilMs: atMs + keepMs };
 };
 
-/** Partitions arrive in bursts, which share a scan. The delay doubles, so that frequent takeovers cause few scans. */
+/**
+ * The delay before a scan, so that partitions acquired together share it. It doubles, so that frequent takeovers cause
+ * few scans.
+ */
 const scanBackoff = { minMs: 1_000, maxMs: 300_000 };
 
 export interface SweepOptions {
   readonly keepMs: number;
   readonly clock: Clock;
   readonly reporter: FailureReporter;
-  /** The result covers the partitions that this process owns at the time of the call. */
+  /**
+   * Returns the stored marker that says whether `keepMs` has been applied to the partitions that this process now owns.
+   */
   readonly getRetention?: () => AppliedRetention | undefined;
   readonly scan: RecordSource['scanOnce'];
   /** Receives each finished actor that must be activated before its stored expiry. */
@@ -74,7 +80,7 @@ export class RetentionSweep {
 
   async #run(): Promise<void> {
     this.#runCount++;
-    // The running scan may already have passed the records of a partition that has arrived since.
+    // Schedule another scan, because the running one may already have passed the records of a newly acquired partition.
     if (this.#isScanning) return this.request();
     const { getRetention, scan } = this.#options;
     const retention = getRetention?.();
@@ -99,7 +105,8 @@ export class RetentionSweep {
     const untilMs = stored && retentionOf(stored, keepMs, clock.now()).untilMs;
     if (untilMs === undefined || untilMs >= (stored?.untilMs ?? Number.POSITIVE_INFINITY)) return;
     this.#isScanClean = false;
-    // An estimated time must be stored now, or every restart would postpone the expiry.
+    // If the finishing time is only an estimate, activate the actor now to store it. Otherwise, every restart would
+    // postpone the expiry.
     onDue(token, stored?.atMs === undefined ? 0 : untilMs);
   }
 }

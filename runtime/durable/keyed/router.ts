@@ -2,6 +2,10 @@
  * Sends events to keyed actors, wherever they run. Only one batch for each actor is in flight, and it is retried until
  * it is acknowledged (stop-and-wait). Events therefore arrive in order, and the actor can recognise a retry by its
  * number.
+ *
+ * Terms: a *token* is an actor's escaped key. A *call* is an event whose sender wants a reply or the resulting state. A
+ * `StoredEvent` comes from another actor's outbox, and is identified by its *origin* (activation/deduplication.ts). The
+ * outcome `away` means that no acknowledgement arrived, so the event may or may not have been handled.
  */
 
 import type { AnyEventObject } from 'xstate';
@@ -38,13 +42,15 @@ interface QueuedEvent {
   readonly resolve: (answer: EventOutcome) => void;
   readonly bytes: number;
   readonly sinceMs: number;
-  /** The wait of `drained` that had begun before this event, and therefore does not count it. */
+  /**
+   * The `whenDrained` call that was already waiting when this event was queued. That call does not wait for this event.
+   */
   readonly earlierDrain: object | undefined;
-  /** It is set for an event from an outbox, which is retried without a time limit. */
+  /** The outbox entry, if the event comes from an outbox. Such an event is retried without a time limit. */
   readonly stored?: StoredEvent | undefined;
   /** The sender id of a request with an id (activation/outcomes.ts). */
   readonly request?: string | undefined;
-  /** It is set if the sender wants more than the outcome. */
+  /** Present if the sender wants the reply and the resulting state, and not only the outcome. */
   readonly call?: Call | undefined;
   readonly traceparent?: string | undefined;
 }
@@ -56,23 +62,35 @@ interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
 }
 
 /**
- * At most this many actors are in the first attempt of their first batch, and the others wait in line. A waiting event takes
- * a fifth of the memory of one in flight. Retries do not count, so that an unreachable partition blocks no others.
+ * Limits how many actors can have their first batch in flight, because a queued event needs only a fifth of the memory
+ * of a sent one. A batch that is being retried frees its slot, so that an unreachable partition blocks no others.
  */
 const startingMax = 2_048;
-/** A batch is dispatched without a break, so a larger one would make other actors wait longer. */
+/**
+ * The maximum number of events in a batch. A batch is dispatched without yielding, so a larger one would delay other
+ * actors.
+ */
 const batchMax = 128;
 /** The replies to this many requests fit into one message. */
 const callsPerBatchMax = 16;
-/** Requests with an id are batches of their own, so more of them can share a commit without enlarging the record. */
+/**
+ * How many requests with an id are sent to one actor at once. Each is a separate batch with its own reply message, so
+ * this limit can be higher than `callsPerBatchMax`.
+ */
 const requestsInFlightMax = 256;
 /** The timeout of an event. It is longer than a takeover from a killed process. */
 export const eventTimeoutMs = 20_000;
-/** A process that can read the state would have taken over the actor, or restarted, within this time. */
+/**
+ * How long an unreadable state is retried. Within this time, a process that can read it would have taken over or
+ * restarted.
+ */
 const unreadableTimeoutMs = 5_000;
 /** The retry interval for outbox events once the usual timeout has passed. */
 const slowRetryMs = 5_000;
-/** Up to `quickActorsMax` waiting actors retry this many times without a growing backoff. */
+/**
+ * While at most `quickActorsMax` actors have queued events, this many retries use the shortest delay instead of a
+ * growing backoff.
+ */
 const quickAttempts = 30;
 const quickActorsMax = 32;
 /**
@@ -122,12 +140,15 @@ export class KeyedRouter {
   /** The tokens of the actors that count towards `startingMax`. */
   readonly #startingTokens = new Set<string>();
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
-  /** For each receiver, the last acknowledged origin of each outbox, until the receiver learns that it is settled. */
+  /**
+   * The last acknowledged event of each outbox, by receiver. Once the outbox has committed that acknowledgement, the
+   * next batch tells the receiver to drop its deduplication entry.
+   */
   readonly #acknowledged = new Map<string, Map<string, StoredEvent['origin']>>();
   /** Functions that cut short the current backoff delays. */
   readonly #backoffCancellers = new Set<() => void>();
   readonly #admission: Admission;
-  /** Counts down the events that were pending when `drained` was called. */
+  /** Counts down the events that were pending when `whenDrained` was called. */
   #drained: (Deferred<void> & { left: number }) | undefined;
   #batchNumber = 0;
   #eventNumber = 0;
@@ -153,8 +174,8 @@ export class KeyedRouter {
   }
 
   /**
-   * Outbox events need a router of their own, because they may wait for days. For them, `away` means that the outbox
-   * will retry, and does not produce a dead letter.
+   * Queues an event, and resolves with its outcome. For an outbox event, `away` produces no dead letter, because the
+   * outbox retries it. Such events may wait for days, so they must not share a router with other events.
    */
   send(
     token: string,
@@ -215,7 +236,9 @@ export class KeyedRouter {
     this.#queues.delete(token);
   }
 
-  /** Lets the next waiting actor start, if this one was starting. */
+  /**
+   * Frees this actor's slot under `startingActorsMax`, if it holds one, and starts sending to the next waiting actor.
+   */
   #endTurn(token: string): void {
     const next = this.#startingTokens.delete(token) ? this.#waitingActors.take() : undefined;
     if (next !== undefined) void this.#sendAll(next.token, next.key, next.queue);
@@ -260,7 +283,8 @@ export class KeyedRouter {
       await this.#sendBatch(token, key, queued.slice(half), first + half);
       return undefined;
     }
-    // Some senders have moved to another process. The events of the others are resent first, to keep their order.
+    // A batch of outbox events is abandoned when one of its senders moves to another process. Resend the other senders'
+    // events right away, so that later events do not overtake them.
     const remaining =
       result === 'away' && !this.#isClosed ? queued.filter((queuedEvent) => queuedEvent.stored?.mayLeave) : [];
     for (const queuedEvent of queued) if (!remaining.includes(queuedEvent)) this.#fail(queuedEvent, result);
@@ -318,7 +342,8 @@ export class KeyedRouter {
     let budget: RetryBudget | undefined;
     let request = batch;
     const queueing = { queuedMs: 0 };
-    // Once a sender has moved, its new owner may already have sent these events and later ones.
+    // Stop retrying once a sending actor has moved, because its new owner may already have sent these events and later
+    // ones.
     for (let attempt = 0; !this.#isClosed && stored.every(({ mayLeave }) => mayLeave); attempt++) {
       try {
         return await this.#deliver(stored.length === 0 ? request : { ...request, fences: fencesOf(stored) }, queueing);
@@ -334,9 +359,10 @@ export class KeyedRouter {
         const isWithinBudget = budget.allowsRetry(error, queueing.queuedMs);
         if (!isWithinBudget && stored.length === 0)
           return error instanceof UnreadableRecordError ? 'unreadable' : 'away';
-        // Only a timeout leaves open whether a process began the batch.
+        // After a timeout, the batch may have killed the owner, so flag the retry as a possible poison message.
         if (error instanceof AskTimeoutError) request = { ...batch, isRepeated: true };
-        // A delivery may fail synchronously, and the next start would then recurse through the whole line.
+        // Free the slot asynchronously. If deliveries fail synchronously, starting the next actor here would recurse
+        // through all waiting actors.
         this.#clock.soon(() => this.#endTurn(batch.token));
         await this.#backOff(isWithinBudget ? this.#retryDelayMs(error, attempt) : slowRetryMs);
       }
@@ -344,7 +370,10 @@ export class KeyedRouter {
     return 'away';
   }
 
-  /** A restarted owner is back within a second, so a few waiting actors poll quickly. Together they send little. */
+  /**
+   * Returns the delay before a retry. A restarted owner is back within a second, so the backoff is skipped while few
+   * actors are waiting.
+   */
   #retryDelayMs(error: unknown, attempt: number): number {
     const isQuick =
       isBrokerFailure(error, 'unavailable') && attempt < quickAttempts && this.#queues.size <= quickActorsMax;
@@ -377,7 +406,10 @@ const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEv
   return queued;
 };
 
-/** The input must reach the actor before its machine starts, so it begins a batch. Only calls have a scope. */
+/**
+ * Whether an event can be sent together with `first`. Requests with an id go only with each other. Other events need
+ * the same scope, and an event with an input must begin a batch, because the machine starts before the first event.
+ */
 const mayFollow = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
   first.request !== undefined
     ? request !== undefined

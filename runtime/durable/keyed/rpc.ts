@@ -1,4 +1,9 @@
-/** The wire format of the requests that one process forwards to the owner of a keyed actor, and of their replies. */
+/**
+ * The wire format of the requests that one process forwards to the owner of a keyed actor, and of their replies.
+ *
+ * The field `do` selects the operation: `handle` dispatches a batch, `look` reads the state, and `forget` deletes the
+ * actor.
+ */
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
 import { decodeCborExactly } from '../../../bus/codec.ts';
@@ -15,12 +20,16 @@ import type { Forwarder, Queueing } from './forwarder.ts';
 
 /** The result of a batch. */
 export interface BatchResult {
+  /** The outcome of each event, in order. */
   readonly answers: readonly EventOutcome[];
   /** The results of requests. Releases up to 0.4 omit them. */
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request's id was first used for another event, to which the outcome belongs. */
   readonly isReused?: boolean | undefined;
-  /** If an outbox event was ignored, the owner's `handlersSignatureOf` each event. Releases up to 0.5 omit it. */
+  /**
+   * Set if an outbox event was ignored: each event's `handlersSignatureOf` on the owner, from which the sender detects
+   * a version mismatch. Releases up to 0.5 omit it.
+   */
   readonly handlers?: readonly string[] | undefined;
 }
 
@@ -39,7 +48,7 @@ const requestSchema = z.discriminatedUnion('do', [
     ...address,
     sender: z.string(),
     number: z.number(),
-    // `looseObject` would copy each event.
+    // A custom check is faster than `looseObject`, which would copy each event.
     events: z.array(z.custom<AnyEventObject>((event) => typeof (event as AnyEventObject | null)?.type === 'string')),
     isRepeated: z.boolean().optional(),
     isDivisible: z.boolean().optional(),
@@ -59,7 +68,7 @@ const requestSchema = z.discriminatedUnion('do', [
 
 /** The capabilities of the caller. Release 0.3 omits these fields. */
 interface CallerCapabilities {
-  /** Whether it understands the replies `waits` and `startFailure`. */
+  /** Whether the caller understands the error replies `waits` and `startFailure`. */
   readonly takesReasons?: boolean;
   /** The caller's process id, to which the server sends the acknowledgement of the commit. */
   readonly hearer?: string;
@@ -78,14 +87,17 @@ type Reply =
     }
   /** The owner cannot read the stored state, for this reason. */
   | { readonly waits: string }
-  /** The machine that a read had to start crashed, for this reason. */
+  /** A read had to start the machine, which crashed. The value is the reason. */
   | { readonly startFailure: string }
-  /** The batch made the record this large. Smaller batches may succeed. */
+  /** The batch made the record too large, and `bytes` is the size that it reached. Smaller batches may succeed. */
   | { readonly bytes: number }
   /** The batch has a stale fencing token. */
   | { readonly overtaken: Fences };
 
-/** Sends the reply early, and returns the process that will wait for the commit. */
+/**
+ * Creates the `CommitWaiter` that sends a result while its write is still in flight. The remote caller then awaits the
+ * commit itself.
+ */
 export type WaiterFactory = (result: BatchResult) => CommitWaiter;
 
 /**
@@ -149,7 +161,7 @@ export const serveForwarded = async (
   }
 };
 
-/** Views travel as embedded CBOR, because many callers never read them and then need not decode them. */
+/** Builds the reply to a batch. Views are nested CBOR, so that a caller that never reads them need not decode them. */
 const toReply = ({ answers, results, isReused, handlers }: BatchResult): Reply => {
   const { answer: result, why } = encodeOutcomes(answers);
   if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
@@ -160,7 +172,10 @@ const toReply = ({ answers, results, isReused, handlers }: BatchResult): Reply =
   return { result, why, results: encodedResults, isReused, ...(handlers && { handlers }) };
 };
 
-/** The replies of a batch always fit into a message. Views that do not fit are left out, and their callers read the state. */
+/**
+ * Encodes a reply, and drops views until it fits into one message. A caller whose view was dropped reads the state
+ * separately.
+ */
 const encodeWithinLimit = (reply: Reply): Uint8Array => {
   const data = encodePlain(reply);
   if (data.length <= recordBytesMax || !('results' in reply)) return data;

@@ -39,9 +39,11 @@ export class StoredMachine {
   readonly #definition: AnyDefinition;
   readonly #id: string;
   readonly #clock: Clock;
-  /** The wall clock of the stored times, minus the monotonic clock. */
+  /**
+   * The wall clock minus the monotonic clock when the stored times were computed. A change in it reveals a clock jump.
+   */
   #offsetMs: number;
-  /** The earliest timer, or 0 if a task is running. */
+  /** The due time of the earliest timer, or 0 if a task is running. */
   #stateDueMs: number | undefined;
   /** The machine's own context object, if the stored state was serialised directly from it. */
   #serializedContext: unknown;
@@ -72,7 +74,8 @@ export class StoredMachine {
   open(aheadMs: number): number {
     const { state, version = 0 } = this.#entry;
     this.#stateDueMs = state && earliestDueMs(state);
-    // The state of a later version must stay exactly as it is.
+    // Correct the timers for the writer's clock skew, unless a later version wrote the state, which must then stay
+    // untouched.
     if (version <= (this.#definition.durable?.version ?? 0)) this.#offsetMs += aheadMs;
     this.#adjustForClockJump();
     return version;
@@ -181,7 +184,10 @@ export class StoredMachine {
     return scheduledEvent ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
   }
 
-  /** One pseudo-event for all tasks that restart with the machine. A durable job counts its attempts itself. */
+  /**
+   * A pseudo-event that represents all restartable tasks in crash marks. A durable job has none, because it counts its
+   * own attempts.
+   */
   get taskEvent(): AnyEventObject | undefined {
     if (this.store.get(triedByKey) !== undefined) return undefined;
     const names = this.#tasks.filter(this.#isRestartable).map(({ source }) => source);
@@ -242,7 +248,9 @@ export class StoredMachine {
     return idempotent === true || idempotent.includes(source);
   }
 
-  /** A task has a snapshot only if it may run again. */
+  /**
+   * Whether a task runs again when the machine starts. A stored snapshot implies this, because only such tasks get one.
+   */
   readonly #isRestartable = (task: InvokedWork): boolean =>
     task.hasFailed !== true && (task.snapshot !== undefined || this.#isIdempotent(task));
 }

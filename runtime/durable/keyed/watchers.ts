@@ -18,9 +18,12 @@ interface WatchersOptions {
 interface Watcher {
   observer: Observer;
   release?: () => void;
-  /** The position in the emitted events. It exists only while somebody listens to them. */
+  /** The position in the actor's log of emitted events. Undefined if the observer does not want emitted events. */
   cursor?: EmittedCursor | undefined;
-  /** The read that finds out which events were emitted before the listener came. */
+  /**
+   * Pending while the record is read to move the cursor past the events that were emitted before the listener
+   * subscribed.
+   */
   positioning?: Promise<void> | undefined;
   version?: number | undefined;
 }
@@ -56,12 +59,18 @@ export class Watchers {
     if (wantsEmitted && !isListening) this.#initCursor(token, watcher, this.#records);
   }
 
-  /** An event that is sent after `on` must wait for this, or what it emits could count as having come before. */
+  /**
+   * Returns a promise while a new listener's cursor is being initialised. Senders must wait for it, or the cursor could
+   * skip what their events emit.
+   */
   positioning(token: string): Promise<void> | undefined {
     return this.#watchers.get(token)?.positioning;
   }
 
-  /** If the read fails, the listener may also receive events from the last seconds before it came. */
+  /**
+   * Moves the cursor past the events emitted so far. If the read fails, the listener may also receive a few recent
+   * events.
+   */
   #initCursor(token: string, watcher: Watcher, records: RecordSource): void {
     const { cursor } = watcher;
     const positioning = records
@@ -85,7 +94,8 @@ export class Watchers {
     const record = decodeRecord(data);
     const view = storedView(definition, token, record);
     if (view === undefined) return;
-    // A commit may change only the outbox. Release 0.4 writes no version.
+    // Do not notify the observer of a commit that changed only the outbox. Release 0.4 writes no version, so its
+    // commits always notify.
     const isRepeated = record.version !== undefined && record.version === watcher.version;
     watcher.version = record.version;
     if (!isRepeated) watcher.observer({ type: 'stored' }, view, []);

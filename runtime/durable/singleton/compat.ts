@@ -16,12 +16,15 @@ export const inboxSender = 'inbox';
 const originsKey = 'singleton.heard';
 /** Releases up to 0.4 counted attempts in this entry, which the crash marks replace. */
 const legacyTrialKey = 'singleton.trial';
-/** A message has 1 MiB, including the names of the entries and its headers. */
+/** The size limit of a singleton's entries: the NATS message limit of 1 MiB, less 1 KiB for entry names and headers. */
 export const singletonBytesMax = 1_047_552;
 
 export const formatOrigin = ({ from, number }: EventOrigin): string => `${from}.${number}`;
 
-/** An id begins `<sender>.<number>`. It has no dot for a resent dead letter, or a plain `send` of releases up to 0.4. */
+/**
+ * Parses the origin from an inbox event's id, which begins `<sender>.<number>`. An id without a dot, such as that of a
+ * plain `send` of releases up to 0.4, has no origin.
+ */
 export const parseOrigins = (id: string): readonly EventOrigin[] => {
   const [from = '', number] = id.split('.');
   return number === undefined ? [] : [{ from, number: Number(number) }];

@@ -10,7 +10,10 @@ import type { ProgramContext } from '../../supervisor/tree.ts';
 
 const failuresKey = 'singleton.failed';
 const failuresMax = 64;
-/** A record may arrive before the acknowledgement of the append that caused it, so the newest ones are retained. */
+/**
+ * How many commits a waiting sender buffers. The commit of its event may arrive before the sender learns the event's
+ * sequence number.
+ */
 const recentMax = 16;
 
 type Failure = { readonly seq: number; readonly reason: string };
@@ -37,7 +40,10 @@ export const withFailures = (next: SingletonRecord, previous: SingletonRecord, r
   return entry === undefined ? next : { ...next, entries: { ...next.entries, [failuresKey]: entry } };
 };
 
-/** A restored singleton has a new inbox, whose sequence numbers start again. */
+/**
+ * Removes the list of failures from a record's entries. Its sequence numbers would be wrong for the new inbox of a
+ * restored singleton.
+ */
 export const withoutFailures = ({ [failuresKey]: _, ...entries }: SingletonRecord['entries']) => entries;
 
 const resultsBySystem = new WeakMap<object, Map<string, InboxResults>>();

@@ -25,7 +25,10 @@ import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
-/** A restart by the supervisor is no crash of the process, so all incarnations on one store share a process id. */
+/**
+ * The process id for each store. Incarnations share it, so that a supervisor's restart is not mistaken for a process
+ * crash.
+ */
 const processIds = new WeakMap<Store, string>();
 
 export class LocalSingleton implements ChildHandle {
@@ -40,7 +43,10 @@ export class LocalSingleton implements ChildHandle {
   #batchCount = 0;
   /** The mailbox events that have been taken but are not committed yet. */
   readonly #uncommittedEvents: { readonly event: AnyEventObject }[] = [];
-  /** The outbox events that have arrived, until their senders have committed that. */
+  /**
+   * The origins of received outbox events. Each is held until its sender has committed the acknowledgement, and then
+   * reported as settled.
+   */
   #receivedOrigins: readonly StoredEvent['origin'][] = [];
   #isKilled = false;
 
@@ -80,7 +86,8 @@ export class LocalSingleton implements ChildHandle {
   start(): void {
     const { hooks } = this.#settings;
     void this.#actor.ended.then(async (reason) => {
-      // The handlers of the committed events run first, and remove them from the list.
+      // Yield, so that the callbacks in `deliver` remove the events that were committed. The rest return to the
+      // mailbox.
       if (this.#uncommittedEvents.length > 0)
         await new Promise<void>((resolve) => this.#settings.site.world.clock.soon(resolve));
       this.deadLetters.letters.close();
@@ -121,7 +128,7 @@ export class LocalSingleton implements ChildHandle {
     this.machine?.watch?.(observer);
   }
 
-  /** The mailbox keeps further events while this many are waiting for a commit or for another thread. */
+  /** The number of events that are waiting for a commit or another thread. The mailbox uses it for backpressure. */
   get inFlight(): number {
     return this.#uncommittedEvents.length;
   }
@@ -154,11 +161,13 @@ export class LocalSingleton implements ChildHandle {
       this.#settings.hooks.undelivered?.(event, 'stopped');
       return false;
     }
-    // The events that a backup had queued come before the later events of their senders, which retry.
+    // Events restored from a backup wait in the singleton's own outbox, and must be handled first. Until then, other
+    // senders have to retry.
     const [, firstSender = ''] = this.#actor.record.outbox.serialize()?.[0] ?? [];
     if (firstSender.startsWith(restoredSenderPrefix) && firstSender !== origin.from) return undefined;
     const settled = this.#receivedOrigins.filter(({ isSettled }) => isSettled);
-    // A poison message is delivered again after the restart, and soon becomes an incarnation's first event.
+    // Treat an incarnation's first event as a possible poison message (`isRepeated`), because such a message is
+    // redelivered after the restart.
     const batch = {
       ...this.#batchOf(event),
       origins: [origin],
@@ -214,7 +223,10 @@ export class LocalSingleton implements ChildHandle {
   }
 }
 
-/** Keys that effects choose themselves stay in the process's store, where other actors can read them at once. */
+/**
+ * Routes the actor's own keys to its record. All other keys go to the process's store, where other actors can read them
+ * at once.
+ */
 const routedStore = (id: string, record: Store, process: Store): Store => {
   const storeOf = (key: string): Store => (isOwnKey(id, key) ? record : process);
   return {

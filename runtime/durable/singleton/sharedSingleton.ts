@@ -1,6 +1,9 @@
 /**
  * A singleton on a broker. Every process appends events to the durable inbox and watches the committed state. The process
  * that holds the lease activates the actor, and feeds it the inbox one event at a time.
+ *
+ * The *origin* of an outbox event is its sender id and sequence number. A *settlement* tells the singleton that an
+ * origin will never be resent, so that it can drop the deduplication entry (activation/deduplication.ts).
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -48,13 +51,19 @@ import {
 import { InboxResults, withFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
-/** This many settlements fit into the headers of an event. */
+/** The maximum number of settled origins that are reported in the headers of one inbox event. */
 const settlementsMax = 16;
-/** An append that has timed out may arrive after its sender's settlement. */
+/**
+ * This many settled senders stay in the deduplication table, because a timed-out duplicate may still reach the inbox
+ * late.
+ */
 const settledOriginsMax = 64;
 
 const headerBytes = 1_024;
-/** This is longer than a takeover from a killed process. */
+/**
+ * How long a read waits for the singleton's first committed state. It exceeds the time for a takeover from a killed
+ * process.
+ */
 const firstStateTimeoutMs = 10_000;
 
 interface OpenedStorage {
@@ -72,7 +81,7 @@ export class SharedSingleton implements ChildHandle {
   readonly #name: string;
   readonly #capacity: number;
   readonly #monitor: StorageMonitor;
-  /** It resolves with undefined if the storage could not be opened. */
+  /** Resolves with the storage once it is open, or with undefined if opening failed. */
   readonly #storageOpened = deferred<OpenedStorage | undefined>();
   readonly #firstView = deferred<MachineView>();
   readonly #emittedCursor: EmittedCursor;
@@ -155,7 +164,10 @@ export class SharedSingleton implements ChildHandle {
     return { store, letters, eventBytesMax: broker.maxPayload - headerBytes };
   }
 
-  /** A thread or a process has a watchdog of its own, and does not block the renewal of the lease. */
+  /**
+   * Starts the hang watchdog for an inline actor. An isolated actor has its own watchdog, and cannot block the lease
+   * renewal.
+   */
   #startHangWatch({ standIn }: SingletonStore): void {
     const { isolation, hungAfterMs = hungAfterMsDefault } = this.#settings.limits;
     if (isolation !== 'inline' || standIn.settings === undefined) return;
@@ -178,7 +190,7 @@ export class SharedSingleton implements ChildHandle {
     while (reason === undefined && this.#exitReason === undefined && storage.store.isHeld) {
       this.#context.world.log.info('singleton_taken', { unit: this.id });
       this.#monitor.ownershipChanged('acquired', 'lease');
-      // The store has reported why the claim failed.
+      // The store logs a failed claim itself, and this loop retries while the lease is held.
       const claim = await storage.store.claim().catch(() => undefined);
       if (claim !== undefined && this.#exitReason === undefined) reason = await this.#activate(storage, claim);
     }
@@ -217,7 +229,7 @@ export class SharedSingleton implements ChildHandle {
       onEnding: () => consumerAbort.abort(),
     });
     this.#actor = actor;
-    // Only the first activation after a command may run a finished workflow again.
+    // `reset` reruns a finished workflow on request. It applies to this activation only, and not after later takeovers.
     if (site.completion === 'reset') this.#context = { ...site, completion: 'keep' };
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
@@ -278,11 +290,15 @@ export class SharedSingleton implements ChildHandle {
     this.#settings.hooks.exited(reason);
   }
 
-  /** Takes the events that an earlier incarnation has returned to the supervisor's mailbox. */
+  /**
+   * Appends an event from the supervisor's mailbox to the inbox. Only events that an earlier incarnation returned
+   * arrive this way.
+   */
   deliver(event: AnyEventObject): void {
     void this.entrust(event);
   }
 
+  /** Appends an event to the durable inbox, and resolves with whether it was stored. */
   entrust(event: AnyEventObject): Promise<boolean>;
   entrust(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
   /** The runtime calls `receive` for outbox events, but the second form is part of the public `ChildHandle` interface. */
@@ -348,9 +364,10 @@ export class SharedSingleton implements ChildHandle {
     traceparent = currentCarrier(this.#context.world.tracing),
     settled?: readonly string[],
   ): Promise<number | DeadLetterReason> {
-    // This process notices that the actor has finished elsewhere only when it gets the lease.
+    // Refuse events for an actor that has finished in another process. This child itself exits only once it gets the
+    // lease.
     if (this.#committedView?.status === 'done' && this.#settings.site.completion === 'keep') return 'stopped';
-    // An event may be sent while the supervisor is restarting this child.
+    // Wait for the storage to open, because an event may be sent while the supervisor is restarting this child.
     const storage = this.#storage ?? (await this.#storageOpened.promise);
     if (storage === undefined) return 'away';
     const data = this.#encode(event, storage.eventBytesMax);
@@ -374,7 +391,7 @@ export class SharedSingleton implements ChildHandle {
 
   /** Returns the last committed state, wherever the actor runs. Right after its very first start, there is none yet. */
   async look(): Promise<MachineView> {
-    // The consumer that watches the record may be on a replica that lags.
+    // Reread the record, because the watch that updates the view may be served by a lagging replica.
     if (this.#exitReason === undefined) await this.#storage?.store.refresh();
     if (this.#committedView !== undefined) return this.#committedView;
     return deadline(this.#context.world.clock, firstStateTimeoutMs, () => this.#firstView.promise).catch(() => {

@@ -1,6 +1,9 @@
 /**
  * One activation of a singleton. It runs the machine in any isolation, and reports the machine's exit only after the last
  * change is committed.
+ *
+ * The class is an adapter with two sides. The activation loop calls its `Runner` methods, such as `dispatch`. The
+ * machine reports back through its `ChildHooks` methods, such as `started` and `exited`, as it would to a supervisor.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Bus } from '../../../bus/bus.ts';
@@ -53,7 +56,7 @@ export interface SingletonActorOptions
   readonly write: (pending: PendingRecord) => Awaitable<void>;
   /** Returns the parts of the World that differ for the machine, given the store of its record. */
   readonly worldFor: (store: Store) => Partial<RuntimeWorld>;
-  /** It watches the dispatches of an inline machine. */
+  /** Detects a dispatch of an inline machine that blocks the event loop. */
   readonly hangWatch?: HangWatchdog | undefined;
   readonly onStarted?: () => void;
   /** Called as soon as the machine accepts no more events. */
@@ -64,9 +67,9 @@ interface CurrentDispatch {
   readonly id: string;
   readonly event: AnyEventObject;
   refusal?: DeadLetterReason;
-  /** It is set once the event has been handed to another thread or process. */
+  /** Completes the dispatch. Set only if the event was handed to another thread or process. */
   finish?: () => void;
-  /** Whether that thread or process ended before it began the event. */
+  /** Whether the machine's thread or process exited before it began the event, which must then be delivered again. */
   isReturned?: true;
   /** Whether the event has taken effect, even if a deferred event has failed since. */
   isApplied?: true;
@@ -79,7 +82,7 @@ export class SingletonActor implements Runner, ChildHooks {
   readonly record: ActorRecord;
   /** The machine is always running, so nothing has to wake it. */
   readonly dueMs = undefined;
-  /** It resolves with the machine's exit, or with undefined if the activation lost its ownership. */
+  /** Resolves with the machine's exit reason, or with undefined if this process has lost ownership. */
   readonly ended: Promise<ExitReason | undefined>;
   /** The machine, once it has been created. */
   unit: ChildHandle | undefined;
@@ -90,13 +93,13 @@ export class SingletonActor implements Runner, ChildHooks {
   readonly #options: SingletonActorOptions;
   readonly #activation: Activation<SingletonActor>;
   readonly #ended = deferred<ExitReason | undefined>();
-  /** It exists until the machine has started. */
+  /** Resolves when the machine has started, and is undefined from then on. */
   #starting: Deferred<void> | undefined = deferred();
   #currentDispatch: CurrentDispatch | undefined;
   #exitReason: ExitReason | undefined;
   #isEnding = false;
   #isStopping = false;
-  /** It exists while a graceful stop waits for running tasks. */
+  /** Set during a graceful stop, and resolves when the running tasks have finished or timed out. */
   #tasksFinished: Deferred<void> | undefined;
 
   constructor(options: SingletonActorOptions) {
@@ -179,7 +182,10 @@ export class SingletonActor implements Runner, ChildHooks {
     return this.#exitReason?.type === 'normal';
   }
 
-  /** For a machine in another thread or process, everything that it sends during a dispatch counts as sent by an action. */
+  /**
+   * Tells the outbox which effect is sending. Anything that an isolated machine sends during a dispatch counts as sent
+   * by an action.
+   */
   get #runningEffect(): string | undefined {
     return this.unit instanceof Instance || this.unit instanceof IsolatedUnit ? this.unit.effect : undefined;
   }
@@ -197,7 +203,10 @@ export class SingletonActor implements Runner, ChildHooks {
     else if (this.#exitReason === undefined) this.unit?.stop();
   }
 
-  /** The tasks of a machine in another thread or process are not visible here. */
+  /**
+   * Whether an inline machine is running a task. The tasks of a machine in another thread or process are not visible
+   * here.
+   */
   get #isRunningTask(): boolean {
     return this.#exitReason === undefined && this.unit instanceof Instance && this.unit.hasTask;
   }
@@ -230,7 +239,7 @@ export class SingletonActor implements Runner, ChildHooks {
 
   dispatch(event: AnyEventObject, id: string): Awaitable<DispatchResult> {
     const { unit } = this;
-    // After a pause of the process, the lease may have expired before its timer has fired.
+    // Check the lease explicitly: if the process was suspended, the lease may have expired before its timer could fire.
     if (this.#isEnding || !this.#options.ownership.isHeld || unit?.deliver === undefined)
       throw this.#eventNotStartedError;
     const current: CurrentDispatch = { id, event };
@@ -260,7 +269,7 @@ export class SingletonActor implements Runner, ChildHooks {
     return new UnitStateError(this.#options.site.id, 'ended before it began this event');
   }
 
-  /** The machine has already exited when the activation is passivated. */
+  /** There is nothing to stop, because a singleton's activation ends only after its machine has exited. */
   stop(): void {}
 
   kill(): void {
@@ -318,7 +327,8 @@ export class SingletonActor implements Runner, ChildHooks {
   /** Stores an emitted event with the state, for listeners in all processes. */
   storeEmitted(event: AnyEventObject): void {
     this.#activation.emit(this.record, event);
-    // Another thread or process reports the end of a dispatch only for events from outside.
+    // Accept the event at once if an isolated machine emitted it from a timer or a task, because the end of such a
+    // dispatch is not reported.
     if (this.unit?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
   }
 
@@ -327,7 +337,10 @@ export class SingletonActor implements Runner, ChildHooks {
     this.#isEnding = true;
   }
 
-  /** A failed task or timer comes with a cause. Anything else concerns the event being dispatched, if there is one. */
+  /**
+   * Records the refusal of the current event. A failed task or timer, which comes with a `cause`, gets its own dead
+   * letter instead.
+   */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (cause === undefined && this.#currentDispatch !== undefined) this.#currentDispatch.refusal = reason;
     else {
@@ -359,7 +372,7 @@ export class SingletonActor implements Runner, ChildHooks {
   async #finish(reason: ExitReason): Promise<void> {
     const activation = this.#activation;
     const { clock } = this.#options.ownership;
-    // Nothing restarts a workflow that stays finished, so the events that it sent last must leave now.
+    // Wait for the outbox to drain, because no later activation will deliver the last events of a finished workflow.
     const staysFinished = reason.type === 'normal' && this.#options.site.completion !== 'repeat';
     while (staysFinished && !this.record.outbox.isEmpty && !this.#isStopping && !activation.hasEnded)
       await delay(clock, outboxPollMs);

@@ -14,7 +14,10 @@ export const pathKey = (path: ActorPath): string => JSON.stringify(path);
 export interface StoredRef {
   readonly xstate$$type: 1;
   readonly id: string;
-  /** Releases up to 0.4 left it out, and meant a child of the machine whose context has the ref. */
+  /**
+   * The actor's path. Releases up to 0.4 omitted it, and their refs always point to a child of the machine that holds
+   * the ref.
+   */
   readonly path?: ActorPath;
   /** Whether the actor was stopped. Another actor may have its path by now. */
   readonly isStopped?: boolean;
@@ -28,7 +31,7 @@ export const toStoredRef = ({ id }: AnyActorRef, location: Pick<StoredRef, 'path
 
 const isStoredRef = (value: object): value is StoredRef => (value as Partial<StoredRef>).xstate$$type === 1;
 
-/** Deeper values cannot be stored. They are left for the encoder to report, before they overflow the stack. */
+/** The search stops at this depth to avoid a stack overflow. The encoder rejects such deep values anyway. */
 const searchDepthMax = 200;
 
 /** Replaces the objects for which `replace` returns something. Only the containers around them are copied. */
@@ -38,7 +41,7 @@ const deepReplace = <T>(root: T, replace: (value: object) => object | undefined)
   const visit = (value: unknown): unknown => {
     if (typeof value !== 'object' || value === null || depth > searchDepthMax) return value;
     if (!visited.has(value)) {
-      // A cycle ends at the original object.
+      // Register the object before descending, so that a circular reference ends the recursion.
       visited.set(value, value);
       depth++;
       visited.set(value, replace(value) ?? visitParts(value));
@@ -61,7 +64,7 @@ const deepReplace = <T>(root: T, replace: (value: object) => object | undefined)
 export const serializeRefs = <T>(value: T, store: (ref: AnyActorRef) => StoredRef | undefined): T =>
   deepReplace(value, (object) => (isActorRef(object) ? store(object) : undefined));
 
-/** For a view that leaves its process: each ref keeps only its id. */
+/** Reduces each actor ref to its id, so that the value can be sent to another process. */
 export const withoutLiveRefs = <T>(value: T): T => serializeRefs(value, (ref) => toStoredRef(ref));
 
 /** Updates the stored refs to children whose ids have changed. */

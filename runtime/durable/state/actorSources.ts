@@ -1,4 +1,7 @@
-/** The names under which the logic of a child actor is stored, and found again in another process. */
+/**
+ * Maps the logic of child actors to names and back. Logic cannot be stored, so a stored child has only this name,
+ * called its *source*, from which the next process finds the logic.
+ */
 import type { AnyActorLogic, AnyActorRef, AnyStateMachine } from 'xstate';
 import { stateNodesOf } from '../../core/definition/machineNames.ts';
 import { spawnedLogicOf } from '../../core/machine/xstatePrivate.ts';
@@ -6,7 +9,7 @@ import { spawnedLogicOf } from '../../core/machine/xstatePrivate.ts';
 /** The source of a child whose logic was created or chosen inside a function, where no later process can find it. */
 export const unnamedSource = 'inline';
 
-/** The runtime runs copies of child machines. This leads from a copy to the machine that the user wrote. */
+/** Maps each copy of a child machine that the runtime has made to the machine that the user wrote. */
 export const originalMachines = new WeakMap<object, AnyStateMachine>();
 
 export const originalOf = (machine: AnyStateMachine): AnyStateMachine =>

@@ -68,7 +68,9 @@ export const differOnlyIn = (fields: readonly string[], a: CapturedState, b: Cap
 export const hasSameTimersAndChildren = (a: CapturedState, b: CapturedState): boolean =>
   sameItems(a.delayed, b.delayed, Object.is) && sameItems(a.children, b.children, isSameChild);
 
-/** An observable is subscribed again after a restart, so its latest value is not worth a write of its own. */
+/**
+ * Whether a child is unchanged. An observable's new value is ignored, because a restart subscribes to it again anyway.
+ */
 const isSameChild = (a: CapturedChild, b: CapturedChild): boolean =>
   a.actor === b.actor &&
   (a.snapshot === b.snapshot || (isObservableSnapshot(a.snapshot) && a.snapshot.status === b.snapshot.status));

@@ -35,16 +35,20 @@ export interface CrashVerdict {
   readonly deadLetter?: AnyEventObject;
 }
 
-/** Each attempt repeats a side effect, so the default is low. */
+/**
+ * How many times a failing idempotent task runs by default. The number is low, because each attempt repeats a side
+ * effect.
+ */
 const defaultTaskAttempts = 3;
 /**
- * With backoff, these attempts span about a minute, which outlasts a short outage of a service that an action needs.
+ * How many times a timer whose handler crashes is fired. With backoff, this spans about a minute, which outlasts a
+ * short outage.
  */
 const timerAttemptsMax = 8;
 
 /**
- * Records the verdict in `state`. Returns undefined if an external event is to blame, because such an event is not
- * repeated.
+ * Finds the timer or task that caused a crash, and records in `state` whether it is retried or abandoned. Returns
+ * undefined if an external event is to blame, because such an event is not repeated.
  */
 export const assignBlame = (
   state: MachineState,
@@ -83,7 +87,7 @@ export const assignBlame = (
   }
   const retry = recovery === 'retry' ? taskRetry : nextRetry(lastRetry, nowMs);
   state.retries.set(actor, retry);
-  // A subscription is never given up, so only the first of its consecutive failures becomes a dead letter.
+  // A subscription is retried indefinitely, so only the first of its consecutive failures becomes a dead letter.
   return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
 };
 
@@ -91,7 +95,8 @@ const deadLetterOf = ({ actor, path }: CapturedChild, { error, handling, isUnsto
   const failure = errorEventOf(path[0] ?? actor.id, error);
   if (isUnstorable) return failure;
   const { status, output } = actor.getSnapshot();
-  // The root sees only that its child machine has failed, but the workflow continues from the task's result.
+  // If a nested task succeeded and its child machine then crashed, the root sees only the child's error. Store the
+  // task's result as the dead letter instead, so that resending it continues the workflow.
   const isResultLost = status === 'done' && path.length > 1 && handling?.type === failure.type;
   return isResultLost ? { type: `xstate.done.actor.${path.join('/')}`, output } : (handling ?? failure);
 };
@@ -99,8 +104,8 @@ const deadLetterOf = ({ actor, path }: CapturedChild, { error, handling, isUnsto
 const isRunningTask = (child: CapturedChild): boolean => isActive(child) && !isMachine(logicOf(child.actor));
 
 /**
- * With `report`, the child's `onError` receives an `InterruptedError` after the restart. With `drop`, it has already
- * had its error.
+ * Decides what happens to the child after the restart. `retry` and `resubscribe` run it again. `report` sends an
+ * `InterruptedError` to its `onError`. `drop` does neither, because the machine has already received the child's error.
  */
 const chooseRecovery = (
   { actor }: CapturedChild,

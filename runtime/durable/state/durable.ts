@@ -57,7 +57,10 @@ interface UsableState {
   readonly state: PersistedState;
 }
 
-/** After this time, a state that fits again is no sign of a rollback, and the newer state may be worth more. */
+/**
+ * A state that was set aside is restored automatically only within this time. After that, the actor's newer state is
+ * probably more valuable.
+ */
 const rollbackWindowMs = 7 * 24 * 3_600_000;
 
 const storedVersionOf = (stored: StoreValue): number => (stored as Partial<StateEntry> | null)?.version ?? 0;
@@ -107,7 +110,8 @@ export class DurableState {
   }
 
   /**
-   * After a rollback, the state that the faulty version set aside is usable again, and must not be overwritten.
+   * Sets an incompatible state aside. Returns an earlier set-aside state if this definition can use one, as after a
+   * rollback.
    * @throws StateUnreadableError unless the actor may start from scratch
    */
   #replaceIncompatibleState({ severity, why: reason }: Finding): PersistedState | undefined {
@@ -118,12 +122,15 @@ export class DurableState {
     return usableState?.state;
   }
 
-  /** Returns the state from before the faulty deployments if this is a rollback, and otherwise the newest that fits. */
+  /**
+   * Finds a set-aside state that matches this definition. A rollback prefers the state from before the faulty
+   * deployment. Otherwise, the newest state wins.
+   */
   #findUsableState(): UsableState | undefined {
     const usableState = readSetAside(this.#world.store, this.#key)
       .filter(isRecoverable)
       .flatMap((entry) => {
-        // A migration may change its argument, and the entry may be written again.
+        // Match a copy, because a migration may mutate its argument, and the entry may be written back to the store.
         const { state } = matchStoredState(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
         return state === undefined ? [] : { entry, state };
       });
@@ -136,7 +143,8 @@ export class DurableState {
   }
 
   /**
-   * Except in a rollback, only the application can choose between a state that was set aside and the one reached since.
+   * Returns a set-aside state to use instead of `current`, if any. The application's `recover` function chooses between
+   * them. Without that function, the set-aside state is used only in a rollback.
    * @throws what `recover` throws, in which case nothing is changed
    */
   #recoverRejectedState(current: PersistedState | undefined): PersistedState | undefined {
@@ -177,7 +185,8 @@ export class DurableState {
       isRecoverable,
       isOriginal: isRecoverable && !isFromScratch,
     };
-    // What the actor has reached since the recovered state must not replace that state at the next start.
+    // Clear `isOriginal` on the states that are newer than the recovered one, or the next start would roll back to
+    // them.
     const earlierStates = readSetAside(store, this.#key)
       .filter((entry) => !isDeepStrictEqual(entry, replacement?.entry))
       .map((entry) => (replacement && entry.atMs >= replacement.entry.atMs ? { ...entry, isOriginal: false } : entry));
@@ -259,7 +268,10 @@ export class DurableState {
     this.#tryWrite(() => this.#world.store.delete(this.#deferredKey));
   }
 
-  /** If the disk is full or fails, only the newest state is lost, and the next change retries. */
+  /**
+   * Writes an entry. A disk failure is only logged: the actor keeps running, and its next change writes the whole state
+   * again.
+   */
   #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
     const { store } = this.#world;
     try {
@@ -307,7 +319,7 @@ export class DurableState {
     try {
       const stored = this.#recoverRolledBackState() ?? (store.get(this.#key) as Partial<StateEntry> | undefined);
       if (stored !== undefined) return matchStoredState(this.#definition, stored, keys);
-      // The store logs a damaged entry, and reads it as undefined.
+      // The store reads a damaged entry as undefined, so a key that exists without a value indicates damage.
       if (store.keys(this.#key).includes(this.#key)) throw new Error('the stored state is damaged');
       return { state: undefined, findings: [] };
     } catch (error) {
@@ -320,8 +332,9 @@ export class DurableState {
   }
 
   /**
-   * Returns this version's state if an earlier version has set it aside since. It takes precedence over what that
-   * version stored, unless this version had started from scratch and now has the migration that it lacked.
+   * Handles an upgrade that follows a rollback. Returns the state that this version had stored before the rollback, and
+   * sets aside what the older version has stored since. The older version's state wins only if this version had started
+   * from scratch and can now migrate that state.
    */
   #recoverRolledBackState(): Partial<StateEntry> | undefined {
     const { clock, log, store } = this.#world;

@@ -1,4 +1,7 @@
-/** Decides what resending the dead letter of a task or a timer does to a running machine. */
+/**
+ * Decides what resending the dead letter of a task or a timer does to a running machine. The decision is a `Repair`:
+ * either the failed task runs again, or the event is delivered to the machine that is still waiting for it.
+ */
 import type { AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import { isMachine } from '../../core/definition/machineNames.ts';
 import {
@@ -29,7 +32,7 @@ export interface RepairOptions {
   readonly matchesById: boolean;
 }
 
-/** Returns false if nothing has changed. */
+/** Carries out a repair, and returns false if it had no effect. */
 export const applyRepair = (repair: Repair): boolean => {
   if ('rerun' in repair) return repair.rerun();
   if (repair.completes !== undefined) stopChildSilently(repair.completes, { status: 'done' });
@@ -46,7 +49,7 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   if (captured === undefined) return undefined;
   const failedTasks = captured.children.filter(({ snapshot }) => snapshot.status === 'error');
   const tasksWithLetter = failedTasks.filter(({ actor }) => state.failures.get(actor)?.letter === event.type);
-  // Releases up to 0.5 did not record which dead letter belongs to a task.
+  // Releases up to 0.5 did not record which dead letter belongs to a task, so their tasks are matched by id.
   const tasksWithoutLetter = failedTasks.filter(({ actor }) => options.matchesById || !state.failures.has(actor));
   if (event.type.startsWith(taskEventPrefix) && !isHandledIn(captured.snapshot, event.type))
     return planRerun(tasksWithLetter, captured, options);
@@ -57,20 +60,25 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
       ? tasksWithLetter
       : tasksWithoutLetter.filter(({ path }) => path[0] === storedId || path.join('/') === storedId);
   const [task] = tasks;
-  // The event concerns either the task, or the child of the root that contains it. Both ids may have changed since.
+  // The event is either the task's own result, or that of the root's child that contains the task. Rebuild its type
+  // from the current id, which a migration may have changed.
   const isOwnResult = outcome === 'done' && storedId.split('/').length === task?.path.join('/').split('/').length;
   const target = (isOwnResult && task.parent?.actor) || root;
   const actorId = task?.path.at(isOwnResult ? -1 : 0) ?? storedId;
   const currentEvent = { ...event, type: `xstate.${outcome}.actor.${actorId}`, actorId };
   if (outcome === 'error' && !handlesErrorIn(captured.snapshot, currentEvent))
     return planRerun(tasks, captured, options, 1);
-  // A child that is running belongs to a later visit of the state, and will have a result of its own.
+  // Do not deliver an old result if the child is running again: its state was re-entered, and it will produce its own
+  // result.
   const isSuperseded = task === undefined && captured.snapshot.children[actorId]?.getSnapshot().status === 'active';
   if (isSuperseded || !hasTransitionIn(target.getSnapshot(), currentEvent.type)) return undefined;
   return { target, event: currentEvent, completes: isOwnResult ? task.actor : undefined };
 };
 
-/** A timer's dead letter does not name its machine, so a child gets it only if no other machine could be meant. */
+/**
+ * Chooses the receiver of a timer's dead letter, which does not name its machine: the root if it handles the event, and
+ * otherwise the only child machine that does.
+ */
 const planDelivery = (event: AnyEventObject, captured: CapturedState, root: AnyActorRef): Repair | undefined => {
   const isPendingIn = (actor: AnyActorRef): boolean =>
     event.type.startsWith(afterEventPrefix) &&

@@ -75,7 +75,7 @@ export const applyCompletionPolicy = (
   const view = readFinalView(store, id, definition);
   if (view === undefined) return undefined;
   if (completion !== 'keep') {
-    // The process may have died between storing the result and deleting the running state.
+    // Delete the running state too. It still exists if the process died right after storing the result.
     store.delete(`actor.${id}`);
     store.delete(finishedKey(id));
     return undefined;

@@ -1,3 +1,7 @@
+/**
+ * Captures the state of a running machine, including its timers and descendants, and converts it to the stored form. It
+ * also holds what XState's snapshots lack, such as retry counts and failed tasks.
+ */
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
@@ -21,14 +25,19 @@ import { type PersistOptions, rootStateOf, StateWriter } from './stateWriter.ts'
 const noChildren: readonly CapturedChild[] = [];
 
 export class MachineState {
-  /** Most actors need none of these tables, and weak maps slow down the garbage collector. */
+  /**
+   * These four tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
+   */
   #wholeDelays: WeakMap<AnyEventObject, number> | undefined;
   #records: WeakMap<AnyActorRef, InvokedWork> | undefined;
   #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
   readonly #root: AnyActor;
   readonly #clock: Clock;
-  /** Contexts are searched for refs only if there can be any, because that takes as long as copying them. */
+  /**
+   * Whether the machine has ever had a child. Until then, the expensive search for actor refs in its context is
+   * skipped.
+   */
   #mayHaveRefs = false;
 
   constructor(root: AnyActor, clock: Clock) {
@@ -42,7 +51,7 @@ export class MachineState {
     return this.#wholeDelays;
   }
 
-  /** Stored records that replace the snapshots of children that have no usable one. */
+  /** What to store for the children whose live snapshot is unusable, such as placeholders and failed tasks. */
   get records(): WeakMap<AnyActorRef, InvokedWork> {
     this.#records ??= new WeakMap();
     return this.#records;
@@ -89,6 +98,7 @@ export class MachineState {
       const listedChildren = (Object.values(children) as (AnyActorRef | undefined)[]).filter(
         (actor) => actor !== undefined,
       );
+      // The listed children come first to determine the order, and last to win over an unlisted child with the same id.
       const byId = new Map(
         [...listedChildren, ...unlistedChildren, ...listedChildren].map((actor) => [actor.id, actor]),
       );
@@ -132,10 +142,13 @@ export class MachineState {
     });
   }
 
-  /** The result is storable if the contexts, inputs and events in it are. */
+  /**
+   * Converts a captured state to its stored form. It does not check whether the contexts, inputs and events are
+   * storable.
+   */
   toPersistedState(captured: CapturedState, options: PersistOptions): PersistedState {
     const hasRefs = this.#mayHaveRefs || options.fits !== undefined;
-    // Most states have neither timers nor children, and this runs after every event.
+    // A fast path for the common state without timers or children, because this runs after every event.
     if (!hasRefs && captured.delayed.length === 0)
       return rootStateOf(captured.snapshot, { context: captured.snapshot.context, delayed: [], invoked: [] }, options);
     return new StateWriter(this.#root, captured, {

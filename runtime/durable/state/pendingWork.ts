@@ -3,7 +3,10 @@ import type { PendingWork } from '../../../protocol/supervisor/verbs.ts';
 import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
 import { collectChildren, collectTimers, hasFinished, machineSnapshotOf } from './storedTree.ts';
 
-/** Both lists must fit into one message, together with the context. */
+/**
+ * The maximum number of timers, and of children, that are listed. Both lists must fit into one message with the
+ * context.
+ */
 const itemsMax = 100;
 
 const statusOf = (child: InvokedWork): string => {

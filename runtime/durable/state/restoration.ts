@@ -4,6 +4,8 @@
  *
  * The children are created here instead of by XState's `restoreSnapshot`, which would start all work at once, including
  * work that must not run twice, and which restores only refs to a machine's own children.
+ *
+ * *Work* means the children that a restart interrupts, such as promises and callbacks (storedTree.ts).
  */
 import type {
   AnyActor,
@@ -119,7 +121,8 @@ export class Restoration {
     const path = [...(parent?.path ?? []), stored.id];
     const restorable = resolveRestorableChild(snapshotOf(owner).machine, stored);
     const { id, source: src, systemId } = stored;
-    // Work starts from its beginning, so XState may report its first snapshot as usual.
+    // A restarted task begins from scratch, so XState may report its first snapshot. Other children resume reporting in
+    // `resumeState`.
     const syncSnapshot = stored.syncSnapshot === true && isRunningTask(stored);
     const snapshot = restorable?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);
     const actor = createActor(restorable?.logic ?? inertLogic, {
@@ -143,7 +146,8 @@ export class Restoration {
     return restoreRefs(value, ({ id, path = [...owner, id], isStopped }: StoredRef) => {
       const actor = isStopped === true ? undefined : this.#byPath.get(pathKey(path));
       if (actor !== undefined) return actor;
-      // The actor was stopped before the state was stored. Its ref ignores events, and only its parent may stop it.
+      // The actor was stopped before the state was stored. Substitute an inert actor under the same parent, because
+      // XState lets only the parent stop a child.
       const stopped = createActor(inertLogic, {
         id,
         parent: this.#byPath.get(pathKey(path.slice(0, -1))) ?? this.#root,
@@ -165,7 +169,8 @@ export class Restoration {
         if (stored.syncSnapshot === true) resumeSnapshotSync(actor);
       }
     }
-    // A machine starts all its listed children, so they are listed only now.
+    // Add the children to their parents' snapshots only now, because starting a machine starts every child in its
+    // snapshot.
     for (const { actor, owner } of this.#children) snapshotOf(owner).children[actor.id] = actor;
     const timers = collectTimers(this.#stateToRestore.state)
       .map((timer) => ({
@@ -176,9 +181,10 @@ export class Restoration {
       .sort((a, b) => a.waitMs - b.waitMs || a.dueMs - b.dueMs || (a.order ?? 0) - (b.order ?? 0));
     for (const { id, event, from, to, delayMs, waitMs, retry } of timers) {
       const [source, target] = [from, to].map((path) => this.#byPath.get(pathKey(path)));
-      // The sender or the target is a child whose snapshot could not be stored, and that starts again.
+      // Skip the timer if its sender or target was not restored from a snapshot, because that child starts from
+      // scratch.
       if (source === undefined || target === undefined || state.records.has(source)) continue;
-      // XState schedules the same object for every visit of a state, so the whole delay is noted for a copy.
+      // Copy the event before using it as a map key, because XState reuses one event object for every visit of a state.
       const copy = { ...this.#resolveRefs(event, from) };
       state.wholeDelays.set(copy, delayMs);
       if (retry !== undefined) state.retries.set(copy, retry);
@@ -186,7 +192,10 @@ export class Restoration {
     }
   }
 
-  /** Reports interrupted work to `onError`, and then starts the work that is left. The order avoids starting work in vain. */
+  /**
+   * Reports interrupted tasks to `onError`, and then restarts the others. Reporting comes first, because an `onError`
+   * transition may exit the states of other tasks.
+   */
   resumeWork(host: RestorationHost, nowMs: number): void {
     const work = this.#children.filter(
       ({ stored, isPlaceholder }) => !hasFinished(stored) && (isPlaceholder || isRunningTask(stored)),
@@ -213,7 +222,10 @@ export class Restoration {
     return false;
   }
 
-  /** An earlier step may have left the state that the child belongs to, or ended the whole machine. */
+  /**
+   * Whether a child still belongs to a running machine. An earlier restoration step may have exited its state or ended
+   * the machine.
+   */
   #isCurrent({ actor, owner }: RestoredChild): boolean {
     return (
       [this.#root, owner, actor].every((candidate) => candidate.getSnapshot().status === 'active') &&
@@ -244,12 +256,12 @@ export class Restoration {
       restarted.start();
       return;
     }
-    // Idempotent work has not been offered to its `onError` yet.
+    // The task cannot be restarted, so report it to `onError`. `resumeWork` has skipped that step for idempotent tasks.
     if (mayRun) this.#reportInterruption(child, host);
     if (!this.#isCurrent(child)) return;
     const event = interruptedEventOf(stored);
     stopChildSilently(actor, { status: 'error', error: event.error });
-    // Work that failed already has its dead letter.
+    // Create a dead letter, unless the task failed before the restart and already has one.
     if (mayRun) host.abandoned(event);
   }
 }
@@ -349,7 +361,8 @@ export const withRenewedContext = (
   const { except = [] } = durable ?? {};
   const { state } = stateToRestore;
   let context = state.context as Readonly<Record<string, unknown>>;
-  // Matching leaves the signature outdated if only the real input can supply the new fields.
+  // An outdated signature means that the machine has new context fields whose values can only be computed from the real
+  // input.
   const mayLackFields = state.fields !== undefined && state.fields !== fieldsSignatureOf(machine, except);
   if (except.length > 0 || mayLackFields) {
     const initialContext: Readonly<Record<string, unknown>> = getInitialSnapshot(machine, input).context;

@@ -74,7 +74,7 @@ export interface RestoreOptions<Context = MachineContext, Input = unknown> {
    * Other interrupted work ends in its `onError` with an `InterruptedError`, and runs again if it has no `onError`.
    */
   readonly idempotent?: IdempotentTasks;
-  /** How often an idempotent task without `onError` runs before it becomes a dead letter. The default is 3. */
+  /** How many times an idempotent task without `onError` runs before it becomes a dead letter. The default is 3. */
   readonly attempts?: number;
   /** The delay between those attempts. Without this option, the first retry is immediate. */
   readonly backoff?: TaskBackoff;
@@ -122,13 +122,16 @@ export const checkRestoreOptions = (
 };
 
 /**
- * Returns the policies with their default. Existing applications rely on `restart`, but predate `idempotent: true`, so
- * that option can have the same default as keyed actors.
+ * Returns the timer policies. With `idempotent: true`, the default is `deadline`, as for keyed actors. Otherwise, it
+ * stays `restart`, on which existing applications rely.
  */
 export const policiesOf = ({ delays = {}, idempotent }: RestoreOptions = {}): RestorePolicies =>
   idempotent === true ? { '*': 'deadline', ...delays } : delays;
 
-/** XState names such an event `xstate.after.<delay>.<state id>`. Both may contain dots, so each known name is tried. */
+/**
+ * Returns the policy for a timer's event type. The type `xstate.after.<delay>.<state id>` cannot be split, because both
+ * parts may contain dots, so each configured name is tried as a prefix.
+ */
 const policyOf = (type: string, policies: RestorePolicies): RestorePolicy => {
   const matchingName = Object.keys(policies).find((name) => type === name || type.startsWith(`xstate.after.${name}.`));
   return policies[matchingName ?? '*'] ?? 'restart';
@@ -159,7 +162,9 @@ const retryMaxMs = 30_000;
 /** A failure this long after the last attempt began counts as a first failure again. */
 const retryResetMs = 60_000;
 
-/** The first retry waits only for the restart of the actor. */
+/**
+ * Counts a failure and schedules the next attempt. The first retry has no delay, and later ones back off exponentially.
+ */
 export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): RetryState => {
   const earlierFailures = lastRetry === undefined || nowMs - lastRetry.atMs > retryResetMs ? 0 : lastRetry.failures;
   return {
@@ -171,7 +176,9 @@ export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): Ret
 
 const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, retryMaxMs) }: TaskBackoff = {}): number => maxMs;
 
-/** The failures of a task always add up, however long it has run or waited for its turn. */
+/**
+ * Like `nextRetry`, but never resets the failure count, because a task may run or wait for a long time before it fails.
+ */
 export const nextTaskRetry = (lastRetry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): RetryState => {
   if (backoff === undefined) return nextRetry(lastRetry && { ...lastRetry, atMs: nowMs }, nowMs);
   const earlierFailures = lastRetry?.failures ?? 0;
@@ -179,7 +186,7 @@ export const nextTaskRetry = (lastRetry: RetryState | undefined, nowMs: number, 
   return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
 };
 
-/** The wait is limited, because the wall clock may have been set back. */
+/** Returns the time until a retry is due. It is capped at the longest backoff, in case the wall clock was set back. */
 export const retryDelayMs = (retry: RetryState | undefined, nowMs: number, backoff?: TaskBackoff): number =>
   retry === undefined ? 0 : Math.min(Math.max(retry.atMs - nowMs, 0), Math.max(retryMaxMs, longestDelayMs(backoff)));
 

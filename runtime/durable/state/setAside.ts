@@ -12,15 +12,18 @@ export type SetAsideState = {
   readonly atMs: number;
   /** The entry `{version, state}`, or null if it was damaged. */
   readonly stored: StoreValue;
-  /** Whether another definition may be able to use it. */
+  /** Whether another version of the definition may be able to resume from this state. */
   readonly isRecoverable?: boolean;
-  /** Whether the actor started from scratch in its place, so that a rollback prefers it to the state reached since. */
+  /** Whether the actor had to abandon this state and start from scratch. A rollback then restores this state. */
   readonly isOriginal?: boolean;
 };
 
 /** Matches the reason with which releases up to 0.4 set a whole state aside if an interrupted task had no `onError`. */
 const interruptedPattern = /was interrupted when its actor ended/;
-/** A singleton writes all its entries with each commit, and they must fit into one message. */
+/**
+ * The size limit for the older states. A singleton writes all its entries in each commit, which must fit into one
+ * message.
+ */
 const earlierBytesMax = 256_000;
 const earlierStatesMax = 8;
 
@@ -31,14 +34,14 @@ export const isRecoverable = (state: SetAsideState): boolean =>
 export const readSetAside = (store: Store, key: string): readonly SetAsideState[] =>
   [store.get(`${key}.rejected.earlier`) ?? [], store.get(`${key}.rejected`) ?? []].flat() as SetAsideState[];
 
-/** Returns the entries to write. */
+/** Returns the store entries for the set-aside states, without the oldest states that exceed the limits. */
 export const setAsideEntries = (
   key: string,
   earlier: readonly SetAsideState[],
   newest: SetAsideState,
 ): Record<string, StoreValue> => {
   const retainedStates = earlier.filter(isRecoverable).slice(-earlierStatesMax);
-  // An estimate is enough, and threads and processes do not load CBOR.
+  // Estimate the size with V8's serialiser, because isolated actors do not load the CBOR library.
   while (serialize(retainedStates).length > earlierBytesMax) retainedStates.shift();
   return { [`${key}.rejected`]: newest, [`${key}.rejected.earlier`]: retainedStates };
 };

@@ -64,7 +64,7 @@ export class StateSaver {
     );
   }
 
-  /** Reports that the actor cannot start from that state. */
+  /** Reports that the actor cannot start from the state that `loadInitialState` returned. */
   reject(reason: unknown): void {
     if (this.durable !== undefined) {
       this.durable.reject(reason);
@@ -121,8 +121,8 @@ export class StateSaver {
   }
 
   /**
-   * A child that can be invoked again must not keep its parent from being stored. So if the whole state does not fit, this
-   * leaves out the children that hold unstorable values, and as a last resort all of them.
+   * Saves a state. An unstorable child must not prevent that if it can be invoked again, so a failed attempt is
+   * repeated without the unstorable children's snapshots, and finally without any optional snapshot.
    */
   #save(engine: Engine, captured: CapturedState, isStored = false): void {
     if ((isStored || this.durable === undefined) && this.#notifySupervisor === undefined) return;

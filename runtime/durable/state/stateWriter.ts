@@ -1,3 +1,7 @@
+/**
+ * Converts a captured state (capturedState.ts) to the stored form, `PersistedState`. It serialises the timers and the
+ * tree of children, and replaces live actor refs with their paths.
+ */
 import type { AnyActor, AnyActorRef, AnyEventObject, AnyMachineSnapshot } from 'xstate';
 import type { Clock } from '../../../timing/clock.ts';
 import { hasEventlessTransitions, isMachine } from '../../core/definition/machineNames.ts';
@@ -64,7 +68,8 @@ export class StateWriter {
   write(clock: Clock): PersistedState {
     const { snapshot } = this.#captured;
     const context = this.#withStoredRefs(snapshot.context);
-    // Releases up to 0.4 read the timers that the root and its direct children send to themselves, in their own lists.
+    // Timers that the root or a direct child sends to itself go into that machine's `delayed` list, where releases up
+    // to 0.4 expect them.
     const selfTimers = new Map<string | undefined, DelayedEvent[]>();
     const timers: NonNullable<PersistedState['timers']>[number][] = [];
     for (const { from, to, ...timer } of this.#serializeTimers(clock))
@@ -92,7 +97,7 @@ export class StateWriter {
     return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs }, order) => {
       const from = pathOf(source);
       const to = pathOf(target);
-      // An event to a stopped actor has no effect.
+      // Omit a timer whose sender or target has stopped, because it would have no effect.
       if (from === undefined || to === undefined) return [];
       const times = { delayMs, dueMs: nowMs + dueElapsedMs - elapsedMs, leftMs: Math.max(dueElapsedMs - elapsedMs, 0) };
       const origin = findTimerOrigin((this.#byActor.get(target) ?? this.#captured).snapshot, event.type);
@@ -117,7 +122,8 @@ export class StateWriter {
       ...this.#annotate(child, this.#serializeRunningChild(child)),
       ...this.#retryOf(child.actor),
     }));
-    // The running children come first, because their contexts may refer to finished siblings.
+    // Select the finished children only now, because serialising the running children has revealed which siblings they
+    // refer to.
     const finished = children
       .filter((child) => !isActive(child))
       .filter(
@@ -137,7 +143,10 @@ export class StateWriter {
     return this.#referencedChildren.has(child) || isInvokedIn(this.#parentSnapshotOf(child), child.actor.id);
   }
 
-  /** Adds the child's origin and failure. Those of a restored record are outdated, and its key is stored elsewhere. */
+  /**
+   * Adds the child's current origin and failure, replacing any restored values. The idempotency key is dropped, because
+   * it is stored separately.
+   */
   #annotate(child: CapturedChild, stored: InvokedWork): InvokedWork {
     const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
     const work = { ...rest, ...findChildOrigin(this.#parentSnapshotOf(child), stored) };

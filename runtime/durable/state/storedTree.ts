@@ -41,7 +41,10 @@ export const childrenOf = (child: InvokedWork): readonly InvokedWork[] =>
 export const hasFinished = ({ snapshot }: InvokedWork): boolean =>
   ((snapshot as { readonly status?: string } | undefined)?.status ?? 'active') !== 'active';
 
-/** A child without a snapshot counts as work, because it can only be started again. */
+/**
+ * Whether a stored child is unfinished work. That includes any child without a snapshot, which can only start from
+ * scratch.
+ */
 export const isRunningTask = (child: InvokedWork): boolean =>
   !hasFinished(child) && child.isPassive !== true && machineSnapshotOf(child) === undefined;
 
@@ -92,7 +95,7 @@ export const withTasksMarkedFailed = (
 ): PersistedState =>
   mapDescendants(state, (child) => {
     if (!isRunningTask(child) || !predicate(child)) return child;
-    // Without a snapshot, releases up to 0.4 do not run it again either.
+    // Drop the snapshot, so that releases up to 0.4, which ignore `hasFailed`, do not resume the task either.
     const { snapshot, ...rest } = child;
     const { input } = (snapshot ?? {}) as { readonly input?: unknown };
     return {
@@ -102,7 +105,10 @@ export const withTasksMarkedFailed = (
     };
   });
 
-/** Removes the chosen timers, and lists them as spent so that they are not mistaken for new ones. */
+/**
+ * Removes the matching timers. They are listed in `spent`, or the next restore would take them for newly declared
+ * timers.
+ */
 export const withoutTimers = (state: PersistedState, predicate: (timer: DelayedEvent) => boolean): PersistedState => {
   const removedTimers = collectTimers(state).filter(predicate);
   const withSpent = <T extends Pick<PersistedState, 'spent'>>(machine: T, path: string): T => {

@@ -1,4 +1,7 @@
-/** The values of values.ts as bytes. This file is separate, because threads and processes do not load CBOR. */
+/**
+ * Serialises values to CBOR and back. It is separate from values.ts, so that isolated actors need not load the CBOR
+ * library.
+ */
 import { decodeCborExactly, encodeCbor } from '../../../bus/codec.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { decodeValue, encodeValue } from './values.ts';
@@ -13,5 +16,5 @@ export const valueToBytes = (value: unknown, name: string, bytesMax: number): Ui
   return data;
 };
 
-/** The result shares no memory with `data`, which may be stored again. */
+/** Decodes a value from a copy of `data`, so that mutating the result cannot corrupt bytes that may be stored again. */
 export const valueFromBytes = (data: Uint8Array): unknown => decodeValue(decodeCborExactly(new Uint8Array(data)));

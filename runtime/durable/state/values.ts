@@ -23,11 +23,14 @@ type Path = readonly (string | number)[];
 
 const typeField = '$isochron';
 export const undefinedField = '$undefined';
-/** The store's own limit is slightly higher. The limit also ends cycles. */
+/** The maximum nesting depth, which is slightly below the store's own limit. It also stops circular values. */
 const depthMax = 28;
-/** A context or an output is a field of its state, and that level does not count towards the limit. */
+/** The starting depth for a whole state, so that the context inside it can use the full nesting limit. */
 export const stateDepth = -1;
-/** Further `undefined` fields are left out, which reads the same and keeps the list of paths small. */
+/**
+ * At most this many `undefined` fields are recorded. Any others are restored as missing fields, which also read as
+ * `undefined`.
+ */
 const undefinedPathsMax = 1_000;
 const encodedUndefined = { [typeField]: 'undefined' };
 
@@ -60,7 +63,10 @@ const tagBytesMax = 40;
 
 const loneSurrogatePattern = /[\ud800-\udfff]/gu;
 
-/** Node.js 20 has this method, which is much faster than a pattern, but the ES2023 types do not. */
+/**
+ * Calls the native method, which is much faster than a regular expression. Node.js 20 has it, but the ES2023 types lack
+ * it.
+ */
 const isWellFormed = (text: string): boolean => (text as string & { isWellFormed(): boolean }).isWellFormed();
 
 const withoutLoneSurrogates = (text: string): string => text.replace(loneSurrogatePattern, '\ufffd');
@@ -69,14 +75,20 @@ const refinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Obje
 
 export const isRefinement = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
 
-/** `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this class would change or reject. */
+/**
+ * Copies a value to plain data. The fast path `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this
+ * class would change or reject.
+ */
 class Encoder {
   /** An upper bound of the copy's size in CBOR. It is infinite if the size is unknown. */
   bytesMax = 0;
   readonly #path: (string | number)[];
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
-  /** Whether the value is inside a tagged object, which no release up to 0.4 reads. */
+  /**
+   * Whether the current value is inside a tagged object. There, `undefined` can be tagged too, because releases up to
+   * 0.4 cannot read it anyway.
+   */
   #isTagged = false;
   /** The errors that enclose the current value. */
   #errors: readonly Error[] | undefined;
@@ -179,7 +191,7 @@ class Encoder {
       [typeField]: 'Object',
       value: this.#encodeFields(object, names.filter(isWellFormed), depth),
     };
-    // Events are validated and routed by their type before they are decoded.
+    // Repeat `type` on the wrapper, because events are validated and routed by their type before they are decoded.
     if (typeof object.type === 'string') tagged.type = withoutLoneSurrogates(object.type);
     const entries = Object.entries(object).filter(([name]) => !isWellFormed(name));
     if (entries.length > 0) tagged.entries = this.#encodeList(entries, depth);
@@ -314,7 +326,8 @@ const decodeTagged = (tagged: Fields): unknown => {
     case 'Error':
       return decodeError(tagged as unknown as EncodedError);
     default:
-      // Release 0.4 or earlier stored the user's own object with such a field.
+      // This is not a type tag, but a user's object with a field of the same name, which releases up to 0.4 stored
+      // unescaped.
       return mapChildren(tagged, decodeValue);
   }
 };

@@ -13,12 +13,12 @@ import {
   tagOffset,
 } from './requestRow.ts';
 
-/** The hash and the outcome. */
+/** The size of an item in the `outcomes` column: the hash of the request id, and the outcome code. */
 const outcomeBytes = fingerprintOffset;
-/** The fingerprint and the reply length. */
+/** The size of an item in the `details` column: the event's fingerprint, and the reply length. */
 const detailBytes = tagOffset - fingerprintOffset;
 export const inlineRowBytes = outcomeBytes + detailBytes;
-/** Tags are run-length encoded, because most actors have one caller. */
+/** The size of a run length. Scope tags are run-length encoded, because most actors have one caller. */
 const countBytes = 2;
 const runBytes = tagBytes + countBytes;
 
@@ -83,7 +83,10 @@ export const decodeInline = ({ outcomes, details: storedDetails }: InlineTable):
   return { rows, replies: detailsEnd === 0 ? empty : replies };
 };
 
-/** The runs end at the newest row, and may not reach back to the oldest. */
+/**
+ * Expands the run-length encoded scope tags into the rows. It starts at the newest row, because old rows may have no
+ * tag.
+ */
 const fillTags = (rows: Uint8Array, tagRuns: Uint8Array): void => {
   let row = rows.length;
   for (let run = tagRuns.length - runBytes; run >= 0; run -= runBytes)

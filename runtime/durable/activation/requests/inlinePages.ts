@@ -1,4 +1,7 @@
-/** Folds pages back into their records, so that a backup can be restored to any storage, and by release 0.5. */
+/**
+ * Converts paged request tables (storedRequests.ts) back to the inline format, in which the whole table is inside the
+ * actor's record. A backup can then be restored to any storage, and by release 0.5.
+ */
 import type { StoredItem } from '../../../../storage/actorStorage.ts';
 import { withoutNamespace } from '../../../../storage/distributed/layout.ts';
 import { decodeEntry, encodeValidEntry } from '../../../../storage/entries.ts';
@@ -22,7 +25,7 @@ const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
     entries[key] = encodeValidEntry(item.actor, key, value, Number.POSITIVE_INFINITY);
   };
   addEntry(stateKey + outcomesSuffix, outcomes);
-  // Release 0.5 cannot read the details of an empty table, which damage may leave.
+  // Damaged pages may have left the table empty. Omit its details then, because release 0.5 could not read them.
   if (outcomes.length > 0) addEntry(stateKey + detailsSuffix, details);
   const data = encodeRecord({ ...record, entries }, Number.POSITIVE_INFINITY);
   return loss === undefined ? { ...item, data } : { ...item, data, damage: pageLossReasons[loss] };

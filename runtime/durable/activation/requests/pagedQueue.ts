@@ -4,13 +4,19 @@
  */
 import { crcOf } from '../../../../storage/entries.ts';
 
-/** This is a multiple of the size of a request's row, so that no row spans two pages. */
+/** The page size. It is a multiple of the request table's row size, so that no row spans two pages. */
 const pageBytes = 8_184;
-/** A longer tail costs more in every commit, and a shorter one rewrites its page more often. */
+/**
+ * The tail moves to a page at this size. A higher limit would enlarge every commit, and a lower limit would rewrite
+ * pages more often.
+ */
 const tailBytesMax = 512;
 const noBytes = new Uint8Array();
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/**
+ * The part of a queue that is in the record. It is a type alias, because an interface is not assignable to
+ * `StoreValue`.
+ */
 export type StoredQueue = {
   /** The number of the first page. Pages are numbered from 0. */
   readonly page: number;
@@ -23,7 +29,7 @@ export type StoredQueue = {
   readonly tail: Uint8Array;
 };
 
-/** The slots of one queue. There must be enough for its greatest length, starting anywhere in a page. */
+/** The storage slots that a queue's pages use in rotation. They must hold the full queue even if it starts mid-page. */
 export type SlotRing = readonly number[];
 
 export type PageReader = (slot: number) => Uint8Array | undefined;
@@ -42,7 +48,7 @@ export const storedLength = ({ dropped, paged, tail }: StoredQueue): number => p
 
 export class PagedQueue {
   readonly #ring: SlotRing;
-  /** It begins with the first page, and has spare room at its end. Bytes that have been appended never change. */
+  /** Holds the pages, then the tail, then spare capacity. Bytes that have been appended never change. */
   #buffer: Uint8Array = noBytes;
   #start = 0;
   #pagedEnd = 0;
@@ -57,7 +63,7 @@ export class PagedQueue {
   /** Fills an empty queue. Returns false if a page is missing or damaged, in which case the queue starts after it. */
   load(stored: StoredQueue, readPage: PageReader): boolean {
     const pages = currentSlots(this.#ring, stored).map(
-      // A backup may have read a later version of the last page, which is longer.
+      // Cut the last page to its recorded length, because a backup may have read it after more bytes were appended.
       (slot, index) => readPage(slot)?.subarray(0, stored.paged - index * pageBytes) ?? noBytes,
     );
     const lostCount = pages.findLastIndex((page, index) => crcOf(page) !== stored.crcs[index]) + 1;

@@ -1,6 +1,8 @@
 /**
  * The table that makes requests with an id idempotent. A caller may retry a request hours later and after a restart, so
  * its outcome and reply are committed with the state. The table is two queues: fixed-size rows, and their replies.
+ *
+ * A *row* describes one request (requestRow.ts). Its *tag* identifies the caller's scope (requestScopes.ts).
  */
 import type { EventOutcome } from '../../../core/messaging/deadLetterQueue.ts';
 import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
@@ -46,10 +48,16 @@ export interface RequestDetails {
   readonly reply?: Uint8Array | undefined;
 }
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/**
+ * The part of a paged table that is in the record. It is a type alias, because an interface is not assignable to
+ * `StoreValue`.
+ */
 export type PagedTable = { readonly rows: StoredQueue; readonly replies: StoredQueue };
 
-/** Without its id, a retry would be handled again. Without its reply, it is still recognised. */
+/**
+ * What a damaged page has lost. Without `ids`, a retry would be handled twice. Without `replies`, it only gets no
+ * reply.
+ */
 export type PageLoss = 'ids' | 'replies';
 
 const unknownTag = new Uint8Array(tagBytes);
@@ -148,7 +156,7 @@ export class RequestTable {
     return this.#rowQueue.hasLongTail || this.#replyQueue.hasLongTail;
   }
 
-  /** See `PagedQueue.flushTail`. */
+  /** Moves each queue's tail to `pages` if it has grown too long for the record (see `PagedQueue.flushTail`). */
   flushLongTails(pages: Map<number, Uint8Array | undefined>): void {
     for (const queue of [this.#rowQueue, this.#replyQueue]) if (queue.hasLongTail) queue.flushTail(pages);
   }

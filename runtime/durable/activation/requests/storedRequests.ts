@@ -9,7 +9,10 @@ import { currentSlots, storedLength, usedSlots } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
 import { type PagedTable, type PageLoss, RequestTable, replySlots, rowSlots } from './requestTable.ts';
 
-/** The suffixes of the record's entries. A record has either the first two or the last. */
+/**
+ * The key suffixes of the table's entries. An inline table has outcomes and details, and a paged table has only the
+ * third entry.
+ */
 export const outcomesSuffix = '.answers';
 export const detailsSuffix = '.replies';
 export const pagedSuffix = '.requests';
@@ -21,7 +24,10 @@ export const pageLossReasons: Readonly<Record<PageLoss, string>> = {
 
 export const pageSlots: readonly number[] = [...rowSlots, ...replySlots];
 
-/** A quick test of an encoded record. It is also true if the actor's own data contains the suffix. */
+/**
+ * Whether an encoded record may have a paged table. It only searches the bytes, so the actor's own data can cause a
+ * false positive.
+ */
 export const mayReferToPages = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
   Buffer.from(buffer, byteOffset, length).includes(pagedSuffix);
 
@@ -30,7 +36,10 @@ export interface PageStorage {
   /** Whether a table may move to pages. */
   readonly isWritable: boolean;
   read(slot: number): Promise<Uint8Array | undefined>;
-  /** @throws if the rest of the table must not be used */
+  /**
+   * Called when a page is missing or damaged.
+   * @throws if the rest of the table must not be used
+   */
   onLoss(loss: PageLoss): void;
 }
 
@@ -38,7 +47,7 @@ const readPages = async (storage: PageStorage | undefined, slots: readonly numbe
   new Map(await Promise.all(slots.map(async (slot) => [slot, await storage?.read(slot)] as const)));
 
 export class StoredRequests {
-  /** It is undefined until the actor has had a request, and while its pages have not been read. */
+  /** The request table. Undefined until the actor's first request, or until `load` has read the table's pages. */
   table: RequestTable | undefined;
   readonly #storage: PageStorage | undefined;
   /** The paged form as of the last change to the pages. It is undefined while the table is inline. */
@@ -55,7 +64,9 @@ export class StoredRequests {
     if (outcomes !== undefined) this.table = new RequestTable({ outcomes, details } as InlineTable);
   }
 
-  /** Must precede the use of `table`. It returns undefined if there is nothing to read. */
+  /**
+   * Reads the table's pages, which must happen before `table` is used. Returns undefined if there is nothing to read.
+   */
   load(): Promise<void> | undefined {
     return this.table === undefined && this.#paged !== undefined ? this.#loadPages(this.#paged) : undefined;
   }
@@ -75,7 +86,7 @@ export class StoredRequests {
     this.table = undefined;
   }
 
-  /** Returns the slots that hold a page, even if its record was damaged or removed by force. */
+  /** Probes every slot for a page. This also finds the pages of a record that was damaged or removed by force. */
   async findStoredSlots(): Promise<readonly number[]> {
     if (this.#storage?.isWritable !== true) return [];
     const pages = await readPages(this.#storage, pageSlots);
@@ -95,7 +106,10 @@ export class StoredRequests {
     this.#paged = undefined;
   }
 
-  /** Decides what is stored in pages from the next commit on. */
+  /**
+   * Prepares the next commit: moves a long table's newest bytes to pages, or inlines the table if pages cannot be
+   * written.
+   */
   repage(): void {
     if (this.table?.hasLongTail !== true) return;
     if (this.#storage?.isWritable !== true) {

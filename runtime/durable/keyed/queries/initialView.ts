@@ -13,7 +13,8 @@ export const initialViewOf = (definition: AnyDefinition, key: string, world: Wor
     const view = getInitialSnapshot(withBoundEffects(definition), input) as MachineView;
     return view.status === 'error' ? undefined : view;
   } catch {
-    // This World has no other actors. A real start reports any error that has another cause.
+    // The `input` function may need other actors, which this World lacks. Any other error recurs in a real start, which
+    // reports it.
     return undefined;
   }
 };

@@ -117,7 +117,10 @@ export class KeyIndex implements RecordVisitor {
     );
   }
 
-  /** A stored actor may be in a state that only an earlier version of the machine had. */
+  /**
+   * Rejects a query for an unknown state. A state that the machine no longer has is accepted while a stored actor is
+   * still in it.
+   */
   #checkState(state: string): void {
     const { machine, name } = this.#definition;
     const statePaths = statePathsOf(machine);

@@ -1,4 +1,9 @@
-/** Reads the state of a keyed actor from its record, without running its machine. */
+/**
+ * Reads the state of a keyed actor from its record, without running its machine.
+ *
+ * To *match* a state is to migrate it and compare it with the current machine (evolution/matchStored.ts). A state's
+ * *outline* is a cache key that describes its structure without the actor's own data.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
@@ -44,7 +49,7 @@ export const entryOf = (
   return entry && decodeEntry(key, entry, () => {});
 };
 
-/** A record's state in the current version or, if it has a blocking finding, as it is stored. */
+/** The result of matching a record. The state is migrated to the current version, unless a finding prevents that. */
 export interface RecordMatch {
   readonly findings: readonly Finding[];
   readonly running?: PersistedState | undefined;
@@ -116,7 +121,10 @@ export const createListReader = (
 ): ((token: string, data: Uint8Array) => ListedActor | undefined) => {
   const { name, durable } = definition;
   const { index = [] } = durable ?? {};
-  /** Thousands of actors share an outline, and only the first of them has to be matched against the machine. */
+  /**
+   * The outlines of states that matching leaves unchanged. Thousands of actors share an outline, and only the first is
+   * matched.
+   */
   const unchangedOutlines = new Set<string>();
   const prefix = `actor.${name}/`;
   const names = index.map((field) => [field, toByteString(field)] as const);
@@ -160,12 +168,15 @@ const outlinesMax = 10_000;
 const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
 const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
 
-/** Returns everything in a state on which its match depends, provided that `isCurrent` holds. */
+/**
+ * Returns a cache key for matching a state. States of the current version that have the same key match in the same way.
+ */
 const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
   const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
   let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absentFields}`;
   outline += state.field('fields')?.decode() ?? '';
-  // Most actors have nothing but timers, and decoding those in full would take several times as long.
+  // Read only the identifying fields of timers. Most actors have timers, and decoding them in full is several times
+  // slower.
   for (const timer of state.field('delayed')?.items() ?? [])
     outline += ` ${timer.field('origin')?.decode() || timer.field('event')?.field('type')?.decode()}`;
   for (const name of outlineParts) {
@@ -181,7 +192,10 @@ const withoutActorData = (name: string, part: unknown): unknown => {
   return perActorFields.has(name) || typeof part === 'bigint' ? undefined : part;
 };
 
-/** Whether neither a migration nor a new field makes the match depend on the actor's context. */
+/**
+ * Whether a state was stored with the current version and context fields, so that its match does not depend on its
+ * context.
+ */
 const isCurrent = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
   const { version, fields } = versionOf(definition);
   return (
@@ -189,7 +203,10 @@ const isCurrent = (definition: AnyDefinition, entry: CborItem, state: CborItem):
   );
 };
 
-/** The `undefined` fields inside an object are listed at the top of its state. */
+/**
+ * Decodes one context field. Its nested `undefined` values are restored from the list of paths that is stored with the
+ * state.
+ */
 const decodeContextField = (state: CborItem, field: string, stored: unknown): unknown => {
   if (typeof stored !== 'object') return stored;
   const paths = state.field(undefinedField)?.decode() ?? [];
