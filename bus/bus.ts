@@ -2,9 +2,12 @@
  * The message bus interface: broadcast (`say`), unicast (`tell`), request/reply (`ask`) and inspection (`live`).
  * `NatsBus` and `MemoryBus` implement it and pass the same contract tests. Nodes communicate only through the bus;
  * actors on the same node do not use it.
+ *
+ * Terms: a *verb* is an RPC method, and a *topic* is the name of a one-way message. Both begin with the feature that
+ * they belong to (the *concern*), as in `epoch.get`. The address `any` stands for any one validator that is ready.
  */
 
-/** The encoding of a payload. Radio messages are raw TLV, and all others are JSON or CBOR. */
+/** The encoding of a payload. Beacons and other signed radio messages use the binary type-length-value format (TLV). */
 export type Format = 'json' | 'cbor' | 'tlv';
 
 /** A decoded broadcast or unicast message. `payload` is a `Uint8Array` if and only if `format` is `tlv`. */
@@ -28,7 +31,7 @@ export interface BusRequest<Payload = unknown> {
   readonly traceparent?: string;
   /** Set if the request was addressed to `any` rather than to this node. */
   readonly any?: true;
-  /** How long the caller waits for the reply, if it said so. */
+  /** The caller's timeout, if the request has a timeout header. */
   readonly timeoutMs?: number;
 }
 
@@ -74,8 +77,8 @@ export interface AskOptions {
   /** Overrides the subject of an application-defined verb. `to` then appears only in error messages. */
   readonly subject?: string | undefined;
   /**
-   * The timeout. Default: 5 000. The maximum is 55 000, because the server's permission to reply expires after a
-   * minute.
+   * The timeout in milliseconds. Default: 5,000. The maximum is 55,000, because the server's permission to reply
+   * expires after a minute.
    */
   readonly timeoutMs?: number;
   readonly format?: 'json' | 'cbor';
@@ -208,7 +211,9 @@ export interface Transport {
   readonly maxPayload: number;
   /** Returns the connection state: connected, reconnecting or closed. */
   status(): BusStatus;
-  /** Also reports `denied` and `slowConsumer`, which are events rather than states. */
+  /**
+   * Subscribes to connection state changes. The listener also receives the one-off events `denied` and `slowConsumer`.
+   */
   onStatus(listener: (status: BusStatus) => void): Unsubscribe;
   /** The caller must check that the transport is connected and that the message is within `maxPayload`. */
   publish(subject: string, data: string | Uint8Array, headers: HeaderList | undefined, reply: string | undefined): void;

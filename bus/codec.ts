@@ -293,6 +293,7 @@ export const skipItem = (bytes: Uint8Array, offset: number, depth = 0): number =
   if (depth > depthMax) throw invalidCbor(`nested deeper than ${depthMax}`, offset);
   const initial = bytes[offset];
   if (initial === undefined) throw invalidCbor('truncated', offset);
+  // The top three bits of an item's first byte are its major type, and the other five encode its value or length.
   const major = initial >> 5;
   const info = initial & 0x1f;
   if (info === indefiniteLength) return skipIndefinite(bytes, offset, major, depth);
@@ -306,6 +307,7 @@ export const skipItem = (bytes: Uint8Array, offset: number, depth = 0): number =
   if (major === majorTypes.simple) return next;
   const count = readArgument(bytes, offset + 1, info, width);
   if (major === majorTypes.tag) {
+    // Tags 2 and 3 mark a positive and a negative bignum, which is followed by its bytes.
     const isBignum = (info === 2 || info === 3) && (bytes[next] ?? 0) >> 5 === majorTypes.bytes;
     if (!isBignum) throw unsupportedTag(count, offset);
     firstBignumAt ??= offset;
@@ -318,6 +320,7 @@ export const skipItem = (bytes: Uint8Array, offset: number, depth = 0): number =
 
 /** Returns the size of the argument that follows an initial byte: 0, 1, 2, 4 or 8 bytes. */
 export const argumentWidth = (info: number, offset: number): number => {
+  // Values below 24 are stored in the initial byte itself, and 24 to 27 announce 1, 2, 4 or 8 further bytes.
   if (info < 24) return 0;
   if (info > 27) throw invalidCbor('reserved length encoding', offset);
   return 1 << (info - 24);

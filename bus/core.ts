@@ -153,7 +153,8 @@ export class BusCore implements Bus {
   }
 
   hear(topic: string, handler: MessageHandler, { subject }: CustomSubject = {}): Unsubscribe {
-    // Several topics may share a subject, so set the topic for each handler.
+    // A custom subject does not contain the topic, and several topics may share it, so each handler fills in its own
+    // topic.
     if (subject !== undefined)
       return this.#listen(checkCustomSubject(subject), anonymousSender(''), (message) =>
         handler({ ...message, topic }),
@@ -232,7 +233,7 @@ export class BusCore implements Bus {
   /** Shares one subscription among all handlers of a subject, so that each message is decoded once. */
   #listen(subject: string, readSender: SenderReader, handler: MessageHandler): Unsubscribe {
     const subscription = this.#subscriptions.get(subject) ?? this.#openSubscription(subject, readSender);
-    // Wrap the handler, because the same function may be registered twice.
+    // Wrap the handler in a new function, so that registering the same handler twice creates two independent entries.
     const registration: MessageHandler = (message) => handler(message);
     subscription.handlers.add(registration);
     return () => {
@@ -320,7 +321,8 @@ const serviceIdentity = ({ cluster, node, role, clock, random, service }: BusOpt
   id: randomToken(random, serviceIdChars),
   version: service?.version ?? '0.0.0',
   description: service?.description ?? 'A node of an Isochron cluster.',
-  // Versions 0.1 to 0.4 discover applications by this role (findProcesses.ts).
+  // An application has no role, but must advertise `validator`, because discovery in versions 0.1 to 0.4 filters on it
+  // (findProcesses.ts).
   metadata: { cluster, node, role: role ?? 'validator' },
   started: new Date(clock.now()).toISOString(),
 });

@@ -29,8 +29,10 @@ interface EndpointStats {
   processingNs: number;
 }
 
-/** How a request is addressed: to this node, to any ready validator, or to a custom subject. */
-export type VerbRoute = 'direct' | 'any' | 'own';
+/**
+ * How a request is addressed: to this node (`direct`), to any ready validator (`any`), or to a `custom` subject.
+ */
+export type VerbRoute = 'direct' | 'any' | 'custom';
 
 export interface Endpoint {
   readonly name: string;
@@ -67,7 +69,7 @@ export const createEndpoint = (
       const subject = `${subjects.anyRequestPrefix}*.${verb}`;
       return { name: `${name}-any`, subject, queue: anyQueueGroup, metadata: senderMetadata, stats };
     }
-    case 'own': {
+    case 'custom': {
       // The queue group load-balances requests across all processes that serve this subject.
       const subject = checkCustomSubject(customSubject.subject ?? '');
       return { name: `${name}-own`, subject, queue: anyQueueGroup, metadata: summary, stats };

@@ -48,7 +48,10 @@ export class FailoverRequests {
   readonly #probes = new Map<string, Promise<boolean>>();
   readonly #lastReplyMs = new Map<string, number>();
   readonly #suspectUntilMs = new Map<string, number>();
-  /** Each verb has its own turn. Otherwise, a caller that alternates two verbs could send each to one validator only. */
+  /**
+   * The round-robin position for each RPC method. With one shared position, a caller that alternates between two
+   * methods could send each method to the same validator every time.
+   */
   readonly #turns = new Map<string, number>();
 
   constructor(options: FailoverOptions) {
@@ -97,7 +100,8 @@ export class FailoverRequests {
   /** Returns each validator, and then `any`, because new validators may have joined. */
   #nextTargets(verb: string): readonly string[] {
     const { clock, offset, validators } = this.#options;
-    // The second attempt covers the wrong "no responders" status that `hedgedRequests.ts` describes.
+    // With no known validators, try `any` twice, because an old nats-server may wrongly report "no responders" once
+    // (hedgedRequests.ts).
     if (validators.length === 0) return ['any', 'any'];
     const turn = this.#turns.get(verb) ?? offset;
     this.#turns.set(verb, turn + 1);
@@ -110,7 +114,7 @@ export class FailoverRequests {
   /** Resolves when an attempt has finished, or when its validator has stopped responding. */
   #waitWhileAlive(name: string, attemptFinished: Promise<void>, timeoutMs: number): Promise<void> {
     const { deadlines } = this.#options;
-    // A short timeout must leave time for another validator.
+    // Cap each wait at a third of the timeout, so that even a short timeout leaves time to try another validator.
     const waitMsMax = Math.ceil(timeoutMs / 3);
     const probeTimeoutMs = Math.max(probeTimeoutMinMs, Math.ceil(timeoutMs * probeTimeoutFraction));
     return new Promise((resolve) => {
@@ -154,7 +158,8 @@ export class FailoverRequests {
     if (failure === undefined || failure instanceof RemoteError) this.#lastReplyMs.set(name, clock.elapsed());
     // The probe may be queued behind other requests, whose replies also show that the validator is alive.
     if (this.#hasRepliedWithin(name, timeoutMs)) return true;
-    // If this process was itself blocked, the reply may be waiting unread, so the next probe decides.
+    // A late timeout means that this process was blocked, and the reply may be waiting unread. Assume that the
+    // validator is alive until the next probe.
     if (clock.elapsed() > dueMs + probeDelayMs) return true;
     this.#suspectUntilMs.set(name, clock.elapsed() + suspicionMs);
     return false;
@@ -166,7 +171,7 @@ export class FailoverRequests {
   }
 }
 
-/** A validator's own error explains more than a timeout, and a timeout more than a missing validator. */
+/** Picks the most informative error: a validator's error reply, then a timeout, and only then "no responders". */
 const mostSpecificError = (errors: readonly unknown[], verb: string, timeoutMs: number): unknown => {
   const remoteError = errors.findLast((error) => error instanceof RemoteError);
   if (remoteError !== undefined) return remoteError;

@@ -29,6 +29,7 @@ export const findProcesses = async (connection: RequestConnection): Promise<read
   const names = new Set<string>();
   for await (const message of await connection.requestMany('$SRV.PING', '', options)) {
     const { data } = pingSchema.safeParse(message.json());
+    // Applications advertise the role `validator`, which distinguishes them from clients such as the CLI.
     if (data?.metadata.cluster === standaloneClusterName && data.metadata.role === 'validator')
       names.add(data.metadata.node);
   }

@@ -49,7 +49,7 @@ export class HedgedRequest {
   /** The number of hedges sent. `lastTarget` is the target of the latest one. */
   #hedgesSent = 0;
   lastTarget: string | undefined;
-  /** The number of failed attempts. `failure` is the latest error. */
+  /** The number of failed attempts. */
   #failures = 0;
   failure: unknown;
   /**
@@ -72,6 +72,7 @@ export class HedgedRequest {
     if (isConfirmed || !isRetryable(error)) return false;
     this.failure = error;
     this.#failures++;
+    // The original request or a hedge is still unanswered, so wait for its reply.
     if (this.#failures <= this.#hedgesSent) return true;
     if (this.#hedgesSent >= this.#targets.length) return false;
     this.end();

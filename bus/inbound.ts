@@ -8,7 +8,7 @@ import type { Frame, FrameHandler } from './bus.ts';
 
 /** How late timers may run before messages are queued. This is far below the shortest interval of any actor. */
 export const timerLagMaxMs = 40;
-/** The number of messages between two clock checks. It is small enough for handlers that take 100 µs. */
+/** The clock is checked once per this many messages. With handlers that take 100 µs, that is about every 6 ms. */
 const messagesPerLagCheck = 64;
 
 interface QueuedFrame {
@@ -31,7 +31,10 @@ export class InboundQueue {
    * queued. `full`: messages have been dropped, and the queue is still more than half full.
    */
   #state: 'direct' | 'queueing' | 'full' = 'direct';
-  /** The queue is read from `#head` and compacted occasionally, because `shift` would move every item. */
+  /**
+   * The queued messages, from `#headIndex` onwards. The array is compacted occasionally, because `shift` would move
+   * every item.
+   */
   #queue: QueuedFrame[] = [];
   #head = 0;
   #handledCount = 0;

@@ -60,7 +60,8 @@ export const permissionsFor = (cluster: string, node: string, role: Role, verbs:
       ...(isWatcher ? [`${prefix}live.>`] : []),
       `${inbox}>`,
     ],
-    // The host may publish everything anyway, and watches its own inspection streams.
+    // Deny a node its own messages (see the file header). The host is exempt, because it may publish everything anyway,
+    // and watches its own inspection streams.
     denied:
       isNode && role !== 'host'
         ? [

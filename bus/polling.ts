@@ -15,7 +15,7 @@ interface PollingOptions {
   readonly clock: Clock;
   readonly hintTopic: Topic;
   readonly intervalMs: number;
-  /** Calls never overlap. The function must handle its own errors. */
+  /** Fetches the remote state. Calls never overlap, and the function must handle its own errors. */
   readonly poll: () => Promise<void>;
 }
 
@@ -37,7 +37,8 @@ export const startPolling = ({ bus, clock, hintTopic, intervalMs, poll }: Pollin
   const unsubscribeHints = bus.hear(hintTopic, () => {
     if (hasHint) return;
     hasHint = true;
-    // A poll that is in progress may have missed the change, and schedules the next one when it ends.
+    // Bring the next poll forward. If a poll is running, it may have missed the change, and will schedule the early
+    // poll when it ends.
     if (timer.isPending) schedule();
   });
   const unsubscribeStatus = bus.onStatus(({ type }) => {

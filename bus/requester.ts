@@ -33,7 +33,7 @@ class PendingRequest implements Expirable {
   deadline = 0;
   /** Removes the listener from the caller's abort signal. */
   release: (() => void) | undefined;
-  /** Undefined if the request is not hedged. */
+  /** Repeats the request to other validators. Undefined if the request is not hedged. */
   hedge: HedgedRequest | undefined;
   readonly id: number;
   readonly ask: OutgoingRequest;
@@ -105,7 +105,9 @@ export class Requester {
       deadlines: this.#deadlines,
       probe: (to, timeoutMs) => this.#request(to, 'epoch.get', {}, { timeoutMs }),
     });
-    transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame), true);
+    // Handlers that are still running during a drain need the replies to their own requests.
+const survivesDrain = true;
+transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame), survivesDrain);
   }
 
   /**
@@ -153,7 +155,8 @@ export class Requester {
     const { data, contentType } = encodePayload(request, options.format);
     const spec = this.#verbs[ask.verb];
     let headers = headerList(contentType, options.traceparent);
-    // Only these requests can wait in a validator's queue, so the others are spared the cost of a header.
+    // Add the timeout header only to requests that can wait in a validator's queue. The others are faster without
+    // headers.
     if (spec?.any && !spec.reads)
       headers = [...(headers ?? []), ...(extraHeaders ?? []), [timeoutHeader, String(timeoutMs)]];
     checkSize(this.#transport, ask.subject, data, headers);
@@ -167,7 +170,7 @@ export class Requester {
     this.#deadlines.add(pending);
     if (options.signal !== undefined) this.#abortOn(pending, options.signal);
     const reply = this.#inbox + pending.id;
-    // A hedge has an extra header and a longer subject, which could push a large request over the size limit.
+    // Hedge only small requests, because a hedge's extra header and longer subject could exceed the size limit.
     const isSmall = data.length < this.#transport.maxPayload / 4;
     if (ask.to === 'any' && isSmall && spec?.reads)
       pending.hedge = new HedgedRequest({

@@ -2,6 +2,9 @@
  * The server side of request/reply. Each node is one NATS service (ADR-32) that validates requests against their verb's
  * schema and sends one reply to each. Replies are sent only to inboxes. Otherwise a requester could use the reply
  * subject to make this node publish on a subject that the requester has no permission for.
+ *
+ * A *verb* is an RPC method. A request to `any` goes to one ready validator, and a *hedge* is a copy of such a request
+ * that the caller sends to a specific validator when the reply is late (hedgedRequests.ts).
  */
 import type { z } from 'zod';
 import type { VerbSpec, Verbs } from '../protocol/declaration.ts';
@@ -63,7 +66,7 @@ type VerbKind = 'builtIn' | 'application';
 
 interface ServedVerb extends Readonly<Record<VerbRoute, Endpoint | undefined>> {
   readonly verb: string;
-  /** Undefined for an application-defined verb, which validates its own requests. */
+  /** The declaration of a built-in verb. An application-defined verb has none, and validates its own requests. */
   readonly spec: VerbSpec | undefined;
   readonly handler: RequestHandler;
 }
@@ -77,7 +80,7 @@ interface ReplyContext {
   /** Whether the request had a content type, in which case the reply has one too. */
   readonly explicit: boolean;
   readonly traceparent: string | undefined;
-  /** Undefined if the verb is not served on this route. */
+  /** The endpoint whose statistics count this request. Undefined if the verb is not served on this route. */
   readonly endpoint: Endpoint | undefined;
   /** The arrival time, on the monotonic clock. */
   readonly startedMs: number;
@@ -114,22 +117,22 @@ export class Responder {
     this.#options = options;
   }
 
-  answer(verb: string, handler: RequestHandler, own?: CustomSubject): Unsubscribe {
+  answer(verb: string, handler: RequestHandler, customSubject?: CustomSubject): Unsubscribe {
     const { verbs, subjects, sharesAny, subscribe } = this.#options;
     const spec = Object.hasOwn(verbs, verb) ? verbs[verb] : undefined;
-    if (spec === undefined && (own === undefined || hasBuiltInPrefix(verbs, verb))) throw new UnknownVerbError(verb);
+    if (spec === undefined && (customSubject === undefined || hasBuiltInPrefix(verbs, verb))) throw new UnknownVerbError(verb);
     if (this.#servedVerbs.has(verb))
       throw new IsochronError('VERB_TAKEN', 409, `${verb} already has a handler`, { details: { verb } });
     checkDottedName('verb', verb);
-    const endpointFor = (route: VerbRoute): Endpoint => createEndpoint(route, subjects, verb, own);
-    const customEndpoint = own?.subject === undefined ? undefined : endpointFor('own');
+    const endpointFor = (route: VerbRoute): Endpoint => createEndpoint(route, subjects, verb, customSubject);
+    const customEndpoint = customSubject?.subject === undefined ? undefined : endpointFor('custom');
     const allowsAny = spec?.any ?? verb.startsWith(applicationVerbPrefix);
     const any = allowsAny && sharesAny ? endpointFor('any') : undefined;
-    this.#servedVerbs.set(verb, { verb, spec, handler, direct: endpointFor('direct'), any, own: customEndpoint });
+    this.#servedVerbs.set(verb, { verb, spec, handler, direct: endpointFor('direct'), any, custom: customEndpoint });
     this.#startService();
     const unsubscribe =
       customEndpoint &&
-      subscribe(customEndpoint.subject, anyQueueGroup, (frame) => this.#onRequest(frame, anonymousSender(verb), 'own'));
+      subscribe(customEndpoint.subject, anyQueueGroup, (frame) => this.#onRequest(frame, anonymousSender(verb), 'custom'));
     return () => {
       unsubscribe?.();
       this.#servedVerbs.delete(verb);
@@ -182,7 +185,7 @@ export class Responder {
     return this.#inFlight.builtIn === 0 && this.#inFlight.application === 0;
   }
 
-  /** Subscribes when the first verb is served. */
+  /** Subscribes to direct requests and to service discovery. Only the first call has an effect. */
   #startService(): void {
     if (this.#isService) return;
     this.#isService = true;
@@ -203,7 +206,8 @@ export class Responder {
     }
     const { from, topic: verb } = sender;
     if (this.#allowedVerbs?.has(verb) === false) return;
-    // A hedge shares its reply subject with the original, and the server permits only one reply on that subject.
+    // Drop a hedge of a request that is already running here. Both have the same reply subject, which permits only one
+    // reply.
     if (isHedge(headers) && this.#hedgeableReplies.has(reply)) return;
     const contentType = contentTypeOf(headers);
     const served = this.#servedVerbs.get(verb);
@@ -324,9 +328,9 @@ export class Responder {
   }
 
   #endpoints(): readonly Endpoint[] {
-    const served = [...this.#servedVerbs.values()];
-    const anyEndpoints = this.#unsubscribeAny === undefined ? [] : served.map(({ any }) => any);
-    return [...served.flatMap(({ direct, own }) => [direct, own]), ...anyEndpoints].filter(
+    const servedVerbs = [...this.#servedVerbs.values()];
+    const anyEndpoints = this.#unsubscribeAny === undefined ? [] : servedVerbs.map(({ any }) => any);
+    return [...servedVerbs.flatMap(({ direct, custom }) => [direct, custom]), ...anyEndpoints].filter(
       (endpoint) => endpoint !== undefined,
     );
   }

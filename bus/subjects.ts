@@ -1,13 +1,18 @@
 /**
  * Builds and parses the NATS subjects `iso.v1.<cluster>.<mode>.…`. The sender's name is always taken from the subject,
  * because the server's permissions enforce that token.
+ *
+ * The mode is `say` (broadcast), `tell` (unicast), `ask` (request) or `live` (inspection).
  */
 import { isName } from '../protocol/roles.ts';
 import { BusNameError } from './errors.ts';
 
 /** The one-based position of `<from>` in a request subject, which is advertised in the metadata `{"from":"6"}`. */
 export const senderTokenPosition = 6;
-/** The required prefix of reply subjects. Any other subject could make the responder publish under its own name. */
+/**
+ * The required prefix of reply subjects. Otherwise, a requester could trick a responder into publishing on any subject
+ * in the responder's name.
+ */
 export const inboxRoot = '_INBOX.';
 /** The prefix of the RPC methods that an application's actors may serve and call on the nodes of a cluster. */
 export const applicationVerbPrefix = 'app.';
@@ -80,7 +85,10 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
     requestPrefix: `${prefix}ask.${node}.`,
     anyRequestPrefix: `${prefix}ask.any.`,
     inbox: `${ownInboxRoot}${node}.`,
-    /** By convention, users with private inboxes have prefixes such as `_INBOX_shop`. */
+    /**
+     * Whether a reply may be sent to this subject. That includes private inboxes, which by convention look like
+     * `_INBOX_shop`.
+     */
     isInbox: (subject: string) =>
       subject.startsWith(inboxRoot) || subject.startsWith(ownInboxRoot) || subject.startsWith('_INBOX_'),
     say: (topic: string) => broadcasts('', topic),

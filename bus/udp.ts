@@ -10,9 +10,11 @@ import type { Clock } from '../timing/clock.ts';
 import { Timeout } from '../timing/timeout.ts';
 import type { Unsubscribe } from './bus.ts';
 
+/** A connectionless broadcast transport, implemented over UDP. */
 export interface Air {
   /** Sends one datagram. It may be lost, and the sender may receive it too. */
   broadcast(datagram: Uint8Array): void;
+  /** Subscribes to incoming datagrams. */
   hear(handler: (datagram: Uint8Array) => void): Unsubscribe;
   /** Stops sending and receiving. */
   close(): Promise<void>;
@@ -158,7 +160,7 @@ class UdpAir implements Air {
       socket.send(datagram, port, address, (error) => {
         if (error === null) return;
         onLost?.(error);
-        // The socket may belong to a network adapter that was unplugged.
+        // Discard the socket, because its network adapter may have been unplugged. The next broadcast opens a new one.
         this.#dropSocket(localAddress, socket);
       });
     }
@@ -181,6 +183,7 @@ class UdpAir implements Air {
 
   #schedulePoll(): void {
     this.#pollTimer.start(interfacePollMs, () => {
+      // A failure is reported as having no addresses, and the next poll retries.
       void this.#updateSockets()
         .catch(() => this.#reportAddresses([]))
         .then(() => {

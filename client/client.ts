@@ -1,6 +1,8 @@
 /**
  * A NATS client for the synchronisation service. It requests epochs, configurations, keys and tokens from any ready
  * validator or from a specific node.
+ *
+ * A name in parentheses, such as `get_current_epoch`, is the equivalent method of a node's local HTTP API (service.ts).
  */
 import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
@@ -78,7 +80,9 @@ const fetchCurrentServers = async (
   login: string | ClientCredentials,
   { name, nats, role, servers = [nats] }: ClientCredentials,
 ) => {
+  // Only a node directory has a local node to query. Operators and viewers are named after their role.
   if (typeof login !== 'string' || name === role) return servers;
+  // If the local node is not running, the addresses from the files have to do.
   const reply = await askService(login, 'get_servers', {}, { timeoutMs: localNodeTimeoutMs }).catch(() => undefined);
   const [scheme] = nats.split('://');
   return [...new Set([...(reply?.servers ?? []).map((server) => `${scheme}://${server}`), ...servers])];
@@ -241,7 +245,10 @@ export class Client {
     return { epoch, deviceMac: toHex(mac) };
   }
 
-  /** Decrypts the keys and checks them against the pseudonym, which is derived from K, the epoch and Ci. */
+  /**
+   * Decrypts the keys and checks them against the pseudonym, which is derived from the feature key, the epoch and the
+   * counter.
+   */
   #decryptKeys(verb: Verb, reply: VerbReply<'keys.get'>): ClientKeys {
     this.#sealKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
     const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#sealKey);
@@ -295,20 +302,23 @@ export interface ClientKeys {
   /** The validator that derived the keys. */
   readonly validator: string;
   readonly nonce: Uint8Array;
-  /** Ci: the number of earlier derivations for this device in this epoch. */
+  /** The number of earlier derivations for this device in this epoch (Ci). */
   readonly counter: number;
-  /** K: the 32-byte feature key. */
+  /** The 32-byte feature key (K). */
   readonly featureKey: Uint8Array;
-  /** Ks: the 32-byte session key. */
+  /** The 32-byte session key (Ks). */
   readonly sessionKey: Uint8Array;
   /** The device's 12-byte pseudonym for this epoch. */
   readonly pseudonym: Uint8Array;
   /** A digest that both ends can compare to confirm that they have the same keys. */
   readonly digest: Uint8Array;
-  /** Cluster time, Unix ms. */
+  /** The start of the keys' validity, in Unix milliseconds of cluster time. */
   readonly validFromMs: number;
   readonly validUntilMs: number;
-  /** Source of the channel bits. The `test` bits are public, so such keys depend only on the link secret. */
+  /**
+   * The source of the radio channel bits in the keys. With `test`, those bits are public, and only the link secret
+   * protects the keys.
+   */
   readonly channel: VerbReply<'keys.get'>['channel'];
   /** Whether the keys were derived from the call's `features` or `featureVector`. Absent if it had neither. */
   readonly measurement?: 'used' | 'ignored' | 'unknown';
@@ -340,7 +350,7 @@ export interface Token {
   /** The 16-byte token ID, which `revokeToken` accepts. */
   readonly matId: Uint8Array;
   readonly epoch: number;
-  /** Cluster time, Unix ms. */
+  /** When the token expires, in Unix milliseconds of cluster time. */
   readonly expiresAtMs: number;
   readonly region: string;
   /** The validators that signed the token. */

@@ -23,8 +23,10 @@ export const watchEpoch = async (
   listener(current);
 
   const poll = async (): Promise<void> => {
+    // An unreachable cluster is reported to the listener as not synchronised.
     const next = await fetchEpoch().catch(() => ({ ...current, synchronized: false }));
-    // Near an epoch boundary, the validator that replies can be slightly behind the previous one.
+    // Never report an earlier epoch. Near an epoch boundary, this validator may be slightly behind the one that replied
+    // last.
     const isOutdated = next.epoch < current.epoch;
     const isUnchanged = watchedFields.every((field) => next[field] === current[field]);
     if (!isSubscribed || bus.status().type === 'closed' || isOutdated || isUnchanged) return;

@@ -69,7 +69,7 @@ const resolveWebUiUrl = (explicitUrl: string | undefined): string | undefined =>
   if (fromEnv === undefined || fromEnv === '') return urlDefault;
   if (fromEnv === 'off') return undefined;
   const url = parseHttpOrigin(fromEnv);
-  // An invalid setting must not crash the application.
+  // Only warn, because an invalid environment variable must not crash the inspected application.
   if (url === undefined) process.emitWarning(`ISOCHRON_VIZ: ${urlExpected}, or off; got '${fromEnv}'`);
   return url;
 };

@@ -2,7 +2,10 @@
 import { isOwnSocket, isOwnSocketInTables, socketFiles } from '../runtime/observability/inspect/socketUsers.ts';
 
 interface HttpTransport {
-  /** Maximum delay between connection attempts. Browsers log every failed attempt to the console. */
+  /**
+   * The maximum delay between connection attempts. It is longer in browsers, which log every failed attempt to the
+   * console.
+   */
   readonly retryMsMax: number;
   /**
    * Reads server-sent events and resolves when the stream ends. Calls `onOpen` once the stream has started.
@@ -99,7 +102,7 @@ const createNodeHttp = (loadBuiltin: typeof process.getBuiltinModule): HttpTrans
     const isLoopback = /^(localhost|\[::1\]|127(\.\d+){3})$/.test(hostname);
     return isLoopback ? { port: Number(port || 80), remotePort: 0 } : undefined;
   };
-  /** Checks whether another local user owns that port and could therefore read the reports. */
+  /** Checks whether another local user owns the web UI's port, and could therefore read the reports. */
   const isOtherUsersPort = async (url: string): Promise<boolean> => {
     const endpoint = localEndpointOf(url);
     return endpoint !== undefined && (await isOwnSocket(promises.readFile, endpoint)) === false;
@@ -108,7 +111,7 @@ const createNodeHttp = (loadBuiltin: typeof process.getBuiltinModule): HttpTrans
     try {
       return readFileSync(file, 'utf8');
     } catch {
-      // The file is missing if IPv6 is disabled.
+      // A missing socket table counts as empty. The IPv6 table does not exist if IPv6 is disabled.
       return '';
     }
   };

@@ -80,6 +80,7 @@ export class InspectorConnection {
     // Use a timer so that an exception thrown by the application's event handler is not caught here.
     unrefTimeout(0, () => {
       const reply = this.#recorder.handleMessage(message);
+      // If the web UI has gone away, nothing is waiting for this reply any more.
       if (reply !== undefined) http.post(`${this.#url}/programs/answers`, JSON.stringify(reply)).catch(() => {});
     });
   }
@@ -100,7 +101,7 @@ export class InspectorConnection {
     const body = this.#nextReport(exitReport);
     if (body !== undefined) {
       this.#unacknowledged.add(body);
-      // If this fails, the event stream closes too, and the next connection reports all actors again.
+      // A failure can be ignored: the event stream then closes too, and the next connection reports all actors again.
       await http.post(`${this.#url}/programs/reports`, body).catch(() => {});
       this.#unacknowledged.delete(body);
     }

@@ -18,7 +18,7 @@ import { createClock } from '../runtime/clock/clock.ts';
 import { deadline } from '../timing/waiting.ts';
 import { NoServiceError, ReplyError } from './errors.ts';
 
-/** The default timeout is longer than the node's own deadline for replying. */
+/** The default timeout exceeds the node's own deadline, so that the caller receives the node's more specific error. */
 const timeoutMsDefault = 15_000;
 
 /** Lets byte fields be passed as `Uint8Array`, such as the keys that a `Client` returns. */

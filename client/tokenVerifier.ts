@@ -23,7 +23,9 @@ export interface TokenVerifier {
 }
 
 const refreshIntervalMaxMs = 1_000;
-/** Several refreshes fit into the maximum age, so that a single failure does not make the information stale. */
+/**
+ * The state is refreshed at least this many times per `maxAgeMs`, so that one failed refresh does not make it stale.
+ */
 const refreshesPerMaxAge = 4;
 const maxAgeMinMs = 100;
 

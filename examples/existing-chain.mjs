@@ -34,6 +34,7 @@ const format = {
     const { content, signatures } = JSON.parse(Buffer.from(blocks.at(-1)));
     const isSigned = ({ publicKey }, i) =>
       verify(null, hashOf(content), publicKey, Buffer.from(signatures[i], 'base64'));
+    // A block is final once more than two thirds of the validators have signed it.
     return validators.filter(isSigned).length * 3 > validators.length * 2;
   },
 };

@@ -1,4 +1,8 @@
-/** Connects an in-memory hub to another process's hub, or to a NATS client such as the web UI. */
+/**
+ * Connects an in-memory hub to another process's hub, or to a NATS client such as the web UI.
+ *
+ * A *hub* is the in-memory substitute for a nats-server (../memory.ts).
+ */
 import type { Duplex } from 'node:stream';
 import type { Transport, Unsubscribe } from '../bus.ts';
 import type { MemoryHub } from '../memory.ts';
@@ -7,7 +11,8 @@ import { type Operation, readOperations, writeFrame } from './protocol.ts';
 /** Publishes the stream's messages on the hub until the stream closes. Other operations go to `onControl`. */
 const attachStream = (hub: MemoryHub, stream: Duplex, onControl?: (operation: Operation) => void): Transport => {
   const transport = hub.attach('link');
-  // An error means that the peer has gone, which requesters notice as a missing responder.
+  // A stream error means that the peer has disconnected. It needs no report, because later requests fail with "no
+  // responders".
   stream.on('error', () => stream.destroy());
   stream.on('end', () => stream.destroy());
   stream.on('close', () => void transport.close());

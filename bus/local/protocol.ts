@@ -18,9 +18,12 @@ export interface PublishedMessage {
 }
 
 const lineEnd = '\r\n';
-/** The same limit as in nats-server. */
+/** The maximum length of a control line, as in nats-server. */
 const lineBytesMax = 4_096;
-/** A peer that leaves this much unread, such as a suspended command, is disconnected. */
+/**
+ * A peer is disconnected once this many bytes are waiting for it to read them, for example because its process is
+ * suspended.
+ */
 const unsentBytesMax = 16 * 1024 * 1024;
 
 /** Calls `onOperation` for each operation that arrives. Malformed input closes the connection. */

@@ -24,7 +24,10 @@ const groupAndOthersMask = 0o077;
 /** `<name>.<pid>.<random>.sock`. The random part separates two systems in one process, and reused process IDs. */
 const socketNamePattern = /^([a-z0-9-]+)\.(\d+)\.[0-9a-f]{6}\.sock$/;
 
-/** Returns the directory of the sockets. One whose path is too long is replaced by a directory that is named after its hash. */
+/**
+ * Returns the directory for the sockets. If its path is too long for a socket, a short directory under /tmp is derived
+ * from its hash.
+ */
 export const socketDirectory = ({ ISOCHRON_INSPECT: setting = '', TMPDIR: temporaryDirectory }: Env): string => {
   const name = `isochron-${process.geteuid?.()}`;
   const directory = isAbsolute(setting) ? resolve(setting) : resolve(temporaryDirectory || '/tmp', name);
@@ -72,7 +75,8 @@ export const connectSocket = async ({ path, pid }: ApplicationSocket): Promise<S
     await once(socket, 'connect');
     return socket;
   } catch (error) {
-    // A process that is about to listen refuses connections too.
+    // A refused connection alone does not prove that the socket is stale, because its process may be just about to
+    // listen.
     if (errorCodeOf(error) === 'ECONNREFUSED' && hasExited(pid)) rmSync(path, { force: true });
     return undefined;
   }

@@ -64,7 +64,8 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
     noEcho: !options.echo,
     noAsyncTraces: true,
     maxReconnectAttempts: -1,
-    // After a restart with a new configuration, the server may reject the credentials for a while.
+    // Keep reconnecting after an authentication error, because a server that restarts with a new configuration may
+    // reject valid credentials for a while.
     ignoreAuthErrorAbort: true,
     timeout: loginTimeoutMs,
     pingInterval: pingIntervalMs,
@@ -105,7 +106,8 @@ const createAuthenticator = (
   const { jwt, seed }: Credentials =
     credentials.creds === undefined ? { seed: credentials.seed } : parseCredsFile(credentials.creds);
   const signer = seed === undefined ? undefined : nkeySigner(asText(seed));
-  // A server sends a nonce only if it has nkey users.
+  // A server sends a nonce only if it has nkey users. Remember that, so that a rejection can name the expected kind of
+  // credentials.
   let usesNkeys = false;
   const authenticator: Authenticator = (nonce) => {
     usesNkeys = nonce !== undefined;

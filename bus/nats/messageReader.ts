@@ -19,6 +19,8 @@ const parserIdleState = 0;
 /** nats-server limits a control line to 4 KiB. Lines longer than this limit are passed to nats.js. */
 const lineBytesMax = 8_192;
 const carriageReturn = 0x0d;
+const crlfBytes = 2;
+const subjectOffset = 'MSG '.length;
 const replacementCharacter = '\uFFFD';
 
 /** The control line that starts a protocol message. */
@@ -36,17 +38,17 @@ interface ControlLine {
 const parseSize = (digits: string): number => (/^\d{1,9}$/.test(digits) ? Number(digits) : Number.NaN);
 
 const parseControlLine = (text: string): ControlLine => {
-  const bytes = text.length + 2;
+  const bytes = text.length + crlfBytes;
   const sizeOffset = text.lastIndexOf(' ') + 1;
   // `MSG` and `HMSG` are followed by a payload and a CRLF. Other lines have no payload.
   const hasPayload = text.startsWith('M') || text.startsWith('H');
-  const length = hasPayload ? bytes + parseSize(text.slice(sizeOffset)) + 2 : bytes;
-  const subjectEnd = text.indexOf(' ', 4);
+  const length = hasPayload ? bytes + parseSize(text.slice(sizeOffset)) + crlfBytes : bytes;
+  const subjectEnd = text.indexOf(' ', subjectOffset);
   const sidEnd = text.indexOf(' ', subjectEnd + 1);
   const reply = sidEnd + 1 < sizeOffset ? text.slice(sidEnd + 1, sizeOffset - 1) : '';
   const isPlain = text.startsWith('MSG ') && subjectEnd > 0 && sidEnd > 0 && !reply.includes(' ');
   const sid = isPlain ? parseSize(text.slice(subjectEnd + 1, sidEnd)) : Number.NaN;
-  return { subject: text.slice(4, subjectEnd), sid, reply, bytes, length };
+  return { subject: text.slice(subjectOffset, subjectEnd), sid, reply, bytes, length };
 };
 
 /** A zero-copy view of a message inside its network chunk. */
@@ -62,7 +64,7 @@ class WireFrame implements Frame {
     this.reply = reply;
     this.#chunk = chunk;
     this.#start = offset + bytes;
-    this.#end = offset + length - 2;
+    this.#end = offset + length - crlfBytes;
   }
 
   get data(): Uint8Array {
@@ -75,7 +77,8 @@ class WireFrame implements Frame {
 
   text(): string | undefined {
     const text = this.#chunk.toString('utf8', this.#start, this.#end);
-    // Either the text really contains U+FFFD, or the bytes are not UTF-8. The strict decoder decides which.
+    // U+FFFD may stand for invalid UTF-8 or be part of the text, so return undefined and let the caller's strict
+    // decoder decide.
     return text.includes(replacementCharacter) ? undefined : text;
   }
 }
@@ -83,7 +86,10 @@ class WireFrame implements Frame {
 /** An incomplete line or message at the end of a chunk. */
 type PartialInput =
   | { readonly kind: 'line'; readonly beginning: Buffer }
-  /** The buffer is allocated for the whole message and filled up to `length`. nats.js would copy it several times. */
+  /**
+   * A partly received message. Its buffer has the final size and is filled up to `length`, which avoids repeated
+   * copying.
+   */
   | { readonly kind: 'message'; readonly message: Buffer; length: number };
 
 export class MessageReader implements Parser {

@@ -65,7 +65,8 @@ export const openConnection = async (settings: ConnectionSettings, delayMs: () =
   let serverPool: KnownServers | undefined;
   const skipRepeatedWait = limitReconnectWait(() => serverPool?.getServers() ?? []);
   const reconnectDelayHandler = (): number => {
-    // The transport factory is global, and any other user of this copy of nats.js replaces it when connecting.
+    // Reinstall the transport factory before each reconnect. It is global, and other code that connects with this copy
+    // of nats.js replaces it.
     installTransportFactory();
     skipRepeatedWait();
     return delayMs();
@@ -86,11 +87,16 @@ export const addServers = (connection: NatsConnection, servers: readonly string[
   for (const server of servers) if (!listedAddresses.has(server)) serverPool?.addServer(server);
 };
 
-/** The IP addresses of the servers that were left on purpose, with the most recent one last. */
+/**
+ * The IP addresses that `switchServer` has moved away from, most recent last. DNS results are sorted to try them last.
+ */
 let avoidedAddresses: readonly string[] = [];
 const avoidedAddressesMax = 16;
 
-/** Reconnects to the next server. nats.js would always choose the first address of a DNS name that has several. */
+/**
+ * Reconnects to another server. The current IP address is avoided, because nats.js would otherwise pick the first
+ * address of a DNS name again.
+ */
 export const switchServer = (connection: NatsConnection): void => {
   const currentAddress = natsInternals(connection).transport?.socket?.remoteAddress;
   if (currentAddress !== undefined)
@@ -154,6 +160,7 @@ class TolerantTransport extends NodeTransport {
       if ((error as { readonly code?: unknown }).code !== certNotYetValidCode || !toleratesClockBehind || this.done)
         throw error;
       this.#isClockBehind = true;
+      // Discard the data that nats.js has buffered from the failed attempt.
       this.yields = [];
       await super.connect(address, options);
     }
@@ -221,7 +228,7 @@ export const createPublisher = (connection: NatsConnection): Transport['publish'
   const internals = natsInternals(connection);
   return (subject, data, headers, reply) => {
     if (headers === undefined && typeof data === 'string' && internals.sendCommand !== undefined) {
-      // Every subject has been validated as ASCII, by the bus or by the server.
+      // The subjects need no further check, because the bus or the server has already validated them.
       const target = reply === undefined ? subject : `${subject} ${reply}`;
       internals.sendCommand(Buffer.from(`PUB ${target} ${Buffer.byteLength(data)}\r\n${data}\r\n`));
       return;

@@ -54,7 +54,7 @@ export interface ServerAccount {
   readonly exports?: readonly AccountExport[];
   readonly imports?: readonly (AccountExport & {
     readonly account: string;
-    /** The local subject. */
+    /** The subject under which the import appears in this account. */
     readonly as?: string;
   })[];
 }
@@ -76,7 +76,10 @@ export interface AccountExport {
 interface ServerRoutes {
   /** The name of the validator that runs this server. It must be unique among the servers. */
   readonly server: string;
-  /** Incremented when a validator is removed and added again, so that JetStream treats its server as a new peer. */
+  /**
+   * The server's generation. It increases when a validator is removed and added again, so that JetStream sees a new
+   * peer.
+   */
   readonly life?: number | undefined;
   readonly port: number;
   /**
@@ -138,7 +141,7 @@ export const natsConfig = (config: ServerConfig): string => {
     `max_payload: ${config.maxPayload ?? maxPayloadDefault}`,
     ...optional(tls, tlsLines),
     ...optional(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
-    // A server without JetStream still has a system account, through which its owner checks its routes.
+    // A server without JetStream still needs the system account, which is used to check its routes.
     ...(storeDirectory === undefined && routes !== undefined ? accountsLines(systemAccounts(config)) : []),
     ...pingLines,
     ...optional(routes, (settings) => [...reconnectLogLines, ...routeLines(cluster, host, settings, tls)]),
@@ -215,7 +218,7 @@ const routeLines = (
     `host: ${quote(withoutBrackets(host))}`,
     `port: ${checkPort('routes.port', port)}`,
     ...optional(advertise, (address) => [`advertise: ${quote(address)}`]),
-    // Clients have their own server list, with addresses that they can reach.
+    // Do not advertise server addresses to clients. They have their own list, with addresses that they can reach.
     'no_advertise: true',
     ...block('authorization', [`user: ${routeUser}`, `password: ${quote(secret)}`, `timeout: ${authTimeoutSeconds}`]),
     ...optional(tls, tlsLines),

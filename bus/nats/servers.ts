@@ -145,6 +145,7 @@ const parseCredentials = (text: string | undefined): UrlCredentials | undefined 
     const [first = '', ...rest] = text.split(':').map(decodeURIComponent);
     return rest.length === 0 ? { token: first } : { user: first, pass: rest.join(':') };
   } catch {
+    // The percent-encoding is invalid, which the caller reports without quoting the credentials.
     return undefined;
   }
 };

@@ -128,7 +128,7 @@ class NatsTransport implements Transport {
   async open(): Promise<void> {
     const connect = this.#connect;
     const connection = await connect();
-    // The bus was closed or switched to other servers in the meantime.
+    // Discard the new connection if the bus was closed or switched to other servers while it was being opened.
     if (this.#state.type === 'closed' || connect !== this.#connect) return connection.close();
     this.#connection = connection;
     this.#handlers = new Map();
@@ -256,7 +256,7 @@ class NatsTransport implements Transport {
         this.#setStatus({ type: 'reconnecting' });
         break;
       case 'reconnect':
-        // nats.js emits this once for each attempt that a server rejected.
+        // Ignore duplicates: nats.js also emits `reconnect` once for each attempt that a server rejected.
         if (this.connected) break;
         for (const subscription of this.#subscriptions) {
           if (subscription.natsSubscription?.isClosed() !== false) this.#subscribe(connection, subscription);

@@ -1,21 +1,28 @@
 /** The versions of nats-server that Isochron's guarantees depend on. */
 
-/** Older servers can lose data that is replicated on three servers (see storage/jetstream/changeLog.ts). */
+/**
+ * The oldest nats-server that is safe for three replicas. Older versions can lose replicated data
+ * (storage/jetstream/changeLog.ts).
+ */
 export const replicatedVersionMin = [2, 9, 21] as const;
 
 /**
- * Older servers check an account's storage limit only after a message has replaced its predecessor, and then remove it.
- * They also underestimate a message's size when they check `max_bytes`, and then evict the stream's oldest message.
+ * The oldest nats-server that enforces storage limits without losing data. Older versions check an account's limit only
+ * after a message has replaced its predecessor, and then remove the new message. They also underestimate a message's
+ * size when they check `max_bytes`, and then evict the stream's oldest message.
  */
 export const limitsVersionMin = [2, 10, 14] as const;
 
-/** After a crash, older servers may serve a recently deleted message again, unless it was also erased. */
+/**
+ * The oldest nats-server whose deletions survive a crash. Older versions may serve a deleted message again, unless it
+ * was also erased.
+ */
 export const durableDeletionVersionMin = [2, 10, 0] as const;
 
-/** Older servers ignore `sync_interval: always` for the Raft log, or do not have that setting. */
+/** The oldest nats-server that honours `sync_interval: always` for the Raft log. */
 export const fsyncVersionMin = [2, 10, 23] as const;
 
-/** Older servers cannot read several subjects of one replica in isolation from writes. */
+/** The oldest nats-server that can read several subjects from one replica as a snapshot, isolated from writes. */
 export const provenReadsVersionMin = [2, 12, 0] as const;
 
 export const isAtLeast = (version: string, minimum: readonly number[]): boolean => {

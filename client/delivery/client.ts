@@ -10,6 +10,10 @@
  * therefore accept only a holder set signed by an administrator. They learn the system key with their first share, from
  * an HMAC that requires knowledge of the share, so a server cannot substitute another key. Trade-off: a holder without
  * an earlier share learns the system key from the old holders, whose parts carry a similar HMAC.
+ *
+ * Terms: a *backup* is one secret that was split into shares, and a *holder* is the client who keeps one share. To
+ * *seal* is to encrypt for a holder's public key. In a *resharing*, each old holder splits its share into *parts*
+ * (sub-shares) for the new holders. The *system key* is the cluster's root key, which authorises administrators.
  */
 import { concatBytes, fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { ed25519Verify, equalBytes } from '../../protocol/crypto.ts';
@@ -126,7 +130,10 @@ export class DeliveryClient {
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #publicKey: Uint8Array;
-  /** The key may lack the name and cluster, which are then learned from the first rejection. */
+  /**
+   * The holder's key. If it lacks the client name and the cluster, they are filled in from the server's first
+   * rejection.
+   */
   #key: DeliveryKey;
   /** The server's clock offset, learned from a `REQUEST_EXPIRED` error. */
   #clockOffsetMs = 0;
@@ -227,7 +234,8 @@ export class DeliveryClient {
     const contributions = decodeSubShareBundle(bytes);
     const { clientId, cluster, secret } = this.#key;
     const { share: assembledShare, values } = assembleShare(contributions, clientId, secret);
-    // Check this first, because a server could forge parts of another secret that carry its own system key.
+    // Check the backup ID before learning the system key. A malicious server could otherwise plant its own key with
+    // parts of another secret.
     const share = checkShareBackupId(backupId, assembledShare);
     const { circle: holderSet, parts, system_key: systemKey } = contributions;
     if (holderSet === undefined || systemKey === undefined) {
@@ -305,7 +313,8 @@ export class DeliveryClient {
     const { transport } = this.#options;
     const send = transport.contribute?.bind(transport);
     if (send === undefined) throw new TypeError('this transport cannot send parts of a share');
-    // After this proof, the server replies to the next request with an invitation instead of the share.
+    // Prove possession of the share first. Only then does the server reply to a share request with the resharing
+    // invitation.
     await this.prove(share, signal);
     const id = await this.#requestShare(share.backupId, signal).then(
       ({ reply }) => reply.delivery_id,

@@ -6,6 +6,9 @@
  * and in recorded traffic, next to the key. The sealed shares have the same format either way, so a holder cannot tell
  * who sealed them. Trade-off: once the local file is deleted, a share cannot be resealed for a holder who lost their
  * key, and the holders must reshare instead.
+ *
+ * To *seal* a share is to encrypt it for its holder's public key. A *dealing* is the set of shares from one split of a
+ * secret.
  */
 import { fromBase64, toBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';
@@ -239,7 +242,8 @@ export class Dealer {
         if (!(error instanceof DeliveryError) || error.code !== 'KEY_MISMATCH') throw error;
         failure = error;
       }
-      // If the validators do not know this secret, its deposit may still be in progress.
+      // If the validators do not know this secret, keep the local copy for a grace period, because its deposit may
+      // still be in progress.
       const canRemove = listing === undefined ? clock.now() > madeAt + depositGraceMs : confirmedCount >= threshold;
       if (canRemove) dealings?.remove(backupId);
     }
@@ -280,6 +284,7 @@ const rejectUnsigned = (keys: readonly HolderKey[]): void => {
   throw new DeliveryError('APPROVAL_NEEDED', reason, { clients });
 };
 
+/** How long the local copy of a secret that the validators do not know is retained. */
 const depositGraceMs = 3_600_000;
 
 const manifestMatchesSecret = (manifest: Manifest, points: string, sealed: string): boolean =>

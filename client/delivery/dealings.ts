@@ -36,6 +36,7 @@ interface StoredShare {
   readonly locked: Uint8Array;
 }
 
+/** The locally stored shares from one split of a secret. */
 export interface KeptDealing {
   readonly backupId: string;
   readonly threshold: number;
@@ -43,6 +44,7 @@ export interface KeptDealing {
   readonly shares: readonly StoredShare[];
 }
 
+/** The dealer's local store of shares, with one file per secret. */
 export class Dealings {
   readonly #dir: string;
   readonly #key: Uint8Array;
@@ -76,6 +78,7 @@ export class Dealings {
     try {
       return readdirSync(this.#dir).filter((name) => /^[0-9a-f]{32}\.json$/.test(name));
     } catch {
+      // The directory does not exist until the first secret is shared.
       return [];
     }
   }

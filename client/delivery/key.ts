@@ -71,6 +71,7 @@ export const keyFromText = (text: string, name = 'key', passphrase?: string): De
   try {
     json = parseJson(text);
   } catch {
+    // The parser's own message is dropped, because it could quote the private key.
     throw new DeliveryKeyError(expected);
   }
   const parsed = fileSchema.safeParse(json);
@@ -115,7 +116,7 @@ export class DeliveryKeyError extends IsochronError {
 
 const publicKeyPrefix = 'isochron-public-key-1:';
 const checksumBytes = 4;
-/** Matches the line even inside other text. */
+/** Finds a public key line anywhere in a text. Its length follows from base32, which encodes 5 bits per character. */
 const linePattern = new RegExp(
   `${publicKeyPrefix}([a-z2-7]{0,${Math.ceil(((publicKeyBytes + checksumBytes) * 8) / 5)}})`,
   'i',

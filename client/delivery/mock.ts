@@ -55,7 +55,7 @@ const cluster = 'mock';
 const dayMs = 86_400_000;
 const random = createRandom();
 const clock = createClock();
-/** Signed timestamps are whole milliseconds. */
+/** Returns the current time in whole milliseconds, as signed timestamps require. */
 const now = (): number => Math.floor(clock.now());
 
 export class MockDeliveryServer {

@@ -17,7 +17,7 @@ import { Dealer } from './dealer.ts';
 import { Dealings } from './dealings.ts';
 import { DeliveryRouter, withRetries } from './transport.ts';
 
-/** Depositing a large secret may wait for several disks, and a failover takes a few seconds. */
+/** The timeout is long, because a deposit waits for disk writes on several validators, and possibly for a failover. */
 const requestOptions = { timeoutMs: 30_000 };
 const retryPolicy = { retries: 0, totalMs: 60_000 };
 

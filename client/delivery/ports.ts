@@ -177,7 +177,8 @@ export const overGrpc = (urls: string | readonly string[], trust: ServerTrust = 
 const channelOptions = {
   // Ignore `http_proxy`, as the REST transport does. It is meant for web traffic.
   'grpc.enable_http_proxy': 0,
-  // Otherwise a new client would reuse the previous client's dead connection.
+  // Give each client its own connections. Otherwise, a client that is recreated after a timeout would reuse the dead
+  // connection.
   'grpc.use_local_subchannel_pool': 1,
 };
 

@@ -89,6 +89,7 @@ export class DeliveryRouter {
         // request.
         if (error.code === 'ASK_TIMEOUT') this.#validators = [...this.#validatorsExcept(validator), validator];
         if (untriedValidators.length === 0 || !failoverCodes.has(error.code)) throw error;
+        // If the error names the validator that stores the deliveries, try that validator next.
         const { keeper: primary } = error.details;
         untriedValidators.sort((a, b) => Number(b === primary) - Number(a === primary));
       }
@@ -113,7 +114,7 @@ export const createFailoverTransport = (transports: readonly Required<DeliveryTr
       } catch (error) {
         const isUntrusted = error instanceof TlsError;
         // Advance to the next server, unless a concurrent request has already done so.
-        if ((isUntrusted || classifyFailure(error) !== 'refused') && currentIndex === usedIndex)
+        if ((isUntrusted || classifyFailure(error) !== 'permanent') && currentIndex === usedIndex)
           currentIndex = (usedIndex + 1) % transports.length;
         if (!isUntrusted || serversLeft === 0) throw error;
       }
@@ -175,11 +176,11 @@ export const withRetries = async <T>(work: () => Promise<T>, context: RetryConte
       return await work();
     } catch (error) {
       const failureKind = classifyFailure(error);
-      if (failureKind === 'failed') failures += 1;
-      // The request was too old when it arrived. The next attempt is signed again, so it need not wait.
+      if (failureKind === 'temporary') failures += 1;
+      // A request that expired in transit only needs a fresh signature, so it is retried after the shortest backoff.
       const isStale = error instanceof IsochronError && error.code === 'REQUEST_EXPIRED';
       const waitMs = pauseMs(isStale ? 0 : attempt);
-      const shouldStop = failureKind === 'refused' || failures > retries || clock.elapsed() + waitMs > endMs;
+      const shouldStop = failureKind === 'permanent' || failures > retries || clock.elapsed() + waitMs > endMs;
       if (shouldStop || signal?.aborted) throw error;
       onRetry(error, waitMs);
       await delay(clock, waitMs, signal);
@@ -210,14 +211,14 @@ export interface RetryOptions {
 export const retryDefaults: RetryOptions = { retries: 5, totalMs: 300_000 };
 
 const classifyFailure = (error: unknown): FailureKind => {
-  if (!(error instanceof IsochronError)) return 'refused';
-  if (unavailableCodes.has(error.code)) return 'away';
+  if (!(error instanceof IsochronError)) return 'permanent';
+  if (unavailableCodes.has(error.code)) return 'unreachable';
   const isTemporary = error.status >= 500 || error.status === tooManyRequestsStatus || error.status === timeoutStatus;
-  return isTemporary || error.code === 'REQUEST_EXPIRED' ? 'failed' : 'refused';
+  return isTemporary || error.code === 'REQUEST_EXPIRED' ? 'temporary' : 'permanent';
 };
 
-/** `away`: no server was reached. `failed`: a temporary error. `refused`: a permanent error. */
-export type FailureKind = 'away' | 'failed' | 'refused';
+/** An `unreachable` server is retried until the deadline, and a `temporary` error a limited number of times. */
+export type FailureKind = 'unreachable' | 'temporary' | 'permanent';
 
 /**
  * Errors that can last a while: no server replies, none currently stores the deliveries, or this client is
@@ -229,7 +230,7 @@ const unavailableCodes: ReadonlySet<string> = new Set([
   'NO_RESPONDERS',
   'RATE_LIMITED',
   'SERVER_UNREACHABLE',
-  // The validator has just started.
+  // A validator returns this code while it is starting and does not serve deliveries yet.
   'UNKNOWN_VERB',
 ]);
 

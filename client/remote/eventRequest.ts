@@ -1,6 +1,7 @@
 /**
- * Sends one event until its outcome is known. A rejection describes only its own attempt, so once an earlier attempt
- * may have reached the actor, only an answer from the actor itself is certain.
+ * Sends one event over HTTP, and retries until its outcome is known. An HTTP rejection only proves that this attempt
+ * failed. If an earlier attempt may have reached the actor, the outcome is therefore unknown unless the actor itself
+ * replies.
  */
 import type { WireOutcome } from '../../protocol/keyed/messages.ts';
 import { HttpError, isOutcome, readJsonBody } from './responses.ts';
@@ -11,7 +12,10 @@ import { isRetryableStatus, retryDelayMs, sleep } from './retry.ts';
  * because nginx also returns those if it cannot serve its error page after a lost response.
  */
 const refusingStatuses = [400, 401, 402, 403, 413, 414, 415, 422, 431];
-/** These errors come from the actor's table of request ids. */
+/**
+ * Errors that the actor itself produces when it recognises a request id. They are definite even after an earlier
+ * attempt.
+ */
 const actorErrorCodes = ['REPLY_EXPIRED', 'REQUEST_ID_REUSED'];
 
 const isRejection = ({ status, code, isFromHandler }: HttpError): boolean => {
@@ -44,7 +48,7 @@ export class EventRequest {
         // The actor's record could not be read, so it is unknown whether an earlier attempt is stored in it.
         if (result.reason === 'unreadable' && this.#mayHaveArrived) return undefined;
         if (result.outcome === 'unknown') this.#mayHaveArrived = true;
-        // Release 0.5 reports overload as a failure.
+        // Retry on `overflow`, with which release 0.5 reports overload. Any other outcome is final.
         else if (result.reason !== 'overflow') return result;
       } catch (error) {
         failure = error;

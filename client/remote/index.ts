@@ -63,7 +63,7 @@ export const connect = <Actors extends Record<keyof Actors, Definition> = Record
     if (refs.get(path)?.deref() === undefined) refs.delete(path);
   });
   const actor = (name: string, key: string): RemoteActorRef => {
-    // URL parsers resolve these as relative paths, even if they are percent-encoded.
+    // URL parsers treat the keys `.` and `..` as relative path segments, even if they are percent-encoded.
     if (typeof key !== 'string' || ['', '.', '..'].includes(key))
       throw new TypeError(`the key must be a string other than '', '.' and '..'; got ${JSON.stringify(key)}`);
     const address = { actor: name, key };

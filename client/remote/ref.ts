@@ -21,7 +21,7 @@ const toRemoteView = (view: WireView): RemoteView =>
     value: (state: StateValue) => matchesState(state, view.value as StateValue),
   }) as unknown as RemoteView;
 
-/** `crypto.randomUUID` is missing on pages that are served over plain HTTP. */
+/** Returns a random request id. `crypto.randomUUID` is not used, because pages served over plain HTTP lack it. */
 const randomId = (): string =>
   Array.from(crypto.getRandomValues(new Uint8Array(idBytes)), (byte) => byte.toString(16).padStart(2, '0')).join('');
 
@@ -45,7 +45,8 @@ export class RemoteActorRef {
   readonly request = async (event: AnyEventObject, options: RemoteRequestOptions = {}): Promise<RemoteOutcome> => {
     warnAboutUnknownOptions('request', options, remoteRequestOptions);
     const { id = randomId(), withinMs = defaultTimeoutMs } = options;
-    // An id that cannot be a header throws here. Inside `fetch`, it would look like a network error.
+    // `Headers` validates the id now. If `fetch` rejected an invalid id later, that would be retried like a network
+    // error.
     const headers = Object.fromEntries(new Headers({ 'content-type': 'application/json', 'idempotency-key': id }));
     const body = JSON.stringify(event);
     const abortController = new AbortController();
@@ -54,7 +55,7 @@ export class RemoteActorRef {
       this.#fetch(actorPath(this.#address), { method: 'POST', headers, body, signal }),
     );
     const pendingOutcome = this.#lastRequest.then(() => request.run(signal));
-    // The caller receives the rejection, and the next request only waits for its turn.
+    // The next request waits for this one whether it succeeds or not. A rejection reaches this call's caller below.
     this.#lastRequest = Promise.allSettled([pendingOutcome]);
     try {
       const wireOutcome = await Promise.race([pendingOutcome, sleep(withinMs, signal)]);

@@ -28,7 +28,9 @@ export class HttpError extends Error {
   }
 }
 
-/** The header is a number of seconds or a date (RFC 9110, section 10.2.3). */
+/**
+ * Converts a `Retry-After` header, which is a number of seconds or a date, to milliseconds (RFC 9110, section 10.2.3).
+ */
 const parseRetryAfter = (text: string): number => {
   const delayMs = /^\d+(\.\d+)?$/.test(text) ? Number(text) * 1_000 : Date.parse(text) - Date.now();
   return delayMs > 0 ? delayMs : 0;
@@ -44,7 +46,8 @@ export const readJsonBody = async (response: Response): Promise<unknown> => {
   try {
     return JSON.parse(text);
   } catch {
-    // The status and the headers of a mislabelled error page still count.
+    // An error page may wrongly claim to be JSON. Ignore its body, so that the caller can still use its status and
+    // headers.
     return undefined;
   }
 };

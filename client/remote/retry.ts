@@ -7,7 +7,7 @@ import { HttpError } from './responses.ts';
 export const isRetryableStatus = (status: number): boolean => [408, 429, 502, 503, 504].includes(status);
 
 const backoffPolicy = { minMs: 200, maxMs: 3_000 };
-/** A timer with a longer delay fires at once. */
+/** The longest delay that `setTimeout` supports. A longer delay would fire at once. */
 export const delayMsMax = 2 ** 31 - 1;
 
 /** Waits for a time, or until the signal aborts. */

@@ -2,6 +2,8 @@
  * A session connects a fixed list of subscriptions once, and ends when any of its streams does. It normally has one
  * shared stream. A subscription gets a stream of its own if the shared one is refused, which happens with a handler of
  * release 0.5, or if a middleware or `authorize` allows only GET requests.
+ *
+ * A subscription is *settled* once it has received its first state or an error.
  */
 import type { EventSourceMessage } from 'eventsource-parser';
 import { sharedStreamPath, subscriptionsPerStreamMax } from '../../protocol/keyed/sharedStream.ts';
@@ -12,7 +14,9 @@ import { ReadQueue, readState } from './stateReads.ts';
 import { type ActorAddress, actorPath, type Fetch, type FetchInit } from './transport.ts';
 
 export interface Subscriber extends ActorAddress {
-  /** The id of the last state that it received. */
+  /**
+   * The id of the last state that this subscriber received. After a reconnect, the server does not resend that state.
+   */
   lastId?: string | undefined;
   onState(json: string): void;
   onRejected(error: HttpError): void;
@@ -33,7 +37,10 @@ export interface SessionOptions {
 }
 
 const accept = 'text/event-stream';
-/** Failed sessions before each subscription gets its own stream. One lost connection must not cause that fallback. */
+/**
+ * After this many failed sessions, each subscription gets its own stream. A single lost connection must not trigger
+ * that fallback.
+ */
 const failuresBeforeFallback = 2;
 
 /**
@@ -101,6 +108,7 @@ export class Session {
 
   #onSharedFailed(subscribers: readonly Subscriber[], error: unknown): void {
     const { provenRoutes, failures } = this.#options;
+    // The list of subscriptions is too large for one request, so split it across two streams.
     if (error instanceof HttpError && error.status === 413 && subscribers.length > 1) {
       const half = subscribers.length >> 1;
       void this.#followShared(subscribers.slice(0, half));
@@ -109,13 +117,17 @@ export class Session {
     }
     const hasWorked = provenRoutes.has('shared');
     const isRepeated = provenRoutes.has('single') || failures >= failuresBeforeFallback;
-    // A CORS policy that allows only GET looks like a network error.
+    // A CORS policy that forbids the shared stream's POST looks like a network error, so repeated network errors also
+    // trigger the fallback.
     const mayBeBlocked = !hasWorked && isRepeated && !(error instanceof HttpError);
     if (!mayBeBlocked && !isRefusal(error, hasWorked)) this.#end(error);
     else for (const subscriber of subscribers) void this.#followSingle(subscriber);
   }
 
-  /** `Last-Event-ID` is not sent, because a CORS policy that lacks it would block every reconnect. */
+  /**
+   * Opens a GET stream for one actor. It sends no `Last-Event-ID`, because a CORS policy that does not allow that
+   * header would block every reconnect.
+   */
   async #followSingle(subscriber: Subscriber): Promise<void> {
     const { provenRoutes } = this.#options;
     try {
@@ -153,7 +165,7 @@ export class Session {
     else this.#end(error);
   }
 
-  /** The other subscriptions continue until the next session. */
+  /** Leaves a failed subscription for the next session, without interrupting the other subscriptions. */
   #retryLater(subscriber: Subscriber, error: HttpError): void {
     this.#failure = error;
     this.#failedSubscribers.add(subscriber);
@@ -176,7 +188,8 @@ export class Session {
     const error = new HttpError(body.status, body);
     this.#pendingSubscribers.add(subscriber);
     const { provenRoutes, failures } = this.#options;
-    // An `authorize` that parses an actor's URL may throw on the shared stream's URL.
+    // Repeated 500s may come from an `authorize` function that expects an actor's URL, so fall back to a stream on that
+    // URL.
     const mayNeedOwnUrl = error.status === 500 && (provenRoutes.has('single') || failures >= failuresBeforeFallback);
     if (mayNeedOwnUrl || isRefusal(error, true)) void this.#followSingle(subscriber);
     else this.#retryLater(subscriber, error);

@@ -4,7 +4,10 @@ import { HttpError, isView, readJsonBody } from './responses.ts';
 import { type ActorAddress, actorPath, type Fetch } from './transport.ts';
 
 const readTimeoutMs = 30_000;
-/** Of a browser's six connections over HTTP/1.1, this leaves one for the stream and two for the page. */
+/**
+ * A browser allows six HTTP/1.1 connections per host. Three parallel reads leave one for the event stream and two for
+ * the page.
+ */
 const parallelReads = 3;
 
 /** @throws HttpError; the error of `fetch` if the server is unreachable */

@@ -8,12 +8,15 @@ import { Session, type SessionOptions, type Subscriber } from './session.ts';
 import type { Fetch } from './transport.ts';
 import type { ConnectionState, RemoteConnection } from './types.ts';
 
-/** Changes within this time, such as the rows of one render, share a reconnect. */
+/** Subscription changes within this time, such as those of one render, are batched into a single reconnect. */
 const batchMs = 10;
-/** A session that is still loading gets this long before a change replaces it, so that it is not restarted forever. */
+/**
+ * A subscription change waits this long for a session that is still loading. Otherwise, constant changes would keep it
+ * from ever finishing.
+ */
 const loadingMs = 2_000;
 
-/** Browsers have a document, and services do not. */
+/** The browser's global `document`, which is undefined on a server. */
 declare const document: (EventTarget & { readonly hidden: boolean }) | undefined;
 const browserDocument = typeof document === 'undefined' ? undefined : document;
 
@@ -51,7 +54,10 @@ export class Subscriptions {
     };
   }
 
-  /** A hidden tab closes its stream, because over HTTP/1.1 all tabs of a browser share six connections to a host. */
+  /**
+   * Connects or disconnects after a change of subscribers or visibility. A hidden tab disconnects, because over
+   * HTTP/1.1 all tabs share six connections per host.
+   */
   readonly #update = (): void => {
     if (this.#subscribers.size === 0) browserDocument?.removeEventListener('visibilitychange', this.#update);
     if (this.#subscribers.size === 0 || browserDocument?.hidden) {

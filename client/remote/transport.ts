@@ -1,4 +1,4 @@
-/** The URLs of a handler, and the `fetch` that reaches them. */
+/** Builds the URL paths of the actors behind an `httpHandler`, and declares the `fetch` function that requests them. */
 
 export type FetchInit = RequestInit & { readonly headers: Record<string, string> };
 
@@ -12,7 +12,8 @@ export interface ActorAddress {
 
 export const actorPath = ({ actor, key }: ActorAddress): string => {
   const encodedKey = encodeURIComponent(key);
-  // Some proxies decode the slashes in a path, but leave its query alone. With the key in both, the handler notices.
+  // Some proxies decode slashes in the path, which would change the key. Repeating the key in the query lets the
+  // handler detect that.
   const query = /[/\\]/.test(key) ? `?actor-key=${encodedKey}` : '';
   return `${encodeURIComponent(actor)}/${encodedKey}${query}`;
 };

@@ -173,11 +173,12 @@ export const recordBytesMax = 1_000_000;
 
 /** The space in a message for its headers and for the framing of a record. */
 const framingBytes = 2_048;
+const defaultMaxPayload = 2 ** 20;
 
 /** Returns the size limit of a record, which is lower than usual on a server with a small `max_payload`. */
 export const recordLimitOf = ({ jetStream }: Pick<World, 'jetStream'>, defaultLimit = recordBytesMax): number => {
   const { maxPayload = Number.POSITIVE_INFINITY } = jetStream ?? {};
-  return maxPayload >= 2 ** 20 ? defaultLimit : Math.min(defaultLimit, maxPayload - framingBytes);
+  return maxPayload >= defaultMaxPayload ? defaultLimit : Math.min(defaultLimit, maxPayload - framingBytes);
 };
 
 export class RecordTooLargeError extends IsochronError {
@@ -229,7 +230,7 @@ export class UnreadableRecordError extends IsochronError {
   /** Whether another process may be able to read the state and take over. */
   readonly isTemporary: boolean;
 
-  constructor(id: string, reason: string, isTemporary: boolean) {
+  constructor(id: string, reason: string, { isTemporary }: { readonly isTemporary: boolean }) {
     super('STATE_UNREADABLE', 409, `'${id}' is waiting for a process that can read its state: ${reason}`, {
       details: { id, why: reason },
     });

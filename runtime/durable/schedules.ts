@@ -82,7 +82,8 @@ const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): numbe
   const date = cron.getOnce();
   if (date === null) return cron.nextRun(new Date(afterMs))?.getTime();
   // croner ignores fractions of a second, which would make the event fire early.
-  const atMs = date.getTime() + Math.ceil(Number(/:\d\d(\.\d+)/.exec(zonedTime.at)?.[1] ?? 0) * 1_000);
+  const fractionalSeconds = Number(/:\d\d(\.\d+)/.exec(zonedTime.at)?.[1] ?? 0);
+const atMs = date.getTime() + Math.ceil(fractionalSeconds * 1_000);
   return atMs > afterMs ? atMs : undefined;
 };
 
@@ -111,10 +112,10 @@ const withDefinitionErrors = <T>(actor: string, type: string, run: () => T): T =
 
 const resolveSchedules = (time: ScheduleTime | TimesIn<AnyState>, state: AnyState): readonly ZonedSchedule[] => {
   const times = typeof time === 'function' ? time(state) : time;
-  const zonedTime = [times || []].flat().filter(Boolean).map(toZonedSchedule);
-  if (zonedTime.length > schedulesPerEventMax)
-    throw new RangeError(`${zonedTime.length} times exceed the limit of ${schedulesPerEventMax}`);
-  return zonedTime;
+  const schedules = [times || []].flat().filter(Boolean).map(toZonedSchedule);
+  if (schedules.length > schedulesPerEventMax)
+    throw new RangeError(`${schedules.length} times exceed the limit of ${schedulesPerEventMax}`);
+  return schedules;
 };
 
 const isSameSchedule = (a: EventSchedule, b: EventSchedule): boolean =>

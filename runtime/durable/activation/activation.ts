@@ -137,7 +137,7 @@ export class Activation<R extends Runner> {
       key,
       ownership,
       onChange,
-      outbox: { clock, random, tracing, reach: host.reach, maySend, fence },
+      outbox: { clock, random, tracing, router: host.reach, maySend, fence },
     };
   }
 
@@ -198,12 +198,14 @@ export class Activation<R extends Runner> {
         const slice = this.#options.host.slices?.enter();
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
-        round = this.#tasks.splice(0, this.#tasks[0]?.isAlone ? 1 : this.#tasks.length);
+        const roundSize = this.#tasks[0]?.isAlone ? 1 : this.#tasks.length;
+round = this.#tasks.splice(0, roundSize);
         const { runner } = this;
         try {
           const running = this.#runRound(runner, round);
           if (running instanceof Promise) await running;
-          for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
+          // The activation may be paused again while it waits, and must not commit during a pause.
+for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
           const writing = this.#beginCommit(runner, round);
           if (writing instanceof Promise) await writing;
           if (writing !== false) runner.record.committed();
@@ -307,14 +309,16 @@ export class Activation<R extends Runner> {
       const run = () => this.#dispatch(runner, event, id, batch, index);
       const attempt = checkpoint === undefined ? run() : this.#markOrQuarantine(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
-        const { outcome, error, result }: DispatchResult =
-          (dispatch.outcome === false && lostEventResult(host.definition.machine, batch, index)) || dispatch;
+        const wasIgnored = dispatch.outcome === false;
+const deadLetterResult = wasIgnored ? lostEventResult(host.definition.machine, batch, index) : undefined;
+const { outcome, error, result }: DispatchResult = deadLetterResult ?? dispatch;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#movedError;
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
-        if (typeof outcome !== 'string') return undefined;
+        // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
+if (typeof outcome !== 'string') return undefined;
         host.undelivered(event, outcome);
         deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
         if (outcome !== 'invalid' || deduplication === undefined) return undefined;
@@ -373,8 +377,9 @@ export class Activation<R extends Runner> {
     }
     // A finished actor runs no code and cannot crash the process, so its events need no mark.
     if (done === undefined) {
-      if (crashes > 0) this.#releaseProbationLock ??= await host.probation.takeTurn();
-      marks.add(event, crashes > 0);
+      const runsAlone = crashes > 0;
+if (runsAlone) this.#releaseProbationLock ??= await host.probation.takeTurn();
+      marks.add(event, runsAlone);
       await this.commitMarks(runner.record, checkpoint);
     }
     try {

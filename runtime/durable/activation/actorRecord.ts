@@ -121,8 +121,8 @@ export class ActorRecord {
     this.history = options.openHistory?.(takeEntry(historySuffix));
     this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax);
     this.marks = new CrashMarks(this.store, this.stateKey, options.ownership);
-    this.exists =
-      isPermanent || this.#finalState !== undefined || [...entries.keys()].some((key) => !key.endsWith(marksSuffix));
+    const hasDataBesidesMarks = [...entries.keys()].some((key) => !key.endsWith(marksSuffix));
+this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMarks;
   }
 
   /** The key of the machine's state in `store`. */
@@ -171,7 +171,8 @@ export class ActorRecord {
 
   /** Whether this request id was already used for an event with a different fingerprint. */
   isReused(sender: string, fingerprint: number): boolean {
-    return (this.requests.table?.detailsOf(sender).fingerprint ?? fingerprint) !== fingerprint;
+    const storedFingerprint = this.requests.table?.detailsOf(sender).fingerprint;
+return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
   }
 
   /** @throws if the event cannot be stored */
@@ -209,7 +210,10 @@ export class ActorRecord {
       this.#results.set(sender, results);
     }
     this.senders.set(sender, batch);
-    if (this.#options.isPermanent || batch.answer.includes(true)) this.#isChanged = this.exists = true;
+    if (this.#options.isPermanent || batch.answer.includes(true)) {
+this.exists = true;
+this.#isChanged = true;
+}
     if (!isRequest(sender)) return;
     this.requests.table ??= new RequestTable();
     this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
@@ -225,7 +229,8 @@ export class ActorRecord {
     // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
     successor.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
     successor.#isChanged = true;
-    successor.#erasesOldVersions = (erases && (this.#isStored || !this.outbox.isEmpty)) || this.#erasesOldVersions;
+    const hasDataToErase = this.#isStored || !this.outbox.isEmpty;
+successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVersions;
     return successor;
   }
 

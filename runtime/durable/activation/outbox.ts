@@ -31,7 +31,7 @@ import { idPartOf } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
-  readonly reach: ActorRouter;
+  readonly router: ActorRouter;
   /** Whether this process still runs the actor. */
   readonly maySend: () => boolean;
   readonly fence: FencingToken | undefined;
@@ -95,21 +95,22 @@ export class Outbox {
    * @param effect tells which code is sending, like `EngineHost.effect`: an empty string stands for an action, and
    * undefined for code outside a dispatch
    */
-  reach(effect: () => string | undefined): ActorRouter {
-    const { reach: router } = this.#options;
-    const send = (id: string, event: AnyEventObject) => {
+  createRouter(effect: () => string | undefined): ActorRouter {
+    const { router } = this.#options;
+    const isInAction = (): boolean => effect() === '';
+const send = (id: string, event: AnyEventObject) => {
       // Only a durable receiver has an address that stays valid in other processes.
       const to = router.lastingPlace?.(id);
       // A task bypasses the outbox, unless its event would overtake one that an action has sent.
-      const isStored = to !== undefined && (effect() === '' || this.#hasPendingFor(to));
-      return (isStored && this.#add(to, event, effect() === undefined)) || router.send(id, event);
+      const isStored = to !== undefined && (isInAction() || this.#hasPendingFor(to));
+      return (isStored && this.#add(to, event, { isOutsideDispatch: effect() === undefined })) || router.send(id, event);
     };
     const pool: PoolFinder = (job, name) => {
       const jobPool = (router.pool as PoolFinder)(job, name);
       const run: typeof jobPool.run = async (input, options = {}) => {
         const { id } = options;
-        const to = id && effect() === '' && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
-        if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), false);
+        const to = id && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
+        if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), { isOutsideDispatch: false });
         // If the actor has moved to another process, its code here must not continue with the result.
         return this.#isClosed ? new Promise(() => {}) : jobPool.run(input, options);
       };
@@ -136,11 +137,11 @@ export class Outbox {
   }
 
   #hasPendingFor(receiver: string): boolean {
-    return [...this.#entries, ...this.#uncommitted].some(({ to, phase }) => to === receiver && phase !== 'arrived');
+    return [...this.#entries, ...this.#uncommitted].some(({ to, phase }) => to === receiver && phase !== 'delivered');
   }
 
   /** Queues an event, and resolves with whether it was handled. Returns undefined if it is unstorable or too large. */
-  #add(to: string, event: AnyEventObject, isOutsideDispatch: boolean): Promise<boolean> | undefined {
+  #add(to: string, event: AnyEventObject, { isOutsideDispatch }: { isOutsideDispatch: boolean }): Promise<boolean> | undefined {
     const data = tryEncodeEvent(event);
     if (data === undefined) return undefined;
     this.#senderId ??= randomId(this.#options.random);
@@ -174,7 +175,7 @@ export class Outbox {
   beginCommit(): void {
     this.isChanged = false;
     if (this.#entries.length === 0) return;
-    this.#committing = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'arrived');
+    this.#committing = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'delivered');
   }
 
   /**
@@ -198,7 +199,7 @@ export class Outbox {
   }
 
   async #deliverAll(to: string): Promise<void> {
-    const { clock, reach: router } = this.#options;
+    const { clock, router } = this.#options;
     this.#busyReceivers ??= new Set();
     this.#busyReceivers.add(to);
     let receiverSeenMs = clock.elapsed();
@@ -215,7 +216,7 @@ export class Outbox {
         if (isUnknown) void router.send(router.idOf(to), entry.event);
         if (outcome !== undefined) entry.settle(outcome);
       }
-      if (entries.some(({ phase }) => phase === 'arrived')) this.#markChanged();
+      if (entries.some(({ phase }) => phase === 'delivered')) this.#markChanged();
       if (entries.some(({ phase }) => phase === 'stored')) await delay(clock, retryMs);
     }
     this.#busyReceivers.delete(to);
@@ -231,8 +232,8 @@ export class Outbox {
 /** The receiver, the sender id, the sequence number, the CBOR-encoded event and, with tracing, its `traceparent`. */
 type StoredEntry = readonly [to: string, from: string, number: number, data: Uint8Array, ...trace: string[]];
 
-/** An entry is `new` until it is committed, `stored` until it has an outcome, and then `arrived`. */
-type Phase = 'new' | 'stored' | 'arrived';
+/** An entry is `new` until it is committed, `stored` until it has an outcome, and then `delivered`. */
+type Phase = 'new' | 'stored' | 'delivered';
 
 const isUndelivered = ({ phase }: OutboxEntry): boolean => phase === 'new' || phase === 'stored';
 
@@ -258,7 +259,8 @@ class OutboxEntry implements StoredEvent {
   }
 
   get event(): AnyEventObject {
-    return valueFromBytes(this.stored[3]) as AnyEventObject;
+    const [, , , encodedEvent] = this.stored;
+return valueFromBytes(encodedEvent) as AnyEventObject;
   }
 
   get traceparent(): string | undefined {
@@ -274,7 +276,7 @@ class OutboxEntry implements StoredEvent {
   }
 
   settle(isHandled: boolean): void {
-    this.phase = 'arrived';
+    this.phase = 'delivered';
     this.resolve(isHandled);
   }
 }

@@ -19,9 +19,9 @@ export interface EncodedOutcomes {
 }
 
 export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcomes => {
-  if (outcomes.every((answer) => typeof answer === 'boolean')) return { answer: outcomes };
-  const reasons = outcomes.flatMap((answer, i) => (typeof answer === 'string' ? [[String(i), answer] as const] : []));
-  return { answer: outcomes.map((answer) => answer === true), why: Object.fromEntries(reasons) };
+  if (outcomes.every((outcome) => typeof outcome === 'boolean')) return { answer: outcomes };
+  const reasons = outcomes.flatMap((outcome, i) => (typeof outcome === 'string' ? [[String(i), outcome] as const] : []));
+  return { answer: outcomes.map((outcome) => outcome === true), why: Object.fromEntries(reasons) };
 };
 
 export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): readonly EventOutcome[] =>

@@ -70,7 +70,8 @@ export class CrashMarks {
     const digest = digestOf(event);
     const atMs = clock.now();
     const marks = this.#marks;
-    const processIds = [...new Set([...(marks.find((mark) => mark.event === digest)?.by ?? []), processId])];
+    const earlierProcessIds = marks.find((mark) => mark.event === digest)?.by ?? [];
+const processIds = [...new Set([...earlierProcessIds, processId])];
     const otherMarks = marks.filter((mark) => mark.event !== digest && mark.atMs > atMs - markLifetimeMs);
     this.#replace([...otherMarks, { event: digest, by: processIds, atMs, isAlone }]);
   }
@@ -141,7 +142,8 @@ export class Probation {
     this.#isRunning = true;
     await delay(this.#clock, suspectCollectionMs);
     for (let admittedCount = 0; this.#waitingTrials.length > 0; ) {
-      const wave = this.#waitingTrials.splice(0, Math.ceil((admittedCount + this.#waitingTrials.length) / waveCount));
+      const suspectCount = admittedCount + this.#waitingTrials.length;
+const wave = this.#waitingTrials.splice(0, Math.ceil(suspectCount / waveCount));
       admittedCount += wave.length;
       await Promise.all(wave.map((trial) => trial(wave.length === 1)));
     }

@@ -21,9 +21,14 @@ export interface Task<Runner> {
   hasFailed?: boolean;
 }
 
-const setResult = <Runner>(task: Task<Runner>, result: unknown, hasFailed: boolean): void => {
-  task.result = result;
-  task.hasFailed = hasFailed;
+const setResult = <Runner>(task: Task<Runner>, result: unknown): void => {
+task.result = result;
+task.hasFailed = false;
+};
+
+const setError = <Runner>(task: Task<Runner>, error: unknown): void => {
+task.result = error;
+task.hasFailed = true;
 };
 
 /**
@@ -33,13 +38,13 @@ const setResult = <Runner>(task: Task<Runner>, result: unknown, hasFailed: boole
 export const runTask = <Runner>(task: Task<Runner>, runner: Runner): Awaitable<void> => {
   try {
     const result = task.run(runner);
-    if (!(result instanceof Promise)) return setResult(task, result, false);
+    if (!(result instanceof Promise)) return setResult(task, result);
     return result.then(
-      (value) => setResult(task, value, false),
-      (error: unknown) => setResult(task, error, true),
+      (value) => setResult(task, value),
+      (error: unknown) => setError(task, error),
     );
   } catch (error) {
-    return setResult(task, error, true);
+    return setError(task, error);
   }
 };
 

@@ -27,7 +27,8 @@ const spool: Spool = (data) => {
 const listOutboxSenders = (entries: KeyedRecord['entries']): readonly string[] =>
   Object.entries(entries).flatMap(([key, entry]) => {
     const outbox = key.endsWith(outboxSuffix) && decodeEntry(key, entry, () => {});
-    return Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
+    // The second item of a stored outbox entry is its sender id.
+return Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
   });
 
 const listSenders = ({ kind, data }: StoredItem): readonly string[] => {

@@ -238,7 +238,7 @@ const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreT
       const { actor, name: process } = item;
       const singleton = new LocalSingletonStore(store, `${process}/${withoutNamespace(actor)}`);
       singleton.read();
-      singleton.write(restoredSingleton(item, restoreId, false).entries);
+      singleton.write(restoredSingleton(item, restoreId, { hasInbox: false }).entries);
     },
     close: () => store.close(),
   };
@@ -273,7 +273,7 @@ const openServerTarget = async (settings: RestoreSettings): Promise<RestoreTarge
       return (await new Bucket(broker, bucket).get(stateKey(addressOf(actor))))?.value !== undefined;
     },
     writeSingleton: (item, restoreId) =>
-      writeSharedSingleton(broker, settings, item.actor, restoredSingleton(item, restoreId, true)),
+      writeSharedSingleton(broker, settings, item.actor, restoredSingleton(item, restoreId, { hasInbox: true })),
     close,
   };
 };

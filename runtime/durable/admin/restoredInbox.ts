@@ -26,7 +26,7 @@ export interface RestoredSingleton {
 export const restoredSingleton = (
   { actor, data }: StoredItem,
   restoreId: string,
-  hasInbox: boolean,
+  { hasInbox }: { readonly hasInbox: boolean },
 ): RestoredSingleton => {
   const name = withoutNamespace(actor);
   const stored = decodeCbor(data) as SingletonItem;

@@ -94,7 +94,8 @@ export const matchFinalState = (
   });
   // Releases up to 0.5 stored no version, and a migration must not run twice. Assume the previous version only if the
   // machine lacks the stored state, and otherwise assume the current version.
-  const fromVersion = version ?? Math.max(1, durable.version - Number(names.value(value) === undefined));
+  const guessVersion = (): number => (names.value(value) === undefined ? durable.version - 1 : durable.version);
+const fromVersion = version ?? Math.max(1, guessVersion());
   if (fromVersion > durable.version) return resultOf({ value, context });
   try {
     const copy = fromVersion === durable.version ? context : deepCopy(context);

@@ -20,7 +20,8 @@ const identityOf = (work: DelayedEvent | InvokedWork): string =>
  */
 export const migrateState = (options: DurableOptions, version: number, state: PersistedState): PersistedState => {
   const { version: targetVersion, migrate, renamed } = options;
-  if (version === targetVersion || (migrate === undefined && renamed !== undefined && version < targetVersion))
+  const needsOnlyRenames = migrate === undefined && renamed !== undefined && version < targetVersion;
+if (version === targetVersion || needsOnlyRenames)
     return state;
   const versionText = `of version ${version}, not ${targetVersion}`;
   if (migrate === undefined)

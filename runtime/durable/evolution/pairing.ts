@@ -97,11 +97,11 @@ export const pairWork = (
     const matches: Rule = (stored, target) =>
       isCompatible(stored, target) && rules.every((rule) => rule(stored, target));
     const edges = unpairedWork.flatMap((stored) =>
-      [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, to: target })),
+      [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, target })),
     );
-    for (const { stored, to: target } of edges) {
+    for (const { stored, target } of edges) {
       // Skip an ambiguous match, where another edge shares exactly one end with this edge.
-      if (edges.some((rival) => (rival.stored === stored) !== (rival.to.id === target.id))) continue;
+      if (edges.some((rival) => (rival.stored === stored) !== (rival.target.id === target.id))) continue;
       pairs.set(stored, target);
       // Several states may declare the same id, but a machine has only one child for it.
       for (const declaration of unpairedDeclarations)

@@ -41,7 +41,9 @@ export class Admission {
   admits(bytes: number, queuedCount: number): boolean {
     if (this.pending >= this.#capacity) return false;
     const load = Math.max((this.pending + 1) / pendingMax, (this.#bytes + bytes) / pendingBytesMax);
-    return load <= 1 || (queuedCount < shortQueueMax && (load <= sharedLoadMax || this.#isBurst));
+    if (load <= 1) return true;
+const hasShortQueue = queuedCount < shortQueueMax;
+return hasShortQueue && (load <= sharedLoadMax || this.#isBurst);
   }
 
   add(bytes: number): void {

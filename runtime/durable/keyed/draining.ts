@@ -56,7 +56,8 @@ export class TaskDrainer {
   async run(actors: () => readonly DrainableActor[]): Promise<void> {
     const clock = this.#clock;
     const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
-    const lastOpenMs = this.#endMs - Math.min(closedPhaseMsMax, closedPhaseFraction * (this.#endMs - clock.elapsed()));
+    const lastClosedPhaseMs = Math.min(closedPhaseMsMax, closedPhaseFraction * (this.#endMs - clock.elapsed()));
+const lastOpenMs = this.#endMs - lastClosedPhaseMs;
     do {
       this.isClosed = false;
       const initiallyBusy = listBusyActors();
@@ -64,12 +65,11 @@ export class TaskDrainer {
       this.isClosed = true;
       const untilMs = clock.elapsed() + closedPhaseMsMax;
       await Promise.all(actors().flatMap((actor) => actor.dispatched() ?? []));
-      for (
-        let remainingActors = listBusyActors();
-        remainingActors.length > 0 && this.#isBefore(untilMs);
-        remainingActors = listBusyActors()
-      )
-        await this.finished(remainingActors, untilMs);
+      let busyActors = listBusyActors();
+while (busyActors.length > 0 && this.#isBefore(untilMs)) {
+await this.finished(busyActors, untilMs);
+busyActors = listBusyActors();
+}
     } while (listBusyActors().length > 0 && this.#isBefore(this.#endMs));
   }
 

@@ -1,8 +1,12 @@
 /**
- * Detects a handler that blocks the event loop. Each dispatch is noted in shared memory (the `DispatchBoard`), which a
- * watchdog thread polls. If a dispatch exceeds `hungAfterMs`, that thread records the event and kills the process, and
- * the next owner quarantines the event. The `StandIn` tells the thread how to reach the storage on behalf of the
- * blocked main thread.
+ * Detects a handler that blocks the event loop. Terminating it halfway would skip its `finally` blocks, so a watchdog
+ * thread only observes it. The thread reads the current dispatch from shared memory (the `DispatchBoard`):
+ *
+ * - While a handler is merely slow, the thread sends the process's heartbeats, so that no peer runs the event again.
+ * - After `hungAfterMs`, the thread records which event hangs and kills the process. The next owner quarantines that
+ *   event without running it.
+ *
+ * The `StandIn` holds the settings with which the thread acts on behalf of the blocked main thread.
  */
 import type { AnyEventObject } from 'xstate';
 import type { StandIn } from '../../../storage/actorStorage.ts';

@@ -163,7 +163,7 @@ export class KeyedActor implements DrainableActor {
     const wakeUp = this.activation.execute((machine) => {
       const untilMs = machine.record.done && machine.dueMs;
       // Routine expiry skips the secure erasure, which writes megabytes.
-      if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete(false);
+      if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete({ erases: false });
       else if (untilMs !== undefined) this.#scheduleStart(Math.max(0, untilMs - this.partition.clock.now()));
       return machine.needsStart ? machine.prepare() : undefined;
     });
@@ -179,7 +179,7 @@ export class KeyedActor implements DrainableActor {
       const storedSlots = await machine.record.requests.findStoredSlots();
       const { exists } = machine.record;
       history = machine.record.history;
-      machine.delete(true);
+      machine.delete({ erases: true });
       machine.record.requests.deletePages(storedSlots);
       return exists;
     });
@@ -195,8 +195,8 @@ export class KeyedActor implements DrainableActor {
     const checkActive = (): void => {
       if (activation.hasEnded) throw new UnitStateError(this.#id, 'is no longer running in this process');
     };
-    const { data, aheadMs = 0 } =
-      (await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error))) ?? {};
+    const loadResult = await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error));
+const { data, aheadMs = 0 } = loadResult ?? {};
     const storedRecord = data && tryDecodeRecord(data);
     this.#committedVersion = storedRecord?.version;
     const { openHistory, definition } = host;
@@ -246,7 +246,7 @@ export class KeyedActor implements DrainableActor {
   #throwReadError(error: unknown): never {
     if (!isStoreError(error, 'STORE_UNREADABLE')) throw error;
     this.#host.reportUnreadable(this.#id, errorText(error));
-    throw new UnreadableRecordError(this.#id, errorText(error), false);
+    throw new UnreadableRecordError(this.#id, errorText(error), { isTemporary: false });
   }
 
   #createPageStorage(loader: RecordLoader, checkActive: () => void): PageStorage {
@@ -275,7 +275,7 @@ export class KeyedActor implements DrainableActor {
     if (loss === 'ids' && definition.durable?.unreadable !== 'restart') {
       this.#host.reportUnreadable(this.#id, reason);
       // On a broker, the error counts as temporary, because a new owner may simply have rewritten the page.
-      throw new UnreadableRecordError(this.#id, reason, this.partition.isShared);
+      throw new UnreadableRecordError(this.#id, reason, { isTemporary: this.partition.isShared });
     }
     world.log.error('store_entry_damaged', { key: this.#id, reason });
   }

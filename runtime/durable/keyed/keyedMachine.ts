@@ -134,7 +134,7 @@ export class KeyedMachine implements Runner, ChildHooks {
   /** @throws UnreadableRecordError if this process cannot read the stored state */
   prepare(batch?: Batch): Awaitable<void> {
     const restartsJob = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.done !== undefined;
-    if (restartsJob && this.view().tags.has(restartableTag)) this.delete(false);
+    if (restartsJob && this.view().tags.has(restartableTag)) this.delete({ erases: false });
     if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#startWith(batch.input);
     if (this.#recovery !== undefined)
       return this.#recovery.run().finally(() => {
@@ -151,7 +151,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     const { exists, done, outbox, store, stateKey } = this.record;
     const hasStarted = store.has(stateKey);
     if (exists || done !== undefined || (hasStarted && (this.dueMs !== undefined || !outbox.isEmpty))) return;
-    if (hasStarted || this.#input !== undefined) this.delete(false);
+    if (hasStarted || this.#input !== undefined) this.delete({ erases: false });
     this.#input = input;
     this.stored.input = input;
   }
@@ -190,12 +190,15 @@ export class KeyedMachine implements Runner, ChildHooks {
     this.#reply = reply;
     const isHandled =
       (isResentInternalEvent(id) ? instance?.redeliver(event) : instance?.deliver(event, undefined, reply)) === true;
-    this.#currentDispatch = this.#reply = undefined;
-    if (instance !== undefined && (this.#instance === instance || record.done !== undefined)) {
+    this.#currentDispatch = undefined;
+this.#reply = undefined;
+    const hasSurvived = instance !== undefined && (this.#instance === instance || record.done !== undefined);
+if (hasSurvived) {
       this.#consecutiveFailures = 0;
       return this.#refusal === undefined ? { outcome: isHandled } : this.#handleFailure(event, this.#refusal);
     }
-    return this.#handleFailure(event, record.done === undefined || instance !== undefined ? 'crashed' : 'stopped');
+    const wasAlreadyFinished = record.done !== undefined && instance === undefined;
+return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
   }
 
   #handleFailure(event: AnyEventObject, reason: DeadLetterReason): DispatchResult {
@@ -226,8 +229,8 @@ export class KeyedMachine implements Runner, ChildHooks {
       : encodeSavedView(view, context, version);
   }
 
-  /** Deletes the actor's state, so that the next event starts it from scratch. */
-  delete(erases: boolean): void {
+  /** Deletes the actor's state, so that the next event starts it from scratch. `erases` also wipes it from disk. */
+  delete({ erases }: { readonly erases: boolean }): void {
     const { host, id, partition } = this.#options;
     this.kill();
     this.record = this.record.createSuccessor(erases);
@@ -244,7 +247,7 @@ export class KeyedMachine implements Runner, ChildHooks {
     if (record.unreadable === undefined && this.#instance === undefined) this.#createInstance();
     if (record.unreadable === undefined) return this.#instance;
     host.reportUnreadable(id, record.unreadable);
-    throw new UnreadableRecordError(id, record.unreadable, partition.isShared);
+    throw new UnreadableRecordError(id, record.unreadable, { isTemporary: partition.isShared });
   }
 
   #createInstance(): void {
@@ -262,7 +265,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       const definition =
         input === undefined ? host.definition : { ...host.definition, input: () => decodeValue(input) };
       const instance = new Instance(definition, id, world, this, {
-        reach: record.outbox.reach(() => this.#instance?.effect),
+        reach: record.outbox.createRouter(() => this.#instance?.effect),
         key: record.key,
         keyFor: (task, isResumed) => this.#idempotencyKey(task, isResumed),
         forgetKey: (task) => this.stored.forgetIdempotencyKey(task),

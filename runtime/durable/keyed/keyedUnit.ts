@@ -255,7 +255,8 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const { sender: request, scope = localScope } = options;
     const encoded = this.#encode(event);
     const input = options.input === undefined ? undefined : this.#encode(event, options.input, 'input');
-    if (encoded === undefined || (input === undefined) !== (options.input === undefined))
+    const isInputUnsendable = options.input !== undefined && input === undefined;
+if (encoded === undefined || isInputUnsendable)
       return { outcome: 'unsendable' };
     let result: CallResult | undefined;
     const onResult = ({ answers, results, isReused }: BatchResult, index: number): void => {

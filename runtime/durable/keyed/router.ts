@@ -115,10 +115,9 @@ class RetryBudget {
     if (!(error instanceof UnreadableRecordError)) this.#unreadableSinceMs = undefined;
     else if (error.isTemporary) this.#unreadableSinceMs ??= nowMs;
     else return false;
-    return (
-      nowMs <
-      Math.min(this.#beganMs + queuedMs + eventTimeoutMs, (this.#unreadableSinceMs ?? nowMs) + unreadableTimeoutMs)
-    );
+    const eventDeadlineMs = this.#beganMs + queuedMs + eventTimeoutMs;
+const unreadableDeadlineMs = (this.#unreadableSinceMs ?? nowMs) + unreadableTimeoutMs;
+return nowMs < Math.min(eventDeadlineMs, unreadableDeadlineMs);
   }
 }
 
@@ -222,7 +221,8 @@ export class KeyedRouter {
       const queued = takeBatch(queue);
       if (queued[0].request !== undefined) {
         // Each request is a batch of its own, and all of them share the actor's next commit.
-        for (const sent of queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, beganMs)))
+        const deliveries = queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, beganMs));
+for (const sent of deliveries)
           await sent;
         continue;
       }

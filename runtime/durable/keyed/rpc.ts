@@ -113,7 +113,7 @@ export const forwardRequest = async (
 ): Promise<unknown> => {
   const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
   const reply = decodeCborExactly(await forwarder.forward(request.token, data, queueing)) as Reply;
-  if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, true);
+  if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, { isTemporary: true });
   if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
   if ('overtaken' in reply) throw new StaleFenceError(reply.overtaken);

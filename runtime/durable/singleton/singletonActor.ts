@@ -148,7 +148,7 @@ export class SingletonActor implements Runner, ChildHooks {
     const holders =
       hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
     const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
-    const reach = this.record.outbox.reach(() => this.#runningEffect);
+    const reach = this.record.outbox.createRouter(() => this.#runningEffect);
     const create = (): void => {
       try {
         this.unit = createUnit(definition, {

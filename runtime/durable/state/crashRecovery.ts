@@ -75,11 +75,8 @@ export const assignBlame = (
   const { actor } = child;
   const lastRetry = state.retries.get(actor);
   const taskRetry = nextTaskRetry(lastRetry, nowMs, backoff);
-  const recovery = chooseRecovery(
-    child,
-    crash,
-    isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts,
-  );
+  const mayRetry = isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts;
+const recovery = chooseRecovery(child, crash, mayRetry);
   const deadLetter = deadLetterOf(child, crash);
   if (recovery === 'report' || recovery === 'drop') {
     state.fail(captured, child, recovery, deadLetter.type);

@@ -57,6 +57,13 @@ interface UsableState {
   readonly state: PersistedState;
 }
 
+interface SetAsideOptions {
+/** Whether another version of the definition may later resume from the state that is set aside. */
+readonly mayRecover: boolean;
+/** The state that takes its place. Without one, the actor starts from scratch. */
+readonly replacement?: UsableState | undefined;
+}
+
 /**
  * A state that was set aside is restored automatically only within this time. After that, the actor's newer state is
  * probably more valuable.
@@ -118,7 +125,7 @@ export class DurableState {
     const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart' } = this.#options;
     if (unreadable === 'refuse') throw this.#unreadableError(reason);
     const usableState = this.#findUsableState();
-    this.reject(reason, true, usableState);
+    this.reject(reason, { mayRecover: true, replacement: usableState });
     return usableState?.state;
   }
 
@@ -127,14 +134,14 @@ export class DurableState {
    * deployment. Otherwise, the newest state wins.
    */
   #findUsableState(): UsableState | undefined {
-    const usableState = readSetAside(this.#world.store, this.#key)
+    const usableStates = readSetAside(this.#world.store, this.#key)
       .filter(isRecoverable)
       .flatMap((entry) => {
         // Match a copy, because a migration may mutate its argument, and the entry may be written back to the store.
         const { state } = matchStoredState(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
         return state === undefined ? [] : { entry, state };
       });
-    return usableState.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableState.at(-1);
+    return usableStates.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableStates.at(-1);
   }
 
   #isRollbackTo({ isOriginal = false, stored, atMs }: SetAsideState): boolean {
@@ -156,11 +163,11 @@ export class DurableState {
       const fault = findInvalidStateField(state);
       if (fault !== undefined)
         throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
-      this.#setAside('replaced by `recover`', false, { ...usableState, state });
+      this.#setAside('replaced by `recover`', { mayRecover: false, replacement: { ...usableState, state } });
       return state;
     }
     if (unreadable !== 'restart' && this.#isRollbackTo(usableState.entry)) {
-      this.#setAside('replaced in a rollback', true, usableState);
+      this.#setAside('replaced in a rollback', { mayRecover: true, replacement: usableState });
       return usableState.state;
     }
     this.#world.log.warn('state_recoverable', { key: `${this.#key}.rejected` });
@@ -171,7 +178,7 @@ export class DurableState {
    * Moves the current state aside. The state of a later version is also kept for that version, because the application
    * may have been rolled back.
    */
-  #setAside(reason: string, mayRecover: boolean, replacement: UsableState | undefined): void {
+  #setAside(reason: string, { mayRecover, replacement }: SetAsideOptions): void {
     const { clock, log, store } = this.#world;
     const { version } = this.#options;
     const stored = store.get(this.#key) ?? null;
@@ -299,13 +306,13 @@ export class DurableState {
    * @throws StateUnreadableError if the definition forbids starting from scratch
    * @throws StoreError if the state cannot be set aside, because the actor would then overwrite the only copy
    */
-  reject(reason: unknown, mayRecover = false, replacement?: UsableState): void {
+  reject(reason: unknown, options: SetAsideOptions = { mayRecover: false }): void {
     const { log, metrics } = this.#world;
     const text = errorText(reason);
     if (this.#options.unreadable === 'refuse') throw this.#unreadableError(text);
     log.warn('restore_failed', { why: text, key: `${this.#key}.rejected` });
     metrics.count('restore_failures_total', { actor: this.#definition.name });
-    const setAside = (): void => this.#setAside(text, mayRecover, replacement);
+    const setAside = (): void => this.#setAside(text, options);
     if (this.#options.unreadable === 'restart') this.#tryWrite(setAside);
     else setAside();
   }
@@ -346,7 +353,8 @@ export class DurableState {
     const isMigrated =
       isFromScratch === true &&
       matchStoredState(this.#definition, deepCopy(interimState) as Partial<StateEntry>).state !== undefined;
-    const [resumedState, stored] = isMigrated ? [interimState, keptState] : [keptState, interimState];
+    const resumedState = isMigrated ? interimState : keptState;
+const stored = isMigrated ? keptState : interimState;
     const isOriginal = isFromScratch === true && !isMigrated;
     const newestState = {
       why: 'an earlier version ran',

@@ -139,7 +139,7 @@ export class Restoration {
     this.#children.push(child);
     this.#byPath.set(pathKey(path), actor);
     if (restorable !== undefined && !hasFinished(stored))
-      for (const candidate of childrenOf(stored)) this.#createChild(candidate, child);
+      for (const grandchild of childrenOf(stored)) this.#createChild(grandchild, child);
   }
 
   #resolveRefs<T>(value: T, owner: ActorPath): T {
@@ -180,7 +180,8 @@ export class Restoration {
       // Overdue timers all wait for 0 ms, and must still fire in the order of their deadlines.
       .sort((a, b) => a.waitMs - b.waitMs || a.dueMs - b.dueMs || (a.order ?? 0) - (b.order ?? 0));
     for (const { id, event, from, to, delayMs, waitMs, retry } of timers) {
-      const [source, target] = [from, to].map((path) => this.#byPath.get(pathKey(path)));
+      const source = this.#byPath.get(pathKey(from));
+const target = this.#byPath.get(pathKey(to));
       // Skip the timer if its sender or target was not restored from a snapshot, because that child starts from
       // scratch.
       if (source === undefined || target === undefined || state.records.has(source)) continue;

@@ -167,11 +167,8 @@ const retryResetMs = 60_000;
  */
 export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): RetryState => {
   const earlierFailures = lastRetry === undefined || nowMs - lastRetry.atMs > retryResetMs ? 0 : lastRetry.failures;
-  return {
-    failures: earlierFailures + 1,
-    atMs:
-      nowMs + (earlierFailures === 0 ? 0 : backoffMs(earlierFailures - 1, { minMs: retryBaseMs, maxMs: retryMaxMs })),
-  };
+  const delayMs = earlierFailures === 0 ? 0 : backoffMs(earlierFailures - 1, { minMs: retryBaseMs, maxMs: retryMaxMs });
+return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
 };
 
 const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, retryMaxMs) }: TaskBackoff = {}): number => maxMs;

@@ -80,8 +80,8 @@ export class KeyIndex implements RecordVisitor {
           actorFields[field] === expected ||
           (typeof expected === 'object' && isDeepStrictEqual(actorFields[field], expected)),
       );
-    const matchingActors =
-      fields.length === 0 && (text ?? state ?? status) === undefined ? this.#sorted : this.#sorted.filter(matches);
+    const hasFilter = fields.length > 0 || (text ?? state ?? status) !== undefined;
+const matchingActors = hasFilter ? this.#sorted.filter(matches) : this.#sorted;
     if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
     const ordered = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
     const findStart = order === undefined ? binarySearchAfter : linearSearchAfter;

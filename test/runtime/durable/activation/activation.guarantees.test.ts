@@ -34,7 +34,7 @@ const createRunner = (record: ActorRecord, dispatched: string[], dueMs: number |
   kill: () => {},
   dispatch: (event: AnyEventObject) => {
     dispatched.push(event.type);
-    void record.outbox.reach(() => '').send('receiver', event);
+    void record.outbox.createRouter(() => '').send('receiver', event);
     if (event.type === 'poison') return new Promise(() => {});
     if (event.type === 'crash') {
       record.discardDispatch();

@@ -8,7 +8,7 @@ import { testWorld } from '../../../support/runtime/runtime.ts';
 const setUp = (overrides: Partial<ActorRouter> = {}) => {
   const { clock, world } = testWorld();
   const sent: string[] = [];
-  const reach: ActorRouter = {
+  const router: ActorRouter = {
     ...nullRouter,
     lastingPlace: (id) => id,
     bring: async (_, events) => {
@@ -25,7 +25,7 @@ const setUp = (overrides: Partial<ActorRouter> = {}) => {
     },
     ...overrides,
   };
-  const outbox = new Outbox({ ...world, reach, maySend: () => true, fence: undefined, onChange: () => {} }, undefined);
+  const outbox = new Outbox({ ...world, router, maySend: () => true, fence: undefined, onChange: () => {} }, undefined);
   const commit = async (meanwhile = () => {}): Promise<void> => {
     outbox.acceptDispatch();
     outbox.beginCommit();
@@ -33,9 +33,9 @@ const setUp = (overrides: Partial<ActorRouter> = {}) => {
     outbox.onCommitted();
     await clock.advance(0);
   };
-  const action = outbox.reach(() => '');
+  const action = outbox.createRouter(() => '');
   void action.send('a', { type: 'first' });
-  return { clock, outbox, sent, commit, action, task: outbox.reach(() => undefined) };
+  return { clock, outbox, sent, commit, action, task: outbox.createRouter(() => undefined) };
 };
 
 test('an event that is added during a commit waits for the next one', async () => {
