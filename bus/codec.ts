@@ -40,10 +40,10 @@ export const encodePayload = (payload: unknown, format: 'json' | 'cbor' = 'json'
     if (format === 'cbor') return { data: encodeCbor(payload), contentType: contentTypes.cbor };
     const text = JSON.stringify(containsBytes(payload) ? withHexBytes(payload) : payload);
     if (text === undefined) throw new TypeError(`a ${typeof payload} cannot be represented in JSON`);
-    const first = text.charCodeAt(0);
+    const firstByte = text.charCodeAt(0);
     return {
       data: text,
-      contentType: first === openBraceByte || first === openBracketByte ? undefined : contentTypes.json,
+      contentType: firstByte === openBraceByte || firstByte === openBracketByte ? undefined : contentTypes.json,
     };
   } catch (cause) {
     throw new IsochronError('PAYLOAD_UNENCODABLE', 400, `${format}: ${errorText(cause)}`, {
@@ -53,8 +53,8 @@ export const encodePayload = (payload: unknown, format: 'json' | 'cbor' = 'json'
   }
 };
 
-const formatByFirstByte = (first: number | undefined): Format =>
-  first === undefined || first === openBraceByte || first === openBracketByte ? 'json' : 'cbor';
+const formatByFirstByte = (firstByte: number | undefined): Format =>
+  firstByte === undefined || firstByte === openBraceByte || firstByte === openBracketByte ? 'json' : 'cbor';
 
 const formatByContentType = (contentType: string): Format => {
   const mediaType = contentType.split(';', 1)[0]?.trim().toLowerCase();
@@ -154,17 +154,17 @@ export const headerList = (
   contentType: string | undefined,
   traceparent: string | undefined,
 ): HeaderList | undefined => {
-  const trace = traceparent !== undefined && traceparentPattern.test(traceparent) ? traceparent : undefined;
-  if (contentType === undefined && trace === undefined) return undefined;
+  const validTraceparent = traceparent !== undefined && traceparentPattern.test(traceparent) ? traceparent : undefined;
+  if (contentType === undefined && validTraceparent === undefined) return undefined;
   const list: [string, string][] = [];
   if (contentType !== undefined) list.push([contentTypeHeader, contentType]);
-  if (trace !== undefined) list.push([traceparentHeader, trace]);
+  if (validTraceparent !== undefined) list.push([traceparentHeader, validTraceparent]);
   return list;
 };
 
 export const traceparentOf = (headers: FrameHeaders | undefined): string | undefined => {
-  const trace = headers?.get(traceparentHeader, 'insensitive');
-  return trace !== undefined && traceparentPattern.test(trace) ? trace : undefined;
+  const validTraceparent = headers?.get(traceparentHeader, 'insensitive');
+  return validTraceparent !== undefined && traceparentPattern.test(validTraceparent) ? validTraceparent : undefined;
 };
 
 export const contentTypeOf = (headers: FrameHeaders | undefined): string | undefined =>
@@ -240,11 +240,11 @@ const decodeValidated = (bytes: Uint8Array, allowsBignums: boolean): unknown => 
   // Uint8Array.
   const plainBytes = new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   hasLongIntegers = false;
-  firstBignumAt = undefined;
+  firstBignumOffset = undefined;
   const end = skipItem(plainBytes, 0, 0);
-  if (firstBignumAt !== undefined && !allowsBignums)
-    throw unsupportedTag((plainBytes[firstBignumAt] ?? 0) & 0x1f, firstBignumAt);
-  if (end !== plainBytes.length) throw invalidCbor('unexpected bytes after the value', end);
+  if (firstBignumOffset !== undefined && !allowsBignums)
+    throw unsupportedTagError((plainBytes[firstBignumOffset] ?? 0) & 0x1f, firstBignumOffset);
+  if (end !== plainBytes.length) throw invalidCborError('unexpected bytes after the value', end);
   try {
     return decoder.decode(plainBytes);
   } catch (cause) {
@@ -258,7 +258,7 @@ const decodeValidated = (bytes: Uint8Array, allowsBignums: boolean): unknown => 
  */
 let hasLongIntegers = false;
 /** Set by `skipItem` to the offset of the first integer beyond 64 bits. */
-let firstBignumAt: number | undefined;
+let firstBignumOffset: number | undefined;
 
 /** Converts safe bigints to numbers. Maps are changed in place, because they were just created. */
 const bigintsToNumbers = (value: unknown): unknown => {
@@ -270,15 +270,16 @@ const bigintsToNumbers = (value: unknown): unknown => {
   return map;
 };
 
-const invalidCbor = (message: string, offset: number): IsochronError => malformedError('cbor', message, { offset });
+const invalidCborError = (message: string, offset: number): IsochronError =>
+  malformedError('cbor', message, { offset });
 
 const dateHint = ': send a date as Unix milliseconds';
 const integerHint = ': integers must fit in 64 bits';
 /** Hints for tags that encoders of other languages write by default. */
 const tagHints: Readonly<Record<number, string>> = { 0: dateHint, 1: dateHint, 2: integerHint, 3: integerHint };
 
-const unsupportedTag = (tag: number, offset: number): IsochronError =>
-  invalidCbor(`tag ${tag} is not supported${tagHints[tag] ?? ''}`, offset);
+const unsupportedTagError = (tag: number, offset: number): IsochronError =>
+  invalidCborError(`tag ${tag} is not supported${tagHints[tag] ?? ''}`, offset);
 
 /** The major types of RFC 8949, section 3.1. */
 const majorTypes = { negativeInteger: 1, bytes: 2, text: 3, array: 4, map: 5, tag: 6, simple: 7 } as const;
@@ -290,74 +291,75 @@ const indefiniteLength = 31;
  * @throws `PAYLOAD_MALFORMED`
  */
 export const skipItem = (bytes: Uint8Array, offset: number, depth = 0): number => {
-  if (depth > depthMax) throw invalidCbor(`nested deeper than ${depthMax}`, offset);
-  const initial = bytes[offset];
-  if (initial === undefined) throw invalidCbor('truncated', offset);
+  if (depth > depthMax) throw invalidCborError(`nested deeper than ${depthMax}`, offset);
+  const initialByte = bytes[offset];
+  if (initialByte === undefined) throw invalidCborError('truncated', offset);
   // The top three bits of an item's first byte are its major type, and the other five encode its value or length.
-  const major = initial >> 5;
-  const info = initial & 0x1f;
-  if (info === indefiniteLength) return skipIndefinite(bytes, offset, major, depth);
-  const width = argumentWidth(info, offset);
-  const next = offset + 1 + width;
-  if (next > bytes.length) throw invalidCbor('truncated', offset);
-  if (major <= majorTypes.negativeInteger) {
+  const majorType = initialByte >> 5;
+  const additionalInfo = initialByte & 0x1f;
+  if (additionalInfo === indefiniteLength) return skipIndefinite(bytes, offset, majorType, depth);
+  const width = argumentWidth(additionalInfo, offset);
+  const nextOffset = offset + 1 + width;
+  if (nextOffset > bytes.length) throw invalidCborError('truncated', offset);
+  if (majorType <= majorTypes.negativeInteger) {
     if (width === 8) hasLongIntegers = true;
-    return next;
+    return nextOffset;
   }
-  if (major === majorTypes.simple) return next;
-  const count = readArgument(bytes, offset + 1, info, width);
-  if (major === majorTypes.tag) {
+  if (majorType === majorTypes.simple) return nextOffset;
+  const count = readArgument(bytes, offset + 1, additionalInfo, width);
+  if (majorType === majorTypes.tag) {
     // Tags 2 and 3 mark a positive and a negative bignum, which is followed by its bytes.
-    const isBignum = (info === 2 || info === 3) && (bytes[next] ?? 0) >> 5 === majorTypes.bytes;
-    if (!isBignum) throw unsupportedTag(count, offset);
-    firstBignumAt ??= offset;
-    return skipItem(bytes, next, depth);
+    const isBignum =
+      (additionalInfo === 2 || additionalInfo === 3) && (bytes[nextOffset] ?? 0) >> 5 === majorTypes.bytes;
+    if (!isBignum) throw unsupportedTagError(count, offset);
+    firstBignumOffset ??= offset;
+    return skipItem(bytes, nextOffset, depth);
   }
-  if (count > bytes.length - next) throw invalidCbor('declared length exceeds the remaining data', offset);
-  if (major === majorTypes.bytes || major === majorTypes.text) return next + count;
-  return skipItems(bytes, next, major, count, depth);
+  if (count > bytes.length - nextOffset) throw invalidCborError('declared length exceeds the remaining data', offset);
+  if (majorType === majorTypes.bytes || majorType === majorTypes.text) return nextOffset + count;
+  return skipItems(bytes, nextOffset, majorType, count, depth);
 };
 
 /** Returns the size of the argument that follows an initial byte: 0, 1, 2, 4 or 8 bytes. */
-export const argumentWidth = (info: number, offset: number): number => {
+export const argumentWidth = (additionalInfo: number, offset: number): number => {
   // Values below 24 are stored in the initial byte itself, and 24 to 27 announce 1, 2, 4 or 8 further bytes.
-  if (info < 24) return 0;
-  if (info > 27) throw invalidCbor('reserved length encoding', offset);
-  return 1 << (info - 24);
+  if (additionalInfo < 24) return 0;
+  if (additionalInfo > 27) throw invalidCborError('reserved length encoding', offset);
+  return 1 << (additionalInfo - 24);
 };
 
-export const readArgument = (bytes: Uint8Array, offset: number, info: number, width: number): number => {
-  if (width === 0) return info;
+export const readArgument = (bytes: Uint8Array, offset: number, additionalInfo: number, width: number): number => {
+  if (width === 0) return additionalInfo;
   let value = 0;
   for (let i = 0; i < width; i++) value = value * 256 + (bytes[offset + i] ?? 0);
   return value;
 };
 
 /** Skips `count` elements of an array or entries of a map. */
-const skipItems = (bytes: Uint8Array, offset: number, major: number, count: number, depth: number): number => {
-  let next = offset;
+const skipItems = (bytes: Uint8Array, offset: number, majorType: number, count: number, depth: number): number => {
+  let nextOffset = offset;
   for (let i = 0; i < count; i++) {
-    if (major === majorTypes.map) next = skipKey(bytes, next, depth);
-    next = skipItem(bytes, next, depth + 1);
+    if (majorType === majorTypes.map) nextOffset = skipKey(bytes, nextOffset, depth);
+    nextOffset = skipItem(bytes, nextOffset, depth + 1);
   }
-  return next;
+  return nextOffset;
 };
 
 const skipKey = (bytes: Uint8Array, offset: number, depth: number): number => {
-  const major = (bytes[offset] ?? 0) >> 5;
-  if (offset < bytes.length && major !== majorTypes.text) throw invalidCbor('map keys must be text', offset);
+  const majorType = (bytes[offset] ?? 0) >> 5;
+  if (offset < bytes.length && majorType !== majorTypes.text) throw invalidCborError('map keys must be text', offset);
   return skipItem(bytes, offset, depth + 1);
 };
 
-const skipIndefinite = (bytes: Uint8Array, offset: number, major: number, depth: number): number => {
-  if (major === majorTypes.bytes || major === majorTypes.text)
-    throw invalidCbor('indefinite-length strings are not supported', offset);
-  if (major !== majorTypes.array && major !== majorTypes.map)
-    throw invalidCbor('break code outside an indefinite-length item', offset);
-  let next = offset + 1;
-  while (bytes[next] !== breakByte) {
-    if (major === majorTypes.map) next = skipKey(bytes, next, depth);
-    next = skipItem(bytes, next, depth + 1);
+const skipIndefinite = (bytes: Uint8Array, offset: number, majorType: number, depth: number): number => {
+  if (majorType === majorTypes.bytes || majorType === majorTypes.text)
+    throw invalidCborError('indefinite-length strings are not supported', offset);
+  if (majorType !== majorTypes.array && majorType !== majorTypes.map)
+    throw invalidCborError('break code outside an indefinite-length item', offset);
+  let nextOffset = offset + 1;
+  while (bytes[nextOffset] !== breakByte) {
+    if (majorType === majorTypes.map) nextOffset = skipKey(bytes, nextOffset, depth);
+    nextOffset = skipItem(bytes, nextOffset, depth + 1);
   }
-  return next + 1;
+  return nextOffset + 1;
 };

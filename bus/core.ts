@@ -38,9 +38,9 @@ import {
   actorTokens,
   anonymousSender,
   checkCustomSubject,
+  createSenderReader,
   type SenderReader,
   type Subjects,
-  senderReader,
   subjectsOf,
 } from './subjects.ts';
 
@@ -92,12 +92,12 @@ export class BusCore implements Bus {
   readonly #options: BusOptions;
   readonly #requester: Requester;
   readonly #responder: Responder;
-  readonly #inbound: InboundQueue;
-  readonly #outbox = new Outbox();
-  readonly #listeners = new Set<(status: BusStatus) => void>();
+  readonly #inboundQueue: InboundQueue;
+  readonly #offlineBuffer = new OfflineBuffer();
+  readonly #statusListeners = new Set<(status: BusStatus) => void>();
   readonly #subscriptions = new Map<string, SharedSubscription>();
-  #draining: Promise<void> | undefined;
-  #isSilent = false;
+  #drainPromise: Promise<void> | undefined;
+  #isSendingSuppressed = false;
 
   constructor(transport: Transport, options: BusOptions) {
     this.node = options.node;
@@ -106,10 +106,10 @@ export class BusCore implements Bus {
     this.#options = options;
     this.#subjects = subjectsOf(options.cluster, options.node, options.inboxPrefix);
     const commonOptions = { transport, subjects: this.#subjects, clock: options.clock };
-    this.#inbound = new InboundQueue({
+    this.#inboundQueue = new InboundQueue({
       clock: options.clock,
       pendingMax: options.pendingMax ?? pendingMaxDefault,
-      onSlow: (pending) => this.#emit({ type: 'slowConsumer', pending }),
+      onOverflow: (pending) => this.#emitStatus({ type: 'slowConsumer', pending }),
       onDropped: ({ subject }) => this.#reportFailure({ reason: 'slowConsumer', subject }),
     });
     const verbs = options.verbs ?? verbTable;
@@ -123,9 +123,9 @@ export class BusCore implements Bus {
       ...commonOptions,
       subscribe: (subject, queue, handler) => this.#subscribe(subject, queue, handler),
       verbs,
-      sharesAny: options.role === undefined || options.role === 'validator',
+      canServeAny: options.role === undefined || options.role === 'validator',
       service: serviceIdentity(options),
-      refuse: (refusal) => this.#reportFailure(refusal),
+      reportFailure: (refusal) => this.#reportFailure(refusal),
     });
     transport.onStatus((status) => this.#onStatus(status));
   }
@@ -135,8 +135,8 @@ export class BusCore implements Bus {
   }
 
   onStatus(listener: (status: BusStatus) => void): Unsubscribe {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    this.#statusListeners.add(listener);
+    return () => void this.#statusListeners.delete(listener);
   }
 
   say(topic: string, payload: unknown, options?: SendOptions): void {
@@ -161,7 +161,7 @@ export class BusCore implements Bus {
       );
     return this.#listen(
       this.#subjects.broadcastPattern(topic),
-      senderReader(`${this.#subjects.prefix}say.`.length),
+      createSenderReader(`${this.#subjects.prefix}say.`.length),
       handler,
     );
   }
@@ -169,7 +169,7 @@ export class BusCore implements Bus {
   receive(topic: string, handler: MessageHandler): Unsubscribe {
     return this.#listen(
       this.#subjects.unicastPattern(topic),
-      senderReader(this.#subjects.unicastPrefix.length),
+      createSenderReader(this.#subjects.unicastPrefix.length),
       handler,
     );
   }
@@ -192,7 +192,7 @@ export class BusCore implements Bus {
   }
 
   answerOnly(verbs: readonly string[] | undefined): void {
-    this.#isSilent = verbs !== undefined;
+    this.#isSendingSuppressed = verbs !== undefined;
     this.#responder.answerOnly(verbs);
   }
 
@@ -215,19 +215,19 @@ export class BusCore implements Bus {
   }
 
   drain(): Promise<void> {
-    this.#draining ??= this.#drain();
-    return this.#draining;
+    this.#drainPromise ??= this.#drain();
+    return this.#drainPromise;
   }
 
   #send(subject: string, payload: unknown, options: SendOptions | undefined): void {
-    if (this.#isSilent) return;
+    if (this.#isSendingSuppressed) return;
     const { data, contentType } = encodePayload(payload, options?.format);
     const headers = headerList(contentType, options?.traceparent);
     checkSize(this.#transport, subject, data, headers);
     if (this.#transport.connected) this.#transport.publish(subject, data, headers, undefined);
-    else if (this.#draining !== undefined) this.#reportFailure({ reason: 'closed', subject });
+    else if (this.#drainPromise !== undefined) this.#reportFailure({ reason: 'closed', subject });
     else if (options?.offline !== 'keep') this.#reportFailure({ reason: 'offline', subject });
-    else if (!this.#outbox.add(subject, data, headers)) this.#reportFailure({ reason: 'outboxFull', subject });
+    else if (!this.#offlineBuffer.add(subject, data, headers)) this.#reportFailure({ reason: 'outboxFull', subject });
   }
 
   /** Shares one subscription among all handlers of a subject, so that each message is decoded once. */
@@ -252,7 +252,7 @@ export class BusCore implements Bus {
   }
 
   #subscribe(subject: string, queue: string | undefined, handler: FrameHandler): Unsubscribe {
-    return this.#transport.subscribe(subject, queue, (frame) => this.#inbound.push(handler, frame));
+    return this.#transport.subscribe(subject, queue, (frame) => this.#inboundQueue.push(handler, frame));
   }
 
   #onMessage(frame: Frame, readSender: SenderReader, handlers: ReadonlySet<MessageHandler>): void {
@@ -295,23 +295,23 @@ export class BusCore implements Bus {
 
   #onStatus(status: BusStatus): void {
     if (status.type === 'connected') {
-      for (const { subject, data, headers } of this.#outbox.take())
+      for (const { subject, data, headers } of this.#offlineBuffer.take())
         this.#transport.publish(subject, data, headers, undefined);
     } else if (status.type === 'reconnecting') this.#requester.failAll('the connection to the NATS server was lost');
     else if (status.type === 'closed') this.#requester.close();
     else if (status.type === 'denied' && status.operation === 'publish') this.#requester.failDenied(status.subject);
-    this.#emit(status);
+    this.#emitStatus(status);
   }
 
-  #emit(status: BusStatus): void {
-    for (const listener of [...this.#listeners]) listener(status);
+  #emitStatus(status: BusStatus): void {
+    for (const listener of [...this.#statusListeners]) listener(status);
   }
 
   async #drain(): Promise<void> {
     await this.#transport.stopReceiving();
-    const allHandled = this.#inbound.idle().then(() => this.#responder.idle());
+    const allHandled = this.#inboundQueue.whenIdle().then(() => this.#responder.whenIdle());
     await settlesWithin(this.#options.clock, drainTimeoutMs, allHandled);
-    this.#inbound.close();
+    this.#inboundQueue.close();
     this.#requester.close();
     await this.#transport.close();
   }
@@ -341,7 +341,7 @@ interface BufferedMessage {
 }
 
 /** Buffers messages sent with `offline: 'keep'`, such as membership changes, until the connection is back. */
-class Outbox {
+class OfflineBuffer {
   #messages: BufferedMessage[] = [];
   #bytes = 0;
 

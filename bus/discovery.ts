@@ -78,7 +78,7 @@ export const createEndpoint = (
 };
 
 /** Parses `$SRV.<kind>[.<name>[.<id>]]`. Returns undefined if the subject is invalid or addresses another service. */
-export const discoveryKind = (subject: string, id: string): DiscoveryKind | undefined => {
+export const parseDiscoveryKind = (subject: string, id: string): DiscoveryKind | undefined => {
   const [root, kind, name, instance, ...rest] = subject.split('.');
   if (`${root}.` !== discoveryRoot || rest.length > 0) return undefined;
   if (name !== undefined && name !== serviceName) return undefined;

@@ -52,7 +52,7 @@ export class FailoverRequests {
    * The round-robin position for each RPC method. With one shared position, a caller that alternates between two
    * methods could send each method to the same validator every time.
    */
-  readonly #turns = new Map<string, number>();
+  readonly #roundRobinCounters = new Map<string, number>();
 
   constructor(options: FailoverOptions) {
     this.#options = options;
@@ -103,12 +103,17 @@ export class FailoverRequests {
     // With no known validators, try `any` twice, because an old nats-server may wrongly report "no responders" once
     // (hedgedRequests.ts).
     if (validators.length === 0) return ['any', 'any'];
-    const turn = this.#turns.get(verb) ?? offset;
-    this.#turns.set(verb, turn + 1);
-    const suspects = validators.filter((name) => clock.elapsed() < (this.#suspectUntilMs.get(name) ?? 0));
-    const healthyValidators = validators.filter((name) => !suspects.includes(name));
-    const startIndex = turn % Math.max(1, healthyValidators.length);
-    return [...healthyValidators.slice(startIndex), ...healthyValidators.slice(0, startIndex), ...suspects, 'any'];
+    const counter = this.#roundRobinCounters.get(verb) ?? offset;
+    this.#roundRobinCounters.set(verb, counter + 1);
+    const suspectedValidators = validators.filter((name) => clock.elapsed() < (this.#suspectUntilMs.get(name) ?? 0));
+    const healthyValidators = validators.filter((name) => !suspectedValidators.includes(name));
+    const startIndex = counter % Math.max(1, healthyValidators.length);
+    return [
+      ...healthyValidators.slice(startIndex),
+      ...healthyValidators.slice(0, startIndex),
+      ...suspectedValidators,
+      'any',
+    ];
   }
 
   /** Resolves when an attempt has finished, or when its validator has stopped responding. */
@@ -119,7 +124,7 @@ export class FailoverRequests {
     const probeTimeoutMs = Math.max(probeTimeoutMinMs, Math.ceil(timeoutMs * probeTimeoutFraction));
     return new Promise((resolve) => {
       let isFinished = false;
-      const check = async (): Promise<void> => {
+      const probeValidator = async (): Promise<void> => {
         const isAlive = await this.#isAlive(name, Math.min(probeTimeoutMs, waitMsMax));
         if (isAlive && !isFinished) deadlines.add(nextProbe);
         else resolve();
@@ -127,7 +132,7 @@ export class FailoverRequests {
       const nextProbe: Expirable = {
         timeoutMs: Math.min(probeDelayMs, waitMsMax),
         deadline: 0,
-        expire: () => void check(),
+        expire: () => void probeValidator(),
       };
       deadlines.add(nextProbe);
       void attemptFinished.then(() => {

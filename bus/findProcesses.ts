@@ -13,21 +13,21 @@ const pingSchema = z.object({
 export const standaloneClusterName = 'local';
 /** Discovery ends when no further reply has arrived for this long. */
 const stallMs = 300;
-const options = { strategy: 'stall', stall: stallMs, maxWait: 2_000 } as const;
+const discoveryOptions = { strategy: 'stall', stall: stallMs, maxWait: 2_000 } as const;
 
 /** The part of a NATS connection that is needed, in Node or in a browser. */
 interface RequestConnection {
   requestMany(
     subject: string,
     data: string,
-    requestOptions: typeof options,
+    requestOptions: typeof discoveryOptions,
   ): Promise<AsyncIterable<{ json(): unknown }>>;
 }
 
 /** Returns the node names of the applications, sorted. */
 export const findProcesses = async (connection: RequestConnection): Promise<readonly string[]> => {
   const names = new Set<string>();
-  for await (const message of await connection.requestMany('$SRV.PING', '', options)) {
+  for await (const message of await connection.requestMany('$SRV.PING', '', discoveryOptions)) {
     const { data } = pingSchema.safeParse(message.json());
     // Applications advertise the role `validator`, which distinguishes them from clients such as the CLI.
     if (data?.metadata.cluster === standaloneClusterName && data.metadata.role === 'validator')

@@ -34,7 +34,7 @@ export const isRetryable = (error: unknown): boolean =>
 
 interface HedgeOptions {
   /** The validators, in the order in which they are tried. */
-  readonly names: readonly string[];
+  readonly validators: readonly string[];
   readonly timeoutMs: number;
   readonly deadlines: Deadlines;
   readonly publish: (to: string) => void;
@@ -50,8 +50,8 @@ export class HedgedRequest {
   #hedgesSent = 0;
   lastTarget: string | undefined;
   /** The number of failed attempts. */
-  #failures = 0;
-  failure: unknown;
+  #failureCount = 0;
+  lastError: unknown;
   /**
    * Whether the first attempt got a "no responders" status. If the last attempt gets one too, the request fails without
    * waiting for hung validators.
@@ -60,7 +60,7 @@ export class HedgedRequest {
 
   constructor(options: HedgeOptions) {
     this.#options = options;
-    this.#targets = [...options.names, 'any'];
+    this.#targets = [...options.validators, 'any'];
     this.#scheduleNext();
   }
 
@@ -68,19 +68,19 @@ export class HedgedRequest {
   onFailure(error: unknown): boolean {
     const isNoResponders = error instanceof NoRespondersError;
     if (this.#hedgesSent === 0) this.#hadNoResponders = isNoResponders;
-    const isConfirmed = isNoResponders && this.#hadNoResponders && this.#hedgesSent >= this.#targets.length;
-    if (isConfirmed || !isRetryable(error)) return false;
-    this.failure = error;
-    this.#failures++;
+    const isNoRespondersConfirmed = isNoResponders && this.#hadNoResponders && this.#hedgesSent >= this.#targets.length;
+    if (isNoRespondersConfirmed || !isRetryable(error)) return false;
+    this.lastError = error;
+    this.#failureCount++;
     // The original request or a hedge is still unanswered, so wait for its reply.
-    if (this.#failures <= this.#hedgesSent) return true;
+    if (this.#failureCount <= this.#hedgesSent) return true;
     if (this.#hedgesSent >= this.#targets.length) return false;
-    this.end();
+    this.cancel();
     this.#sendNext();
     return true;
   }
 
-  end(): void {
+  cancel(): void {
     if (this.#nextAttempt !== undefined) this.#options.deadlines.remove(this.#nextAttempt);
   }
 

@@ -20,7 +20,7 @@ interface InboundQueueOptions {
   readonly clock: Clock;
   readonly pendingMax: number;
   /** Called once per overflow, when the queue is full and starts to drop messages. */
-  readonly onSlow: (pending: number) => void;
+  readonly onOverflow: (pending: number) => void;
   readonly onDropped: (frame: Frame) => void;
 }
 
@@ -36,51 +36,51 @@ export class InboundQueue {
    * every item.
    */
   #queue: QueuedFrame[] = [];
-  #head = 0;
+  #headIndex = 0;
   #handledCount = 0;
   /** A zero-delay timer that probes the event loop. While it is overdue, messages are queued. */
-  readonly #probe: Timeout;
+  readonly #lagProbe: Timeout;
   #probeStartMs = 0;
-  #onIdle: (() => void)[] = [];
+  #idleWaiters: (() => void)[] = [];
 
   constructor(options: InboundQueueOptions) {
     this.#options = options;
-    this.#probe = new Timeout(options.clock);
+    this.#lagProbe = new Timeout(options.clock);
   }
 
   push(handler: FrameHandler, frame: Frame): void {
     if (this.#state === 'direct') {
       if (++this.#handledCount % messagesPerLagCheck === 0) this.#checkLag();
       handler(frame);
-    } else if (this.#pending < this.#options.pendingMax) this.#queue.push({ handler, frame });
+    } else if (this.#pendingCount < this.#options.pendingMax) this.#queue.push({ handler, frame });
     else this.#drop(frame);
   }
 
   /** Resolves when the queue is empty. */
-  idle(): Promise<void> {
-    if (this.#pending === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#onIdle.push(resolve));
+  whenIdle(): Promise<void> {
+    if (this.#pendingCount === 0) return Promise.resolve();
+    return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
   /** Drops all queued messages. */
   close(): void {
-    this.#probe.cancel();
+    this.#lagProbe.cancel();
     this.#becomeIdle();
   }
 
-  get #pending(): number {
-    return this.#queue.length - this.#head;
+  get #pendingCount(): number {
+    return this.#queue.length - this.#headIndex;
   }
 
   #drop(frame: Frame): void {
     this.#options.onDropped(frame);
     if (this.#state === 'full') return;
     this.#state = 'full';
-    this.#options.onSlow(this.#pending);
+    this.#options.onOverflow(this.#pendingCount);
   }
 
   #checkLag(): void {
-    if (!this.#probe.isPending) this.#startProbe();
+    if (!this.#lagProbe.isPending) this.#startProbe();
     else if (this.#isOverdue()) this.#state = 'queueing';
   }
 
@@ -91,8 +91,8 @@ export class InboundQueue {
   #startProbe(): void {
     const { clock } = this.#options;
     this.#probeStartMs = clock.elapsed();
-    this.#probe.start(0, () => {
-      if (this.#pending === 0) this.#state = 'direct';
+    this.#lagProbe.start(0, () => {
+      if (this.#pendingCount === 0) this.#state = 'direct';
       else this.#processQueue();
     });
   }
@@ -100,23 +100,23 @@ export class InboundQueue {
   /** Handles queued messages until the next probe timer is overdue. */
   #processQueue(): void {
     this.#startProbe();
-    for (let count = 1; this.#head < this.#queue.length; count++) {
-      const next = this.#queue[this.#head++];
+    for (let count = 1; this.#headIndex < this.#queue.length; count++) {
+      const next = this.#queue[this.#headIndex++];
       next?.handler(next.frame);
       if (count % messagesPerLagCheck === 0 && this.#isOverdue()) break;
     }
-    if (this.#pending === 0) this.#becomeIdle();
-    else if (this.#pending <= this.#options.pendingMax / 2) this.#state = 'queueing';
-    if (this.#head * 2 >= this.#queue.length) {
-      this.#queue = this.#queue.slice(this.#head);
-      this.#head = 0;
+    if (this.#pendingCount === 0) this.#becomeIdle();
+    else if (this.#pendingCount <= this.#options.pendingMax / 2) this.#state = 'queueing';
+    if (this.#headIndex * 2 >= this.#queue.length) {
+      this.#queue = this.#queue.slice(this.#headIndex);
+      this.#headIndex = 0;
     }
   }
 
   #becomeIdle(): void {
     this.#state = 'direct';
     this.#queue = [];
-    this.#head = 0;
-    for (const resolve of this.#onIdle.splice(0)) resolve();
+    this.#headIndex = 0;
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 }

@@ -130,27 +130,27 @@ export class MemoryHub {
 
   /** @internal */
   publish(sender: MemoryTransport, frame: Frame): void {
-    const receivers = this.#receivers(sender, frame.subject);
+    const receivers = this.#findReceivers(sender, frame.subject);
     if (receivers.length === 0 && frame.reply !== undefined) this.#replyNoResponders(sender, frame.reply);
     for (const receiver of receivers) this.#send(sender.node, receiver, frame);
   }
 
   #send(from: string, receiver: Subscription, frame: Frame): void {
     const to = receiver.transport.node;
-    const { link = () => noDelay, alter, tap, door: admit = (_node, deliver) => deliver() } = this.#options;
+    const { link = () => noDelay, alter, tap, door: gateDelivery = (_node, deliver) => deliver() } = this.#options;
     const { subject, reply } = frame;
-    const original: InTransit = { from, to, subject, data: frame.data, asks: reply !== undefined, reply };
-    const data = alter === undefined ? frame.data : alter(original);
+    const originalMessage: InTransit = { from, to, subject, data: frame.data, asks: reply !== undefined, reply };
+    const data = alter === undefined ? frame.data : alter(originalMessage);
     if (data === undefined) return;
     const delaysMs = link(from, to, data.length);
-    tap?.({ ...original, data }, delaysMs);
+    tap?.({ ...originalMessage, data }, delaysMs);
     const sentFrame = data === frame.data ? frame : { ...frame, data };
     const deliver = (): void => receiver.transport.deliver(receiver, sentFrame);
-    for (const delayMs of delaysMs) this.#after(delayMs, () => admit(to, deliver));
+    for (const delayMs of delaysMs) this.#schedule(delayMs, () => gateDelivery(to, deliver));
   }
 
   /** Returns all subscribers except the sender, choosing one member of each queue group round-robin. */
-  #receivers(sender: MemoryTransport, subject: string): readonly Subscription[] {
+  #findReceivers(sender: MemoryTransport, subject: string): readonly Subscription[] {
     const candidates = this.#routes
       .match(subject)
       .filter(({ transport }) => transport !== sender && transport.connected);
@@ -177,7 +177,7 @@ export class MemoryHub {
     });
   }
 
-  #after(delayMs: number, run: () => void): void {
+  #schedule(delayMs: number, run: () => void): void {
     if (delayMs === 0) this.clock.soon(run);
     else this.clock.after(delayMs, run);
   }
@@ -250,10 +250,10 @@ class MemoryTransport implements Transport {
     });
   }
 
-  subscribe(pattern: string, queue: string | undefined, handler: FrameHandler, lasting = false): Unsubscribe {
+  subscribe(pattern: string, queue: string | undefined, handler: FrameHandler, survivesDrain = false): Unsubscribe {
     const subscription = { transport: this, tokens: pattern.split('.'), queue, handler, open: true };
     const unsubscribe = this.#hub.subscribe(subscription);
-    if (!lasting) this.#inboundSubscriptions.add(unsubscribe);
+    if (!survivesDrain) this.#inboundSubscriptions.add(unsubscribe);
     return () => {
       this.#inboundSubscriptions.delete(unsubscribe);
       unsubscribe();

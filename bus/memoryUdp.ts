@@ -6,9 +6,9 @@ import type { Link } from './memory.ts';
 import type { Air } from './udp.ts';
 
 /** The largest IPv4 datagram: 65 535 bytes minus the IP and UDP headers. */
-const datagramMax = 65_507;
+const datagramBytesMax = 65_507;
 
-interface MemoryAirOptions {
+interface MemoryUdpOptions {
   readonly clock: Clock;
   readonly link?: Link;
 }
@@ -19,7 +19,7 @@ export class MemoryAir {
   readonly #link: Link;
   readonly #sockets = new Map<string, MemorySocket>();
 
-  constructor({ clock, link = () => [0] }: MemoryAirOptions) {
+  constructor({ clock, link = () => [0] }: MemoryUdpOptions) {
     this.#clock = clock;
     this.#link = link;
   }
@@ -39,7 +39,7 @@ export class MemoryAir {
   }
 
   #broadcast(from: string, datagram: Uint8Array): void {
-    if (datagram.length > datagramMax) return;
+    if (datagram.length > datagramBytesMax) return;
     // Copy the data, because the sender may reuse its buffer before the datagram arrives.
     const bytes = new Uint8Array(datagram);
     for (const [to, socket] of this.#sockets) {

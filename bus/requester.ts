@@ -32,24 +32,26 @@ const noRespondersStatus = 503;
 class PendingRequest implements Expirable {
   deadline = 0;
   /** Removes the listener from the caller's abort signal. */
-  release: (() => void) | undefined;
+  removeAbortListener: (() => void) | undefined;
   /** Repeats the request to other validators. Undefined if the request is not hedged. */
   hedge: HedgedRequest | undefined;
   readonly id: number;
-  readonly ask: OutgoingRequest;
+  readonly outgoing: OutgoingRequest;
   readonly timeoutMs: number;
   readonly #remove: (pending: PendingRequest) => void;
 
-  constructor(id: number, ask: OutgoingRequest, timeoutMs: number, remove: (pending: PendingRequest) => void) {
+  constructor(id: number, outgoing: OutgoingRequest, timeoutMs: number, remove: (pending: PendingRequest) => void) {
     this.id = id;
-    this.ask = ask;
+    this.outgoing = outgoing;
     this.timeoutMs = timeoutMs;
     this.#remove = remove;
   }
 
   expire(): void {
     this.#remove(this);
-    this.ask.reject(this.hedge?.failure ?? new AskTimeoutError(this.ask.to, this.ask.verb, this.timeoutMs));
+    this.outgoing.reject(
+      this.hedge?.lastError ?? new AskTimeoutError(this.outgoing.to, this.outgoing.verb, this.timeoutMs),
+    );
   }
 }
 
@@ -60,7 +62,7 @@ interface OutgoingRequest {
   readonly subject: string;
   readonly resolve: (reply: unknown) => void;
   readonly reject: (error: unknown) => void;
-  readonly also: AskOptions['also'];
+  readonly onExtraReply: AskOptions['also'];
 }
 
 interface RequesterOptions {
@@ -84,11 +86,11 @@ export class Requester {
   #validators: readonly string[];
   readonly #inbox: string;
   readonly #failover: FailoverRequests;
-  readonly #pending = new Map<number, PendingRequest>();
+  readonly #pendingRequests = new Map<number, PendingRequest>();
   /** Handlers for additional replies to requests that have already settled. */
   readonly #extraReplyHandlers = new Map<number, (frame: Frame) => void>();
   #nextRequestId = 0;
-  #closed = false;
+  #isClosed = false;
 
   constructor({ transport, subjects, clock, random, verbs, validators }: RequesterOptions) {
     this.#transport = transport;
@@ -106,8 +108,8 @@ export class Requester {
       probe: (to, timeoutMs) => this.#request(to, 'epoch.get', {}, { timeoutMs }),
     });
     // Handlers that are still running during a drain need the replies to their own requests.
-const survivesDrain = true;
-transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame), survivesDrain);
+    const survivesDrain = true;
+    transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame), survivesDrain);
   }
 
   /**
@@ -125,94 +127,100 @@ transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame
     const { also: onExtraReply, subject: customSubject } = options;
     const subject = customSubject === undefined ? this.#subjects.ask(to, verb) : checkCustomSubject(customSubject);
     return new Promise((resolve, reject) => {
-      this.#send({ to, verb, subject, resolve, reject, also: onExtraReply }, request, options, headers);
+      this.#send({ to, verb, subject, resolve, reject, onExtraReply }, request, options, headers);
     });
   }
 
   /** Rejects all pending requests, because their replies were lost with the connection. */
   failAll(message: string): void {
-    for (const pending of [...this.#pending.values()]) this.#settle(pending).reject(new BusUnavailableError(message));
+    for (const pending of [...this.#pendingRequests.values()])
+      this.#settle(pending).reject(new BusUnavailableError(message));
   }
 
   /** Rejects the pending requests on a subject after the server has denied permission to publish on it. */
   failDenied(subject: string): void {
-    for (const pending of [...this.#pending.values()]) {
-      if (pending.ask.subject !== subject) continue;
+    for (const pending of [...this.#pendingRequests.values()]) {
+      if (pending.outgoing.subject !== subject) continue;
       const { to, verb, reject } = this.#settle(pending);
       reject(new BusDeniedError(`not allowed to call ${verb} on ${to}`, { subject }));
     }
   }
 
   close(): void {
-    this.#closed = true;
+    this.#isClosed = true;
     this.failAll('the bus is closed');
     this.#deadlines.clear();
     this.#extraReplyHandlers.clear();
   }
 
-  #send(ask: OutgoingRequest, request: unknown, options: AskOptions, extraHeaders?: HeaderList): void {
+  #send(outgoing: OutgoingRequest, request: unknown, options: AskOptions, extraHeaders?: HeaderList): void {
     const timeoutMs = checkTimeout(options.timeoutMs);
     const { data, contentType } = encodePayload(request, options.format);
-    const spec = this.#verbs[ask.verb];
+    const spec = this.#verbs[outgoing.verb];
     let headers = headerList(contentType, options.traceparent);
     // Add the timeout header only to requests that can wait in a validator's queue. The others are faster without
     // headers.
     if (spec?.any && !spec.reads)
       headers = [...(headers ?? []), ...(extraHeaders ?? []), [timeoutHeader, String(timeoutMs)]];
-    checkSize(this.#transport, ask.subject, data, headers);
-    if (this.#closed) throw new BusUnavailableError('the bus is closed');
+    checkSize(this.#transport, outgoing.subject, data, headers);
+    if (this.#isClosed) throw new BusUnavailableError('the bus is closed');
     if (!this.#transport.connected) throw new BusUnavailableError('the NATS server is unreachable');
     options.signal?.throwIfAborted();
-    const pending = new PendingRequest(this.#nextRequestId++, ask, timeoutMs, (expiredRequest) =>
+    const pending = new PendingRequest(this.#nextRequestId++, outgoing, timeoutMs, (expiredRequest) =>
       this.#removePending(expiredRequest),
     );
-    this.#pending.set(pending.id, pending);
+    this.#pendingRequests.set(pending.id, pending);
     this.#deadlines.add(pending);
     if (options.signal !== undefined) this.#abortOn(pending, options.signal);
     const reply = this.#inbox + pending.id;
     // Hedge only small requests, because a hedge's extra header and longer subject could exceed the size limit.
-    const isSmall = data.length < this.#transport.maxPayload / 4;
-    if (ask.to === 'any' && isSmall && spec?.reads)
+    const hasSpaceForHedge = data.length < this.#transport.maxPayload / 4;
+    if (outgoing.to === 'any' && hasSpaceForHedge && spec?.reads)
       pending.hedge = new HedgedRequest({
-        names: this.#validators,
+        validators: this.#validators,
         timeoutMs,
         deadlines: this.#deadlines,
         publish: (to) =>
-          this.#transport.publish(this.#subjects.ask(to, ask.verb), data, [...(headers ?? []), hedgeHeader], reply),
+          this.#transport.publish(
+            this.#subjects.ask(to, outgoing.verb),
+            data,
+            [...(headers ?? []), hedgeHeader],
+            reply,
+          ),
       });
-    this.#transport.publish(ask.subject, data, headers, reply);
+    this.#transport.publish(outgoing.subject, data, headers, reply);
   }
 
   #abortOn(pending: PendingRequest, signal: AbortSignal): void {
     const onAbort = () => this.#settle(pending).reject(signal.reason);
     signal.addEventListener('abort', onAbort, { once: true });
-    pending.release = () => signal.removeEventListener('abort', onAbort);
+    pending.removeAbortListener = () => signal.removeEventListener('abort', onAbort);
   }
 
   #settle(pending: PendingRequest): OutgoingRequest {
     this.#deadlines.remove(pending);
     this.#removePending(pending);
-    return pending.ask;
+    return pending.outgoing;
   }
 
   #removePending(pending: PendingRequest): void {
-    this.#pending.delete(pending.id);
-    pending.hedge?.end();
-    pending.release?.();
+    this.#pendingRequests.delete(pending.id);
+    pending.hedge?.cancel();
+    pending.removeAbortListener?.();
   }
 
   #onReply(frame: Frame): void {
     const id = Number(frame.subject.slice(this.#inbox.length));
-    const pending = this.#pending.get(id);
+    const pending = this.#pendingRequests.get(id);
     // This is a late or duplicate reply to a request that has already settled.
     if (pending === undefined) {
       this.#extraReplyHandlers.get(id)?.(frame);
       return;
     }
-    const { ask, hedge } = pending;
+    const { outgoing, hedge } = pending;
     try {
-      const reply = readReply(ask, frame);
-      if (ask.also !== undefined) this.#collectExtraReplies(pending, ask.also);
+      const reply = readReply(outgoing, frame);
+      if (outgoing.onExtraReply !== undefined) this.#collectExtraReplies(pending, outgoing.onExtraReply);
       if (hedge?.lastTarget !== undefined) this.#preferValidator(hedge.lastTarget);
       this.#settle(pending).resolve(reply);
     } catch (error) {
@@ -221,9 +229,9 @@ transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame
   }
 
   /** Passes additional replies to `onExtraReply` until the request's timeout. */
-  #collectExtraReplies({ ask, id, timeoutMs }: PendingRequest, onExtraReply: (reply: unknown) => void): void {
+  #collectExtraReplies({ outgoing, id, timeoutMs }: PendingRequest, onExtraReply: (reply: unknown) => void): void {
     this.#extraReplyHandlers.set(id, (frame) => {
-      const reply = orUndefined(() => readReply(ask, frame));
+      const reply = ignoringErrors(() => readReply(outgoing, frame));
       if (reply !== undefined) onExtraReply(reply);
     });
     this.#deadlines.add({ timeoutMs, deadline: 0, expire: () => this.#extraReplyHandlers.delete(id) });
@@ -237,10 +245,11 @@ transport.subscribe(`${this.#inbox}*`, undefined, (frame) => this.#onReply(frame
 }
 
 /** @throws NoRespondersError, RemoteError */
-const readReply = (ask: OutgoingRequest, frame: Frame): unknown => {
+const readReply = (outgoing: OutgoingRequest, frame: Frame): unknown => {
   const { headers } = frame;
   if (headers === undefined) return decodeFrame(frame, frameFormat(frame, undefined));
-  if (headers.code === noRespondersStatus && frame.data.length === 0) throw new NoRespondersError(ask.to, ask.verb);
+  if (headers.code === noRespondersStatus && frame.data.length === 0)
+    throw new NoRespondersError(outgoing.to, outgoing.verb);
   const payload = decodeFrame(frame, frameFormat(frame, headers.get(contentTypeHeader, 'insensitive')));
   const status = headers.get(errorCodeHeader, 'insensitive');
   if (status !== '') throw readErrorReply(status, headers, payload);
@@ -251,7 +260,7 @@ const readReply = (ask: OutgoingRequest, frame: Frame): unknown => {
  * Returns undefined if `read` throws. Errors in additional replies are ignored, because the request has already
  * succeeded.
  */
-const orUndefined = <T>(read: () => T): T | undefined => {
+const ignoringErrors = <T>(read: () => T): T | undefined => {
   try {
     return read();
   } catch {
@@ -290,8 +299,8 @@ export const askVerb = async <V extends Verb>(
   options?: AskOptions,
 ): Promise<VerbReply<V>> => {
   const reply = await bus.ask(to, verb, request, options);
-  const parsed = verbs[verb].reply.safeParse(reply);
-  if (parsed.success) return parsed.data as VerbReply<V>;
-  const issue = parsed.error.issues[0];
+  const parseResult = verbs[verb].reply.safeParse(reply);
+  if (parseResult.success) return parseResult.data as VerbReply<V>;
+  const issue = parseResult.error.issues[0];
   throw new ReplyInvalidError(to, verb, issue?.path.join('.') || 'reply', issue?.message ?? 'invalid');
 };

@@ -35,10 +35,10 @@ import {
 import {
   anyQueueGroup,
   createEndpoint,
-  discoveryKind,
   discoveryReply,
   discoveryRoot,
   type Endpoint,
+  parseDiscoveryKind,
   type ServiceIdentity,
   type VerbRoute,
 } from './discovery.ts';
@@ -49,9 +49,9 @@ import {
   anonymousSender,
   applicationVerbPrefix,
   checkDottedName,
+  createSenderReader,
   type SenderReader,
   type Subjects,
-  senderReader,
 } from './subjects.ts';
 
 /**
@@ -78,7 +78,7 @@ interface ReplyContext {
   /** The reply's format. It is JSON if the request's format is unknown. */
   format: Format;
   /** Whether the request had a content type, in which case the reply has one too. */
-  readonly explicit: boolean;
+  readonly hasContentType: boolean;
   readonly traceparent: string | undefined;
   /** The endpoint whose statistics count this request. Undefined if the verb is not served on this route. */
   readonly endpoint: Endpoint | undefined;
@@ -95,8 +95,8 @@ interface ResponderOptions {
   readonly verbs: Verbs;
   readonly service: ServiceIdentity;
   /** Whether this node serves requests to `any` when it is ready. */
-  readonly sharesAny: boolean;
-  readonly refuse: (refusal: BusRefusal) => void;
+  readonly canServeAny: boolean;
+  readonly reportFailure: (refusal: BusRefusal) => void;
 }
 
 export class Responder {
@@ -111,28 +111,31 @@ export class Responder {
   readonly #inFlight: Record<VerbKind, number> = { builtIn: 0, application: 0 };
   /** The reply subjects of the requests in progress that may be hedged. */
   readonly #hedgeableReplies = new Set<string>();
-  #onIdle: (() => void)[] = [];
+  #idleWaiters: (() => void)[] = [];
 
   constructor(options: ResponderOptions) {
     this.#options = options;
   }
 
   answer(verb: string, handler: RequestHandler, customSubject?: CustomSubject): Unsubscribe {
-    const { verbs, subjects, sharesAny, subscribe } = this.#options;
+    const { verbs, subjects, canServeAny, subscribe } = this.#options;
     const spec = Object.hasOwn(verbs, verb) ? verbs[verb] : undefined;
-    if (spec === undefined && (customSubject === undefined || hasBuiltInPrefix(verbs, verb))) throw new UnknownVerbError(verb);
+    if (spec === undefined && (customSubject === undefined || hasBuiltInPrefix(verbs, verb)))
+      throw new UnknownVerbError(verb);
     if (this.#servedVerbs.has(verb))
       throw new IsochronError('VERB_TAKEN', 409, `${verb} already has a handler`, { details: { verb } });
     checkDottedName('verb', verb);
     const endpointFor = (route: VerbRoute): Endpoint => createEndpoint(route, subjects, verb, customSubject);
     const customEndpoint = customSubject?.subject === undefined ? undefined : endpointFor('custom');
     const allowsAny = spec?.any ?? verb.startsWith(applicationVerbPrefix);
-    const any = allowsAny && sharesAny ? endpointFor('any') : undefined;
+    const any = allowsAny && canServeAny ? endpointFor('any') : undefined;
     this.#servedVerbs.set(verb, { verb, spec, handler, direct: endpointFor('direct'), any, custom: customEndpoint });
     this.#startService();
     const unsubscribe =
       customEndpoint &&
-      subscribe(customEndpoint.subject, anyQueueGroup, (frame) => this.#onRequest(frame, anonymousSender(verb), 'custom'));
+      subscribe(customEndpoint.subject, anyQueueGroup, (frame) =>
+        this.#onRequest(frame, anonymousSender(verb), 'custom'),
+      );
     return () => {
       unsubscribe?.();
       this.#servedVerbs.delete(verb);
@@ -144,11 +147,11 @@ export class Responder {
    * @throws the errors of `BusCore.askOwn`
    */
   async askOwn(from: string, verb: string, request: unknown, timeoutMs?: number): Promise<unknown> {
-    const served = this.#servedVerbs.get(verb);
-    if (served === undefined) throw new UnknownVerbError(verb);
-    const payload = checkRequest(served.spec, request);
-    const any = served.spec?.any ? { any: true as const } : undefined;
-    return served.handler({
+    const servedVerb = this.#servedVerbs.get(verb);
+    if (servedVerb === undefined) throw new UnknownVerbError(verb);
+    const payload = checkRequest(servedVerb.spec, request);
+    const any = servedVerb.spec?.any ? { any: true as const } : undefined;
+    return servedVerb.handler({
       from,
       verb,
       payload,
@@ -159,12 +162,12 @@ export class Responder {
   }
 
   setReady(ready: boolean): void {
-    const { sharesAny, subscribe, subjects } = this.#options;
+    const { canServeAny, subscribe, subjects } = this.#options;
     if (!ready) {
       this.#unsubscribeAny?.();
       this.#unsubscribeAny = undefined;
-    } else if (sharesAny && this.#unsubscribeAny === undefined) {
-      const readSender = senderReader(subjects.anyRequestPrefix.length);
+    } else if (canServeAny && this.#unsubscribeAny === undefined) {
+      const readSender = createSenderReader(subjects.anyRequestPrefix.length);
       this.#unsubscribeAny = subscribe(`${subjects.anyRequestPrefix}>`, anyQueueGroup, (frame) =>
         this.#onRequest(frame, readSender, 'any'),
       );
@@ -176,9 +179,9 @@ export class Responder {
   }
 
   /** Resolves when all requests in progress have been replied to. */
-  idle(): Promise<void> {
+  whenIdle(): Promise<void> {
     if (this.#isIdle()) return Promise.resolve();
-    return new Promise((resolve) => this.#onIdle.push(resolve));
+    return new Promise((resolve) => this.#idleWaiters.push(resolve));
   }
 
   #isIdle(): boolean {
@@ -190,7 +193,7 @@ export class Responder {
     if (this.#isService) return;
     this.#isService = true;
     const { subscribe, subjects } = this.#options;
-    const readSender = senderReader(subjects.requestPrefix.length);
+    const readSender = createSenderReader(subjects.requestPrefix.length);
     subscribe(`${subjects.requestPrefix}>`, undefined, (frame) => this.#onRequest(frame, readSender, 'direct'));
     subscribe(`${discoveryRoot}>`, undefined, (frame) => this.#onDiscovery(frame));
   }
@@ -201,7 +204,7 @@ export class Responder {
     if (reply === undefined) return;
     const sender = readSender(subject);
     if (sender === undefined) {
-      this.#options.refuse({ reason: 'badName', subject });
+      this.#options.reportFailure({ reason: 'badName', subject });
       return;
     }
     const { from, topic: verb } = sender;
@@ -210,51 +213,51 @@ export class Responder {
     // reply.
     if (isHedge(headers) && this.#hedgeableReplies.has(reply)) return;
     const contentType = contentTypeOf(headers);
-    const served = this.#servedVerbs.get(verb);
+    const servedVerb = this.#servedVerbs.get(verb);
     const context: ReplyContext = {
       subject,
       reply,
       format: 'json',
-      explicit: contentType !== undefined && contentType !== '',
+      hasContentType: contentType !== undefined && contentType !== '',
       traceparent: traceparentOf(headers),
-      endpoint: served?.[route],
+      endpoint: servedVerb?.[route],
       startedMs: this.#options.clock.elapsed(),
     };
     try {
       context.format = requestFormat(frame, contentType);
-      if (served === undefined || context.endpoint === undefined) throw new UnknownVerbError(verb);
+      if (servedVerb === undefined || context.endpoint === undefined) throw new UnknownVerbError(verb);
       context.endpoint.stats.requests++;
       if (isHedge(headers) && this.#unsubscribeAny === undefined) throw notReadyError();
-      this.#invoke(served, context, from, frame);
+      this.#invoke(servedVerb, context, from, frame);
     } catch (error) {
-      this.#fail(context, error);
+      this.#replyWithError(context, error);
     }
   }
 
-  #invoke(served: ServedVerb, context: ReplyContext, from: string, frame: Frame): void {
+  #invoke(servedVerb: ServedVerb, context: ReplyContext, from: string, frame: Frame): void {
     const { endpoint, format, traceparent } = context;
-    const payload = checkRequest(served.spec, decodeFrame(frame, format));
-    const kind = served.spec === undefined ? 'application' : 'builtIn';
+    const payload = checkRequest(servedVerb.spec, decodeFrame(frame, format));
+    const kind = servedVerb.spec === undefined ? 'application' : 'builtIn';
     if (this.#inFlight[kind] >= requestsInFlightMax) throw busyError();
     const timeoutMs = timeoutOf(frame.headers);
-    const result = served.handler({
+    const result = servedVerb.handler({
       from,
-      verb: served.verb,
+      verb: servedVerb.verb,
       payload,
       format,
       ...(traceparent === undefined ? undefined : { traceparent }),
-      ...(endpoint === served.any || isHedge(frame.headers) ? { any: true } : undefined),
+      ...(endpoint === servedVerb.any || isHedge(frame.headers) ? { any: true } : undefined),
       ...(timeoutMs === undefined ? undefined : { timeoutMs }),
     });
     if (!isPromiseLike(result)) {
-      this.#succeed(context, result);
+      this.#replyWithResult(context, result);
       return;
     }
     this.#inFlight[kind]++;
-    if (served.any !== undefined) this.#hedgeableReplies.add(context.reply);
+    if (servedVerb.any !== undefined) this.#hedgeableReplies.add(context.reply);
     result.then(
-      (value) => this.#finish(kind, context, () => this.#succeed(context, value)),
-      (error) => this.#finish(kind, context, () => this.#fail(context, error)),
+      (value) => this.#finish(kind, context, () => this.#replyWithResult(context, value)),
+      (error) => this.#finish(kind, context, () => this.#replyWithError(context, error)),
     );
   }
 
@@ -263,15 +266,15 @@ export class Responder {
     this.#inFlight[kind]--;
     reply();
     if (!this.#isIdle()) return;
-    for (const resolve of this.#onIdle.splice(0)) resolve();
+    for (const resolve of this.#idleWaiters.splice(0)) resolve();
   }
 
-  #succeed(context: ReplyContext, value: unknown): void {
+  #replyWithResult(context: ReplyContext, value: unknown): void {
     try {
       this.#reply(context, value ?? {});
       this.#recordProcessingTime(context);
     } catch (error) {
-      this.#fail(context, error);
+      this.#replyWithError(context, error);
     }
   }
 
@@ -279,7 +282,7 @@ export class Responder {
     if (endpoint !== undefined) endpoint.stats.processingNs += (this.#options.clock.elapsed() - startedMs) * nsPerMs;
   }
 
-  #fail(context: ReplyContext, error: unknown): void {
+  #replyWithError(context: ReplyContext, error: unknown): void {
     const { body, headers } = errorReply(error);
     if (context.endpoint !== undefined) {
       context.endpoint.stats.errors++;
@@ -287,39 +290,42 @@ export class Responder {
       this.#recordProcessingTime(context);
     }
     if (!(error instanceof IsochronError)) {
-      this.#options.refuse({ reason: 'handlerFailed', subject: context.subject, error });
+      this.#options.reportFailure({ reason: 'handlerFailed', subject: context.subject, error });
     }
     try {
       this.#reply(context, body, headers);
     } catch (cause) {
-      this.#options.refuse({ reason: 'replyFailed', subject: context.subject, error: cause });
+      this.#options.reportFailure({ reason: 'replyFailed', subject: context.subject, error: cause });
     }
   }
 
   #reply(
-    { reply, subject, format, explicit, traceparent }: ReplyContext,
+    { reply, subject, format, hasContentType, traceparent }: ReplyContext,
     value: unknown,
     extraHeaders: HeaderList = [],
   ): void {
-    const { transport, refuse } = this.#options;
+    const { transport, reportFailure } = this.#options;
     const encoded = encodePayload(value, format === 'cbor' ? 'cbor' : 'json');
-    const standardHeaders = headerList(encoded.contentType ?? (explicit ? 'application/json' : undefined), traceparent);
+    const standardHeaders = headerList(
+      encoded.contentType ?? (hasContentType ? 'application/json' : undefined),
+      traceparent,
+    );
     const headers = extraHeaders.length === 0 ? standardHeaders : [...extraHeaders, ...(standardHeaders ?? [])];
     checkSize(transport, subject, encoded.data, headers);
     if (transport.connected) transport.publish(reply, encoded.data, headers, undefined);
-    else refuse({ reason: 'replyFailed', subject });
+    else reportFailure({ reason: 'replyFailed', subject });
   }
 
   /** Returns the reply subject, or undefined if it is missing or is not an inbox. */
   #replySubjectOf({ subject, reply }: Frame): string | undefined {
     if (reply !== undefined && this.#options.subjects.isInbox(reply)) return reply;
-    this.#options.refuse({ reason: 'badReplySubject', subject });
+    this.#options.reportFailure({ reason: 'badReplySubject', subject });
     return undefined;
   }
 
   #onDiscovery(frame: Frame): void {
     const { service, transport } = this.#options;
-    const kind = discoveryKind(frame.subject, service.id);
+    const kind = parseDiscoveryKind(frame.subject, service.id);
     if (kind === undefined || !transport.connected || this.#allowedVerbs !== undefined) return;
     const reply = this.#replySubjectOf(frame);
     if (reply === undefined) return;
@@ -363,13 +369,13 @@ const hasBuiltInPrefix = (verbs: Verbs, verb: string): boolean => {
 
 const checkRequest = (spec: VerbSpec | undefined, payload: unknown): unknown => {
   if (spec === undefined) return payload;
-  const parsed = spec.request.safeParse(payload);
-  if (parsed.success) return parsed.data;
-  const issue = parsed.error.issues[0];
+  const parseResult = spec.request.safeParse(payload);
+  if (parseResult.success) return parseResult.data;
+  const issue = parseResult.error.issues[0];
   const message = isUnsafeInteger(issue, payload)
     ? 'an integer beyond ±(2^53 - 1), which a JavaScript number cannot represent exactly'
     : issue?.message;
-  throw new BadRequestError(issue?.path.join('.') || '(root)', message ?? 'invalid', parsed.error);
+  throw new BadRequestError(issue?.path.join('.') || '(root)', message ?? 'invalid', parseResult.error);
 };
 
 /**

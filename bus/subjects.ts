@@ -77,7 +77,7 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
   checkName('cluster', cluster);
   checkNode('node', node);
   const prefix = `iso.v1.${cluster}.`;
-  const broadcasts = memoizeSubjects((_, topic) => `${prefix}say.${node}.${checkDottedName('topic', topic)}`);
+  const broadcastSubject = memoizeSubjects((_, topic) => `${prefix}say.${node}.${checkDottedName('topic', topic)}`);
   return {
     prefix,
     live: `${prefix}live.${node}.`,
@@ -91,7 +91,7 @@ export const subjectsOf = (cluster: string, node: string, inboxPrefix?: string) 
      */
     isInbox: (subject: string) =>
       subject.startsWith(inboxRoot) || subject.startsWith(ownInboxRoot) || subject.startsWith('_INBOX_'),
-    say: (topic: string) => broadcasts('', topic),
+    say: (topic: string) => broadcastSubject('', topic),
     tell: memoizeSubjects(
       (to, topic) => `${prefix}tell.${checkNode('to', to)}.${node}.${checkDottedName('topic', topic)}`,
     ),
@@ -135,7 +135,7 @@ export type SenderReader = (subject: string) => Sender | undefined;
  * Creates a parser for `<from>.<topic>` at offset `start`, which returns undefined if `<from>` is not a node name. It
  * caches the last subject, because consecutive messages often share it.
  */
-export const senderReader = (start: number): SenderReader => {
+export const createSenderReader = (start: number): SenderReader => {
   let lastSubject = '';
   let sender: Sender | undefined;
   return (subject) => {

@@ -61,7 +61,7 @@ export const parseUdpAddress = (text: string): UdpAddress | undefined => {
 
 const addressToNumber = (address: string): number =>
   address.split('.').reduce((sum, part) => sum * 256 + Number(part), 0);
-const hostBits = (netmask: string): number => 0xffff_ffff - addressToNumber(netmask);
+const hostMaskOf = (netmask: string): number => 0xffff_ffff - addressToNumber(netmask);
 
 /** Multicast addresses are 224.0.0.0/4 (RFC 5771). */
 const isMulticast = (address: string): boolean => addressToNumber(address) >>> 28 === 0xe;
@@ -74,7 +74,7 @@ const ipv4Interfaces = () =>
     .filter(({ family }) => family === 'IPv4');
 
 /** Returns this machine's addresses. Loopback addresses are included only if there are no others. */
-const ownAddresses = (): readonly string[] => {
+const listLocalAddresses = (): readonly string[] => {
   const interfaces = ipv4Interfaces();
   const externalInterfaces = interfaces.filter(({ internal }) => !internal);
   return (externalInterfaces.length === 0 ? interfaces : externalInterfaces).map(({ address }) => address);
@@ -83,12 +83,12 @@ const ownAddresses = (): readonly string[] => {
 /** Returns whether this is the broadcast address of one of this machine's networks. */
 const isBroadcast = (address: string): boolean =>
   ipv4Interfaces().some(({ address: localAddress, netmask }) => {
-    const bits = hostBits(netmask);
-    return bits > 1 && addressToNumber(address) === (addressToNumber(localAddress) | bits) >>> 0;
+    const hostMask = hostMaskOf(netmask);
+    return hostMask > 1 && addressToNumber(address) === (addressToNumber(localAddress) | hostMask) >>> 0;
   });
 
 /** The multicast TTL. With the system's default, datagrams do not cross any router. */
-const hopsMax = 32;
+const multicastTtl = 32;
 /** How often to check for interfaces that were added or removed. */
 const interfacePollMs = 2_000;
 /** The number of recent datagrams retained for deduplication, because one may arrive on several interfaces. */
@@ -101,7 +101,7 @@ const errorCodeOf = (error: unknown): unknown => (error as { readonly code?: unk
  * @throws AirUnavailableError if another process is using the port
  */
 export const openUdp = async (options: UdpOptions): Promise<Air> => {
-  const transport = new UdpAir(options);
+  const transport = new UdpTransport(options);
   try {
     await transport.open();
     return transport;
@@ -120,20 +120,20 @@ const bindSocket = (socket: Socket, port: number, address: string | undefined): 
     });
   });
 
-class UdpAir implements Air {
+class UdpTransport implements Air {
   readonly #options: UdpOptions;
   readonly #handlers = new Set<(datagram: Uint8Array) => void>();
   /** The sending sockets by local address. The key '' lets the system choose the address. */
-  readonly #senders = new Map<string, Socket>();
+  readonly #sendSockets = new Map<string, Socket>();
   readonly #recentDatagrams: string[] = [];
   /**
    * Whether the address is multicast or broadcast. A broadcast address may only be recognised once its interface is up.
    */
   #isMulticastOrBroadcast: boolean;
-  #listener: Socket | undefined;
+  #receiveSocket: Socket | undefined;
   #reportedAddresses: string | undefined;
   readonly #pollTimer: Timeout;
-  #closed: Promise<void> | undefined;
+  #closePromise: Promise<void> | undefined;
 
   constructor(options: UdpOptions) {
     this.#options = options;
@@ -153,7 +153,7 @@ class UdpAir implements Air {
   }
 
   broadcast(datagram: Uint8Array): void {
-    if (this.#closed !== undefined) return;
+    if (this.#closePromise !== undefined) return;
     const { address, port, onLost } = this.#options;
     for (const localAddress of this.#sourceAddresses()) {
       const socket = this.#getSendSocket(localAddress);
@@ -174,11 +174,11 @@ class UdpAir implements Air {
   close(): Promise<void> {
     this.#handlers.clear();
     this.#pollTimer.cancel();
-    const sockets = [this.#listener, ...this.#senders.values()].filter((socket) => socket !== undefined);
-    this.#closed ??= Promise.all(sockets.map((socket) => new Promise<void>((resolve) => socket.close(resolve)))).then(
-      () => undefined,
-    );
-    return this.#closed;
+    const sockets = [this.#receiveSocket, ...this.#sendSockets.values()].filter((socket) => socket !== undefined);
+    this.#closePromise ??= Promise.all(
+      sockets.map((socket) => new Promise<void>((resolve) => socket.close(resolve))),
+    ).then(() => undefined);
+    return this.#closePromise;
   }
 
   #schedulePoll(): void {
@@ -187,7 +187,7 @@ class UdpAir implements Air {
       void this.#updateSockets()
         .catch(() => this.#reportAddresses([]))
         .then(() => {
-          if (this.#closed === undefined) this.#schedulePoll();
+          if (this.#closePromise === undefined) this.#schedulePoll();
         });
     });
   }
@@ -197,19 +197,19 @@ class UdpAir implements Air {
    * @throws the system error
    */
   async #updateSockets(): Promise<void> {
-    const { address, leads } = this.#options;
+    const { address, leads: mayLead } = this.#options;
     if (!this.#isMulticastOrBroadcast && isBroadcast(address)) {
       this.#isMulticastOrBroadcast = true;
-      this.#listener?.close();
-      this.#listener = undefined;
+      this.#receiveSocket?.close();
+      this.#receiveSocket = undefined;
     }
-    const localAddresses = ownAddresses();
-    for (const [localAddress, socket] of this.#senders)
+    const localAddresses = listLocalAddresses();
+    for (const [localAddress, socket] of this.#sendSockets)
       if (localAddress !== '' && !localAddresses.includes(localAddress)) this.#dropSocket(localAddress, socket);
-    if (!this.#isMulticastOrBroadcast && leads) return;
-    this.#listener ??= await this.#listen();
+    if (!this.#isMulticastOrBroadcast && mayLead) return;
+    this.#receiveSocket ??= await this.#listen();
     if (isMulticast(address))
-      for (const localAddress of localAddresses) joinMulticastGroup(this.#listener, address, localAddress);
+      for (const localAddress of localAddresses) joinMulticastGroup(this.#receiveSocket, address, localAddress);
     this.#reportAddresses(this.#isMulticastOrBroadcast ? localAddresses : [address]);
   }
 
@@ -227,7 +227,7 @@ class UdpAir implements Air {
     }
     socket.on('error', (error) => this.#options.onLost?.(error));
     socket.on('message', (datagram) => this.#receive(datagram));
-    if (this.#closed !== undefined) socket.close();
+    if (this.#closePromise !== undefined) socket.close();
     return socket;
   }
 
@@ -252,29 +252,29 @@ class UdpAir implements Air {
    */
   #sourceAddresses(): readonly string[] {
     const { address } = this.#options;
-    return address === limitedBroadcastAddress || isMulticast(address) ? ownAddresses() : [''];
+    return address === limitedBroadcastAddress || isMulticast(address) ? listLocalAddresses() : [''];
   }
 
   #getSendSocket(localAddress: string): Socket {
-    const existingSocket = this.#senders.get(localAddress);
+    const existingSocket = this.#sendSockets.get(localAddress);
     if (existingSocket !== undefined) return existingSocket;
     const socket = createSocket('udp4');
-    this.#senders.set(localAddress, socket);
+    this.#sendSockets.set(localAddress, socket);
     socket.on('error', (error) => {
       this.#options.onLost?.(error);
       this.#dropSocket(localAddress, socket);
     });
     socket.bind(localAddress === '' ? {} : { address: localAddress }, () => {
       socket.setBroadcast(true);
-      socket.setMulticastTTL(hopsMax);
+      socket.setMulticastTTL(multicastTtl);
       if (localAddress !== '') socket.setMulticastInterface(localAddress);
     });
     return socket;
   }
 
   #dropSocket(localAddress: string, socket: Socket): void {
-    if (this.#closed !== undefined || this.#senders.get(localAddress) !== socket) return;
-    this.#senders.delete(localAddress);
+    if (this.#closePromise !== undefined || this.#sendSockets.get(localAddress) !== socket) return;
+    this.#sendSockets.delete(localAddress);
     socket.close();
   }
 }

@@ -93,7 +93,7 @@ export class Client {
   readonly #bus: Bus;
   readonly #credentials: ClientCredentials;
   readonly #node: string;
-  #sealKey: SealRecipient | undefined;
+  #decryptionKey: SealRecipient | undefined;
 
   constructor(bus: Bus, login: ClientCredentials, node = 'any') {
     this.#bus = bus;
@@ -103,7 +103,7 @@ export class Client {
 
   /** Returns the current epoch, its start time, the tolerated epochs and the leader (`get_current_epoch`). */
   epoch(options?: CallOptions): Promise<EpochReply> {
-    return this.#ask('epoch.get', {}, options);
+    return this.#request('epoch.get', {}, options);
   }
 
   /**
@@ -116,12 +116,12 @@ export class Client {
 
   /** Checks whether an epoch is within tolerance (`is_epoch_valid`). */
   async isEpochValid(epoch: number, options?: CallOptions): Promise<boolean> {
-    return (await this.#ask('epoch.valid', { epoch }, options)).valid;
+    return (await this.#request('epoch.valid', { epoch }, options)).valid;
   }
 
   /** Returns the current feature configuration (`get_feature_config`). */
   async featureConfig(options?: CallOptions): Promise<FeatureConfig> {
-    return featureConfigFromJson(await this.#ask('config.get', {}, options));
+    return featureConfigFromJson(await this.#request('config.get', {}, options));
   }
 
   /**
@@ -140,13 +140,13 @@ export class Client {
    * @throws NoSealKeyError if the credentials have no `kexSecret`
    */
   async keysByPseudonym(pseudonym: Uint8Array | string, options?: CallOptions): Promise<ClientKeys | undefined> {
-    this.#requireSealKey();
+    this.#requireDecryptionKey();
     return this.#findKeys({ pseudonym: asHex(pseudonym) }, options);
   }
 
   async #findKeys(request: VerbRequest<'keys.get'>, options?: CallOptions): Promise<ClientKeys | undefined> {
     try {
-      return this.#decryptKeys('keys.get', await this.#ask('keys.get', request, options));
+      return this.#decryptKeys('keys.get', await this.#request('keys.get', request, options));
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;
@@ -167,7 +167,7 @@ export class Client {
       ...(features === undefined ? {} : { features: { count: features.count, bits: toBase64(features.packed) } }),
       ...(featureVector === undefined ? {} : { featureVector: Array.from(featureVector) }),
     };
-    const reply = await this.#ask('keys.derive', request, options);
+    const reply = await this.#request('keys.derive', request, options);
     return { ...this.#decryptKeys('keys.derive', reply), ...measurementField(request, reply) };
   }
 
@@ -181,7 +181,7 @@ export class Client {
       // The MAC address lets a validator find keys that another validator derived.
       ...(deviceMac === undefined ? {} : { deviceMac: asHex(deviceMac) }),
     };
-    return toToken(await this.#ask('mat.issue', request, options));
+    return toToken(await this.#request('mat.issue', request, options));
   }
 
   /** Checks whether a token is currently valid, and returns the reason if it is not (`verify_mat_token`). */
@@ -190,7 +190,7 @@ export class Client {
     options?: CallOptions,
   ): Promise<TokenVerification> {
     const tokenObject = ArrayBuffer.isView(token) ? { bytes: token } : token;
-    return this.#ask(
+    return this.#request(
       'mat.verify',
       { token: 'bytes' in tokenObject ? toBase64(tokenObject.bytes) : tokenObject.token },
       options,
@@ -215,7 +215,7 @@ export class Client {
     token: Uint8Array | string | Pick<Token, 'matId'> | ServiceToken,
     options?: CallOptions,
   ): Promise<boolean> {
-    return (await this.#ask('mat.revoke', { matId: asHex(toTokenId(token)) }, options)).revoked;
+    return (await this.#request('mat.revoke', { matId: asHex(toTokenId(token)) }, options)).revoked;
   }
 
   /** Waits for pending replies, then disconnects. */
@@ -223,7 +223,7 @@ export class Client {
     return this.#bus.drain();
   }
 
-  async #ask<V extends Verb>(
+  async #request<V extends Verb>(
     verb: V,
     request: VerbRequest<V>,
     { node = this.#node, ...options }: CallOptions = {},
@@ -234,12 +234,12 @@ export class Client {
     return reply.data as VerbReply<V>;
   }
 
-  #requireSealKey(): void {
+  #requireDecryptionKey(): void {
     if (this.#credentials.kexSecret === undefined) throw new NoSealKeyError(this.#credentials.name);
   }
 
   #keyRequest({ epoch, deviceMac = this.#credentials.mac }: DeviceKeysQuery): KeyRequest {
-    this.#requireSealKey();
+    this.#requireDecryptionKey();
     if (deviceMac === undefined) throw new MacError('deviceMac');
     const mac = typeof deviceMac === 'string' ? parseMac(deviceMac, 'deviceMac') : deviceMac;
     return { epoch, deviceMac: toHex(mac) };
@@ -250,8 +250,8 @@ export class Client {
    * counter.
    */
   #decryptKeys(verb: Verb, reply: VerbReply<'keys.get'>): ClientKeys {
-    this.#sealKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
-    const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#sealKey);
+    this.#decryptionKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
+    const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#decryptionKey);
     const { epoch, counter, validator, validFromMs, validUntilMs, channel } = reply;
     const pseudonym = pseudonymOf(featureKey, epoch, counter);
     if (toHex(pseudonym) !== reply.pseudonym) throw new ReplyError(verb, 'the keys do not match their pseudonym');

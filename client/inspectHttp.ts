@@ -15,7 +15,7 @@ interface HttpTransport {
   /** @throws if the server rejects the report */
   post(url: string, body: string): Promise<void>;
   /** Arranges for the final reports to be sent before the application exits. */
-  onExit(program: ExitReporter): void;
+  onExit(reporter: ExitReporter): void;
 }
 
 interface ExitReporter {
@@ -144,7 +144,7 @@ const createNodeHttp = (loadBuiltin: typeof process.getBuiltinModule): HttpTrans
       for (const { reportExit } of exitReporters) reportExit(code);
     });
     process.on('exit', (code) => {
-      for (const program of exitReporters) postSync(program, code, code === 0 ? undefined : uncaughtError);
+      for (const reporter of exitReporters) postSync(reporter, code, code === 0 ? undefined : uncaughtError);
     });
   };
   const sendRequest = (url: string, method: string, body = ''): Promise<import('node:http').IncomingMessage> =>
@@ -180,8 +180,8 @@ const createNodeHttp = (loadBuiltin: typeof process.getBuiltinModule): HttpTrans
       response.resume();
       if (response.statusCode !== 200) throw new Error(`report rejected with HTTP ${response.statusCode}`);
     },
-    onExit: (program) => {
-      if (exitReporters.push(program) === 1) watchExit();
+    onExit: (reporter) => {
+      if (exitReporters.push(reporter) === 1) watchExit();
     },
   };
 };

@@ -19,36 +19,36 @@ export type InspectionEvent = Parameters<Recorder['observe']>[0];
 
 export class InspectorConnection {
   readonly #url: string;
-  readonly #program: Program;
+  readonly #processInfo: Program;
   readonly #recorder: Recorder;
   /** Whether the web UI is connected. Undefined until the first connection attempt completes. */
-  #isOpen: boolean | undefined;
+  #isConnected: boolean | undefined;
   #isReporting = false;
   #hasChanges = false;
   #reportedAtMs = 0;
-  #retries = 0;
+  #retryCount = 0;
   #reportCount = 0;
   /** Reports that the server has not acknowledged yet. */
-  readonly #unacknowledged = new Set<string>();
+  readonly #unacknowledgedReports = new Set<string>();
   /** The exit code that was last reported. */
   #reportedExitCode: number | undefined;
 
   constructor(url: string, program: Program, sanitize: Sanitize | undefined) {
     this.#url = url;
-    this.#program = program;
+    this.#processInfo = program;
     const onWork = (): void => this.#scheduleReport();
     this.#recorder = new Recorder({ program: program.id, now: Date.now, sanitize, onWork });
     unrefTimeout(0, () => void this.#connect());
     http.onExit({
       url: `${url}/programs/reports`,
       reportExit: (code) => {
-        if (this.#isOpen) void this.#report({ code });
+        if (this.#isConnected) void this.#report({ code });
       },
       finalReports: (code, error) => {
-        if (this.#isOpen === false) return [];
+        if (this.#isConnected === false) return [];
         const errorFields = error === undefined ? {} : { error: this.#recorder.serializeError(error) };
         const exitReport = code === undefined ? undefined : { code, ...errorFields };
-        return [...this.#unacknowledged, this.#nextReport(exitReport) ?? []].flat();
+        return [...this.#unacknowledgedReports, this.#nextReport(exitReport) ?? []].flat();
       },
     });
   }
@@ -59,19 +59,19 @@ export class InspectorConnection {
 
   async #connect(): Promise<void> {
     const onOpen = (): void => {
-      this.#isOpen = true;
-      this.#retries = 0;
+      this.#isConnected = true;
+      this.#retryCount = 0;
       this.#recorder.begin();
     };
-    const encodedProgram = encodeURIComponent(JSON.stringify(this.#program));
+    const encodedProgram = encodeURIComponent(JSON.stringify(this.#processInfo));
     try {
       await http.listen(`${this.#url}/programs/inbox?program=${encodedProgram}`, onOpen, (text) => this.#receive(text));
     } catch {
       // The web UI server is not running; retry below.
     }
-    if (this.#isOpen) this.#recorder.pause();
-    this.#isOpen = false;
-    const retryMs = backoffMs(this.#retries++, { minMs: retryMsMin, maxMs: http.retryMsMax });
+    if (this.#isConnected) this.#recorder.pause();
+    this.#isConnected = false;
+    const retryMs = backoffMs(this.#retryCount++, { minMs: retryMsMin, maxMs: http.retryMsMax });
     unrefTimeout(retryMs, () => void this.#connect());
   }
 
@@ -87,7 +87,7 @@ export class InspectorConnection {
 
   #scheduleReport(): void {
     this.#hasChanges = true;
-    if (!this.#isOpen || this.#isReporting) return;
+    if (!this.#isConnected || this.#isReporting) return;
     this.#isReporting = true;
     unrefTimeout(
       Math.max(batchDelayMs, this.#reportedAtMs + reportIntervalMs - performance.now()),
@@ -100,10 +100,10 @@ export class InspectorConnection {
     this.#reportedAtMs = performance.now();
     const body = this.#nextReport(exitReport);
     if (body !== undefined) {
-      this.#unacknowledged.add(body);
+      this.#unacknowledgedReports.add(body);
       // A failure can be ignored: the event stream then closes too, and the next connection reports all actors again.
       await http.post(`${this.#url}/programs/reports`, body).catch(() => {});
-      this.#unacknowledged.delete(body);
+      this.#unacknowledgedReports.delete(body);
     }
     this.#isReporting = false;
     if (this.#hasChanges) this.#scheduleReport();
@@ -116,7 +116,7 @@ export class InspectorConnection {
       return undefined;
     this.#reportedExitCode = exitReport?.code;
     return JSON.stringify({
-      program: this.#program,
+      program: this.#processInfo,
       envelopes: [],
       ...changes,
       number: ++this.#reportCount,

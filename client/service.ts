@@ -64,9 +64,10 @@ export const askService = async <M extends ServiceMethodName>(
   const { status, text } = await deadline(createClock(), timeoutMs, sendRequest, deadlineOptions);
   const reply: unknown = JSON.parse(text);
   if (status !== 200) throw remoteError(status, reply as ErrorBody);
-  const parsed = serviceMethods[method].reply.safeParse(reply);
-  if (!parsed.success) throw new ReplyError(method, parsed.error.issues[0]?.message ?? 'invalid', parsed.error);
-  return parsed.data as ServiceReply<M>;
+  const parseResult = serviceMethods[method].reply.safeParse(reply);
+  if (!parseResult.success)
+    throw new ReplyError(method, parseResult.error.issues[0]?.message ?? 'invalid', parseResult.error);
+  return parseResult.data as ServiceReply<M>;
 };
 
 type ErrorBody = { readonly error: Pick<RemoteError, 'code' | 'message' | 'details'> };

@@ -2,7 +2,7 @@
 import { X509Certificate } from 'node:crypto';
 
 /** Maximum length of the chain from a server's certificate to its CA. */
-const chainMax = 8;
+const chainLengthMax = 8;
 /**
  * The extended key usages that are valid for a server certificate (RFC 5280): `serverAuth` and `anyExtendedKeyUsage`.
  */
@@ -15,16 +15,16 @@ export const splitPemCertificates = (pem: unknown): readonly string[] =>
  * Returns whether a server certificate chains to one of the given CAs. All certificates in the chain must have been
  * valid at the latest `notBefore` time, which is a lower bound for the current time.
  */
-export const chainsToAuthority = (certificate: X509Certificate, pems: readonly string[]): boolean => {
-  const authorities = pems.map((pem) => new X509Certificate(pem));
+export const chainsToTrustedCa = (certificate: X509Certificate, pems: readonly string[]): boolean => {
+  const caCertificates = pems.map((pem) => new X509Certificate(pem));
   const purposes = certificate.keyUsage;
   if (purposes !== undefined && !purposes.some((id) => serverPurposes.includes(id))) return false;
   const chain: X509Certificate[] = [];
-  for (let next: X509Certificate | undefined = certificate; next !== undefined && chain.length < chainMax; ) {
+  for (let next: X509Certificate | undefined = certificate; next !== undefined && chain.length < chainLengthMax; ) {
     const current: X509Certificate = next;
     chain.push(current);
-    const authority = authorities.find((candidate) => isSignedBy(current, candidate));
-    if (authority !== undefined) return validityPeriodsOverlap([...chain, authority]);
+    const signingCa = caCertificates.find((candidate) => isSignedBy(current, candidate));
+    if (signingCa !== undefined) return validityPeriodsOverlap([...chain, signingCa]);
     const issuer = current.issuerCertificate;
     next = issuer?.ca && isSignedBy(current, issuer) ? issuer : undefined;
   }

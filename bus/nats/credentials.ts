@@ -53,9 +53,9 @@ interface ConnectorOptions extends ServerLogin {
  * @throws TlsRequiredError, BusOptionError
  */
 export const createConnector = (options: ConnectorOptions, delayMs: () => number): (() => Promise<NatsConnection>) => {
-  const { servers, shown, login, tls } = checkServers(options);
-  const credentials = { ...login, ...options };
-  const { authenticator, refusal } = createAuthenticator(credentials);
+  const { servers, shown: displayUrls, login: urlCredentials, tls } = checkServers(options);
+  const credentials = { ...urlCredentials, ...options };
+  const { authenticator, describeRejection } = createAuthenticator(credentials);
   const { user, pass, token, inboxPrefix } = credentials;
   const settings = {
     servers,
@@ -79,8 +79,11 @@ export const createConnector = (options: ConnectorOptions, delayMs: () => number
     openConnection(settings, delayMs).catch((cause: unknown) => {
       if (cause instanceof BusDeniedError) throw cause;
       if (cause instanceof errors.AuthorizationError)
-        throw new BusDeniedError(`the server at ${shown} ${refusal()}`, { cause });
-      throw new BusUnavailableError(`no NATS server at ${shown}: ${errorText(cause)}`, { cause, server: shown });
+        throw new BusDeniedError(`the server at ${displayUrls} ${describeRejection()}`, { cause });
+      throw new BusUnavailableError(`no NATS server at ${displayUrls}: ${errorText(cause)}`, {
+        cause,
+        server: displayUrls,
+      });
     });
 };
 
@@ -102,7 +105,7 @@ type SuppliedCredentials = Pick<ServerLogin, 'seed' | 'creds' | 'user' | 'token'
  */
 const createAuthenticator = (
   credentials: SuppliedCredentials,
-): { readonly authenticator: Authenticator; readonly refusal: () => string } => {
+): { readonly authenticator: Authenticator; readonly describeRejection: () => string } => {
   const { jwt, seed }: Credentials =
     credentials.creds === undefined ? { seed: credentials.seed } : parseCredsFile(credentials.creds);
   const signer = seed === undefined ? undefined : nkeySigner(asText(seed));
@@ -120,7 +123,7 @@ const createAuthenticator = (
   };
   const keyText = (jwt && 'these credentials') ?? (seed && 'this key');
   const suppliedText = keyText ?? (credentials.user && 'this user and password') ?? (credentials.token && 'this token');
-  const refusal = (): string => {
+  const describeRejection = (): string => {
     const expectedCredentials = usesNkeys
       ? 'an authorised user key or a valid .creds file'
       : 'a user and password, or a token';
@@ -128,7 +131,7 @@ const createAuthenticator = (
       ? `requires authentication with ${expectedCredentials}`
       : `does not accept ${suppliedText}; it requires ${expectedCredentials}`;
   };
-  return { authenticator, refusal };
+  return { authenticator, describeRejection };
 };
 
 const asText = (text: string | Uint8Array): string => (typeof text === 'string' ? text : fromUtf8(text));

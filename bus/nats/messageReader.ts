@@ -30,7 +30,7 @@ interface ControlLine {
   readonly sid: number;
   readonly reply: string;
   /** The length of the line, including its CRLF. */
-  readonly bytes: number;
+  readonly lineLength: number;
   /** The length of the whole protocol message, or NaN if the line lacks a valid payload size. */
   readonly length: number;
 }
@@ -48,7 +48,7 @@ const parseControlLine = (text: string): ControlLine => {
   const reply = sidEnd + 1 < sizeOffset ? text.slice(sidEnd + 1, sizeOffset - 1) : '';
   const isPlain = text.startsWith('MSG ') && subjectEnd > 0 && sidEnd > 0 && !reply.includes(' ');
   const sid = isPlain ? parseSize(text.slice(subjectEnd + 1, sidEnd)) : Number.NaN;
-  return { subject: text.slice(subjectOffset, subjectEnd), sid, reply, bytes, length };
+  return { subject: text.slice(subjectOffset, subjectEnd), sid, reply, lineLength: bytes, length };
 };
 
 /** A zero-copy view of a message inside its network chunk. */
@@ -59,7 +59,7 @@ class WireFrame implements Frame {
   readonly #start: number;
   readonly #end: number;
 
-  constructor({ subject, reply, bytes, length }: ControlLine, chunk: Buffer, offset: number) {
+  constructor({ subject, reply, lineLength: bytes, length }: ControlLine, chunk: Buffer, offset: number) {
     this.subject = subject;
     this.reply = reply;
     this.#chunk = chunk;
@@ -93,68 +93,68 @@ type PartialInput =
   | { readonly kind: 'message'; readonly message: Buffer; length: number };
 
 export class MessageReader implements Parser {
-  readonly #inner: Parser;
+  readonly #fallbackParser: Parser;
   readonly #handlers: Handlers;
   /**
    * The last parsed line. Consecutive messages often have an identical control line, which is then not parsed again.
    */
   #lastLine: { readonly line: ControlLine; readonly chunk: Buffer; readonly offset: number } | undefined;
   /** The incomplete input that the next chunk continues. */
-  #incomplete: PartialInput | undefined;
+  #partialInput: PartialInput | undefined;
 
-  constructor(inner: Parser, handlers: Handlers) {
-    this.#inner = inner;
+  constructor(fallbackParser: Parser, handlers: Handlers) {
+    this.#fallbackParser = fallbackParser;
     this.#handlers = handlers;
   }
 
   get state(): number {
-    return this.#inner.state;
+    return this.#fallbackParser.state;
   }
 
   parse(bytes: Uint8Array): void {
     const chunk = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    const incomplete = this.#incomplete;
-    if (this.#inner.state !== parserIdleState) this.#inner.parse(bytes);
-    else if (incomplete === undefined) this.#read(chunk);
-    else if (incomplete.kind === 'line') this.#read(Buffer.concat([incomplete.beginning, chunk]));
-    else this.#continueMessage(incomplete, chunk);
+    const partialInput = this.#partialInput;
+    if (this.#fallbackParser.state !== parserIdleState) this.#fallbackParser.parse(bytes);
+    else if (partialInput === undefined) this.#read(chunk);
+    else if (partialInput.kind === 'line') this.#read(Buffer.concat([partialInput.beginning, chunk]));
+    else this.#continueMessage(partialInput, chunk);
   }
 
-  #continueMessage(incomplete: Extract<PartialInput, { kind: 'message' }>, chunk: Buffer): void {
-    const count = chunk.copy(incomplete.message, incomplete.length);
-    incomplete.length += count;
-    if (incomplete.length < incomplete.message.length) return;
-    this.#read(incomplete.message);
+  #continueMessage(partialInput: Extract<PartialInput, { kind: 'message' }>, chunk: Buffer): void {
+    const count = chunk.copy(partialInput.message, partialInput.length);
+    partialInput.length += count;
+    if (partialInput.length < partialInput.message.length) return;
+    this.#read(partialInput.message);
     if (count < chunk.length) this.parse(chunk.subarray(count));
   }
 
   #read(chunk: Buffer): void {
-    this.#incomplete = undefined;
+    this.#partialInput = undefined;
     for (let offset = 0; offset < chunk.length; ) {
-      const line = this.#lineAt(chunk, offset);
+      const line = this.#parseLineAt(chunk, offset);
       const remainingBytes = chunk.length - offset;
       if (line === undefined && remainingBytes <= lineBytesMax) {
-        this.#incomplete = { kind: 'line', beginning: chunk.subarray(offset) };
+        this.#partialInput = { kind: 'line', beginning: chunk.subarray(offset) };
         return;
       }
-      if (line === undefined || Number.isNaN(line.length) || this.#inner.state !== parserIdleState) {
-        this.#inner.parse(chunk.subarray(offset));
+      if (line === undefined || Number.isNaN(line.length) || this.#fallbackParser.state !== parserIdleState) {
+        this.#fallbackParser.parse(chunk.subarray(offset));
         return;
       }
       if (line.length > remainingBytes) {
         const message = Buffer.allocUnsafeSlow(line.length);
-        this.#incomplete = { kind: 'message', message, length: chunk.copy(message, 0, offset) };
+        this.#partialInput = { kind: 'message', message, length: chunk.copy(message, 0, offset) };
         return;
       }
       const handler = this.#handlers.get(line.sid);
-      if (handler === undefined) this.#inner.parse(chunk.subarray(offset, offset + line.length));
+      if (handler === undefined) this.#fallbackParser.parse(chunk.subarray(offset, offset + line.length));
       else handler(new WireFrame(line, chunk, offset));
       offset += line.length;
     }
   }
 
   /** Parses the line at an offset. Returns undefined if the line is incomplete. */
-  #lineAt(chunk: Buffer, offset: number): ControlLine | undefined {
+  #parseLineAt(chunk: Buffer, offset: number): ControlLine | undefined {
     if (this.#lastLine !== undefined && isSameLineAsLast(this.#lastLine, chunk, offset)) return this.#lastLine.line;
     const lineEnd = chunk.indexOf(carriageReturn, offset);
     if (lineEnd < 0 || lineEnd + 1 >= chunk.length) return undefined;
@@ -174,7 +174,7 @@ const isSameLineAsLast = (
   chunk: Buffer,
   offset: number,
 ): boolean => {
-  let i = last.line.bytes;
+  let i = last.line.lineLength;
   if (offset + i > chunk.length) return false;
   while (i > 0 && chunk[offset + i - 1] === last.chunk[last.offset + i - 1]) i--;
   return i === 0;

@@ -22,24 +22,24 @@ import {
 } from 'nats';
 import { NodeTransport, nodeResolveHost } from 'nats/lib/node_transport.js';
 import type { Transport } from '../bus.ts';
-import { chainsToAuthority, splitPemCertificates } from './certificateChain.ts';
+import { chainsToTrustedCa, splitPemCertificates } from './certificateChain.ts';
 import { type Handlers, MessageReader, type Parser } from './messageReader.ts';
 import type { ServerTlsOptions } from './servers.ts';
 
 /** The private parts of a connection. If one is missing, the slower public API is used instead. */
 interface NatsInternals {
-  readonly servers: KnownServers;
+  readonly servers: ServerPool;
   readonly transport: { readonly socket?: Socket };
   readonly parser: Parser;
   readonly sendCommand: (command: Uint8Array) => void;
 }
 
-interface KnownServers {
-  readonly getServers: () => readonly TriedServer[];
+interface ServerPool {
+  readonly getServers: () => readonly ServerPoolEntry[];
   readonly addServer: (address: string) => void;
 }
 
-interface TriedServer {
+interface ServerPoolEntry {
   /** The server's address as `host:port`. */
   readonly listen: string;
   /** The wall-clock time of the last attempt, or 0 before the first. */
@@ -62,7 +62,7 @@ export type ConnectionSettings = Omit<ConnectionOptions, 'servers' | 'tls' | 're
  */
 export const openConnection = async (settings: ConnectionSettings, delayMs: () => number): Promise<NatsConnection> => {
   const { servers } = settings;
-  let serverPool: KnownServers | undefined;
+  let serverPool: ServerPool | undefined;
   const skipRepeatedWait = limitReconnectWait(() => serverPool?.getServers() ?? []);
   const reconnectDelayHandler = (): number => {
     // Reinstall the transport factory before each reconnect. It is global, and other code that connects with this copy
@@ -111,7 +111,7 @@ const resolveHost = async (host: string): Promise<string[]> =>
 
 /** Installs the transport factory, which nats.js shares among all its connections. */
 const installTransportFactory = (): void =>
-  setTransportFactory({ factory: () => new TolerantTransport(), dnsResolveFn: resolveHost });
+  setTransportFactory({ factory: () => new ClockTolerantTransport(), dnsResolveFn: resolveHost });
 
 /**
  * Limits each reconnect delay to a single wait. nats.js waits until the wall clock reaches the time of the last attempt
@@ -120,12 +120,12 @@ const installTransportFactory = (): void =>
  * Call the returned function whenever nats.js asks for the delay, which it does before each attempt and each wait. If
  * nats.js has made no attempt since the previous call, it has already waited and may retry now.
  */
-const limitReconnectWait = (servers: () => readonly TriedServer[]): (() => void) => {
-  let lastAttempts = '';
-  const attempts = (): string => String(servers().map(({ lastConnect }) => lastConnect));
+const limitReconnectWait = (servers: () => readonly ServerPoolEntry[]): (() => void) => {
+  let previousAttemptTimes = '';
+  const serializeAttemptTimes = (): string => String(servers().map(({ lastConnect }) => lastConnect));
   return () => {
-    if (attempts() === lastAttempts) for (const server of servers()) server.lastConnect = 0;
-    lastAttempts = attempts();
+    if (serializeAttemptTimes() === previousAttemptTimes) for (const server of servers()) server.lastConnect = 0;
+    previousAttemptTimes = serializeAttemptTimes();
   };
 };
 
@@ -148,7 +148,7 @@ type Address = Parameters<NodeTransport['connect']>[0];
 const connectTimeoutMs = 5_000;
 const certNotYetValidCode = 'CERT_NOT_YET_VALID';
 
-class TolerantTransport extends NodeTransport {
+class ClockTolerantTransport extends NodeTransport {
   /** Whether the server's certificate is not yet valid according to this machine's clock. */
   #isClockBehind = false;
 
@@ -193,11 +193,11 @@ class TolerantTransport extends NodeTransport {
     const socket = await super.startTLS();
     const { ca, caFile } = tls;
     const pem = caFile === undefined ? ca : await this.loadFile(caFile);
-    const authorities = pem === undefined ? rootCertificates : splitPemCertificates(pem);
+    const caCertificates = pem === undefined ? rootCertificates : splitPemCertificates(pem);
     const { checkServerIdentity, onClockBehind } = tls as ServerTlsOptions;
     const certificate = socket.getPeerX509Certificate();
     const error =
-      certificate !== undefined && chainsToAuthority(certificate, authorities)
+      certificate !== undefined && chainsToTrustedCa(certificate, caCertificates)
         ? checkServerIdentity(this.tlsName, certificate.toLegacyObject())
         : new Error("the server's certificate is not signed by a certificate authority that this machine trusts");
     if (certificate === undefined || error !== undefined) {
@@ -216,8 +216,11 @@ class TolerantTransport extends NodeTransport {
  * sending and receiving a small JetStream message.
  */
 export const mayHaveHeader = (message: Msg, name: string): boolean => {
-  const { _rdata: raw } = message as { readonly _rdata?: Uint8Array };
-  return raw === undefined || Buffer.from(raw.buffer, raw.byteOffset, raw.byteLength).includes(name);
+  const { _rdata: rawMessage } = message as { readonly _rdata?: Uint8Array };
+  return (
+    rawMessage === undefined ||
+    Buffer.from(rawMessage.buffer, rawMessage.byteOffset, rawMessage.byteLength).includes(name)
+  );
 };
 
 /**

@@ -19,7 +19,7 @@ import { isLoopback, loginTimeoutMs, statsSubject, storeAccount } from './server
 /** The number of replies allowed per request. A higher limit slows nats-server 2.9 from 120 000 to 6 500 messages/s. */
 const repliesMax = 1;
 /** The permission to reply expires after this time. The longest request timeout is 55 s. */
-const replyExpires = '1m';
+const replyPermissionExpiry = '1m';
 /** The default `max_payload` of nats-server. Bulk data is sent in chunks, with one request per chunk. */
 const maxPayloadDefault = 1_048_576;
 /** JetStream's default memory and disk limits. */
@@ -139,16 +139,16 @@ export const natsConfig = (config: ServerConfig): string => {
     `host: ${quote(withoutBrackets(host))}`,
     `port: ${checkPort('port', port)}`,
     `max_payload: ${config.maxPayload ?? maxPayloadDefault}`,
-    ...optional(tls, tlsLines),
-    ...optional(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
+    ...optionalLines(tls, tlsLines),
+    ...optionalLines(storeDirectory, (directory) => jetStreamLines(directory + generationSuffix, config)),
     // A server without JetStream still needs the system account, which is used to check its routes.
     ...(storeDirectory === undefined && routes !== undefined ? accountsLines(systemAccounts(config)) : []),
     ...pingLines,
-    ...optional(routes, (settings) => [...reconnectLogLines, ...routeLines(cluster, host, settings, tls)]),
-    ...optional(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
-    ...block('authorization', [
+    ...optionalLines(routes, (settings) => [...reconnectLogLines, ...routeLines(cluster, host, settings, tls)]),
+    ...optionalLines(config.websocketPort, (websocketPort) => websocketLines(websocketPort, host, config)),
+    ...configBlock('authorization', [
       `timeout: ${authTimeoutSeconds}`,
-      ...list(
+      ...configList(
         'users',
         config.users.flatMap((user) => userLines(config, user)),
       ),
@@ -167,15 +167,15 @@ export const serverName = (cluster: string, server: string): string => `isochron
 const pingLines = ['ping_interval: "3s"', 'ping_max: 2'];
 
 const tlsLines = ({ certFile, keyFile, caFile }: ServerTls): readonly string[] =>
-  block('tls', [
+  configBlock('tls', [
     `cert_file: ${quote(certFile)}`,
     `key_file: ${quote(keyFile)}`,
     `timeout: ${authTimeoutSeconds}`,
-    ...optional(caFile, (file) => [`ca_file: ${quote(file)}`]),
+    ...optionalLines(caFile, (file) => [`ca_file: ${quote(file)}`]),
   ]);
 
 const websocketLines = (port: number, host: string, { websocketOrigins = [], tls }: ServerConfig): readonly string[] =>
-  block('websocket', [
+  configBlock('websocket', [
     `host: ${quote(withoutBrackets(host))}`,
     `port: ${checkPort('websocketPort', port)}`,
     `handshake_timeout: "${authTimeoutSeconds}s"`,
@@ -184,14 +184,14 @@ const websocketLines = (port: number, host: string, { websocketOrigins = [], tls
   ]);
 
 const userLines = ({ cluster, verbs }: ServerConfig, { name, role, natsKey }: ServerUser): readonly string[] => {
-  const { publish, subscribe, denied, responds } = permissionsFor(cluster, name, role, verbs);
-  const permissions = block('permissions', [
-    ...block('publish', list('allow', publish.map(quote))),
-    ...block('subscribe', [
-      ...list('allow', subscribe.map(quote)),
-      ...(denied.length === 0 ? [] : list('deny', denied.map(quote))),
+  const { publish, subscribe, denied: deniedSubjects, responds: mayReply } = permissionsFor(cluster, name, role, verbs);
+  const permissions = configBlock('permissions', [
+    ...configBlock('publish', configList('allow', publish.map(quote))),
+    ...configBlock('subscribe', [
+      ...configList('allow', subscribe.map(quote)),
+      ...(deniedSubjects.length === 0 ? [] : configList('deny', deniedSubjects.map(quote))),
     ]),
-    ...(responds ? [`allow_responses: { max: ${repliesMax}, expires: ${quote(replyExpires)} }`] : []),
+    ...(mayReply ? [`allow_responses: { max: ${repliesMax}, expires: ${quote(replyPermissionExpiry)} }`] : []),
   ]);
   return [`{ # ${name} (${role})`, ...indent([`nkey: ${checkKey(name, natsKey)}`, ...permissions]), '}'];
 };
@@ -210,28 +210,32 @@ const routeUser = 'server';
 const routeLines = (
   cluster: string,
   host: string,
-  { advertise, port, secret, others, later = [] }: ServerRoutes,
+  { advertise, port, secret, others: otherRoutes, later: laterRoutes = [] }: ServerRoutes,
   tls: ServerTls | undefined,
 ): readonly string[] =>
-  block('cluster', [
+  configBlock('cluster', [
     `name: ${quote(`isochron-${cluster}`)}`,
     `host: ${quote(withoutBrackets(host))}`,
     `port: ${checkPort('routes.port', port)}`,
-    ...optional(advertise, (address) => [`advertise: ${quote(address)}`]),
+    ...optionalLines(advertise, (address) => [`advertise: ${quote(address)}`]),
     // Do not advertise server addresses to clients. They have their own list, with addresses that they can reach.
     'no_advertise: true',
-    ...block('authorization', [`user: ${routeUser}`, `password: ${quote(secret)}`, `timeout: ${authTimeoutSeconds}`]),
-    ...optional(tls, tlsLines),
-    ...list(
+    ...configBlock('authorization', [
+      `user: ${routeUser}`,
+      `password: ${quote(secret)}`,
+      `timeout: ${authTimeoutSeconds}`,
+    ]),
+    ...optionalLines(tls, tlsLines),
+    ...configList(
       'routes',
-      [...others, ...later].map((address) => quote(`nats-route://${routeUser}:${secret}@${address}`)),
+      [...otherRoutes, ...laterRoutes].map((address) => quote(`nats-route://${routeUser}:${secret}@${address}`)),
     ),
   ]);
 
 // ── JetStream and accounts ──────────────────────────────────────────────────
 
 const jetStreamLines = (directory: string, config: ServerConfig): readonly string[] => [
-  ...block('jetstream', [
+  ...configBlock('jetstream', [
     `store_dir: ${quote(directory)}`,
     `max_memory_store: ${config.storeMemoryMb ?? storeMemoryDefaultMb}MB`,
     `max_file_store: ${config.storeFileMb ?? storeFileDefaultMb}MB`,
@@ -240,7 +244,7 @@ const jetStreamLines = (directory: string, config: ServerConfig): readonly strin
 ];
 
 const accountsLines = (accounts: readonly ServerAccount[]): readonly string[] =>
-  block('accounts', accounts.flatMap(accountLines));
+  configBlock('accounts', accounts.flatMap(accountLines));
 
 /**
  * Returns the default accounts. JetStream gets a separate account without imports or exports. If it shared the nodes'
@@ -266,14 +270,14 @@ const systemUser = {
 };
 
 const accountLines = ({ exports = [], hasJetStream, imports = [], name, users }: ServerAccount): readonly string[] =>
-  block(quote(name), [
+  configBlock(quote(name), [
     ...(hasJetStream === true ? ['jetstream: enabled'] : []),
-    ...list('users', users.map(accountUserLine)),
-    ...list(
+    ...configList('users', users.map(accountUserLine)),
+    ...configList(
       'exports',
       exports.map(({ kind, subject }) => `{ ${kind}: ${quote(subject)} }`),
     ),
-    ...list(
+    ...configList(
       'imports',
       imports.map(({ account, as, kind, subject }) => {
         const from = `{ account: ${quote(account)}, subject: ${quote(subject)} }`;
@@ -284,8 +288,8 @@ const accountLines = ({ exports = [], hasJetStream, imports = [], name, users }:
 
 const accountUserLine = ({ name, natsKey, publish, subscribe }: AccountUser): string => {
   const allowedSubjects = [
-    ...optional(publish, (subjects) => [`publish: ${inlineList(subjects)}`]),
-    ...optional(subscribe, (subjects) => [`subscribe: ${inlineList(subjects)}`]),
+    ...optionalLines(publish, (subjects) => [`publish: ${inlineList(subjects)}`]),
+    ...optionalLines(subscribe, (subjects) => [`subscribe: ${inlineList(subjects)}`]),
   ];
   const permissions = allowedSubjects.length === 0 ? '' : `, permissions: { ${allowedSubjects.join(', ')} }`;
   return `{ nkey: ${checkKey(name, natsKey)}${permissions} } # ${name}`;
@@ -293,12 +297,12 @@ const accountUserLine = ({ name, natsKey, publish, subscribe }: AccountUser): st
 
 // ── Configuration syntax ────────────────────────────────────────────────────
 
-const block = (name: string, lines: readonly string[]): readonly string[] => [`${name} {`, ...indent(lines), '}'];
-const list = (name: string, lines: readonly string[]): readonly string[] => [`${name}: [`, ...indent(lines), ']'];
+const configBlock = (name: string, lines: readonly string[]): readonly string[] => [`${name} {`, ...indent(lines), '}'];
+const configList = (name: string, lines: readonly string[]): readonly string[] => [`${name}: [`, ...indent(lines), ']'];
 const inlineList = (texts: readonly string[]): string => `[${texts.map(quote).join(', ')}]`;
 const indent = (lines: readonly string[]): readonly string[] => lines.map((line) => `  ${line}`);
 /** Returns the lines for an option, or none if it is undefined. */
-const optional = <T>(option: T | undefined, lines: (option: T) => readonly string[]): readonly string[] =>
+const optionalLines = <T>(option: T | undefined, lines: (option: T) => readonly string[]): readonly string[] =>
   option === undefined ? [] : lines(option);
 
 /** Quotes a string. The configuration language has few escapes, but `\x` with two hex digits can express any byte. */
@@ -307,9 +311,9 @@ const quote = (text: string): string =>
 /** Removes the brackets around an IPv6 address, which are used only in URLs. */
 const withoutBrackets = (host: string): string => host.replace(/^\[|\]$/g, '');
 
-const publicUserNkey = /^U[A-Z2-7]{55}$/;
+const publicUserNkeyPattern = /^U[A-Z2-7]{55}$/;
 const checkKey = (user: string, nkey: string): string => {
-  if (!publicUserNkey.test(nkey)) throw new BusOptionError(`users.${user}.natsKey`, 'a public user nkey (U…)');
+  if (!publicUserNkeyPattern.test(nkey)) throw new BusOptionError(`users.${user}.natsKey`, 'a public user nkey (U…)');
   return nkey;
 };
 

@@ -79,7 +79,7 @@ export const checkServers = (options: {
   const usesTls = options.tls !== undefined || urls.some(({ tls }) => tls);
   const remoteServer = urls.find(({ hostname }) => !isLoopback(hostname));
   if (remoteServer !== undefined && !usesTls && options.insecure !== true) throw new TlsRequiredError(remoteServer.url);
-  const checks = {
+  const tlsCallbacks = {
     checkServerIdentity: createIdentityCheck(
       options.tls?.name === undefined
         ? urls.map(({ hostname }) => hostname.replace(/^\[|\]$/g, ''))
@@ -91,7 +91,7 @@ export const checkServers = (options: {
     servers: [...new Set(urls.map(({ host }) => host))],
     shown: urls.map(({ url }) => url).join(', '),
     login: first.login,
-    tls: usesTls ? { ...options.tls, ...checks } : undefined,
+    tls: usesTls ? { ...options.tls, ...tlsCallbacks } : undefined,
   };
 };
 

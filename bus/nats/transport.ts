@@ -65,7 +65,7 @@ export const connectNats = async (options: NatsOptions): Promise<NatsBus> => {
       await transport.close();
       throw error;
     }
-    transport.keepTrying(error);
+    transport.retryUntilConnected(error);
   }
   return bus;
 };
@@ -74,7 +74,7 @@ interface DesiredSubscription {
   readonly subject: string;
   readonly queue: string | undefined;
   readonly handler: FrameHandler;
-  readonly lasting: boolean;
+  readonly survivesDrain: boolean;
   natsSubscription: Subscription | undefined;
 }
 
@@ -85,7 +85,7 @@ class NatsTransport implements Transport {
   readonly #subscriptions = new Set<DesiredSubscription>();
   /** The handlers of the current connection, by subscription id. */
   #handlers = new Map<number, FrameHandler>();
-  readonly #listeners = new Set<(status: BusStatus) => void>();
+  readonly #statusListeners = new Set<(status: BusStatus) => void>();
   readonly #backoff: Backoff;
   #connection: NatsConnection | undefined;
   #state: BusStatus = { type: 'reconnecting' };
@@ -117,8 +117,8 @@ class NatsTransport implements Transport {
   }
 
   onStatus(listener: (status: BusStatus) => void): Unsubscribe {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    this.#statusListeners.add(listener);
+    return () => void this.#statusListeners.delete(listener);
   }
 
   /**
@@ -141,15 +141,15 @@ class NatsTransport implements Transport {
   }
 
   /** Retries until it connects or the bus is closed. `failure` is the error of the last attempt. */
-  keepTrying(failure?: unknown): void {
+  retryUntilConnected(failure?: unknown): void {
     if (this.#state.type === 'closed') return;
     if (failure instanceof Error) this.#setStatus({ type: 'reconnecting', reason: failure.message });
     this.#retryTimer.start(this.#backoff.delayMs(), () => {
-      this.#backoff.attempted();
+      this.#backoff.recordAttempt();
       const connect = this.#connect;
       this.open().catch((error: unknown) => {
         // If the servers were switched in the meantime, another attempt is already in progress.
-        if (connect === this.#connect) this.keepTrying(error);
+        if (connect === this.#connect) this.retryUntilConnected(error);
       });
     });
   }
@@ -157,17 +157,17 @@ class NatsTransport implements Transport {
   reconnect(servers: readonly string[]): void {
     if (this.#state.type === 'closed') return;
     this.#connect = this.#createConnector(servers);
-    const previous = this.#connection;
+    const previousConnection = this.#connection;
     this.#connection = undefined;
-    void previous?.close();
+    void previousConnection?.close();
     this.#setStatus({ type: 'reconnecting' });
     this.#retryTimer.cancel();
     this.#backoff.reset();
-    this.keepTrying();
+    this.retryUntilConnected();
   }
 
-  subscribe(subject: string, queue: string | undefined, handler: FrameHandler, lasting = false): Unsubscribe {
-    const subscription: DesiredSubscription = { subject, queue, handler, lasting, natsSubscription: undefined };
+  subscribe(subject: string, queue: string | undefined, handler: FrameHandler, survivesDrain = false): Unsubscribe {
+    const subscription: DesiredSubscription = { subject, queue, handler, survivesDrain, natsSubscription: undefined };
     this.#subscriptions.add(subscription);
     if (this.#connection !== undefined) this.#subscribe(this.#connection, subscription);
     return () => {
@@ -185,9 +185,9 @@ class NatsTransport implements Transport {
 
   async stopReceiving(): Promise<void> {
     if (!this.connected) return;
-    const inbound = [...this.#subscriptions].filter(({ lasting }) => !lasting);
+    const inboundSubscriptions = [...this.#subscriptions].filter(({ survivesDrain }) => !survivesDrain);
     await this.#awaitBriefly(
-      inbound.map(({ natsSubscription }) =>
+      inboundSubscriptions.map(({ natsSubscription }) =>
         natsSubscription?.isClosed() === false ? natsSubscription.drain() : undefined,
       ),
     );
@@ -244,13 +244,13 @@ class NatsTransport implements Transport {
     if (this.#state.type === 'closed' || connection !== this.#connection) return;
     this.#connection = undefined;
     this.#setStatus({ type: 'reconnecting' });
-    this.keepTrying();
+    this.retryUntilConnected();
   }
 
   #onStatus(connection: NatsConnection, status: Status): void {
     switch (status.type) {
       case 'reconnecting':
-        this.#backoff.attempted();
+        this.#backoff.recordAttempt();
         break;
       case 'disconnect':
         this.#setStatus({ type: 'reconnecting' });
@@ -272,7 +272,7 @@ class NatsTransport implements Transport {
   #onError(error: Error): void {
     if (!(error instanceof errors.PermissionViolationError)) return;
     const operation = error.operation === 'publish' ? 'publish' : 'subscribe';
-    this.#emit({ type: 'denied', subject: error.subject, operation });
+    this.#emitStatus({ type: 'denied', subject: error.subject, operation });
   }
 
   #markConnected(connection: NatsConnection): void {
@@ -285,11 +285,11 @@ class NatsTransport implements Transport {
     if (this.#state.type === 'closed' || isSameStatus(this.#state, state)) return;
     this.#state = state;
     this.connected = state.type === 'connected';
-    this.#emit(state);
+    this.#emitStatus(state);
   }
 
-  #emit(status: BusStatus): void {
-    for (const listener of [...this.#listeners]) listener(status);
+  #emitStatus(status: BusStatus): void {
+    for (const listener of [...this.#statusListeners]) listener(status);
   }
 }
 
@@ -297,8 +297,10 @@ const reasonOf = (status: BusStatus): string | undefined =>
   status.type === 'reconnecting' ? status.reason : undefined;
 
 /** Returns whether the status is unchanged. Each `connected` counts as a change. */
-const isSameStatus = (previous: BusStatus, current: BusStatus): boolean =>
-  current.type !== 'connected' && current.type === previous.type && reasonOf(current) === reasonOf(previous);
+const isSameStatus = (previousConnection: BusStatus, current: BusStatus): boolean =>
+  current.type !== 'connected' &&
+  current.type === previousConnection.type &&
+  reasonOf(current) === reasonOf(previousConnection);
 
 /**
  * Exponential backoff with jitter, so that nodes do not all reconnect to a restarted server at once. Reading the delay
@@ -319,7 +321,7 @@ class Backoff {
   }
 
   /** Counts an attempt, which increases the next delay. */
-  attempted(): void {
+  recordAttempt(): void {
     this.#attempts++;
     this.#delayMs = this.#randomDelayMs();
   }
@@ -330,7 +332,7 @@ class Backoff {
   }
 
   #randomDelayMs(): number {
-    const ceiling = backoffMs(this.#attempts, { minMs: reconnectMinMs, maxMs: reconnectMaxMs });
-    return ceiling * (0.5 + this.#random.fraction() / 2);
+    const ceilingMs = backoffMs(this.#attempts, { minMs: reconnectMinMs, maxMs: reconnectMaxMs });
+    return ceilingMs * (0.5 + this.#random.fraction() / 2);
   }
 }

@@ -161,7 +161,7 @@ export class DeliveryClient {
 
   #requestShare(id: string, signal?: AbortSignal): Promise<{ readonly nonce: string; readonly reply: ShareReply }> {
     const client_public_key = toBase64(this.#publicKey);
-    return this.#call(signal, async (limits) => {
+    return this.#callWithRetries(signal, async (limits) => {
       const signedFields = this.#sign('request', [id, this.#publicKey]);
       const message = { ...signedFields, backup_id: id, client_public_key };
       return { nonce: signedFields.nonce, reply: await this.#options.transport.request(message, limits) };
@@ -174,7 +174,7 @@ export class DeliveryClient {
    */
   async requestAll(backupIds: readonly string[], signal?: AbortSignal): Promise<readonly ReceivedShare[]> {
     const client_public_key = toBase64(this.#publicKey);
-    const { nonce, reply } = await this.#call(signal, async (limits) => {
+    const { nonce, reply } = await this.#callWithRetries(signal, async (limits) => {
       const signedFields = this.#sign('batch', [this.#publicKey, ...backupIds]);
       const message = { ...signedFields, backup_ids: [...backupIds], client_public_key };
       return { nonce: signedFields.nonce, reply: await this.#options.transport.requestBatch(message, limits) };
@@ -199,7 +199,7 @@ export class DeliveryClient {
   ): Promise<ReceivedShare> {
     this.#log('info', `received a share of ${backupId}`);
     const ciphertext = fromBase64(reply.encrypted_share);
-    if (this.#key.validators.length > 0) this.#verify(backupId, reply, nonce, ciphertext);
+    if (this.#key.validators.length > 0) this.#verifyReply(backupId, reply, nonce, ciphertext);
     try {
       return this.#openShare(backupId, reply, ciphertext);
     } catch (error) {
@@ -222,7 +222,7 @@ export class DeliveryClient {
   #openShare(backupId: string, reply: ShareReply, ciphertext: Uint8Array): ReceivedShare {
     const bytes = this.#decrypt(backupId, reply, ciphertext);
     const share = isSubShareBundle(bytes)
-      ? this.#assemble(backupId, bytes)
+      ? this.#assembleResharedShare(backupId, bytes)
       : checkShareBackupId(backupId, readShare(bytes));
     const { delivery_id: deliveryId, system_key: systemKey = '', system_key_proof: proof = '' } = reply;
     if (equalBytes(originTagOf(share.bytes, deliveryId, systemKey), fromBase64(proof))) this.#learnSystemKey(systemKey);
@@ -230,7 +230,7 @@ export class DeliveryClient {
   }
 
   /** Assembles a share from the old holders' parts, and verifies it against the signed holder set if there is one. */
-  #assemble(backupId: string, bytes: Uint8Array): Share {
+  #assembleResharedShare(backupId: string, bytes: Uint8Array): Share {
     const contributions = decodeSubShareBundle(bytes);
     const { clientId, cluster, secret } = this.#key;
     const { share: assembledShare, values } = assembleShare(contributions, clientId, secret);
@@ -245,11 +245,11 @@ export class DeliveryClient {
       );
       return share;
     }
-    const hasValidMarks = parts.every(({ mark }, index) => {
+    const hasValidMacs = parts.every(({ mark: mac }, index) => {
       const value = values[index];
-      return mark !== undefined && value !== undefined && equalBytes(mark, systemKeyMac(value, systemKey));
+      return mac !== undefined && value !== undefined && equalBytes(mac, systemKeyMac(value, systemKey));
     });
-    if (hasValidMarks) this.#learnSystemKey(systemKey);
+    if (hasValidMacs) this.#learnSystemKey(systemKey);
     const trustedSystemKey = this.#key.systemKey ?? systemKey;
     verifyResharedShare(JSON.parse(holderSet), share, this.#publicKey, { cluster, systemKey: trustedSystemKey });
     return share;
@@ -300,14 +300,14 @@ export class DeliveryClient {
   }
 
   /**
-   * Splits a share among new holders without revealing the secret. `agree` receives their names and keys as signed by
+   * Splits a share among new holders without revealing the secret. `approve` receives their names and keys as signed by
    * an administrator. If it returns a falsy value, nothing is sent and the result is undefined.
    * @throws the errors of `request`; WRONG_STATE if this backup is not being reshared; APPROVAL_NEEDED if no
    * administrator has signed the holder set; SYSTEM_KEY_UNKNOWN if the key lacks the system key
    */
   async contribute(
     share: Share,
-    agree: (circle: HolderSet) => unknown,
+    approve: (circle: HolderSet) => unknown,
     signal?: AbortSignal,
   ): Promise<ContributionReply | undefined> {
     const { transport } = this.#options;
@@ -322,17 +322,23 @@ export class DeliveryClient {
     );
     const { nonce, reply } = await this.#requestShare(id, signal);
     const ciphertext = fromBase64(reply.encrypted_share);
-    if (this.#key.validators.length > 0) this.#verify(id, reply, nonce, ciphertext);
+    if (this.#key.validators.length > 0) this.#verifyReply(id, reply, nonce, ciphertext);
     const { cluster, systemKey } = this.#key;
     if (systemKey === undefined) throw new SystemKeyUnknownError();
     const trust = { cluster, systemKey, nowMs: this.#clock.now() };
     const holderSet = readReshareInvitation(this.#decrypt(id, reply, ciphertext), share, trust);
-    if (!(await agree(holderSet))) return undefined;
+    if (!(await approve(holderSet))) return undefined;
     const { points, parts, values } = splitShare(share, holderSet, (length) => this.#random.bytes(length));
-    const marks = toBase64(concatBytes(...values.map((value) => systemKeyMac(value, systemKey))));
-    return this.#call(signal, async (limits) => {
+    const systemKeyMacs = toBase64(concatBytes(...values.map((value) => systemKeyMac(value, systemKey))));
+    return this.#callWithRetries(signal, async (limits) => {
       const signedFields = this.#sign('contribute', [id, points, ...parts]);
-      const message = { ...signedFields, reshare_id: id, points: toBase64(points), parts: parts.map(toBase64), marks };
+      const message = {
+        ...signedFields,
+        reshare_id: id,
+        points: toBase64(points),
+        parts: parts.map(toBase64),
+        marks: systemKeyMacs,
+      };
       return send(message, limits);
     });
   }
@@ -357,7 +363,7 @@ export class DeliveryClient {
   }
 
   async status(deliveryId: string, signal?: AbortSignal): Promise<DeliveryRecord> {
-    return this.#call(signal, (limits) =>
+    return this.#callWithRetries(signal, (limits) =>
       this.#options.transport.status({ ...this.#sign('status', [deliveryId]), delivery_id: deliveryId }, limits),
     );
   }
@@ -372,7 +378,7 @@ export class DeliveryClient {
     signal?: AbortSignal,
   ): Promise<void> {
     const isReceived = proof !== undefined;
-    await this.#call(signal, (limits) => {
+    await this.#callWithRetries(signal, (limits) => {
       const signedValues = [deliveryId, Uint8Array.of(isReceived ? 1 : 0), proof ?? new Uint8Array(), reason];
       const message = {
         ...this.#sign('confirm', signedValues),
@@ -402,7 +408,7 @@ export class DeliveryClient {
     };
   }
 
-  #call<T>(signal: AbortSignal | undefined, run: (limits: CallLimits) => Promise<T>): Promise<T> {
+  #callWithRetries<T>(signal: AbortSignal | undefined, run: (limits: CallLimits) => Promise<T>): Promise<T> {
     const { timeoutMs = timeoutDefaultMs, ...policy } = { ...retryDefaults, ...this.#options };
     const onRetry = (error: unknown, waitMs: number): void => {
       const isStale = error instanceof IsochronError && error.code === 'REQUEST_EXPIRED';
@@ -433,7 +439,7 @@ export class DeliveryClient {
   }
 
   /** @throws ServerUntrustedError */
-  #verify(backupId: string, reply: ShareReply, nonce: string, ciphertext: Uint8Array): void {
+  #verifyReply(backupId: string, reply: ShareReply, nonce: string, ciphertext: Uint8Array): void {
     const serverKey = fromBase64(reply.server_key);
     this.#verifyServerKey(reply, serverKey);
     if (reply.server_key_until < this.#clock.now() + this.#clockOffsetMs)

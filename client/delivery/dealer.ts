@@ -107,17 +107,17 @@ export class Dealer {
    */
   async keysOf(names: readonly string[]): Promise<readonly HolderKey[]> {
     const { clients } = await this.#options.ask('delivery.keys', { clients: names });
-    const byName = new Map(clients.map((entry) => [entry.client_id, entry]));
-    const unknownNames = names.filter((name) => !byName.has(name));
+    const keysByName = new Map(clients.map((entry) => [entry.client_id, entry]));
+    const unknownNames = names.filter((name) => !keysByName.has(name));
     if (unknownNames.length > 0)
       throw new DeliveryError('CLIENT_UNKNOWN', `register these clients first: ${unknownNames.join(', ')}`, {
         clients: unknownNames,
       });
     const keys = names.flatMap((name) => {
-      const clientKey = byName.get(name);
+      const clientKey = keysByName.get(name);
       return clientKey === undefined ? [] : [this.#verifyKey(clientKey)];
     });
-    if (this.#options.onlySigned) rejectUnsigned(keys.filter(({ standing }) => standing !== 'signed'));
+    if (this.#options.onlySigned) rejectUnsigned(keys.filter(({ standing: trustLevel }) => trustLevel !== 'signed'));
     return keys;
   }
 
@@ -140,13 +140,13 @@ export class Dealer {
   async share(secret: Uint8Array, threshold: number, to: readonly string[]): Promise<SharedSecret> {
     const { adminProof, clock, dealings, random, systemKey } = this.#options;
     const keys = await this.keysOf(to);
-    if (adminProof !== undefined) rejectUnsigned(keys.filter(({ standing }) => standing === 'unsigned'));
+    if (adminProof !== undefined) rejectUnsigned(keys.filter(({ standing: trustLevel }) => trustLevel === 'unsigned'));
     await this.#confirmUnverified(keys);
     const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
     const dealing = await dealSecret(secret, threshold, keys, options);
     dealings?.put(dealing);
     try {
-      await this.#send(dealing);
+      await this.#deposit(dealing);
     } catch (error) {
       // Discard the local copy only if the deposit was rejected. After any other error, it may have succeeded.
       if (error instanceof IsochronError && error.status < 500) dealings?.remove(dealing.backupId);
@@ -158,18 +158,22 @@ export class Dealer {
 
   /** @throws DeliveryError when the caller does not accept the keys whose signature cannot be verified */
   async #confirmUnverified(keys: readonly HolderKey[]): Promise<void> {
-    const unverifiedKeys = keys.filter(({ standing }) => standing !== 'signed');
+    const unverifiedKeys = keys.filter(({ standing: trustLevel }) => trustLevel !== 'signed');
     if (unverifiedKeys.length > 0 && (await this.#options.believes?.(unverifiedKeys)) === false)
       rejectUnsigned(unverifiedKeys);
   }
 
-  async #send(dealing: Dealt): Promise<void> {
-    const { adminProof, ask, by, cluster, signer } = this.#options;
+  async #deposit(dealing: Dealt): Promise<void> {
+    const { adminProof, ask, by: callerName, cluster, signer } = this.#options;
     const document = { ...buildManifest(dealing, cluster), ...(adminProof && { admin_proof: adminProof }) };
     const manifest = signDocument('manifest', document, signer);
     for (const { from, shares } of splitIntoBatches(dealing.deliveries.map(({ encryptedShare }) => encryptedShare))) {
       const part = { backup_id: dealing.backupId, from, shares: shares.map((share) => toBase64(share)) };
-      await ask('delivery.deposit', { ...part, ...(from === 0 && { manifest }), ...(by !== undefined && { by }) });
+      await ask('delivery.deposit', {
+        ...part,
+        ...(from === 0 && { manifest }),
+        ...(callerName !== undefined && { by: callerName }),
+      });
     }
   }
 
@@ -179,7 +183,7 @@ export class Dealer {
    * @throws DeliveryError
    */
   async reshare(backupId: string, threshold: number, to: readonly string[]): Promise<Reshared> {
-    const { adminProof, ask, by, clock, cluster, random, signer } = this.#options;
+    const { adminProof, ask, by: callerName, clock, cluster, random, signer } = this.#options;
     const secret = await ask('delivery.secret', { backup_id: backupId });
     const holders = await this.keysOf(to);
     this.#checkSecret(secret);
@@ -196,7 +200,13 @@ export class Dealer {
       ...(adminProof && { admin_proof: adminProof }),
     };
     const holderSet = signDocument('circle', document, signer);
-    const request = { backup_id: backupId, threshold, to, circle: holderSet, ...(by !== undefined && { by }) };
+    const request = {
+      backup_id: backupId,
+      threshold,
+      to,
+      circle: holderSet,
+      ...(callerName !== undefined && { by: callerName }),
+    };
     return { holders, reply: await ask('delivery.reshare', request) };
   }
 
@@ -235,9 +245,12 @@ export class Dealer {
       const { backupId, madeAt, threshold } = dealing;
       const listing = await ask('delivery.list', { id: backupId, limit: sharesMax }).catch(ignoreUnknownDelivery);
       const confirmedCount = listing?.deliveries.filter(({ status }) => status === 'CONFIRMED').length ?? 0;
-      const undelivered = listing?.deliveries.filter(({ status }) => status === 'PENDING' || status === 'FAILED') ?? [];
+      const pendingDeliveries =
+        listing?.deliveries.filter(({ status }) => status === 'PENDING' || status === 'FAILED') ?? [];
       try {
-        resealedHolders.push(...(await this.#reseal(dealing, new Set(undelivered.map((entry) => entry.delivery_id)))));
+        resealedHolders.push(
+          ...(await this.#reseal(dealing, new Set(pendingDeliveries.map((entry) => entry.delivery_id)))),
+        );
       } catch (error) {
         if (!(error instanceof DeliveryError) || error.code !== 'KEY_MISMATCH') throw error;
         failure = error;
@@ -255,7 +268,7 @@ export class Dealer {
     dealing: ReturnType<Dealings['all']>[number],
     undeliveredIds: ReadonlySet<string>,
   ): Promise<readonly string[]> {
-    const { ask, by, clock, dealings, random, systemKey } = this.#options;
+    const { ask, by: callerName, clock, dealings, random, systemKey } = this.#options;
     const shares = dealing.shares.filter(({ deliveryId }) => undeliveredIds.has(deliveryId));
     if (shares.length === 0) return [];
     const { clients } = await ask('delivery.keys', { clients: shares.map(({ clientId }) => clientId) });
@@ -268,7 +281,11 @@ export class Dealer {
       const options = { systemKey, now: Math.floor(clock.now()), random: (length: number) => random.bytes(length) };
       const { encryptedShare, sealedAt } = sealForHolder(share, key, deliveryId, options);
       const sealFields = { delivery_id: deliveryId, public_key: toBase64(key.publicKey), sealed_at: sealedAt };
-      await ask('delivery.reseal', { ...sealFields, share: toBase64(encryptedShare), ...(by !== undefined && { by }) });
+      await ask('delivery.reseal', {
+        ...sealFields,
+        share: toBase64(encryptedShare),
+        ...(callerName !== undefined && { by: callerName }),
+      });
       dealings?.setKey(dealing, deliveryId, key.publicKey);
       resealedHolders.push(clientId);
     }

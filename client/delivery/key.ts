@@ -66,17 +66,18 @@ export const isLockedKey = (text: string): boolean => text.includes('"locked_key
  * @throws DeliveryKeyError, whose message never includes the text; PassphraseError
  */
 export const keyFromText = (text: string, name = 'key', passphrase?: string): DeliveryKey => {
-  const expected = `${name}: expected a client key, as written by isochron delivery key`;
+  const errorMessage = `${name}: expected a client key, as written by isochron delivery key`;
   let json: unknown;
   try {
     json = parseJson(text);
   } catch {
     // The parser's own message is dropped, because it could quote the private key.
-    throw new DeliveryKeyError(expected);
+    throw new DeliveryKeyError(errorMessage);
   }
-  const parsed = fileSchema.safeParse(json);
-  if (!parsed.success) throw new DeliveryKeyError(`${expected} (${parsed.error.issues[0]?.path.join('.')})`);
-  const { client_id: clientId, cluster, secret_key, locked_key, system_key: systemKey, validators } = parsed.data;
+  const parseResult = fileSchema.safeParse(json);
+  if (!parseResult.success)
+    throw new DeliveryKeyError(`${errorMessage} (${parseResult.error.issues[0]?.path.join('.')})`);
+  const { client_id: clientId, cluster, secret_key, locked_key, system_key: systemKey, validators } = parseResult.data;
   if (locked_key !== undefined && passphrase === undefined)
     throw new DeliveryKeyError(`${name}: this key is protected by a passphrase`);
   const secret =
@@ -87,7 +88,7 @@ export const keyFromText = (text: string, name = 'key', passphrase?: string): De
     nodeCurve.publicKey(secret);
     for (const nkey of [...validators, ...(systemKey === undefined ? [] : [systemKey])]) decodeNkeyPublic(nkey);
   } catch (cause) {
-    throw new DeliveryKeyError(`${expected} (${cause instanceof Error ? cause.message : ''})`, cause);
+    throw new DeliveryKeyError(`${errorMessage} (${cause instanceof Error ? cause.message : ''})`, cause);
   }
   return { clientId, cluster, secret, validators, ...(systemKey === undefined ? {} : { systemKey }) };
 };

@@ -48,7 +48,7 @@ interface HolderState {
   readonly share: Share;
   record: DeliveryRecord;
   /** The last sealed share, which is returned again for repeated requests until it is confirmed. */
-  sent?: { readonly sealed: Uint8Array; readonly timestamp: number };
+  lastSealedShare?: { readonly sealed: Uint8Array; readonly timestamp: number };
 }
 
 const cluster = 'mock';
@@ -65,12 +65,12 @@ export class MockDeliveryServer {
     requestBatch: (request, limits) => this.#respond(limits, (isDamaged) => this.#requestBatch(request, isDamaged)),
     confirm: (confirmation, limits) => this.#respond(limits, () => this.#confirm(confirmation)),
     status: ({ client_id, delivery_id }, limits) =>
-      this.#respond(limits, () => this.#delivery(client_id, delivery_id).record),
+      this.#respond(limits, () => this.#getHolderOfDelivery(client_id, delivery_id).record),
     close: async () => undefined,
   };
   readonly #signer: ReturnType<typeof createSigner>;
   readonly #clients: ReadonlyMap<string, HolderState>;
-  #failures: MockFailure[] = [];
+  #injectedFailures: MockFailure[] = [];
 
   private constructor(seed: Uint8Array, backupId: string, clients: ReadonlyMap<string, HolderState>) {
     this.#signer = createSigner(seed);
@@ -93,35 +93,35 @@ export class MockDeliveryServer {
 
   /** Creates a client with its key. It accepts the same options as a real client. */
   client(clientId: string, options: Partial<DeliveryClientOptions> = {}): DeliveryClient {
-    return new DeliveryClient({ key: this.#holder(clientId).key, transport: this.transport, ...options });
+    return new DeliveryClient({ key: this.#getHolder(clientId).key, transport: this.transport, ...options });
   }
 
   /** Makes the next calls fail in the given ways, in order. */
   failNext(...failures: readonly MockFailure[]): void {
-    this.#failures.push(...failures);
+    this.#injectedFailures.push(...failures);
   }
 
   recordOf(clientId: string): DeliveryRecord {
-    return this.#holder(clientId).record;
+    return this.#getHolder(clientId).record;
   }
 
-  #holder(clientId: string): HolderState {
+  #getHolder(clientId: string): HolderState {
     const holder = this.#clients.get(clientId);
     if (holder === undefined) throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${clientId}'`);
     return holder;
   }
 
-  #delivery(clientId: string, deliveryId: string): HolderState {
-    const holder = this.#holder(clientId);
+  #getHolderOfDelivery(clientId: string, deliveryId: string): HolderState {
+    const holder = this.#getHolder(clientId);
     if (holder.record.delivery_id === deliveryId) return holder;
     throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no delivery ${deliveryId}`);
   }
 
   /** Runs a request, applying the next injected failure if there is one. */
-  async #respond<T>({ signal, timeoutMs }: CallLimits, work: (isDamaged: boolean) => T): Promise<T> {
-    const failure = this.#failures.shift();
-    if (failure === undefined || failure === 'damagedShare') return work(failure !== undefined);
-    if (failure === 'answerLost' || failure === 'slow') work(false);
+  async #respond<T>({ signal, timeoutMs }: CallLimits, handleRequest: (isDamaged: boolean) => T): Promise<T> {
+    const failure = this.#injectedFailures.shift();
+    if (failure === undefined || failure === 'damagedShare') return handleRequest(failure !== undefined);
+    if (failure === 'answerLost' || failure === 'slow') handleRequest(false);
     if (failure === 'slow') await delay(clock, timeoutMs, signal);
     if (failure === 'unreachable' || failure === 'answerLost' || failure === 'slow')
       throw new ServerUnreachableError('mock:', new Error(`injected failure: ${failure}`));
@@ -142,10 +142,10 @@ export class MockDeliveryServer {
   }
 
   #request({ client_id: clientId, backup_id, nonce }: ShareRequest, isDamaged: boolean): ShareReply {
-    const holder = this.#holder(clientId);
+    const holder = this.#getHolder(clientId);
     if (backup_id !== this.backupId) throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backup_id}`);
     const { timestamp, sealed } =
-      holder.record.status === 'DELIVERED' && holder.sent ? holder.sent : sealForDelivery(holder);
+      holder.record.status === 'DELIVERED' && holder.lastSealedShare ? holder.lastSealedShare : sealForDelivery(holder);
     const replyCiphertext = sealed.slice();
     if (isDamaged) replyCiphertext[replyCiphertext.length - 1] = (replyCiphertext.at(-1) ?? 0) ^ 1;
     const { publicKey, sign } = this.#signer;
@@ -163,7 +163,7 @@ export class MockDeliveryServer {
   }
 
   #confirm({ client_id, delivery_id, received_successfully, proof = '', reason = '' }: Confirmation) {
-    const holder = this.#delivery(client_id, delivery_id);
+    const holder = this.#getHolderOfDelivery(client_id, delivery_id);
     const { record, share } = holder;
     const isProven =
       received_successfully && equalBytes(fromBase64(proof), confirmationProof(share.bytes, delivery_id));
@@ -188,7 +188,7 @@ const wrongStateError = (message: string, { delivery_id, status }: DeliveryRecor
  * Seals the share for a new delivery attempt.
  * @throws DeliveryError
  */
-const sealForDelivery = (holder: HolderState): NonNullable<HolderState['sent']> => {
+const sealForDelivery = (holder: HolderState): NonNullable<HolderState['lastSealedShare']> => {
   const { key, record, share } = holder;
   const { client_id, retry_count, status } = record;
   if (status === 'CONFIRMED')
@@ -211,8 +211,8 @@ const sealForDelivery = (holder: HolderState): NonNullable<HolderState['sent']> 
     toShareContext(holder, timestamp),
     randomBytes,
   );
-  holder.sent = { sealed, timestamp };
-  return holder.sent;
+  holder.lastSealedShare = { sealed, timestamp };
+  return holder.lastSealedShare;
 };
 
 const toShareContext = ({ record, share }: HolderState, timestamp: number): ShareContext => ({

@@ -122,7 +122,7 @@ export const grpcTarget = (url: string): string => {
 const createGrpcTransport = (url: string, trust: ServerTrust): Required<DeliveryTransport> => {
   const isSecure = new URL(url).protocol === 'https:';
   const host = new URL(url).hostname.replace(/^\[|\]$/g, '');
-  const options = isIpAddress(host) ? { ...channelOptions, ...addressOptions } : channelOptions;
+  const options = isIpAddress(host) ? { ...channelOptions, ...ipAddressOptions } : channelOptions;
   const createClient = (): Client =>
     new Client(grpcTarget(url), isSecure ? tlsCredentials(trust, host) : credentials.createInsecure(), options);
   let client = createClient();
@@ -186,12 +186,14 @@ const channelOptions = {
  * Newer Node.js versions reject an IP address as the TLS server name (SNI). For such servers, a placeholder name is
  * sent and the certificate is verified against the address.
  */
-const addressOptions = { 'grpc.ssl_target_name_override': 'address.invalid' };
+const ipAddressOptions = { 'grpc.ssl_target_name_override': 'address.invalid' };
 
 const tlsCredentials = (trust: ServerTrust, host: string) => {
   const { checkServerIdentity: check = checkServerIdentity } = tlsOptions(trust);
-  const root = trust.ca === undefined ? null : Buffer.from(trust.ca);
-  return credentials.createSsl(root, null, null, { checkServerIdentity: (_, certificate) => check(host, certificate) });
+  const rootCertificate = trust.ca === undefined ? null : Buffer.from(trust.ca);
+  return credentials.createSsl(rootCertificate, null, null, {
+    checkServerIdentity: (_, certificate) => check(host, certificate),
+  });
 };
 
 const httpStatusByGrpcCode: Readonly<Record<number, number>> = {

@@ -105,7 +105,7 @@ export class DeliveryRouter {
 export const createFailoverTransport = (transports: readonly Required<DeliveryTransport>[]): DeliveryTransport => {
   let currentIndex = 0;
   const withFailover = async <T>(call: (transport: Required<DeliveryTransport>) => Promise<T>): Promise<T> => {
-    for (let serversLeft = transports.length - 1; ; serversLeft--) {
+    for (let remainingServers = transports.length - 1; ; remainingServers--) {
       const usedIndex = currentIndex;
       const transport = transports[usedIndex];
       if (transport === undefined) throw new BusOptionError('url', 'at least one');
@@ -116,7 +116,7 @@ export const createFailoverTransport = (transports: readonly Required<DeliveryTr
         // Advance to the next server, unless a concurrent request has already done so.
         if ((isUntrusted || classifyFailure(error) !== 'permanent') && currentIndex === usedIndex)
           currentIndex = (usedIndex + 1) % transports.length;
-        if (!isUntrusted || serversLeft === 0) throw error;
+        if (!isUntrusted || remainingServers === 0) throw error;
       }
     }
   };
@@ -156,10 +156,10 @@ const tlsReason = (text: string): string =>
 // ── Retry policy ──
 
 /**
- * Runs `work` until it succeeds, fails permanently or runs out of retries.
+ * Runs `operation` until it succeeds, fails permanently or runs out of retries.
  * @throws the last error
  */
-export const withRetries = async <T>(work: () => Promise<T>, context: RetryContext): Promise<T> => {
+export const withRetries = async <T>(operation: () => Promise<T>, context: RetryContext): Promise<T> => {
   const {
     clock,
     random,
@@ -169,18 +169,18 @@ export const withRetries = async <T>(work: () => Promise<T>, context: RetryConte
     onRetry,
     pauseMs = (failure) => defaultBackoffMs(failure, random),
   } = context;
-  const endMs = clock.elapsed() + totalMs;
-  let failures = 0;
+  const deadlineMs = clock.elapsed() + totalMs;
+  let failureCount = 0;
   for (let attempt = 0; ; attempt++) {
     try {
-      return await work();
+      return await operation();
     } catch (error) {
       const failureKind = classifyFailure(error);
-      if (failureKind === 'temporary') failures += 1;
+      if (failureKind === 'temporary') failureCount += 1;
       // A request that expired in transit only needs a fresh signature, so it is retried after the shortest backoff.
       const isStale = error instanceof IsochronError && error.code === 'REQUEST_EXPIRED';
       const waitMs = pauseMs(isStale ? 0 : attempt);
-      const shouldStop = failureKind === 'permanent' || failures > retries || clock.elapsed() + waitMs > endMs;
+      const shouldStop = failureKind === 'permanent' || failureCount > retries || clock.elapsed() + waitMs > deadlineMs;
       if (shouldStop || signal?.aborted) throw error;
       onRetry(error, waitMs);
       await delay(clock, waitMs, signal);

@@ -11,7 +11,7 @@ import { isRetryableStatus, retryDelayMs, sleep } from './retry.ts';
  * A proxy or a middleware returns these statuses instead of forwarding a request. 404 and 405 are not among them,
  * because nginx also returns those if it cannot serve its error page after a lost response.
  */
-const refusingStatuses = [400, 401, 402, 403, 413, 414, 415, 422, 431];
+const proxyRejectionStatuses = [400, 401, 402, 403, 413, 414, 415, 422, 431];
 /**
  * Errors that the actor itself produces when it recognises a request id. They are definite even after an earlier
  * attempt.
@@ -19,11 +19,11 @@ const refusingStatuses = [400, 401, 402, 403, 413, 414, 415, 422, 431];
 const actorErrorCodes = ['REPLY_EXPIRED', 'REQUEST_ID_REUSED'];
 
 const isRejection = ({ status, code, isFromHandler }: HttpError): boolean => {
-  if (!isFromHandler) return refusingStatuses.includes(status);
+  if (!isFromHandler) return proxyRejectionStatuses.includes(status);
   return !isRetryableStatus(status) && (status < 500 || code === 'INTERNAL');
 };
 
-const wasShed = (error: unknown): boolean =>
+const isLoadSheddingError = (error: unknown): boolean =>
   error instanceof HttpError && (error.status === 429 || error.code === 'OVERLOADED');
 
 export class EventRequest {
@@ -57,7 +57,7 @@ export class EventRequest {
           if (this.#mayHaveArrived && !actorErrorCodes.includes(error.code)) return undefined;
           throw error;
         }
-        this.#mayHaveArrived ||= !wasShed(error);
+        this.#mayHaveArrived ||= !isLoadSheddingError(error);
       }
       await sleep(retryDelayMs(failures, failure), signal);
     }

@@ -33,7 +33,7 @@ export class RemoteActorRef {
   #lastRequest: Promise<unknown> = Promise.resolve();
   #unsubscribe: (() => void) | undefined;
   #snapshot: Snapshot | undefined;
-  #json: string | undefined;
+  #snapshotJson: string | undefined;
   #error: unknown;
 
   constructor(address: ActorAddress, fetch: Fetch, subscriptions: Subscriptions) {
@@ -100,9 +100,9 @@ export class RemoteActorRef {
   };
 
   #receive(json: string): void {
-    if (json === this.#json) return;
+    if (json === this.#snapshotJson) return;
     const view = JSON.parse(json) as WireView | null;
-    this.#json = json;
+    this.#snapshotJson = json;
     this.#snapshot = view && toRemoteView(view);
     this.#observers.next(this.#snapshot);
   }
@@ -113,7 +113,7 @@ export class RemoteActorRef {
     this.#unsubscribe = undefined;
     this.#error = error;
     this.#snapshot = undefined;
-    this.#json = undefined;
+    this.#snapshotJson = undefined;
     unsubscribe?.();
   }
 }

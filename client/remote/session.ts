@@ -27,7 +27,7 @@ export interface SessionOptions {
   /** The current subscribers. The session ignores those that have left, and removes those that are rejected. */
   readonly subscribers: Set<Subscriber>;
   /** The kinds of stream that have worked for this client before. The session adds to them. */
-  readonly provenRoutes: Set<'shared' | 'single'>;
+  readonly workingStreamKinds: Set<'shared' | 'single'>;
   /** The number of sessions in a row that have failed. */
   readonly failures: number;
   /** Called when every subscription has a result. `error` is set if one of them failed and needs another session. */
@@ -47,7 +47,7 @@ const failuresBeforeFallback = 2;
  * Whether a retry would get the same response. On a route that has worked before, a response that is not from the
  * handler counts as a temporary proxy fault, unless it is about credentials.
  */
-const isRefusal = (error: unknown, hasWorked: boolean): error is HttpError => {
+const isPermanentRejection = (error: unknown, hasWorked: boolean): error is HttpError => {
   if (!(error instanceof HttpError) || error.status >= 500 || isRetryableStatus(error.status)) return false;
   return error.isFromHandler || !hasWorked || error.status === 401 || error.status === 403;
 };
@@ -56,7 +56,7 @@ export class Session {
   readonly #options: SessionOptions;
   readonly #connections: AbortController[] = [];
   readonly #pendingSubscribers: Set<Subscriber>;
-  readonly #reads = new ReadQueue();
+  readonly #readQueue = new ReadQueue();
   /** The subscribers that are retried in the next session. */
   readonly #failedSubscribers = new Set<Subscriber>();
   #failure: HttpError | undefined;
@@ -67,7 +67,7 @@ export class Session {
     this.#pendingSubscribers = new Set(options.subscribers);
     const remainingSubscribers = [...options.subscribers];
     while (remainingSubscribers.length > 0)
-      void this.#followShared(remainingSubscribers.splice(0, subscriptionsPerStreamMax));
+      void this.#openSharedStream(remainingSubscribers.splice(0, subscriptionsPerStreamMax));
   }
 
   get isSettled(): boolean {
@@ -79,25 +79,29 @@ export class Session {
     for (const connection of this.#connections) connection.abort();
   }
 
-  async #followShared(subscribers: readonly Subscriber[]): Promise<void> {
-    const { provenRoutes } = this.#options;
+  async #openSharedStream(subscribers: readonly Subscriber[]): Promise<void> {
+    const { workingStreamKinds } = this.#options;
     const subscriptions = subscribers.map(({ actor, key, lastId }) => ({ actor, key, lastId }));
     const headers = { accept, 'content-type': 'application/json' };
     let errorCount = 0;
     const onEvent = (message: EventSourceMessage): void => {
-      provenRoutes.add('shared');
+      workingStreamKinds.add('shared');
       const [type, index] = (message.event ?? '').split(' ');
       const subscriber = subscribers[Number(index)];
       if (subscriber === undefined) return;
       if (type === 'state') this.#onState(subscriber, message);
-      if (type === 'changed') this.#reads.add(subscriber, () => this.#readChanged(subscriber, message));
+      if (type === 'changed') this.#readQueue.add(subscriber, () => this.#readChanged(subscriber, message));
       if (type === 'unchanged') this.#markSettled(subscriber);
       if (type !== 'error') return;
       errorCount++;
       this.#onError(subscriber, JSON.parse(message.data));
     };
     try {
-      await this.#read(sharedStreamPath, { method: 'POST', headers, body: JSON.stringify({ subscriptions }) }, onEvent);
+      await this.#readStream(
+        sharedStreamPath,
+        { method: 'POST', headers, body: JSON.stringify({ subscriptions }) },
+        onEvent,
+      );
       // If every subscription failed, the server ends the stream at once. They are retried separately, so the session
       // continues.
       if (errorCount < subscribers.length) this.#end();
@@ -107,37 +111,37 @@ export class Session {
   }
 
   #onSharedFailed(subscribers: readonly Subscriber[], error: unknown): void {
-    const { provenRoutes, failures } = this.#options;
+    const { workingStreamKinds, failures } = this.#options;
     // The list of subscriptions is too large for one request, so split it across two streams.
     if (error instanceof HttpError && error.status === 413 && subscribers.length > 1) {
       const half = subscribers.length >> 1;
-      void this.#followShared(subscribers.slice(0, half));
-      void this.#followShared(subscribers.slice(half));
+      void this.#openSharedStream(subscribers.slice(0, half));
+      void this.#openSharedStream(subscribers.slice(half));
       return;
     }
-    const hasWorked = provenRoutes.has('shared');
-    const isRepeated = provenRoutes.has('single') || failures >= failuresBeforeFallback;
+    const hasWorked = workingStreamKinds.has('shared');
+    const shouldTryFallback = workingStreamKinds.has('single') || failures >= failuresBeforeFallback;
     // A CORS policy that forbids the shared stream's POST looks like a network error, so repeated network errors also
     // trigger the fallback.
-    const mayBeBlocked = !hasWorked && isRepeated && !(error instanceof HttpError);
-    if (!mayBeBlocked && !isRefusal(error, hasWorked)) this.#end(error);
-    else for (const subscriber of subscribers) void this.#followSingle(subscriber);
+    const mayBeBlockedByCors = !hasWorked && shouldTryFallback && !(error instanceof HttpError);
+    if (!mayBeBlockedByCors && !isPermanentRejection(error, hasWorked)) this.#end(error);
+    else for (const subscriber of subscribers) void this.#openSingleStream(subscriber);
   }
 
   /**
    * Opens a GET stream for one actor. It sends no `Last-Event-ID`, because a CORS policy that does not allow that
    * header would block every reconnect.
    */
-  async #followSingle(subscriber: Subscriber): Promise<void> {
-    const { provenRoutes } = this.#options;
+  async #openSingleStream(subscriber: Subscriber): Promise<void> {
+    const { workingStreamKinds } = this.#options;
     try {
-      await this.#read(actorPath(subscriber), { headers: { accept } }, (message) => {
-        provenRoutes.add('single');
+      await this.#readStream(actorPath(subscriber), { headers: { accept } }, (message) => {
+        workingStreamKinds.add('single');
         this.#onState(subscriber, message);
       });
       this.#end();
     } catch (error) {
-      this.#onOwnRequestFailed(subscriber, error);
+      this.#onActorRequestFailed(subscriber, error);
     }
   }
 
@@ -149,15 +153,15 @@ export class Session {
       const data = JSON.stringify(await readState(fetch, subscriber));
       if (!this.#isClosed) this.#onState(subscriber, { id, data });
     } catch (error) {
-      this.#onOwnRequestFailed(subscriber, error);
+      this.#onActorRequestFailed(subscriber, error);
     }
   }
 
-  #onOwnRequestFailed(subscriber: Subscriber, error: unknown): void {
-    const { provenRoutes, subscribers } = this.#options;
+  #onActorRequestFailed(subscriber: Subscriber, error: unknown): void {
+    const { workingStreamKinds, subscribers } = this.#options;
     if (this.#isClosed) return;
     this.#pendingSubscribers.add(subscriber);
-    if (isRefusal(error, provenRoutes.size > 0)) {
+    if (isPermanentRejection(error, workingStreamKinds.size > 0)) {
       if (subscribers.delete(subscriber)) subscriber.onRejected(error);
       this.#markSettled(subscriber);
     } else if (error instanceof HttpError && error.status !== 429 && error.retryAfterMs === 0)
@@ -172,7 +176,7 @@ export class Session {
     this.#markSettled(subscriber);
   }
 
-  #read(path: string, init: FetchInit, onEvent: (message: EventSourceMessage) => void): Promise<void> {
+  #readStream(path: string, init: FetchInit, onEvent: (message: EventSourceMessage) => void): Promise<void> {
     const connection = new AbortController();
     this.#connections.push(connection);
     return readEventStream((signal) => this.#options.fetch(path, { ...init, signal }), connection, onEvent);
@@ -187,11 +191,12 @@ export class Session {
   #onError(subscriber: Subscriber, body: { readonly status: number }): void {
     const error = new HttpError(body.status, body);
     this.#pendingSubscribers.add(subscriber);
-    const { provenRoutes, failures } = this.#options;
+    const { workingStreamKinds, failures } = this.#options;
     // Repeated 500s may come from an `authorize` function that expects an actor's URL, so fall back to a stream on that
     // URL.
-    const mayNeedOwnUrl = error.status === 500 && (provenRoutes.has('single') || failures >= failuresBeforeFallback);
-    if (mayNeedOwnUrl || isRefusal(error, true)) void this.#followSingle(subscriber);
+    const mayNeedOwnUrl =
+      error.status === 500 && (workingStreamKinds.has('single') || failures >= failuresBeforeFallback);
+    if (mayNeedOwnUrl || isPermanentRejection(error, true)) void this.#openSingleStream(subscriber);
     else this.#retryLater(subscriber, error);
   }
 

@@ -9,12 +9,12 @@ import type { Fetch } from './transport.ts';
 import type { ConnectionState, RemoteConnection } from './types.ts';
 
 /** Subscription changes within this time, such as those of one render, are batched into a single reconnect. */
-const batchMs = 10;
+const reconnectBatchMs = 10;
 /**
  * A subscription change waits this long for a session that is still loading. Otherwise, constant changes would keep it
  * from ever finishing.
  */
-const loadingMs = 2_000;
+const loadingGraceMs = 2_000;
 
 /** The browser's global `document`, which is undefined on a server. */
 declare const document: (EventTarget & { readonly hidden: boolean }) | undefined;
@@ -23,13 +23,13 @@ const browserDocument = typeof document === 'undefined' ? undefined : document;
 export class Subscriptions {
   readonly #fetch: Fetch;
   readonly #subscribers = new Set<Subscriber>();
-  readonly #provenRoutes: SessionOptions['provenRoutes'] = new Set();
+  readonly #workingStreamKinds: SessionOptions['workingStreamKinds'] = new Set();
   readonly #observers = new Observers<ConnectionState>();
   #state: ConnectionState = { status: 'idle' };
   #session: Session | undefined;
   /** The timer that starts the next session. */
   #connectTimer: ReturnType<typeof setTimeout> | undefined;
-  #failures = 0;
+  #failureCount = 0;
 
   constructor(fetch: Fetch) {
     this.#fetch = fetch;
@@ -46,11 +46,11 @@ export class Subscriptions {
 
   /** Returns a function that removes the subscriber. */
   add(subscriber: Subscriber): () => void {
-    browserDocument?.addEventListener('visibilitychange', this.#update);
+    browserDocument?.addEventListener('visibilitychange', this.#updateConnection);
     this.#subscribers.add(subscriber);
-    this.#update();
+    this.#updateConnection();
     return () => {
-      if (this.#subscribers.delete(subscriber)) this.#update();
+      if (this.#subscribers.delete(subscriber)) this.#updateConnection();
     };
   }
 
@@ -58,14 +58,15 @@ export class Subscriptions {
    * Connects or disconnects after a change of subscribers or visibility. A hidden tab disconnects, because over
    * HTTP/1.1 all tabs share six connections per host.
    */
-  readonly #update = (): void => {
-    if (this.#subscribers.size === 0) browserDocument?.removeEventListener('visibilitychange', this.#update);
+  readonly #updateConnection = (): void => {
+    if (this.#subscribers.size === 0) browserDocument?.removeEventListener('visibilitychange', this.#updateConnection);
     if (this.#subscribers.size === 0 || browserDocument?.hidden) {
       this.#disconnect();
       this.#setState({ status: 'idle' });
       return;
     }
-    if (this.#connectTimer === undefined) this.#connectAfter(this.#session?.isSettled === false ? loadingMs : batchMs);
+    if (this.#connectTimer === undefined)
+      this.#connectAfter(this.#session?.isSettled === false ? loadingGraceMs : reconnectBatchMs);
     if (this.#state.status === 'idle') this.#setState({ status: 'connecting' });
   };
 
@@ -84,28 +85,28 @@ export class Subscriptions {
   #connect(): void {
     this.#disconnect();
     if (this.#subscribers.size === 0) {
-      this.#update();
+      this.#updateConnection();
       return;
     }
     this.#session = new Session({
       fetch: this.#fetch,
       subscribers: this.#subscribers,
-      provenRoutes: this.#provenRoutes,
-      failures: this.#failures,
+      workingStreamKinds: this.#workingStreamKinds,
+      failures: this.#failureCount,
       onSettled: (error) => (error === undefined ? this.#onConnected() : this.#reconnect(error)),
       onEnd: (error) => this.#reconnect(error),
     });
   }
 
   #onConnected(): void {
-    this.#failures = 0;
-    if (this.#connectTimer !== undefined) this.#connectAfter(batchMs);
-    if (this.#subscribers.size === 0) this.#update();
+    this.#failureCount = 0;
+    if (this.#connectTimer !== undefined) this.#connectAfter(reconnectBatchMs);
+    if (this.#subscribers.size === 0) this.#updateConnection();
     else this.#setState({ status: 'connected' });
   }
 
   #reconnect(error: unknown): void {
-    this.#connectAfter(retryDelayMs(this.#failures++, error));
+    this.#connectAfter(retryDelayMs(this.#failureCount++, error));
     if (error !== undefined) this.#setState({ status: 'reconnecting', error });
   }
 

@@ -22,48 +22,48 @@ export const withBroker = async <T>(world: World, open: (broker: Broker) => Prom
 /** Counts every failure, but logs only the first one of an outage and the recovery. */
 export class StorageMonitor implements StorageObserver {
   readonly #world: Pick<World, 'log' | 'metrics'>;
-  readonly #unit: string;
-  readonly #actor: string;
+  readonly #childId: string;
+  readonly #actorName: string;
   readonly #failingOperations = new Set<string>();
   readonly #lostStreams = new Set<unknown>();
 
   constructor(world: Pick<World, 'log' | 'metrics'>, unit: string, actor: string) {
     this.#world = world;
-    this.#unit = unit;
-    this.#actor = actor;
+    this.#childId = unit;
+    this.#actorName = actor;
   }
 
   failed(operation: string, error: unknown): void {
     const { log, metrics } = this.#world;
-    metrics.count('storage_errors_total', { actor: this.#actor, operation });
+    metrics.count('storage_errors_total', { actor: this.#actorName, operation });
     if (error instanceof IsochronError && error.code === 'STORAGE_LOST') {
       const { stream } = error.details;
       if (!this.#lostStreams.has(stream))
-        log.error('storage_lost', { unit: this.#unit, stream: String(stream), error: error.message });
+        log.error('storage_lost', { unit: this.#childId, stream: String(stream), error: error.message });
       this.#lostStreams.add(stream);
     } else if (!this.#failingOperations.has(operation))
-      log.warn('storage_failed', { unit: this.#unit, operation, error: errorText(error) });
+      log.warn('storage_failed', { unit: this.#childId, operation, error: errorText(error) });
     this.#failingOperations.add(operation);
   }
 
   succeeded(operation: string): void {
     if (operation === 'verify') this.#lostStreams.clear();
     if (this.#failingOperations.delete(operation))
-      this.#world.log.info('storage_recovered', { unit: this.#unit, operation });
+      this.#world.log.info('storage_recovered', { unit: this.#childId, operation });
   }
 
   tooFewShards(shards: number, processes: number): void {
-    this.#world.log.warn('too_few_shards', { unit: this.#unit, shards, processes });
+    this.#world.log.warn('too_few_shards', { unit: this.#childId, shards, processes });
   }
 
   shardCountDiffers(stored: number, configured: number): void {
-    this.#world.log.warn('shard_count_differs', { unit: this.#unit, stored, configured });
+    this.#world.log.warn('shard_count_differs', { unit: this.#childId, stored, configured });
   }
 
   ownershipChanged(change: Parameters<StorageObserver['ownershipChanged']>[0], partition: string): void {
     const { log, metrics } = this.#world;
-    metrics.count('ownership_changes_total', { actor: this.#actor, change });
-    const fields = { unit: this.#unit, partition, change };
+    metrics.count('ownership_changes_total', { actor: this.#actorName, change });
+    const fields = { unit: this.#childId, partition, change };
     if (change === 'lost' || change === 'paused') log.warn('ownership_changed', fields);
     else log.info('ownership_changed', fields);
   }

@@ -22,11 +22,11 @@ export const hashPrefix = '==';
 const hashedTokenPattern = /^==[\w-]{43}$/;
 /** In an id, this marks a long key that would otherwise be read as a token. No token contains a space. */
 const literalPrefix = '== ';
-const safePattern = /^[\w:@+~!-]+$/;
+const safeKeyPattern = /^[\w:@+~!-]+$/;
 
 /** Whether a key can be used as a token without escaping, which is true of most keys. */
 const isTokenSafe = (key: string): boolean =>
-  typeof key === 'string' && key.length <= tokenLengthMax && safePattern.test(key);
+  typeof key === 'string' && key.length <= tokenLengthMax && safeKeyPattern.test(key);
 
 /**
  * Returns the form of a key that is safe in subjects and store keys.
@@ -38,7 +38,7 @@ export const tokenOf = (actor: string, key: string): string => {
     throw new DefinitionError(actor, 'key', `must be a string of 1 to ${keyLengthMax} characters`);
   const token = escapeKey(key);
   if (token.length <= tokenLengthMax) return token;
-  return isOwnToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');
+  return isLegacyToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');
 };
 
 const escapeKey = (key: string): string =>
@@ -59,7 +59,7 @@ const looksLikeToken = (text: string): boolean =>
  * Releases up to 0.5 mistook some long keys for tokens, and stored their actors under the key itself. Those actors stay
  * where they are, unless that token belongs to another key or is not valid in a subject (keyed/legacyTokens.ts).
  */
-const isOwnToken = (key: string): boolean => {
+const isLegacyToken = (key: string): boolean => {
   if (escapeKey(key).length <= tokenLengthMax) return false;
   if (key.startsWith(hashPrefix)) return key.split('.').every(isLiteralSubjectPart);
   return looksLikeToken(key) && escapeKey(unescapeToken(key)) !== key;
@@ -91,7 +91,7 @@ export const resolveIdPart = (actor: string, part: string): { readonly token: st
 
 /** The inverse of `tokenOf`. A hashed token is returned unchanged, because only the record holds its key. */
 export const keyOf = (token: string): string =>
-  token.startsWith(hashPrefix) || !token.includes('=') || isOwnToken(token) ? token : unescapeToken(token);
+  token.startsWith(hashPrefix) || !token.includes('=') || isLegacyToken(token) ? token : unescapeToken(token);
 
 /** The stored form of one actor. */
 export interface KeyedRecord {

@@ -128,11 +128,11 @@ export class LetterNotFoundError extends IsochronError {
 
 export interface ResendAllOptions extends Pick<DeadLettersQuery, 'key'> {
   /** Returns the event to send in place of the stored one. By default, the stored event is sent. */
-  readonly mend?: Mend;
+  readonly mend?: EventTransform;
 }
 
-type Mend = (event: AnyEventObject) => AnyEventObject;
-const identityTransform: Mend = (event) => event;
+type EventTransform = (event: AnyEventObject) => AnyEventObject;
+const identityTransform: EventTransform = (event) => event;
 
 /**
  * The stored dead letters of a keyed actor definition, a singleton or a pool of durable jobs. Up to 10,000 dead letters
@@ -162,7 +162,7 @@ export class DeadLetterQueue {
    * inbox, and another failure creates a new dead letter. For a failed task, it means that the task has started again.
    * @throws an error with the code `NOT_FOUND`
    */
-  async resend(number: number, mend: Mend = identityTransform): Promise<ResendOutcome> {
+  async resend(number: number, mend: EventTransform = identityTransform): Promise<ResendOutcome> {
     const { letters, definition } = this.#getSource();
     const letter = await letters.find(number);
     if (letter === undefined) throw new LetterNotFoundError(definition.name, number);
@@ -189,10 +189,10 @@ export class DeadLetterQueue {
     const { key, mend = identityTransform } = options;
     let handledCount = 0;
     // Resend only as many dead letters as exist now, because a task that fails again adds a new one.
-    let remaining = (await this.list({ key, limit: 1 })).total;
+    let remainingCount = (await this.list({ key, limit: 1 })).total;
     for (let after = 0; ; ) {
-      const letters = (await this.list({ key, after })).letters.slice(0, remaining);
-      remaining -= letters.length;
+      const letters = (await this.list({ key, after })).letters.slice(0, remainingCount);
+      remainingCount -= letters.length;
       for (const letter of letters) {
         const { outcome } = await this.#resend(letter, mend(letter.event));
         if (outcome === 'handled') handledCount++;

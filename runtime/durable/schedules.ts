@@ -25,13 +25,13 @@ export type ScheduleTime = string | { readonly at: string; readonly timeZone: st
 export type TimesIn<State> = (state: State) => ScheduleTime | readonly ScheduleTime[] | undefined | false;
 
 /** The part of a snapshot from which times are computed. */
-interface AnyState {
+interface ScheduleState {
   readonly value: unknown;
   readonly context: unknown;
 }
 
 export type TimesFor<State> = Readonly<Record<string, ScheduleTime | TimesIn<State> | undefined>>;
-export type Times = TimesFor<AnyState>;
+export type Times = TimesFor<ScheduleState>;
 
 /**
  * Receives a due event. If several times have passed, `atMs` is the first of them, and `lateMs` is the time since the
@@ -83,7 +83,7 @@ const computeNextOccurrence = (zonedTime: ZonedSchedule, afterMs: number): numbe
   if (date === null) return cron.nextRun(new Date(afterMs))?.getTime();
   // croner ignores fractions of a second, which would make the event fire early.
   const fractionalSeconds = Number(/:\d\d(\.\d+)/.exec(zonedTime.at)?.[1] ?? 0);
-const atMs = date.getTime() + Math.ceil(fractionalSeconds * 1_000);
+  const atMs = date.getTime() + Math.ceil(fractionalSeconds * 1_000);
   return atMs > afterMs ? atMs : undefined;
 };
 
@@ -110,7 +110,10 @@ const withDefinitionErrors = <T>(actor: string, type: string, run: () => T): T =
   }
 };
 
-const resolveSchedules = (time: ScheduleTime | TimesIn<AnyState>, state: AnyState): readonly ZonedSchedule[] => {
+const resolveSchedules = (
+  time: ScheduleTime | TimesIn<ScheduleState>,
+  state: ScheduleState,
+): readonly ZonedSchedule[] => {
   const times = typeof time === 'function' ? time(state) : time;
   const schedules = [times || []].flat().filter(Boolean).map(toZonedSchedule);
   if (schedules.length > schedulesPerEventMax)
@@ -134,13 +137,13 @@ const earliestDueMs = (schedules: readonly PendingSchedule[], nowMs: number): nu
 const lastSentKey = (id: string): string => `actor.${id}.every`;
 const pendingSchedulesKey = (id: string): string => `actor.${id}.times`;
 
-const readStored = (store: Pick<Store, 'get'>, id: string) => ({
+const readStoredSchedules = (store: Pick<Store, 'get'>, id: string) => ({
   lastSent: (store.get(lastSentKey(id)) ?? {}) as Readonly<Record<string, number>>,
   computed: (store.get(pendingSchedulesKey(id)) ?? []) as readonly PendingSchedule[],
 });
 
 const readPendingSchedules = (times: Times, store: Pick<Store, 'get'>, id: string): readonly PendingSchedule[] => {
-  const { lastSent, computed } = readStored(store, id);
+  const { lastSent, computed } = readStoredSchedules(store, id);
   return Object.entries(times).flatMap(([type, time = '']) => {
     if (typeof time === 'function') return computed.filter((schedule) => schedule.type === type);
     const sinceMs = lastSent[type];
@@ -178,11 +181,11 @@ export const skipScheduledEvent = (
   type: string,
   nowMs: number,
 ): void => {
-  const { lastSent, computed } = readStored(store, id);
+  const { lastSent, computed } = readStoredSchedules(store, id);
   if (lastSent[type] !== undefined) store.put(lastSentKey(id), { ...lastSent, [type]: nowMs });
   const isPast = (schedule: PendingSchedule): boolean => schedule.type === type && isDue(schedule, nowMs);
-  const skipped = computed.map((schedule) => (isPast(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
-  if (computed.some(isPast)) store.put(pendingSchedulesKey(id), skipped);
+  const updatedSchedules = computed.map((schedule) => (isPast(schedule) ? { ...schedule, sinceMs: nowMs } : schedule));
+  if (computed.some(isPast)) store.put(pendingSchedulesKey(id), updatedSchedules);
 };
 
 /**
@@ -190,7 +193,7 @@ export const skipScheduledEvent = (
  * `timesOf(booking, await system.actor(booking, 'b-17').snapshot())` returns `[{ type: 'remind', atMs: 1774800000000
  * }]`.
  */
-export const timesOf = <State extends AnyState>(
+export const timesOf = <State extends ScheduleState>(
   definition: { readonly every?: TimesFor<State> },
   state: NoInfer<State>,
   afterMs: number = now(),
@@ -205,7 +208,8 @@ export const timesOf = <State extends AnyState>(
 interface ScheduleOwner {
   readonly definition: { readonly name: string };
   readonly id: string;
-  look(): AnyState & { readonly status: string };
+  /** Returns the machine's current snapshot. */
+  look(): ScheduleState & { readonly status: string };
 }
 
 export class ScheduleRunner {
@@ -216,10 +220,10 @@ export class ScheduleRunner {
   readonly #send: SendScheduled;
   readonly #dependsOnState: boolean;
   /** The schedules that the actor is waiting for. Undefined until they are first computed. */
-  #pending: readonly PendingSchedule[] | undefined;
+  #pendingSchedules: readonly PendingSchedule[] | undefined;
   #savedSchedules: readonly PendingSchedule[] | undefined;
   /** The state from which the times were computed. */
-  #lastState: AnyState | undefined;
+  #lastState: ScheduleState | undefined;
   readonly #nextCheck: Timeout;
   #isSending = false;
   #hasFinished = false;
@@ -248,7 +252,7 @@ export class ScheduleRunner {
     const schedules = this.#computePending(nowMs);
     const dueSchedules = schedules.filter((schedule) => isDue(schedule, nowMs));
     if (dueSchedules.length > 0) {
-      this.#pending = schedules.map((schedule) =>
+      this.#pendingSchedules = schedules.map((schedule) =>
         dueSchedules.includes(schedule) ? { ...schedule, sinceMs: nowMs } : schedule,
       );
       this.#isSending = true;
@@ -279,7 +283,8 @@ export class ScheduleRunner {
   /** Returns the times that the actor waits for in its current state. */
   #computePending(nowMs: number): readonly PendingSchedule[] {
     const state = this.#owner.look();
-    const previousSchedules = this.#pending ?? readPendingSchedules(this.#schedules, this.#store, this.#owner.id);
+    const previousSchedules =
+      this.#pendingSchedules ?? readPendingSchedules(this.#schedules, this.#store, this.#owner.id);
     if (state === this.#lastState || state.status !== 'active') return previousSchedules;
     const schedules = Object.entries(this.#schedules).flatMap(([type, time = '']) =>
       withDefinitionErrors(this.#owner.definition.name, type, () =>
@@ -291,10 +296,10 @@ export class ScheduleRunner {
       ),
     );
     this.#lastState = state;
-    this.#pending = schedules.filter(
+    this.#pendingSchedules = schedules.filter(
       (schedule, i) => schedules.findIndex((candidate) => isSameSchedule(candidate, schedule)) === i,
     );
-    return this.#pending;
+    return this.#pendingSchedules;
   }
 
   #save(schedules: readonly PendingSchedule[]): void {
@@ -308,7 +313,7 @@ export class ScheduleRunner {
     this.#put(lastSentKey(id), lastSent, {});
     if (!this.#dependsOnState) return;
     // Times of events that only another version of the definition knows are preserved, in case that version returns.
-    const foreignSchedules = readStored(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
+    const foreignSchedules = readStoredSchedules(this.#store, id).computed.filter((schedule) => !isComputed(schedule));
     this.#put(pendingSchedulesKey(id), [...foreignSchedules, ...schedules.filter(isComputed)], []);
   }
 

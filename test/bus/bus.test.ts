@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Frame } from '../../bus/bus.ts';
 import { InboundQueue, timerLagMaxMs } from '../../bus/inbound.ts';
-import { senderReader, subjectsOf } from '../../bus/subjects.ts';
+import { createSenderReader, subjectsOf } from '../../bus/subjects.ts';
 
 const code = (expected: string) => expect.objectContaining({ code: expected });
 
@@ -15,7 +15,7 @@ describe('subjects', () => {
       fc.property(names, names, names, topics, (cluster, from, to, topic) => {
         const subjects = subjectsOf(cluster, from);
         const { requestPrefix, anyRequestPrefix, prefix, unicastPrefix } = subjectsOf(cluster, to);
-        const readBack = (subject: string, start: string) => senderReader(start.length)(subject);
+        const readBack = (subject: string, start: string) => createSenderReader(start.length)(subject);
         expect(readBack(subjects.say(topic), `${prefix}say.`)).toEqual({ from, topic });
         expect(readBack(subjects.tell(to, topic), unicastPrefix)).toEqual({ from, topic });
         expect(readBack(subjects.ask(to, topic), requestPrefix)).toEqual({ from, topic });
@@ -25,7 +25,7 @@ describe('subjects', () => {
   });
 
   it('a subject whose sender is not a valid node name is rejected', () => {
-    const read = senderReader('iso.v1.c.say.'.length);
+    const read = createSenderReader('iso.v1.c.say.'.length);
     for (const from of ['any', 'UPPER', 'a_b', 'x'.repeat(33), ''])
       expect(read(`iso.v1.c.say.${from}.a.b`)).toBeUndefined();
     expect(read('iso.v1.c.say.a')).toBeUndefined();
@@ -70,7 +70,7 @@ describe('the inbound queue', () => {
     const inbound = new InboundQueue({
       clock,
       pendingMax,
-      onSlow: (pending) => slow.push(pending),
+      onOverflow: (pending) => slow.push(pending),
       onDropped: ({ subject }) => dropped.push(Number(subject)),
     });
     const handler = ({ subject }: Frame): void => {
@@ -119,7 +119,7 @@ describe('the inbound queue', () => {
     const steps = seenByTimers.map((seen, i) => (seen - (seenByTimers[i - 1] ?? 0)) * 0.1);
     expect(Math.max(...steps)).toBeLessThan(3 * timerLagMaxMs);
     expect(turns).toBeGreaterThan(10);
-    return inbound.idle();
+    return inbound.whenIdle();
   });
 
   it('drops the newest messages when full and reports each overflow once', () => {
@@ -160,7 +160,7 @@ describe('the inbound queue', () => {
     const { push, handled, turn, inbound, idle } = machine(100_000, 1);
     for (let n = 0; n < 500; n++) push(n);
     const before = handled.length;
-    const done = inbound.idle();
+    const done = inbound.whenIdle();
     inbound.close();
     await done;
     turn();

@@ -30,7 +30,7 @@ import type { DeadLetterStore } from './deadLetters.ts';
 import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
-import { commitWaiterOf, runTask, settle, type Task } from './task.ts';
+import { commitWaiterOf, runTask, settleTask, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
 
 /** The result of dispatching one event. If the actor threw, `error` holds the error message. */
@@ -61,14 +61,14 @@ export interface ActivationHost {
   readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing'>;
   readonly name: string;
   readonly definition: AnyDefinition;
-  readonly reach: ActorRouter;
+  readonly router: ActorRouter;
   readonly deadLetters: DeadLetterStore;
   readonly probation: Probation;
   readonly senderSweep: SenderSweep;
   /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
-  readonly slices?: TimeSlices;
+  readonly timeSlices?: TimeSlices;
   /** Reports an event that was not handled to the supervisor. */
-  readonly undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
+  readonly reportUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
 }
 
 export interface CommitDetails {
@@ -102,7 +102,7 @@ export class Activation<R extends Runner> {
   readonly #tasks: Task<R>[] = [];
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
   /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
-  #pause: Deferred<void> | undefined;
+  #resumption: Deferred<void> | undefined;
   /** Whether a batch has been handled without killing this process. After a crash, events are suspects until then. */
   #hasSurvivedBatch = false;
   /** Releases the process-wide lock under which suspected poison messages run one at a time (see `Probation`). */
@@ -118,7 +118,7 @@ export class Activation<R extends Runner> {
 
   /** Whether everything that the actor has done is committed. */
   get isSettled(): boolean {
-    return this.#phase === 'idle' && this.#pause === undefined && this.runner?.record.isChanged !== true;
+    return this.#phase === 'idle' && this.#resumption === undefined && this.runner?.record.isChanged !== true;
   }
 
   /** Returns the options that connect a record to this activation. */
@@ -137,7 +137,7 @@ export class Activation<R extends Runner> {
       key,
       ownership,
       onChange,
-      outbox: { clock, random, tracing, router: host.reach, maySend, fence },
+      outbox: { clock, random, tracing, router: host.router, maySend, fence },
     };
   }
 
@@ -160,7 +160,7 @@ export class Activation<R extends Runner> {
   /** Dispatches the events that have not been handled before, and resolves once their effect is committed. */
   handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const run = (runner: R) => andThen(this.#handle(runner, batch), (outcomes) => reply(outcomes, runner));
+      const run = (runner: R) => andThen(this.#handleBatch(runner, batch), (outcomes) => reply(outcomes, runner));
       const fail = (error: unknown): void => {
         if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
         else resolve(this.#rejectOversized(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
@@ -180,7 +180,7 @@ export class Activation<R extends Runner> {
       reason,
       error: error.message,
     }));
-    for (const { event } of deadLetters) host.undelivered(event, reason);
+    for (const { event } of deadLetters) host.reportUndelivered(event, reason);
     if (!isResentDeadLetter(batch.sender)) await this.#storeDeadLetters(deadLetters);
     return deadLetters.map(() => reason);
   }
@@ -195,21 +195,21 @@ export class Activation<R extends Runner> {
           this.#attachRunner(loaded instanceof Promise ? await loaded : loaded);
           continue;
         }
-        const slice = this.#options.host.slices?.enter();
+        const slice = this.#options.host.timeSlices?.enter();
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
-        const roundSize = this.#tasks[0]?.isAlone ? 1 : this.#tasks.length;
-round = this.#tasks.splice(0, roundSize);
+        const roundSize = this.#tasks[0]?.needsOwnCommit ? 1 : this.#tasks.length;
+        round = this.#tasks.splice(0, roundSize);
         const { runner } = this;
         try {
           const running = this.#runRound(runner, round);
           if (running instanceof Promise) await running;
           // The activation may be paused again while it waits, and must not commit during a pause.
-for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
+          for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
           const writing = this.#beginCommit(runner, round);
           if (writing instanceof Promise) await writing;
-          if (writing !== false) runner.record.committed();
-          for (const task of round) settle(task);
+          if (writing !== false) runner.record.onCommitted();
+          for (const task of round) settleTask(task);
         } catch (error) {
           // Yield once, so that the failure is handled after the sender's call has returned, even with a synchronous
           // store.
@@ -217,7 +217,7 @@ for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whe
           this.#retrySeparately(round, error);
         }
         round = [];
-        this.#releaseTurn();
+        this.#endProbationTurn();
       }
     } catch (error) {
       for (const { reject } of round) reject(error);
@@ -231,7 +231,7 @@ for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whe
   #attachRunner(runner: R): void {
     this.runner = runner;
     if (this.hasEnded) this.#discard(runner);
-    else if (runner.record.unreadable === undefined) runner.record.outbox.flush();
+    else if (runner.record.unreadableReason === undefined) runner.record.outbox.flush();
   }
 
   /** Runs the tasks that share a commit, in order. Their callers get the results only after that commit. */
@@ -265,17 +265,19 @@ for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whe
     }
   }
 
-  #handle(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
+  #handleBatch(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const loading = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
-    if (loading !== undefined) return loading.then(() => this.#whenActive()).then(() => this.#handle(runner, batch));
-    const storedOutcomes = runner.record.outcomesOf(batch.sender, batch.number);
+    if (loading !== undefined)
+      return loading.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch));
+    const storedOutcomes = runner.record.findOutcomes(batch.sender, batch.number);
     if (storedOutcomes !== undefined) return storedOutcomes;
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
     // The loop inherits the trace context of whichever sender started it. Switch to this batch's context, so that
     // anything the machine invokes at its start belongs to the right trace.
-    const prepared = tracing && traces ? tracing.within(traces[0], () => runner.prepare(batch)) : runner.prepare(batch);
-    return andThen(prepared, () => this.#dispatchAll(runner, batch));
+    const preparation =
+      tracing && traces ? tracing.within(traces[0], () => runner.prepare(batch)) : runner.prepare(batch);
+    return andThen(preparation, () => this.#dispatchAll(runner, batch));
   }
 
   #dispatch(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<DispatchResult> {
@@ -296,36 +298,36 @@ for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whe
     const { record } = runner;
     const { sender, number, events, origins = [], settled = [], fences = {} } = batch;
     const deduplication = origins.length === 0 ? undefined : record.origins;
-    deduplication?.check(fences);
+    deduplication?.checkFences(fences);
     const isNew = deduplication?.areNew(origins) ?? [];
     const isSuspect = batch.isRepeated === true || (ownership.followsCrash && !this.#hasSurvivedBatch);
     const checkpoint = isSuspect ? this.checkpoint(runner) : undefined;
     const outcomes = events.map((): EventOutcome => true);
     const deadLetters: FailedEvent[] = [];
     const results = batch.wantsResults === true ? events.map((): EventResult => ({})) : undefined;
-    const dispatched = forEachSequentially(events, (event, index) => {
+    const allDispatched = forEachSequentially(events, (event, index) => {
       if (isNew[index] === false) return;
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatch(runner, event, id, batch, index);
       const attempt = checkpoint === undefined ? run() : this.#markOrQuarantine(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
         const wasIgnored = dispatch.outcome === false;
-const deadLetterResult = wasIgnored ? lostEventResult(host.definition.machine, batch, index) : undefined;
-const { outcome, error, result }: DispatchResult = deadLetterResult ?? dispatch;
+        const deadLetterResult = wasIgnored ? lostEventResult(host.definition.machine, batch, index) : undefined;
+        const { outcome, error, result }: DispatchResult = deadLetterResult ?? dispatch;
         // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
         // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#movedError;
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
         // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
-if (typeof outcome !== 'string') return undefined;
-        host.undelivered(event, outcome);
+        if (typeof outcome !== 'string') return undefined;
+        host.reportUndelivered(event, outcome);
         deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
         if (outcome !== 'invalid' || deduplication === undefined) return undefined;
-        return this.#storeBeforeContinuing(record, deadLetters.splice(0), origins.slice(0, index));
+        return this.#storeDeadLettersOrFailBatch(record, deadLetters.splice(0), origins.slice(0, index));
       });
     });
-    return andThen(dispatched, () => {
+    return andThen(allDispatched, () => {
       this.#hasSurvivedBatch = true;
       deduplication?.recordHandled(
         origins,
@@ -345,7 +347,7 @@ if (typeof outcome !== 'string') return undefined;
    * of the machine, so it must not be lost. If its dead letter cannot be stored, the batch fails, and the sender's
    * retry continues from that event.
    */
-  async #storeBeforeContinuing(
+  async #storeDeadLettersOrFailBatch(
     record: ActorRecord,
     deadLetters: readonly FailedEvent[],
     handled: readonly EventOrigin[],
@@ -368,17 +370,17 @@ if (typeof outcome !== 'string') return undefined;
     run: () => Awaitable<DispatchResult>,
   ): Promise<DispatchResult> {
     const { host, ownership, token } = this.#options;
-    const { marks, done } = runner.record;
-    const { crashes } = marks.of(event);
+    const { crashMarks: marks, finalState: done } = runner.record;
+    const { crashes } = marks.crashHistoryOf(event);
     const isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === id;
     if (isHung || crashes >= markedCrashesMax) {
       marks.remove(event);
-      return this.quarantined(runner.record, event, isHung ? 'hung' : 'deadly');
+      return this.reportQuarantined(runner.record, event, isHung ? 'hung' : 'deadly');
     }
     // A finished actor runs no code and cannot crash the process, so its events need no mark.
     if (done === undefined) {
       const runsAlone = crashes > 0;
-if (runsAlone) this.#releaseProbationLock ??= await host.probation.takeTurn();
+      if (runsAlone) this.#releaseProbationLock ??= await host.probation.acquireLock();
       marks.add(event, runsAlone);
       await this.commitMarks(runner.record, checkpoint);
     }
@@ -390,7 +392,7 @@ if (runsAlone) this.#releaseProbationLock ??= await host.probation.takeTurn();
   }
 
   /** Reports that an event is quarantined without another attempt. */
-  quarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): DispatchResult {
+  reportQuarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): DispatchResult {
     const { host, id } = this.#options;
     const fields = { unit: id, event: event.type, reason };
     if (reason === 'hung') host.world.log.error('event_hung', fields);
@@ -438,7 +440,7 @@ if (runsAlone) this.#releaseProbationLock ??= await host.probation.takeTurn();
 
   /** Stores a dead letter for something that the actor did by itself, such as a task or a timer that failed. */
   addDeadLetter(letter: FailedEvent): void {
-    this.#options.host.undelivered(letter.event, letter.reason);
+    this.#options.host.reportUndelivered(letter.event, letter.reason);
     void this.#storeDeadLetters([{ ...letter, isInternal: letter.reason !== 'invalid' }]);
   }
 
@@ -449,26 +451,26 @@ if (runsAlone) this.#releaseProbationLock ??= await host.probation.takeTurn();
 
   /** Starts nothing new while ownership is in doubt. Running tasks continue, and their results wait. */
   pause(): void {
-    this.#pause ??= deferred();
+    this.#resumption ??= deferred();
     this.runner?.pause?.();
   }
 
   resume(): void {
     this.runner?.resume?.();
-    if (this.runner?.record.unreadable === undefined) this.runner?.record.outbox.flush();
-    this.#pause?.resolve();
-    this.#pause = undefined;
+    if (this.runner?.record.unreadableReason === undefined) this.runner?.record.outbox.flush();
+    this.#resumption?.resolve();
+    this.#resumption = undefined;
   }
 
   /** Waits while the activation is paused, and rejects if it has ended. */
   #whenActive(): Awaitable<void> {
     if (this.hasEnded) return Promise.reject(this.#movedError);
-    return this.#pause?.promise.then(() => this.#whenActive());
+    return this.#resumption?.promise.then(() => this.#whenActive());
   }
 
   /** Commits everything, and then ends the activation. */
   async drain(): Promise<void> {
-    this.runner?.record.marks.withdraw();
+    this.runner?.record.crashMarks.withdrawThisProcess();
     // The rejection can be ignored: the failure has been reported through `onFailure`, and has ended the activation.
     while (!this.hasEnded && !this.isSettled) await this.execute(() => undefined).catch(() => undefined);
     this.passivate();
@@ -490,8 +492,8 @@ if (runsAlone) this.#releaseProbationLock ??= await host.probation.takeTurn();
   #end(): boolean {
     if (this.hasEnded) return false;
     this.#phase = 'ended';
-    this.#pause?.resolve();
-    this.#releaseTurn();
+    this.#resumption?.resolve();
+    this.#endProbationTurn();
     return true;
   }
 
@@ -500,7 +502,7 @@ if (runsAlone) this.#releaseProbationLock ??= await host.probation.takeTurn();
     runner.record.outbox.close();
   }
 
-  #releaseTurn(): void {
+  #endProbationTurn(): void {
     this.#releaseProbationLock?.();
     this.#releaseProbationLock = undefined;
   }

@@ -15,11 +15,11 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { HandledBatch, KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
 import { DeduplicationTable } from './deduplication.ts';
-import { EmittedLog, emittedSuffix } from './emittedEvents.ts';
+import { EmittedEventLog, emittedSuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
 import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
-import { CrashMarks, marksSuffix } from './quarantine.ts';
+import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 
@@ -65,12 +65,12 @@ const batchRepliesBytesMax = 4_000;
 /** How long a sender's last batch is remembered for deduplication. A sender retries for only a few seconds. */
 const senderLifetimeMs = 300_000;
 /** This many recent senders are remembered regardless of their age, because the owners' clocks may differ. */
-const sendersMin = 16;
+const retainedSendersMin = 16;
 
 export class ActorRecord {
   readonly key: string;
   readonly store: ActorStore;
-  readonly marks: CrashMarks;
+  readonly crashMarks: CrashMarks;
   readonly outbox: Outbox;
   readonly requests: StoredRequests;
   readonly history: ActorHistory | undefined;
@@ -79,13 +79,13 @@ export class ActorRecord {
   /** Whether the actor exists. Merely reading an actor leaves no record behind. */
   exists: boolean;
   /** Why this process cannot use the stored state. Such a record is never written. */
-  unreadable: string | undefined;
+  unreadableReason: string | undefined;
   /** A counter that increases whenever a keyed actor saves a new state. */
   version: number;
   readonly #options: RecordOptions;
   /** The results of the batches in `senders` that this process has handled. */
   #results: Map<string, readonly EventResult[]> | undefined;
-  #emitted: EmittedLog | undefined;
+  #emittedLog: EmittedEventLog | undefined;
   #finalState: KeyedRecord['done'];
   #deduplicationTable: DeduplicationTable | undefined;
   #isChanged = false;
@@ -116,13 +116,13 @@ export class ActorRecord {
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
     else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
     this.requests = predecessor?.requests ?? new StoredRequests(options.pages, takeEntry);
-    if (predecessor !== undefined) this.#emitted = predecessor.#emitted;
-    else if (emitted !== undefined) this.#emitted = new EmittedLog(options.ownership.clock, emitted);
+    if (predecessor !== undefined) this.#emittedLog = predecessor.#emittedLog;
+    else if (emitted !== undefined) this.#emittedLog = new EmittedEventLog(options.ownership.clock, emitted);
     this.history = options.openHistory?.(takeEntry(historySuffix));
     this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax);
-    this.marks = new CrashMarks(this.store, this.stateKey, options.ownership);
-    const hasDataBesidesMarks = [...entries.keys()].some((key) => !key.endsWith(marksSuffix));
-this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMarks;
+    this.crashMarks = new CrashMarks(this.store, this.stateKey, options.ownership);
+    const hasDataBesidesMarks = [...entries.keys()].some((key) => !key.endsWith(crashMarksSuffix));
+    this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMarks;
   }
 
   /** The key of the machine's state in `store`. */
@@ -131,11 +131,11 @@ this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMar
   }
 
   /** The final state of a keyed actor that has finished. */
-  get done(): KeyedRecord['done'] {
+  get finalState(): KeyedRecord['done'] {
     return this.#finalState;
   }
 
-  set done(done: KeyedRecord['done']) {
+  set finalState(done: KeyedRecord['done']) {
     this.#finalState = done;
     this.version++;
     this.#markChanged();
@@ -149,11 +149,11 @@ this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMar
 
   get isChanged(): boolean {
     const hasNewSteps = this.exists && this.history?.isChanged === true;
-    return (this.#isChanged || this.outbox.isChanged || hasNewSteps) && this.unreadable === undefined;
+    return (this.#isChanged || this.outbox.isChanged || hasNewSteps) && this.unreadableReason === undefined;
   }
 
   /** Returns the outcomes of a batch that has already been handled. */
-  outcomesOf(sender: string, number: number): readonly EventOutcome[] | undefined {
+  findOutcomes(sender: string, number: number): readonly EventOutcome[] | undefined {
     const lastBatch = this.senders.get(sender);
     if (lastBatch !== undefined && lastBatch.number >= number) return decodeOutcomes(lastBatch);
     const outcome = isRequest(sender) ? this.requests.table?.outcomeOf(sender) : undefined;
@@ -161,7 +161,7 @@ this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMar
   }
 
   /** Returns the results of the last batch of a sender, as far as they are still known. */
-  resultsOf(sender: string): readonly EventResult[] {
+  findResults(sender: string): readonly EventResult[] {
     const lastBatch = this.senders.get(sender);
     const cachedResults = this.#results?.get(sender);
     if (cachedResults !== undefined) return cachedResults;
@@ -170,27 +170,27 @@ this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMar
   }
 
   /** Whether this request id was already used for an event with a different fingerprint. */
-  isReused(sender: string, fingerprint: number): boolean {
+  isRequestIdReused(sender: string, fingerprint: number): boolean {
     const storedFingerprint = this.requests.table?.detailsOf(sender).fingerprint;
-return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
+    return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
   }
 
   /** @throws if the event cannot be stored */
   emit(event: AnyEventObject): void {
-    this.#emitted ??= new EmittedLog(this.#options.ownership.clock, undefined);
-    this.#emitted.add(event);
+    this.#emittedLog ??= new EmittedEventLog(this.#options.ownership.clock, undefined);
+    this.#emittedLog.add(event);
   }
 
   /** Adds the events that a successful dispatch has sent and emitted to the next commit. */
   acceptDispatch(): void {
     this.outbox.acceptDispatch();
-    if (this.#emitted?.acceptDispatch() === true) this.#markChanged();
+    if (this.#emittedLog?.acceptDispatch() === true) this.#markChanged();
   }
 
   /** Discards what a failed dispatch has sent and emitted. */
   discardDispatch(): void {
     this.outbox.discardDispatch();
-    this.#emitted?.discardDispatch();
+    this.#emittedLog?.discardDispatch();
   }
 
   recordBatch(
@@ -200,7 +200,7 @@ return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
     fingerprint?: number,
   ): void {
     const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
-    if (isRequest(sender)) this.#forgetLastRequest();
+    if (isRequest(sender)) this.#evictLastRequest();
     // Deleting and re-inserting moves the sender to the end of the map. Skip the deletion in the common case of a
     // single sender, where it would only reallocate the map.
     if (this.senders.size > 1) this.senders.delete(sender);
@@ -211,9 +211,9 @@ return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
     }
     this.senders.set(sender, batch);
     if (this.#options.isPermanent || batch.answer.includes(true)) {
-this.exists = true;
-this.#isChanged = true;
-}
+      this.exists = true;
+      this.#isChanged = true;
+    }
     if (!isRequest(sender)) return;
     this.requests.table ??= new RequestTable();
     this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
@@ -223,14 +223,14 @@ this.#isChanged = true;
 
   /** Returns the record of a new actor with the same key. Events that the deleted one has sent are still delivered. */
   createSuccessor(erases: boolean): ActorRecord {
-    this.history?.forget();
+    this.history?.deleteSegments();
     this.requests.clear();
     const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
     // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
     successor.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
     successor.#isChanged = true;
     const hasDataToErase = this.#isStored || !this.outbox.isEmpty;
-successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVersions;
+    successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVersions;
     return successor;
   }
 
@@ -250,18 +250,18 @@ successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVers
     this.#isStored = this.exists || !outbox.isEmpty;
     // A deleted actor's record remains until its outbox has drained, so keep erasing old versions until then.
     this.#erasesOldVersions &&= this.#isStored && !this.exists;
-    if (this.exists) this.requests.repage();
+    if (this.exists) this.requests.updatePages();
     const pages = this.requests.takePageChanges();
     // Store the crash marks even if the actor does not exist yet, because its very first event may be a poison message.
-    if (!this.#isStored && this.marks.hasSuspects)
+    if (!this.#isStored && this.crashMarks.hasSuspects)
       return { record: this.withMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
     if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
-    if (senders.size > sendersMin) this.#forgetOldSenders();
+    if (senders.size > retainedSendersMin) this.#evictOldSenders();
     return { record: this.snapshot(), erases, pages };
   }
 
   /** Completes a commit, and releases the outbox events that it made durable. */
-  committed(): void {
+  onCommitted(): void {
     this.outbox.onCommitted();
     void this.history?.onCommitted();
   }
@@ -283,7 +283,7 @@ successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVers
     addEntry(originsSuffix, this.#deduplicationTable?.serialize());
     addEntry(historySuffix, this.history?.serialize());
     this.requests.serialize(addEntry);
-    addEntry(emittedSuffix, this.#emitted?.serialize());
+    addEntry(emittedSuffix, this.#emittedLog?.serialize());
     const { key, senders, version } = this;
     return { key, entries, senders, done: this.#finalState, version };
   }
@@ -291,7 +291,7 @@ successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVers
   /** Returns an earlier snapshot with the current marks, to be committed in the middle of a batch. */
   withMarks(snapshot: RecordSnapshot): RecordSnapshot {
     this.#isStored = true;
-    const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(marksSuffix));
+    const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(crashMarksSuffix));
     return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
   }
 
@@ -299,10 +299,10 @@ successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVers
    * Removes the previous request from `senders`. The request table deduplicates requests, so `senders` needs only the
    * newest request, for its timestamp and its results.
    */
-  #forgetLastRequest(): void {
+  #evictLastRequest(): void {
     for (const sender of this.senders.keys()) {
       if (!isRequest(sender)) continue;
-      if (this.senders.size > 1) this.#forgetSender(sender);
+      if (this.senders.size > 1) this.#evictSender(sender);
       else {
         // Deleting from a long-lived map reallocates it in V8's old generation, which costs more than a new map.
         this.senders = new Map();
@@ -311,13 +311,13 @@ successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVers
     }
   }
 
-  #forgetOldSenders(): void {
+  #evictOldSenders(): void {
     const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
     for (const [sender, { atMs }] of this.senders)
-      if (this.senders.size > sendersMin && atMs < oldestMs) this.#forgetSender(sender);
+      if (this.senders.size > retainedSendersMin && atMs < oldestMs) this.#evictSender(sender);
   }
 
-  #forgetSender(sender: string): void {
+  #evictSender(sender: string): void {
     if (this.senders.delete(sender)) this.#results?.delete(sender);
   }
 

@@ -41,7 +41,7 @@ export class ActorStore implements StagingStore {
    * False once a state has failed the fast path for plain data, for example because it holds a `Date`. Later states
    * would probably fail too, so they skip the fast path.
    */
-  #isStatePlain = true;
+  #mayStateBePlain = true;
   #isOpen = true;
 
   /** @param entries the encoded entries of the record, which this store takes over */
@@ -76,12 +76,12 @@ export class ActorStore implements StagingStore {
   }
 
   putPlainState(entry: StateEntry): boolean {
-    if (this.#hasUncommittedState || !this.#isStatePlain) return false;
+    if (this.#hasUncommittedState || !this.#mayStateBePlain) return false;
     // Leave a new key or a closed store to the slow path, `stage`, which validates the key and throws the right error.
     const name = this.#recordKey;
     if (!this.#isOpen || !this.#entries.has(name)) return false;
     const encoded = encodeEntryIfPlain(name, entry, this.#bytesMax);
-    this.#isStatePlain = encoded !== undefined;
+    this.#mayStateBePlain = encoded !== undefined;
     if (encoded === undefined) return false;
     this.#hasUncommittedState = true;
     this.#entries.set(name, encoded);
@@ -92,8 +92,11 @@ export class ActorStore implements StagingStore {
   stage(key: string, value: StoreValue, bytesMax: number): void {
     const name = this.#checkedRecordKey(key);
     // A value that may be too large is serialised at once, so that the error reaches the event that caused it.
-    const isSmall = bytesMax <= this.#bytesMax && Number.isFinite(bytesMax);
-    this.#entries.set(name, isSmall ? { staged: value } : encodeValidEntry(this.#id, name, value, this.#bytesMax));
+    const isSurelyWithinLimit = bytesMax <= this.#bytesMax && Number.isFinite(bytesMax);
+    this.#entries.set(
+      name,
+      isSurelyWithinLimit ? { staged: value } : encodeValidEntry(this.#id, name, value, this.#bytesMax),
+    );
     this.#onWrite();
   }
 

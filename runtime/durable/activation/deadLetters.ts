@@ -98,10 +98,10 @@ export class DeadLetterStore implements StoredDeadLetters {
 
   async #tryAdd(token: string, key: string, letters: readonly FailedEvent[]): Promise<boolean> {
     const { clock, log } = this.#world;
-    const storable = letters.filter(({ reason }) => storedReasons.has(reason));
-    if (storable.length === 0) return true;
+    const storableLetters = letters.filter(({ reason }) => storedReasons.has(reason));
+    if (storableLetters.length === 0) return true;
     const limit = recordLimitOf(this.#world);
-    const encoded = storable.map(({ id, event, reason, error, isInternal = false }) => {
+    const encodedValue = storableLetters.map(({ id, event, reason, error, isInternal = false }) => {
       const errorField = error === undefined ? {} : { error: error.slice(0, errorLengthMax) };
       return {
         id,
@@ -116,10 +116,10 @@ export class DeadLetterStore implements StoredDeadLetters {
       };
     });
     try {
-      await retry(() => this.#storage.add(token, encoded), { clock, withinMs: storeTimeoutMs, isTransient });
+      await retry(() => this.#storage.add(token, encodedValue), { clock, withinMs: storeTimeoutMs, isTransient });
       return true;
     } catch (error) {
-      log.warn('letters_not_kept', { actor: this.#actor, count: storable.length, error: errorText(error) });
+      log.warn('letters_not_kept', { actor: this.#actor, count: storableLetters.length, error: errorText(error) });
       return false;
     }
   }
@@ -164,8 +164,8 @@ export class DeadLetterStore implements StoredDeadLetters {
  * replaced by a readable summary.
  */
 const encodeEvent = (event: AnyEventObject, limit: number): unknown => {
-  const encoded = isStorable(event) ? encodeValue(event, 'event') : undefined;
-  if (encoded !== undefined && encodeCbor(encoded).length <= limit) return encoded;
+  const encodedValue = isStorable(event) ? encodeValue(event, 'event') : undefined;
+  if (encodedValue !== undefined && encodeCbor(encodedValue).length <= limit) return encodedValue;
   return { ...(toBoundedPlainData(event, summaryBytesMax).value as object), type: event.type };
 };
 
@@ -178,11 +178,11 @@ const decodeDeadLetter = ({
 }): StoredDeadLetter => {
   const {
     event,
-    isInternal: isMarked,
+    isInternal: storedIsInternal,
     ...letter
   } = deadLetterSchema.parse(decodeCborExactly(data)) as Omit<StoredDeadLetter, 'number'>;
   // Releases up to 0.5 did not store `isInternal`, so infer it from the event type. An invalid event always came from
   // outside, whatever its type.
-  const isInternal = isMarked ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
+  const isInternal = storedIsInternal ?? (letter.reason !== 'invalid' && internalTypePattern.test(event.type));
   return { number, ...letter, ...(isInternal && { isInternal }), event: decodeValue(event) as AnyEventObject };
 };

@@ -34,16 +34,16 @@ export class DeduplicationTable {
   /** The highest fencing tokens seen so far. */
   readonly #fences: Map<string, number>;
   /** The senders that will not retry, but whose earlier attempts may still be in transit. */
-  readonly #settled: Set<string>;
-  readonly #settledMax: number;
+  readonly #settledSenders: Set<string>;
+  readonly #settledSendersMax: number;
 
   /** @param stored a value that `serialize` returned */
   constructor(stored: StoreValue | undefined, settledMax = 0) {
     const { last = {}, fences = {}, settled = [] } = (stored ?? {}) as Partial<SerializedTable>;
     this.#lastSequences = new Map(Object.entries(last));
     this.#fences = new Map(Object.entries(fences));
-    this.#settled = new Set(settled);
-    this.#settledMax = settledMax;
+    this.#settledSenders = new Set(settled);
+    this.#settledSendersMax = settledMax;
   }
 
   get size(): number {
@@ -56,7 +56,7 @@ export class DeduplicationTable {
   }
 
   /** @throws StaleFenceError if this table has seen a higher fencing token for one of the partitions */
-  check(fences: Fences): void {
+  checkFences(fences: Fences): void {
     const newerFences = [...this.#fences].filter(([partition, number]) => number > (fences[partition] ?? number));
     if (newerFences.length > 0) throw new StaleFenceError(Object.fromEntries(newerFences));
   }
@@ -79,19 +79,19 @@ export class DeduplicationTable {
     for (const [partition, number] of Object.entries(fences)) this.#fences.set(partition, number);
     for (const { from: senderId, number } of origins) {
       const last = Math.max(number, this.#lastSequences.get(senderId) ?? 0);
-      this.#forget(senderId);
+      this.#evictSender(senderId);
       this.#lastSequences.set(senderId, last);
     }
     for (const { from: senderId, number } of settled)
-      if (this.#lastSequences.get(senderId) === number) this.#settled.add(senderId);
-    for (const senderId of this.#settled) {
-      if (this.#settled.size <= this.#settledMax) break;
-      this.#forget(senderId);
+      if (this.#lastSequences.get(senderId) === number) this.#settledSenders.add(senderId);
+    for (const senderId of this.#settledSenders) {
+      if (this.#settledSenders.size <= this.#settledSendersMax) break;
+      this.#evictSender(senderId);
     }
   }
 
-  #forget(senderId: string): void {
-    this.#settled.delete(senderId);
+  #evictSender(senderId: string): void {
+    this.#settledSenders.delete(senderId);
     this.#lastSequences.delete(senderId);
   }
 
@@ -101,7 +101,7 @@ export class DeduplicationTable {
     return {
       last: Object.fromEntries(this.#lastSequences),
       fences: Object.fromEntries(this.#fences),
-      ...(this.#settled.size > 0 && { settled: [...this.#settled] }),
+      ...(this.#settledSenders.size > 0 && { settled: [...this.#settledSenders] }),
     };
   }
 }

@@ -10,7 +10,7 @@ import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export const emittedSuffix = '.emitted';
 
-export const missedReason = 'a listener fell behind, and the emitted events were no longer stored';
+export const missedEventsReason = 'a listener fell behind, and the emitted events were no longer stored';
 
 /** How long an event stays in the record. A watcher that has missed a write rereads the record within this time. */
 const retentionMs = 15_000;
@@ -31,13 +31,13 @@ type SerializedLog = {
   readonly events: readonly EmittedEntry[];
 };
 
-export class EmittedLog {
+export class EmittedEventLog {
   readonly #clock: Clock;
   readonly #sinceMs: number;
   #count: number;
   #events: readonly EmittedEntry[];
   /** The events of the current dispatch, which may still fail. */
-  #uncommitted: EmittedEntry[] = [];
+  #dispatchEvents: EmittedEntry[] = [];
 
   /** @param stored a value that `serialize` returned */
   constructor(clock: Clock, stored: StoreValue | undefined) {
@@ -51,19 +51,19 @@ export class EmittedLog {
   /** @throws if the event is not plain data, or is too large */
   add(event: AnyEventObject): void {
     const data = valueToBytes(event, 'event', bytesMax);
-    this.#uncommitted.push([Math.round(this.#clock.now()), data]);
+    this.#dispatchEvents.push([Math.round(this.#clock.now()), data]);
   }
 
   /** Accepts the events of a dispatch that succeeded, and returns whether there were any. */
   acceptDispatch(): boolean {
-    if (this.#uncommitted.length === 0) return false;
-    this.#count += this.#uncommitted.length;
-    this.#events = [...this.#events, ...this.#uncommitted.splice(0)].slice(-eventsMax);
+    if (this.#dispatchEvents.length === 0) return false;
+    this.#count += this.#dispatchEvents.length;
+    this.#events = [...this.#events, ...this.#dispatchEvents.splice(0)].slice(-eventsMax);
     return true;
   }
 
   discardDispatch(): void {
-    this.#uncommitted = [];
+    this.#dispatchEvents = [];
   }
 
   serialize(): SerializedLog | undefined {
@@ -79,7 +79,7 @@ export class EmittedLog {
 }
 
 /** A listener's position in the log. */
-export class EmittedCursor {
+export class EmittedEventCursor {
   #sinceMs: number | undefined;
   #count = 0;
   #afterMs: number | undefined;

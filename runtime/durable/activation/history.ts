@@ -92,14 +92,14 @@ type SerializedHistory = {
 export class ActorHistory {
   isChanged = false;
   /** Resolves when `deleteSegments` has finished. */
-  removal: Promise<void> | undefined;
+  segmentDeletion: Promise<void> | undefined;
   readonly #options: HistoryOptions;
   readonly #token: string;
   readonly #encryptionKey: Uint8Array;
   #nextStepNumber: number;
   #steps: readonly Uint8Array[];
   /** The transitions of the current dispatch, which may still fail. */
-  #uncommitted: {
+  #dispatchTransitions: {
     readonly event: AnyEventObject;
     readonly view: MachineView;
     readonly taken: readonly TakenTransition[];
@@ -127,7 +127,7 @@ export class ActorHistory {
 
   /** Records the initial state, unless the actor already has a history. */
   recordStart(view: MachineView): void {
-    if (this.#nextStepNumber === 1) this.#add({ taken: [] }, view);
+    if (this.#nextStepNumber === 1) this.#addStep({ taken: [] }, view);
   }
 
   /** Observes each transition of the machine. */
@@ -137,19 +137,19 @@ export class ActorHistory {
     taken: readonly TakenTransition[],
     isEmitted = false,
   ): void => {
-    if (!isEmitted) this.#uncommitted.push({ event, view, taken });
+    if (!isEmitted) this.#dispatchTransitions.push({ event, view, taken });
   };
 
   /** Adds the transitions of a dispatch that succeeded. */
   recordSuccess(): void {
-    for (const { event, view, taken } of this.#uncommitted.splice(0))
-      this.#add({ ...this.#copyEvent(event), taken }, view);
+    for (const { event, view, taken } of this.#dispatchTransitions.splice(0))
+      this.#addStep({ ...this.#copyEvent(event), taken }, view);
   }
 
   /** Discards the transitions of a dispatch that failed, and records its event and error. */
   recordFailure(event?: AnyEventObject, error?: string): void {
-    this.#uncommitted = [];
-    if (event !== undefined) this.#add({ ...this.#copyEvent(event), taken: [], error });
+    this.#dispatchTransitions = [];
+    if (event !== undefined) this.#addStep({ ...this.#copyEvent(event), taken: [], error });
   }
 
   /**
@@ -181,9 +181,9 @@ export class ActorHistory {
     return hadSteps;
   }
 
-  forget(): void {
+  deleteSegments(): void {
     // A failure can be ignored: without the record's key, the remaining segments are unreadable, and they expire.
-    this.removal = this.#options.segments.removeAll(this.#token).catch(() => undefined);
+    this.segmentDeletion = this.#options.segments.removeAll(this.#token).catch(() => undefined);
   }
 
   #copyEvent(event: AnyEventObject): Pick<Step, 'event' | 'exactEvent'> {
@@ -196,7 +196,7 @@ export class ActorHistory {
    * effect.
    */
   #sanitize(value: Fields, kind: 'event' | 'context'): Fields {
-    const { sanitize = noSanitize } = this.#options;
+    const { sanitize = leaveUnchanged } = this.#options;
     try {
       return (sanitize(value, kind) ?? {}) as Fields;
     } catch (error) {
@@ -204,7 +204,7 @@ export class ActorHistory {
     }
   }
 
-  #add(step: Omit<Step, 'number' | 'atMs'>, view?: MachineView): void {
+  #addStep(step: Omit<Step, 'number' | 'atMs'>, view?: MachineView): void {
     const number = this.#nextStepNumber++;
     const { exactEvent, exactFields, ...jsonFields } = {
       ...step,
@@ -256,7 +256,7 @@ const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uin
   if (isCut) return { plain, isCut };
   const exactFields = Object.keys(plain ?? {}).flatMap((name) => {
     // Fast path: most fields are short strings and numbers, whose plain copy is already exact.
-    if (plain[name] === fields[name] && isSimple(fields[name])) return [];
+    if (plain[name] === fields[name] && isUnchangedByEncoding(fields[name])) return [];
     const entry = { [name]: fields[name] };
     if (!isStorable(entry) || !Object.hasOwn(fields, name)) return [];
     const encoded = withoutCredentials(encodeValue(entry, name));
@@ -267,7 +267,7 @@ const copyFields = (fields: Fields, limit: number): { plain: Fields; exact?: Uin
   return exact.length > limit ? { plain, isCut: true } : { plain, exact, isCut };
 };
 
-const isSimple = (value: unknown): boolean => value !== undefined && encodeValue(value, '') === value;
+const isUnchangedByEncoding = (value: unknown): boolean => value !== undefined && encodeValue(value, '') === value;
 
 /**
  * Redacts recognisable credentials in all strings, because a history retains values after the state has dropped them.
@@ -290,7 +290,7 @@ const fillsSegment = (steps: readonly Uint8Array[]): boolean =>
   steps.length >= segmentStepsMax ||
   totalBytes(steps) - Math.max(0, ...steps.map(({ length }) => length)) >= segmentBytesMax;
 
-const noSanitize: SanitizeHistory = (value) => value;
+const leaveUnchanged: SanitizeHistory = (value) => value;
 const totalBytes = (steps: readonly Uint8Array[]): number => steps.reduce((sum, { length }) => sum + length, 0);
 
 /**

@@ -50,9 +50,9 @@ export class Outbox {
   /** The entries, in the order in which they were sent. */
   #entries: OutboxEntry[];
   /** The entries of the current dispatch, which may still fail. */
-  #uncommitted: OutboxEntry[] = [];
+  #dispatchEntries: OutboxEntry[] = [];
   /** The entries whose new phase is being committed. */
-  #committing: readonly OutboxEntry[] = [];
+  #committingEntries: readonly OutboxEntry[] = [];
   /** The receivers to which a delivery is in progress. */
   #busyReceivers: Set<string> | undefined;
   /**
@@ -98,12 +98,14 @@ export class Outbox {
   createRouter(effect: () => string | undefined): ActorRouter {
     const { router } = this.#options;
     const isInAction = (): boolean => effect() === '';
-const send = (id: string, event: AnyEventObject) => {
+    const send = (id: string, event: AnyEventObject) => {
       // Only a durable receiver has an address that stays valid in other processes.
       const to = router.lastingPlace?.(id);
       // A task bypasses the outbox, unless its event would overtake one that an action has sent.
-      const isStored = to !== undefined && (isInAction() || this.#hasPendingFor(to));
-      return (isStored && this.#add(to, event, { isOutsideDispatch: effect() === undefined })) || router.send(id, event);
+      const usesOutbox = to !== undefined && (isInAction() || this.#hasPendingFor(to));
+      return (
+        (usesOutbox && this.#add(to, event, { isOutsideDispatch: effect() === undefined })) || router.send(id, event)
+      );
     };
     const pool: PoolFinder = (job, name) => {
       const jobPool = (router.pool as PoolFinder)(job, name);
@@ -120,7 +122,7 @@ const send = (id: string, event: AnyEventObject) => {
       // A request bypasses the outbox, so it waits for the events that it would overtake.
       const to = router.lastingPlace?.(id);
       await Promise.all(
-        [...this.#entries, ...this.#uncommitted].filter((entry) => entry.to === to).map((entry) => entry.answer),
+        [...this.#entries, ...this.#dispatchEntries].filter((entry) => entry.to === to).map((entry) => entry.outcome),
       );
       return this.#isClosed
         ? { outcome: 'failed', reason: 'stopped' }
@@ -137,27 +139,33 @@ const send = (id: string, event: AnyEventObject) => {
   }
 
   #hasPendingFor(receiver: string): boolean {
-    return [...this.#entries, ...this.#uncommitted].some(({ to, phase }) => to === receiver && phase !== 'delivered');
+    return [...this.#entries, ...this.#dispatchEntries].some(
+      ({ to, phase }) => to === receiver && phase !== 'delivered',
+    );
   }
 
   /** Queues an event, and resolves with whether it was handled. Returns undefined if it is unstorable or too large. */
-  #add(to: string, event: AnyEventObject, { isOutsideDispatch }: { isOutsideDispatch: boolean }): Promise<boolean> | undefined {
+  #add(
+    to: string,
+    event: AnyEventObject,
+    { isOutsideDispatch }: { isOutsideDispatch: boolean },
+  ): Promise<boolean> | undefined {
     const data = tryEncodeEvent(event);
     if (data === undefined) return undefined;
     this.#senderId ??= randomId(this.#options.random);
     const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
-    this.#uncommitted.push(entry);
+    this.#dispatchEntries.push(entry);
     if (isOutsideDispatch) this.acceptDispatch();
-    return entry.answer;
+    return entry.outcome;
   }
 
   /** Accepts the entries of a dispatch that succeeded. */
   acceptDispatch(): void {
-    if (this.#uncommitted.length === 0) return;
-    this.#entries.push(...this.#uncommitted);
-    this.#uncommitted = [];
+    if (this.#dispatchEntries.length === 0) return;
+    this.#entries.push(...this.#dispatchEntries);
+    this.#dispatchEntries = [];
     this.#markChanged();
   }
 
@@ -167,15 +175,15 @@ const send = (id: string, event: AnyEventObject) => {
   }
 
   discardDispatch(): void {
-    for (const entry of this.#uncommitted) entry.settle(false);
-    this.#uncommitted = [];
+    for (const entry of this.#dispatchEntries) entry.settle(false);
+    this.#dispatchEntries = [];
   }
 
   /** Notes which entries the commit that is starting adds or removes, for `onCommitted`. */
   beginCommit(): void {
     this.isChanged = false;
     if (this.#entries.length === 0) return;
-    this.#committing = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'delivered');
+    this.#committingEntries = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'delivered');
   }
 
   /**
@@ -183,12 +191,12 @@ const send = (id: string, event: AnyEventObject) => {
    */
   onCommitted(): void {
     if (this.#entries.length === 0) return;
-    for (const entry of this.#committing) {
+    for (const entry of this.#committingEntries) {
       if (entry.phase === 'new') entry.phase = 'stored';
       else entry.origin.isSettled = true;
     }
-    if (this.#committing.length > 0) this.#entries = this.#entries.filter(({ origin }) => !origin.isSettled);
-    this.#committing = [];
+    if (this.#committingEntries.length > 0) this.#entries = this.#entries.filter(({ origin }) => !origin.isSettled);
+    this.#committingEntries = [];
     this.flush();
   }
 
@@ -208,12 +216,12 @@ const send = (id: string, event: AnyEventObject) => {
       if (entries.length === 0 || !this.mayLeave) break;
       const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
       if (outcomes !== 'NOT_FOUND') receiverSeenMs = clock.elapsed();
-      const isUnknown = clock.elapsed() >= receiverSeenMs + unknownReceiverTimeoutMs;
+      const isReceiverUnknown = clock.elapsed() >= receiverSeenMs + unknownReceiverTimeoutMs;
       for (const [i, entry] of entries.entries()) {
         const reportedOutcome = Array.isArray(outcomes) ? outcomes[i] : undefined;
-        const outcome = isUnknown ? false : reportedOutcome;
+        const outcome = isReceiverUnknown ? false : reportedOutcome;
         // Hand the event to the ordinary router, which turns an event for an unknown receiver into a dead letter.
-        if (isUnknown) void router.send(router.idOf(to), entry.event);
+        if (isReceiverUnknown) void router.send(router.idOf(to), entry.event);
         if (outcome !== undefined) entry.settle(outcome);
       }
       if (entries.some(({ phase }) => phase === 'delivered')) this.#markChanged();
@@ -233,7 +241,7 @@ const send = (id: string, event: AnyEventObject) => {
 type StoredEntry = readonly [to: string, from: string, number: number, data: Uint8Array, ...trace: string[]];
 
 /** An entry is `new` until it is committed, `stored` until it has an outcome, and then `delivered`. */
-type Phase = 'new' | 'stored' | 'delivered';
+type DeliveryPhase = 'new' | 'stored' | 'delivered';
 
 const isUndelivered = ({ phase }: OutboxEntry): boolean => phase === 'new' || phase === 'stored';
 
@@ -241,26 +249,26 @@ class OutboxEntry implements StoredEvent {
   readonly to: string;
   readonly origin: EventOrigin & { isSettled: boolean };
   readonly stored: StoredEntry;
-  readonly answer: Promise<boolean>;
-  phase: Phase;
+  readonly outcome: Promise<boolean>;
+  phase: DeliveryPhase;
   readonly #outbox: Outbox;
   resolve: (isHandled: boolean) => void = () => {};
 
-  constructor(outbox: Outbox, stored: StoredEntry, phase: Phase) {
+  constructor(outbox: Outbox, stored: StoredEntry, phase: DeliveryPhase) {
     const [to, from, number] = stored;
     this.to = to;
     this.origin = { from, number, isSettled: false };
     this.stored = stored;
     this.phase = phase;
     this.#outbox = outbox;
-    this.answer = new Promise((resolve) => {
+    this.outcome = new Promise((resolve) => {
       this.resolve = resolve;
     });
   }
 
   get event(): AnyEventObject {
     const [, , , encodedEvent] = this.stored;
-return valueFromBytes(encodedEvent) as AnyEventObject;
+    return valueFromBytes(encodedEvent) as AnyEventObject;
   }
 
   get traceparent(): string | undefined {

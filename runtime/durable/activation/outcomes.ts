@@ -9,7 +9,7 @@ import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { EventOutcome, StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { decodeValue, isRefinement } from '../state/values.ts';
-import { tagOf } from './requestScopes.ts';
+import { parseScopeTag } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 
 /** The stored form of a batch's outcomes. `why` holds the reasons by event index, and releases up to 0.3 omit it. */
@@ -20,7 +20,9 @@ export interface EncodedOutcomes {
 
 export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcomes => {
   if (outcomes.every((outcome) => typeof outcome === 'boolean')) return { answer: outcomes };
-  const reasons = outcomes.flatMap((outcome, i) => (typeof outcome === 'string' ? [[String(i), outcome] as const] : []));
+  const reasons = outcomes.flatMap((outcome, i) =>
+    typeof outcome === 'string' ? [[String(i), outcome] as const] : [],
+  );
   return { answer: outcomes.map((outcome) => outcome === true), why: Object.fromEntries(reasons) };
 };
 
@@ -42,18 +44,18 @@ export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string)
 export const isResentDeadLetter = (sender: string): boolean => sender[0] === senderPrefixes.letter;
 
 /** Marks the sender id of a resent timer or task event. It is not hexadecimal, so releases up to 0.5 ignore it. */
-const internalMark = '!!';
+const internalEventSuffix = '!!';
 
 /**
  * Returns the sender id for resending a dead letter. The id also carries `StoredDeadLetter.isInternal`, because it is
  * the only part of a resent event that a caller cannot forge.
  */
 export const resendingSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
-  syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalMark : '');
+  syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalEventSuffix : '');
 
 /** @param eventId an id that begins with the sender id */
 export const isResentInternalEvent = (eventId: string): boolean =>
-  isResentDeadLetter(eventId) && eventId.includes(internalMark);
+  isResentDeadLetter(eventId) && eventId.includes(internalEventSuffix);
 
 export const isRequest = (sender: string): boolean =>
   sender[0] === senderPrefixes.request || isResentDeadLetter(sender);
@@ -69,14 +71,14 @@ export const expiredReply = new Uint8Array();
 export const fingerprintOf = (event: unknown): number => hashValue(event) >>> (32 - 8 * fingerprintBytes) || 1;
 
 /** One round of a multiplicative hash. It detects mistakes, and need not resist an attacker, who could also pick a new id. */
-const mix = (hash: number, word: number): number => {
+const mixHash = (hash: number, word: number): number => {
   const product = Math.imul(hash ^ word, 0x9e3779b1);
   return Math.imul(product ^ (product >>> 15), 0x85ebca6b) + 1;
 };
 
 const hashText = (seed: number, text: string): number => {
   let hash = seed;
-  for (let i = 0; i < text.length; i++) hash = mix(hash, text.charCodeAt(i));
+  for (let i = 0; i < text.length; i++) hash = mixHash(hash, text.charCodeAt(i));
   return hash;
 };
 
@@ -86,17 +88,18 @@ const hashText = (seed: number, text: string): number => {
  */
 const hashValue = (value: unknown): number => {
   if (typeof value !== 'object' || value === null) return hashText(typeof value === 'string' ? 1 : 2, String(value));
-  if (value instanceof Uint8Array) return value.reduce(mix, 3);
-  if (Array.isArray(value)) return value.map(hashValue).reduce(mix, 4);
+  if (value instanceof Uint8Array) return value.reduce(mixHash, 3);
+  if (Array.isArray(value)) return value.map(hashValue).reduce(mixHash, 4);
   // Hash a `Buffer`, a negative zero or ill-formed text without its type tag, to match the fingerprints of release 0.5.
   if (isRefinement(value)) return hashValue(decodeValue(value));
   let sum = 5;
   for (const [name, field] of Object.entries(value))
-    if (field !== undefined) sum = (sum + mix(hashText(6, name), hashValue(field))) | 0;
-  return mix(7, sum);
+    if (field !== undefined) sum = (sum + mixHash(hashText(6, name), hashValue(field))) | 0;
+  return mixHash(7, sum);
 };
 
 /** Returns the hash of a request's id, in hex. */
 export const idHashOf = (sender: string): string => sender.slice(1, 1 + 2 * hashBytes);
 
-export const scopeTagOf = (sender: string): string => tagOf(sender.slice(1 + 2 * hashBytes).replace(internalMark, ''));
+export const scopeTagOf = (sender: string): string =>
+  parseScopeTag(sender.slice(1 + 2 * hashBytes).replace(internalEventSuffix, ''));

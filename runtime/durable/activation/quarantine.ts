@@ -20,7 +20,7 @@ import { delay } from '../../../timing/waiting.ts';
 export const crashesMax = 3;
 export const markedCrashesMax = crashesMax - 1;
 
-export const marksSuffix = '.tried';
+export const crashMarksSuffix = '.tried';
 /** Crash marks expire after this time. A real poison message is retried much sooner. */
 const markLifetimeMs = 3_600_000;
 const digestLength = 16;
@@ -48,12 +48,12 @@ export class CrashMarks {
 
   constructor(store: Store, stateKey: string, ownership: Ownership) {
     this.#store = store;
-    this.#key = stateKey + marksSuffix;
+    this.#key = stateKey + crashMarksSuffix;
     this.#ownership = ownership;
   }
 
   /** Returns how many processes have died with a mark on this event, and whether it was last tried alone. */
-  of(event: AnyEventObject): { readonly crashes: number; readonly wasAlone: boolean } {
+  crashHistoryOf(event: AnyEventObject): { readonly crashes: number; readonly wasAlone: boolean } {
     const digest = digestOf(event);
     const { by: processIds = [], isAlone = false } = this.#marks.find((mark) => mark.event === digest) ?? {};
     return { crashes: processIds.filter((processId) => this.#ownership.hasDied(processId)).length, wasAlone: isAlone };
@@ -71,29 +71,29 @@ export class CrashMarks {
     const atMs = clock.now();
     const marks = this.#marks;
     const earlierProcessIds = marks.find((mark) => mark.event === digest)?.by ?? [];
-const processIds = [...new Set([...earlierProcessIds, processId])];
+    const processIds = [...new Set([...earlierProcessIds, processId])];
     const otherMarks = marks.filter((mark) => mark.event !== digest && mark.atMs > atMs - markLifetimeMs);
-    this.#replace([...otherMarks, { event: digest, by: processIds, atMs, isAlone }]);
+    this.#saveMarks([...otherMarks, { event: digest, by: processIds, atMs, isAlone }]);
   }
 
   remove(event: AnyEventObject): void {
     const digest = digestOf(event);
-    this.#replace(this.#marks.filter((mark) => mark.event !== digest));
+    this.#saveMarks(this.#marks.filter((mark) => mark.event !== digest));
   }
 
   /** Removes this process from all marks, because it is stopping gracefully. */
-  withdraw(): void {
+  withdrawThisProcess(): void {
     const { processId } = this.#ownership;
     const marks = this.#marks;
     if (marks.some(({ by: processIds }) => processIds.includes(processId)))
-      this.#replace(marks.map((mark) => ({ ...mark, by: mark.by.filter((id) => id !== processId) })));
+      this.#saveMarks(marks.map((mark) => ({ ...mark, by: mark.by.filter((id) => id !== processId) })));
   }
 
   get #marks(): readonly CrashMark[] {
     return (this.#store.get(this.#key) ?? []) as readonly CrashMark[];
   }
 
-  #replace(marks: readonly CrashMark[]): void {
+  #saveMarks(marks: readonly CrashMark[]): void {
     if (marks.length === 0) this.#store.delete(this.#key);
     else this.#store.put(this.#key, marks);
   }
@@ -120,7 +120,7 @@ export class Probation {
   }
 
   /** Waits until no other suspect event is running, and resolves with the function that releases the lock. */
-  async takeTurn(): Promise<() => void> {
+  async acquireLock(): Promise<() => void> {
     const previous = this.#lastTurn;
     const turn = deferred<void>();
     this.#lastTurn = turn.promise;
@@ -133,7 +133,7 @@ export class Probation {
    * called waves, instead of one by one (group testing). This bounds the recovery time for any number of suspects, and
    * each further crash clears three quarters of them.
    */
-  admit(trial: (isAlone: boolean) => Promise<void>): void {
+  scheduleTrial(trial: (isAlone: boolean) => Promise<void>): void {
     this.#waitingTrials.push(trial);
     if (!this.#isRunning) void this.#runWaves();
   }
@@ -143,7 +143,7 @@ export class Probation {
     await delay(this.#clock, suspectCollectionMs);
     for (let admittedCount = 0; this.#waitingTrials.length > 0; ) {
       const suspectCount = admittedCount + this.#waitingTrials.length;
-const wave = this.#waitingTrials.splice(0, Math.ceil(suspectCount / waveCount));
+      const wave = this.#waitingTrials.splice(0, Math.ceil(suspectCount / waveCount));
       admittedCount += wave.length;
       await Promise.all(wave.map((trial) => trial(wave.length === 1)));
     }
@@ -154,7 +154,7 @@ const wave = this.#waitingTrials.splice(0, Math.ceil(suspectCount / waveCount));
 const probations = new WeakMap<Clock, Probation>();
 
 /** A crash ends the whole process, so all definitions on the process's clock share one probation. */
-export const probationOf = (clock: Clock): Probation => {
+export const getProbation = (clock: Clock): Probation => {
   const probation = probations.get(clock) ?? new Probation(clock);
   probations.set(clock, probation);
   return probation;

@@ -27,12 +27,12 @@ const localTag = 'ff'.repeat(tagBytes);
 /**
  * One of these characters is appended to a request's sender id. Unless the scope is unknown, the scope's hash follows.
  */
-const marks = { unknown: '*', local: '+', anonymous: '~', identified: '@' } as const;
-const remoteSuffixPattern = new RegExp(`^[${marks.anonymous}${marks.identified}][0-9a-f]+$`);
+const scopeMarkers = { unknown: '*', local: '+', anonymous: '~', identified: '@' } as const;
+const remoteSuffixPattern = new RegExp(`^[${scopeMarkers.anonymous}${scopeMarkers.identified}][0-9a-f]+$`);
 
-const markOf = (scope: string): string => {
-  if (scope === localScope) return marks.local;
-  return scope === anonymousScope ? marks.anonymous : marks.identified;
+const markerOfScope = (scope: string): string => {
+  if (scope === localScope) return scopeMarkers.local;
+  return scope === anonymousScope ? scopeMarkers.anonymous : scopeMarkers.identified;
 };
 
 /**
@@ -40,20 +40,20 @@ const markOf = (scope: string): string => {
  * keys from the sender id. If one request id is sent to many actors, each must still get different keys.
  */
 export const scopedSender = (sender: string, scope: string | undefined, actor: string): string => {
-  if (scope === undefined) return sender + marks.unknown;
-  return sender + markOf(scope) + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
+  if (scope === undefined) return sender + scopeMarkers.unknown;
+  return sender + markerOfScope(scope) + sha256Hex(`${actor} ${scope}`).slice(0, 2 * tagBytes);
 };
 
 /**
  * Strips the marker of an unknown scope, so that a request from release 0.5 gets the same event id as in that release.
  */
 export const withoutUnknownScope = (sender: string): string =>
-  sender.endsWith(marks.unknown) ? sender.slice(0, -1) : sender;
+  sender.endsWith(scopeMarkers.unknown) ? sender.slice(0, -1) : sender;
 
 /** @param suffix what follows the hash of the id in a sender id */
-export const tagOf = (suffix: string): string => {
-  if (suffix === marks.unknown) return unknownTag;
+export const parseScopeTag = (suffix: string): string => {
+  if (suffix === scopeMarkers.unknown) return unknownTag;
   return remoteSuffixPattern.test(suffix) ? suffix.slice(1) : localTag;
 };
 
-export const isIdentified = (sender: string): boolean => sender.includes(marks.identified);
+export const hasIdentifiedCaller = (sender: string): boolean => sender.includes(scopeMarkers.identified);

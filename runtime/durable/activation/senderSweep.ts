@@ -12,18 +12,18 @@ import type { World } from '../../world/world.ts';
 import type { DeduplicationTable } from './deduplication.ts';
 
 /** A sweep reads the whole store, so it waits until a table has gained this many senders. */
-export const sweepSenders = 2_000;
+export const sweepThresholdSenders = 2_000;
 const retryMs = 60_000;
 /**
  * A sweep's result is held until its receiver's next event, for at most this many receivers. An evicted sweep is
  * repeated.
  */
-const resultsMax = 100;
+const retainedSweepsMax = 100;
 
 interface Sweep {
   settled: readonly EventOrigin[];
   /** The number of senders that were still needed. It is undefined while the sweep is running. */
-  keptCount?: number;
+  retainedCount?: number;
 }
 
 export class SenderSweep {
@@ -40,12 +40,12 @@ export class SenderSweep {
 
   /** Returns the origins that a finished sweep has found to be settled, and starts a sweep if one is due. */
   takeSettled(receiver: string, table: DeduplicationTable): readonly EventOrigin[] {
-    const lastSweep = this.#sweeps.get(receiver) ?? { settled: [], keptCount: 0 };
-    const { settled, keptCount } = lastSweep;
+    const lastSweep = this.#sweeps.get(receiver) ?? { settled: [], retainedCount: 0 };
+    const { settled, retainedCount } = lastSweep;
     lastSweep.settled = [];
-    if (keptCount === undefined || settled.length > 0) return settled;
-    lastSweep.keptCount = Math.min(keptCount, table.size);
-    if (table.size >= keptCount + sweepSenders && this.#world.clock.elapsed() >= this.#retryAtMs)
+    if (retainedCount === undefined || settled.length > 0) return settled;
+    lastSweep.retainedCount = Math.min(retainedCount, table.size);
+    if (table.size >= retainedCount + sweepThresholdSenders && this.#world.clock.elapsed() >= this.#retryAtMs)
       void this.#sweep(receiver, table.origins());
     return settled;
   }
@@ -54,11 +54,11 @@ export class SenderSweep {
     const { clock, log } = this.#world;
     const sweep: Sweep = { settled: [] };
     this.#sweeps.set(receiver, sweep);
-    if (this.#sweeps.size > resultsMax) this.#sweeps.delete(this.#sweeps.keys().next().value ?? '');
+    if (this.#sweeps.size > retainedSweepsMax) this.#sweeps.delete(this.#sweeps.keys().next().value ?? '');
     try {
-      const pendingSenders = await this.#findPending();
+      const pendingSenders = await this.#findPendingSenders();
       sweep.settled = origins.filter(({ from }) => !pendingSenders.has(from));
-      sweep.keptCount = origins.length - sweep.settled.length;
+      sweep.retainedCount = origins.length - sweep.settled.length;
     } catch (error) {
       log.warn('storage_failed', { unit: receiver, operation: 'sweep', error: errorText(error) });
       this.#sweeps.delete(receiver);
@@ -66,7 +66,7 @@ export class SenderSweep {
     }
   }
 
-  readonly #findPending = coalesced(async () =>
+  readonly #findPendingSenders = coalesced(async () =>
     (await import('../admin/pendingSenders.ts')).findPendingSenders(this.#world),
   );
 }

@@ -15,20 +15,20 @@ export interface Task<Runner> {
    * Set after a shared commit made the record too large. The task is then retried alone, to find out whether it was the
    * cause.
    */
-  readonly isAlone?: boolean;
+  readonly needsOwnCommit?: boolean;
   /** What `run` has returned or thrown. */
   result?: unknown;
   hasFailed?: boolean;
 }
 
 const setResult = <Runner>(task: Task<Runner>, result: unknown): void => {
-task.result = result;
-task.hasFailed = false;
+  task.result = result;
+  task.hasFailed = false;
 };
 
 const setError = <Runner>(task: Task<Runner>, error: unknown): void => {
-task.result = error;
-task.hasFailed = true;
+  task.result = error;
+  task.hasFailed = true;
 };
 
 /**
@@ -57,5 +57,5 @@ export const commitWaiterOf = <Runner>(round: readonly Task<Runner>[]): CommitWa
   return task?.hasFailed === false ? task.waiter?.(task.result) : undefined;
 };
 
-export const settle = <Runner>({ resolve, reject, result, hasFailed }: Task<Runner>): void =>
+export const settleTask = <Runner>({ resolve, reject, result, hasFailed }: Task<Runner>): void =>
   hasFailed === true ? reject(result) : resolve(result);

@@ -11,9 +11,9 @@ const sliceMs = 50;
 
 export class TimeSlices {
   readonly #clock: Pick<Clock, 'elapsed' | 'immediate'>;
-  readonly #waiting = new Fifo<() => void>();
+  readonly #waiters = new Fifo<() => void>();
   /** When the current slice ends. Undefined until an activation runs in the current event-loop turn. */
-  #endMs: number | undefined;
+  #sliceEndMs: number | undefined;
 
   constructor(clock: Pick<Clock, 'elapsed' | 'immediate'>) {
     this.#clock = clock;
@@ -22,23 +22,23 @@ export class TimeSlices {
   /** Returns undefined if the caller may run now, and otherwise a promise that resolves in a later turn. */
   enter(): Promise<void> | undefined {
     // A virtual clock has no `immediate` and does not advance while an actor runs, so it needs no time slicing.
-    if (this.#clock.immediate === undefined || (this.#waiting.size === 0 && this.#hasTimeLeft())) return undefined;
-    return new Promise((resolve) => this.#waiting.put(resolve));
+    if (this.#clock.immediate === undefined || (this.#waiters.size === 0 && this.#hasTimeLeft())) return undefined;
+    return new Promise((resolve) => this.#waiters.put(resolve));
   }
 
   #hasTimeLeft(): boolean {
     const nowMs = this.#clock.elapsed();
-    if (this.#endMs === undefined) {
-      this.#endMs = nowMs + sliceMs;
-      this.#clock.immediate?.(() => void this.#nextSlice());
+    if (this.#sliceEndMs === undefined) {
+      this.#sliceEndMs = nowMs + sliceMs;
+      this.#clock.immediate?.(() => void this.#runNextSlice());
     }
-    return nowMs < this.#endMs;
+    return nowMs < this.#sliceEndMs;
   }
 
-  async #nextSlice(): Promise<void> {
-    this.#endMs = undefined;
-    while (this.#waiting.size > 0 && this.#hasTimeLeft()) {
-      this.#waiting.take()?.();
+  async #runNextSlice(): Promise<void> {
+    this.#sliceEndMs = undefined;
+    while (this.#waiters.size > 0 && this.#hasTimeLeft()) {
+      this.#waiters.take()?.();
       // Yield, so that the resumed activation runs before the time is checked again.
       await undefined;
     }

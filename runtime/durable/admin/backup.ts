@@ -35,13 +35,13 @@ const trailerSchema = z.object({ end: z.int() });
 
 /** The file is not a backup of actors, or it is damaged or truncated. */
 class BackupInvalidError extends IsochronError {
-  constructor(file: string, line: number, why: string) {
-    super('BACKUP_INVALID', 422, `${file}:${line}: ${why}`, { details: { file, line } });
+  constructor(file: string, line: number, reason: string) {
+    super('BACKUP_INVALID', 422, `${file}:${line}: ${reason}`, { details: { file, line } });
   }
 }
 
 /** Whether the item is an actor's state, as opposed to its history or a dead letter. */
-export const isActor = ({ kind }: StoredItem): boolean => kind === 'record' || kind === 'singleton';
+export const isActorState = ({ kind }: StoredItem): boolean => kind === 'record' || kind === 'singleton';
 
 /** Writes a backup and replaces the file atomically. Returns the number of actors in it. */
 export const writeActorBackup = async (
@@ -59,7 +59,7 @@ export const writeActorBackup = async (
     for await (const item of items) {
       if (item.damage !== undefined) onDamage?.(item);
       itemCount++;
-      if (isActor(item)) actorCount++;
+      if (isActorState(item)) actorCount++;
       text += `${JSON.stringify({ ...item, data: toBase64(item.data) })}\n`;
       if (text.length < writeBufferChars) continue;
       await handle.writeFile(text);

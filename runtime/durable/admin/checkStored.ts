@@ -54,7 +54,7 @@ interface ServiceCheckResult {
 }
 
 /** Checks the stored state of a singleton or a plain durable actor, which have the same format. */
-const singletonFindings = (definition: NamedDefinition, data: Uint8Array): readonly Finding[] => {
+const checkSingleton = (definition: NamedDefinition, data: Uint8Array): readonly Finding[] => {
   const { name, durable } = definition;
   const { entries } = decodeCborExactly(data) as SingletonItem;
   const store = createMemoryStore({ image: new Map(Object.entries(entries)) });
@@ -65,19 +65,19 @@ const singletonFindings = (definition: NamedDefinition, data: Uint8Array): reado
   return entry === undefined ? [] : matchStoredState(definition, entry as Partial<StateEntry>).findings;
 };
 
-const findingsOf = (definition: NamedDefinition, { kind, name, data, damage }: StoredItem): readonly Finding[] => {
+const checkItem = (definition: NamedDefinition, { kind, name, data, damage }: StoredItem): readonly Finding[] => {
   if (damage !== undefined) return [{ severity: 'unreadable', why: damage }];
   try {
     return kind === 'record'
       ? matchRecord(definition, name, decodeRecord(data)).findings
-      : singletonFindings(definition, data);
+      : checkSingleton(definition, data);
   } catch (error) {
     return [{ severity: 'unreadable', why: errorText(error) }];
   }
 };
 
 const addActor = (service: ServiceCheckResult, key: string, findings: readonly Finding[]): void => {
-  const add = (byReason: KeysByReason, why: string): void => {
+  const addKey = (byReason: KeysByReason, why: string): void => {
     const keys = byReason.get(why) ?? [];
     byReason.set(why, keys);
     keys.push(key);
@@ -85,8 +85,8 @@ const addActor = (service: ServiceCheckResult, key: string, findings: readonly F
   const reasons = new Set(findings.flatMap(({ severity, why }) => (severity === 'warning' ? [] : why)));
   service.total++;
   if (findBlocker(findings)?.severity === 'unreadable') service.unreadable++;
-  if (reasons.size > 0) add(service.stuck, [...reasons].join('; '));
-  else for (const why of new Set(findings.map((finding) => finding.why))) add(service.warnings, why);
+  if (reasons.size > 0) addKey(service.stuck, [...reasons].join('; '));
+  else for (const why of new Set(findings.map((finding) => finding.why))) addKey(service.warnings, why);
 };
 
 const summarize = (byReason: KeysByReason): readonly IncompatibleActors[] =>
@@ -99,23 +99,23 @@ export const checkStoredActors = async (
 ): Promise<StoreCheck> => {
   /** The results by definition, and then by qualified name. */
   const resultsByName = new Map(definitions.map(({ name }) => [name, new Map<string, ServiceCheckResult>()]));
-  const byName = new Map(definitions.map((definition) => [definition.name, definition]));
-  const unknown = new Set<string>();
+  const definitionsByName = new Map(definitions.map((definition) => [definition.name, definition]));
+  const unknownNames = new Set<string>();
   for await (const item of items) {
     const { kind, actor, name } = item;
     if (kind !== 'record' && kind !== 'singleton') continue;
     const definitionName = withoutNamespace(actor);
-    const definition = byName.get(definitionName);
+    const definition = definitionsByName.get(definitionName);
     const services = resultsByName.get(definitionName);
     if (definition === undefined || services === undefined) {
-      unknown.add(definitionName);
+      unknownNames.add(definitionName);
       continue;
     }
     const service = services.get(actor) ?? { total: 0, unreadable: 0, stuck: new Map(), warnings: new Map() };
     services.set(actor, service);
-    addActor(service, kind === 'record' ? keyOf(name) : definitionName, findingsOf(definition, item));
+    addActor(service, kind === 'record' ? keyOf(name) : definitionName, checkItem(definition, item));
   }
-  const checked = [...resultsByName].map(([actor, services]) => {
+  const results = [...resultsByName].map(([actor, services]) => {
     const ownServices = withoutUnrelatedServices([...services.values()]);
     const warnings = ownServices.flatMap((service) => summarize(service.warnings));
     return {
@@ -125,7 +125,7 @@ export const checkStoredActors = async (
       ...(warnings.length > 0 && { warnings }),
     };
   });
-  return { checked, unknown: [...unknown] };
+  return { checked: results, unknown: [...unknownNames] };
 };
 
 /** Leaves out other services that use the same actor name. They are recognised by having no readable state at all. */

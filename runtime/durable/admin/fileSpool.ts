@@ -10,8 +10,8 @@ export const openFileSpool = (): { readonly spool: Spool; readonly close: () => 
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   // Unlink the file while it is open, so that a killed process leaves no data behind. Windows does not allow this.
   if (process.platform !== 'win32') remove();
-  let end = 0;
-  const readerOf = (position: number, length: number) => (): Uint8Array => {
+  let fileSize = 0;
+  const createReader = (position: number, length: number) => (): Uint8Array => {
     const data = new Uint8Array(length);
     readSync(file, data, 0, length, position);
     return data;
@@ -19,8 +19,8 @@ export const openFileSpool = (): { readonly spool: Spool; readonly close: () => 
   return {
     spool: (data) => {
       writeFileSync(file, data);
-      end += data.length;
-      return readerOf(end - data.length, data.length);
+      fileSize += data.length;
+      return createReader(fileSize - data.length, data.length);
     },
     close: () => {
       closeSync(file);

@@ -31,26 +31,26 @@ export const migrateLayout = async (options: MigrateOptions): Promise<void> => {
   const { server, login, namespace, actor, shards, clock, random, onMigrated, onResharded } = options;
   const { broker, close } = await openServer(server, login, 'migrate', clock);
   try {
-    const unmigrated = await findUnmigrated(broker, standaloneClusterName);
-    const states = await registeredStates(broker, standaloneClusterName);
+    const unmigratedNames = await findUnmigrated(broker, standaloneClusterName);
+    const layoutStates = await registeredStates(broker, standaloneClusterName);
     /** Returns the shard count to change to, if any. Without `shards`, only an interrupted resharding is completed. */
     const newShardCount = (name: string): number | undefined => {
-      if (shards === undefined) return reshardingTarget(states.get(name));
-      return states.get(name) === readyState(shards) ? undefined : shards;
+      if (shards === undefined) return reshardingTarget(layoutStates.get(name));
+      return layoutStates.get(name) === readyState(shards) ? undefined : shards;
     };
-    const selectedNames = [...new Set([...unmigrated, ...states.keys()])]
+    const selectedNames = [...new Set([...unmigratedNames, ...layoutStates.keys()])]
       .sort()
       .filter((name) => actor === undefined || withoutNamespace(name) === actor)
       .filter((name) => namespace === undefined || namespaceOf(name) === namespace);
     if (actor !== undefined && selectedNames.length === 0)
       throw new IsochronError('NOT_FOUND', 404, `the server has no keyed actors or durable jobs named '${actor}'`);
     const addresses = selectedNames
-      .filter((name) => unmigrated.includes(name) || newShardCount(name) !== undefined)
+      .filter((name) => unmigratedNames.includes(name) || newShardCount(name) !== undefined)
       .map((name) => ({ cluster: standaloneClusterName, name }));
-    const [running] = addresses.length === 0 ? [] : await findRunningActors(broker, addresses, clock);
-    if (running !== undefined) throw new ActorsRunningError(server, running);
+    const [runningActor] = addresses.length === 0 ? [] : await findRunningActors(broker, addresses, clock);
+    if (runningActor !== undefined) throw new ActorsRunningError(server, runningActor);
     for (const address of addresses) {
-      if (unmigrated.includes(address.name)) onMigrated(address.name, await migrate({ broker, address, clock }));
+      if (unmigratedNames.includes(address.name)) onMigrated(address.name, await migrate({ broker, address, clock }));
       const shardCount = newShardCount(address.name);
       if (shardCount === undefined) continue;
       await reshard({ broker, address, clock, random }, shardCount);

@@ -28,7 +28,7 @@ const listOutboxSenders = (entries: KeyedRecord['entries']): readonly string[] =
   Object.entries(entries).flatMap(([key, entry]) => {
     const outbox = key.endsWith(outboxSuffix) && decodeEntry(key, entry, () => {});
     // The second item of a stored outbox entry is its sender id.
-return Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
+    return Array.isArray(outbox) ? outbox.map((event) => String(event?.[1])) : [];
   });
 
 const listSenders = ({ kind, data }: StoredItem): readonly string[] => {

@@ -29,7 +29,7 @@ import type { Random } from '../../world/world.ts';
 import { mayReferToPages, pageSlots } from '../activation/requests/storedRequests.ts';
 import { keyOf, tryDecodeRecord } from '../record.ts';
 import { toSingletonRecord } from '../singleton/compat.ts';
-import { isActor } from './backup.ts';
+import { isActorState } from './backup.ts';
 import { type RestoredSingleton, restoredSingleton } from './restoredInbox.ts';
 import { isServerUrl, openServer, type ServerOptions } from './stores.ts';
 
@@ -81,7 +81,7 @@ interface RestoreTarget {
   checkStopped(actors: readonly string[]): Promise<void>;
   /** Makes the streams that have lost data writable again, and returns whether there were any. */
   acceptLosses?(actors: readonly string[]): Promise<boolean>;
-  storageOf(actor: string): ActorStorage | Promise<ActorStorage>;
+  openStorage(actor: string): ActorStorage | Promise<ActorStorage>;
   hasSingleton(item: StoredItem): Promise<boolean>;
   writeSingleton(item: StoredItem, restoreId: string): Promise<void>;
   close(): void;
@@ -105,16 +105,17 @@ export const restoreItems = async (
   items: () => AsyncIterable<StoredItem>,
   settings: RestoreSettings,
 ): Promise<number> => {
-  const kinds = new Map<string, Set<StoredItem['kind']>>();
+  const kindsByActor = new Map<string, Set<StoredItem['kind']>>();
   // The whole file is validated before anything is written.
-  for await (const { actor, kind } of items()) kinds.set(actor, (kinds.get(actor) ?? new Set()).add(kind));
+  for await (const { actor, kind } of items())
+    kindsByActor.set(actor, (kindsByActor.get(actor) ?? new Set()).add(kind));
   const target = isServerUrl(settings.place) ? await openServerTarget(settings) : openDatabaseTarget(settings);
-  const restore = new Restore(target, settings);
+  const restore = new RestoreOperation(target, settings);
   try {
-    await target.checkStopped([...kinds.keys()]);
-    const hadLosses = await target.acceptLosses?.([...kinds.keys()]);
-    await Promise.all([...kinds].map(([actor, itemKinds]) => restore.open(actor, itemKinds.has('record'))));
-    if (hadLosses && !settings.replaces) return await restore.writeAll(restore.absent(items()));
+    await target.checkStopped([...kindsByActor.keys()]);
+    const hadLosses = await target.acceptLosses?.([...kindsByActor.keys()]);
+    await Promise.all([...kindsByActor].map(([actor, itemKinds]) => restore.open(actor, itemKinds.has('record'))));
+    if (hadLosses && !settings.replaces) return await restore.writeAll(restore.filterAbsentActors(items()));
     if (!settings.replaces) await restore.checkAbsent(items());
     return await restore.writeAll(items());
   } finally {
@@ -123,7 +124,7 @@ export const restoreItems = async (
   }
 };
 
-class Restore {
+class RestoreOperation {
   readonly #target: RestoreTarget;
   readonly #settings: RestoreSettings;
   readonly #storages = new Map<string, ActorStorage>();
@@ -135,7 +136,7 @@ class Restore {
   }
 
   async open(actor: string, hasRecords: boolean): Promise<void> {
-    const storage = await this.#target.storageOf(actor);
+    const storage = await this.#target.openStorage(actor);
     this.#storages.set(actor, storage);
     if (hasRecords)
       this.#placements.set(
@@ -145,32 +146,33 @@ class Restore {
   }
 
   /** Returns a function that tells whether the target already has an item's actor. */
-  async #readExisting(): Promise<(item: StoredItem) => boolean | Promise<boolean>> {
-    const stored = new Set<string>();
+  async #createExistenceCheck(): Promise<(item: StoredItem) => boolean | Promise<boolean>> {
+    const storedActors = new Set<string>();
     for (const [actor, { records }] of this.#placements)
       await records.scan({
-        set: (token) => stored.add(`${actor}/${token}`),
-        remove: (token) => stored.delete(`${actor}/${token}`),
+        set: (token) => storedActors.add(`${actor}/${token}`),
+        remove: (token) => storedActors.delete(`${actor}/${token}`),
       });
     return (item) =>
-      item.kind === 'singleton' ? this.#target.hasSingleton(item) : stored.has(`${item.actor}/${item.name}`);
+      item.kind === 'singleton' ? this.#target.hasSingleton(item) : storedActors.has(`${item.actor}/${item.name}`);
   }
 
   /**
    * Yields the states of the actors that the target lacks. Histories and dead letters are skipped, because they are in
    * separate streams and would be duplicated.
    */
-  async *absent(items: AsyncIterable<StoredItem>): AsyncGenerator<StoredItem> {
-    const exists = await this.#readExisting();
-    for await (const item of items) if (isActor(item) && !(await exists(item))) yield item;
+  async *filterAbsentActors(items: AsyncIterable<StoredItem>): AsyncGenerator<StoredItem> {
+    const exists = await this.#createExistenceCheck();
+    for await (const item of items) if (isActorState(item) && !(await exists(item))) yield item;
   }
 
   async checkAbsent(items: AsyncIterable<StoredItem>): Promise<void> {
-    const exists = await this.#readExisting();
-    const existing: string[] = [];
+    const exists = await this.#createExistenceCheck();
+    const existingKeys: string[] = [];
     for await (const item of items)
-      if (isActor(item) && (await exists(item))) existing.push(item.kind === 'record' ? keyOf(item.name) : item.actor);
-    if (existing.length > 0) throw new ActorsExistError(this.#settings.place, existing);
+      if (isActorState(item) && (await exists(item)))
+        existingKeys.push(item.kind === 'record' ? keyOf(item.name) : item.actor);
+    if (existingKeys.length > 0) throw new ActorsExistError(this.#settings.place, existingKeys);
   }
 
   async writeAll(items: AsyncIterable<StoredItem>): Promise<number> {
@@ -183,7 +185,7 @@ class Restore {
       else if (item.kind === 'letter') await storage?.deadLetters.add(item.name, [{ id, data: item.data }]);
       else if (item.kind === 'singleton') await this.#target.writeSingleton(item, id);
       else records.push(item);
-      if (isActor(item)) count++;
+      if (isActorState(item)) count++;
       if (records.length < batchSize) continue;
       await Promise.all(records.map((record) => this.#commit(record)));
       records = [];
@@ -193,7 +195,7 @@ class Restore {
   }
 
   async #commit({ actor, name: token, data, dueMs }: StoredItem): Promise<void> {
-    const partition = await waitFor(this.#settings, actor, () => this.#placements.get(actor)?.owned(token));
+    const partition = await waitForOwnership(this.#settings, actor, () => this.#placements.get(actor)?.owned(token));
     const pages = this.#settings.replaces ? await findPageDeletions(partition, token) : undefined;
     await Promise.all(partition.commit([{ token, data, pages, dueMs }]));
   }
@@ -218,7 +220,11 @@ const findPageDeletions = async (partition: Partition, token: string): Promise<P
   return deletions.size > 0 ? deletions : undefined;
 };
 
-const waitFor = async <T>({ clock, place }: RestoreSettings, actor: string, find: () => T | undefined): Promise<T> => {
+const waitForOwnership = async <T>(
+  { clock, place }: RestoreSettings,
+  actor: string,
+  find: () => T | undefined,
+): Promise<T> => {
   const result = await pollUntil<T>(clock, find, { intervalMs: pollMs, timeoutMs: claimTimeoutMs });
   if (result === undefined) throw new ActorsRunningError(place, actor);
   return result;
@@ -230,7 +236,7 @@ const openDatabaseTarget = ({ place, clock, random }: RestoreSettings): RestoreT
   return {
     // There is nothing to check: opening the database has already failed if another process is using it.
     checkStopped: async () => {},
-    storageOf: (actor) =>
+    openStorage: (actor) =>
       createLocalActorStorage({ store, clock, random, name: withoutNamespace(actor), reporter: noopStorageObserver }),
     hasSingleton: async ({ actor, name: process }) =>
       store.keys('actor.').some((key) => key.replace(/\.done$/, '').endsWith(`${process}/${withoutNamespace(actor)}`)),
@@ -259,7 +265,7 @@ const openServerTarget = async (settings: RestoreSettings): Promise<RestoreTarge
     },
     acceptLosses: async (actors) =>
       (await findDataLosses({ broker, cluster: standaloneClusterName, clock, actors, accepts: true })).length > 0,
-    storageOf: (actor) =>
+    openStorage: (actor) =>
       createSharedActorStorage({
         broker,
         address: addressOf(actor),
@@ -298,7 +304,7 @@ const writeSharedSingleton = async (
     onCommitted: ignore,
   });
   try {
-    await waitFor(settings, actor, () => store.isHeld || undefined);
+    await waitForOwnership(settings, actor, () => store.isHeld || undefined);
     const claim = await store.claim('replace');
     const name = withoutNamespace(actor);
     await claim.commit({

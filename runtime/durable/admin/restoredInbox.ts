@@ -31,17 +31,17 @@ export const restoredSingleton = (
   const name = withoutNamespace(actor);
   const stored = decodeCbor(data) as SingletonItem;
   const { entries } = toActorRecord(name, { handled: 0, entries: stored.entries });
-  const read = (key: string) => entries[key] && decodeEntry(key, entries[key], () => {});
+  const readEntry = (key: string) => entries[key] && decodeEntry(key, entries[key], () => {});
   const outboxKey = `actor.${name}${outboxSuffix}`;
   const originsKey = `actor.${name}${originsSuffix}`;
-  const outbox = (read(outboxKey) ?? []) as unknown as readonly OutboxEntry[];
+  const outbox = (readEntry(outboxKey) ?? []) as unknown as readonly OutboxEntry[];
   const isRestored = ([, from]: OutboxEntry): boolean => from.startsWith(restoredSenderPrefix);
   const queuedEvents = [
     ...outbox.filter(isRestored).map(([, from, number, event]) => ({ origins: [{ from, number }], event })),
     ...stored.inbox.map((event) => ({ origins: parseOrigins(event.id), event: event.data.subarray(checksumBytes) })),
   ];
   if (queuedEvents.length === 0) return { entries, inbox: [] };
-  const deduplication = new DeduplicationTable(read(originsKey), Number.POSITIVE_INFINITY);
+  const deduplication = new DeduplicationTable(readEntry(originsKey), Number.POSITIVE_INFINITY);
   const sender = restoredSenderPrefix + restoreId;
   const events: OutboxEntry[] = [];
   // The original senders are restored too and may resend these events, so record the events' origins as already

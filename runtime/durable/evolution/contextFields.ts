@@ -22,7 +22,7 @@ interface InitialContext {
 }
 
 /** Aborts a context function that loops over the stand-in, whose properties are nested without end. */
-const readsMax = 10_000;
+const standInReadsMax = 10_000;
 
 const namesSignature = (names: readonly string[]): string => signatureOf(names.toSorted().join());
 
@@ -49,13 +49,13 @@ const evaluateInitialContext = (machine: AnyStateMachine, hasUnstoredFields: boo
   // Do not call the function if it sets `durable.except` fields, because it might open real connections with a fake
   // input.
   if (isFunction && hasUnstoredFields) return unknownContext;
-  let reads = 0;
+  let readCount = 0;
   const standIn = createStandIn(() => {
-    if (++reads > readsMax) throw new RangeError('the context function does not end');
+    if (++readCount > standInReadsMax) throw new RangeError('the context function does not end');
   });
   try {
     const values: Fields = { ...(isFunction ? context(standIn) : context) };
-    return { values, usesArguments: reads > 0, signature: namesSignature(Object.keys(values)) };
+    return { values, usesArguments: readCount > 0, signature: namesSignature(Object.keys(values)) };
   } catch {
     // The function has rejected the fake input. `matchContext` then warns that it could not compare the fields.
     return unknownContext;
@@ -72,9 +72,9 @@ const initialContextOf = (machine: AnyStateMachine, except: readonly string[]): 
   const original = originalOf(machine);
   const cached = cache.get(original);
   if (cached !== undefined) return cached;
-  const initial = evaluateInitialContext(original, except.length > 0);
-  cache.set(original, initial);
-  return initial;
+  const initialContext = evaluateInitialContext(original, except.length > 0);
+  cache.set(original, initialContext);
+  return initialContext;
 };
 
 /** Returns the signature of the machine's initial context fields, which is stored as `PersistedState.fields`. */
@@ -114,7 +114,7 @@ const isInConditionalObject = (source: string, position: number): boolean => {
 };
 
 /** Limits the search in `findEarlierNames`. Each further name doubles both its cost and the chance of a false match. */
-const doubtfulNamesMax = 8;
+const candidateNamesMax = 8;
 
 /**
  * Recovers the field names behind a stored signature, by trying each subset of the candidate names. The stored context
@@ -169,8 +169,8 @@ export const matchContext = (
   if (absentNames.length === 0) return fields === undefined ? {} : { fields: signature };
   const presentNames = names.filter((name) => !absentNames.includes(name));
   const extraNames = Object.keys(context).filter((name) => !names.includes(name));
-  const doubtfulNames = [...absentNames, ...extraNames].slice(0, doubtfulNamesMax);
-  const earlierNames = fields === undefined ? undefined : findEarlierNames(fields, presentNames, doubtfulNames);
+  const candidateNames = [...absentNames, ...extraNames].slice(0, candidateNamesMax);
+  const earlierNames = fields === undefined ? undefined : findEarlierNames(fields, presentNames, candidateNames);
   const newNames = absentNames.filter((name) => !earlierNames?.includes(name));
   const removedName = extraNames.find((name) => earlierNames?.includes(name) ?? true);
   // Evaluate the context again instead of using the cache, because a value such as a random id must differ between

@@ -42,13 +42,13 @@ export const parseOrigin = (origin: string): Origin => ({
 const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
   const path = node.path.join('.');
   const transitionsOn = (type: string): readonly AnyTransitionDefinition[] => node.transitions.get(type) ?? [];
-  const originOf = (name: string, handlers: string) => ({ name, handlers, path, origin: name + handlers + path });
+  const createOrigin = (name: string, handlers: string) => ({ name, handlers, path, origin: name + handlers + path });
   const delays = new Map(node.after.map(({ eventType, delay }) => [eventType, String(delay)]));
   const timers = [...delays].map(([id, source]) => ({
     kind: 'timer' as const,
     id,
     source,
-    ...originOf(signatureOf(source), transitionsSignature(transitionsOn(id))),
+    ...createOrigin(signatureOf(source), transitionsSignature(transitionsOn(id))),
     exitsState: alwaysExits(node, transitionsOn(id)),
   }));
   const invokes = node.invoke.map(({ id, src, input, systemId, onSnapshot }) => {
@@ -60,7 +60,7 @@ const collectDeclarations = (node: AnyStateNode): readonly Declaration[] => {
       kind: 'invoke' as const,
       id,
       source,
-      ...originOf(inlineLogic === undefined ? signatureOf(source) : logicSignature(inlineLogic), handlers),
+      ...createOrigin(inlineLogic === undefined ? signatureOf(source) : logicSignature(inlineLogic), handlers),
       exitsState: alwaysExits(node, onDone),
       systemId,
       syncSnapshot: onSnapshot !== undefined,
@@ -73,15 +73,15 @@ const alwaysExits = (node: AnyStateNode, branches: readonly AnyTransitionDefinit
   branches.some(({ guard }) => guard === undefined) &&
   branches.every(({ target = [] }) => target.some((state) => !stateNodesOf(node).includes(state)));
 
-const cache = new WeakMap<AnyStateMachine, ReadonlyMap<string, readonly Declaration[]>>();
+const declarationsCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, readonly Declaration[]>>();
 const noDeclarations: readonly Declaration[] = [];
 
 const declarationsByState = (machine: AnyStateMachine): ReadonlyMap<string, readonly Declaration[]> => {
-  const cached = cache.get(machine);
+  const cached = declarationsCache.get(machine);
   if (cached !== undefined) return cached;
   const states = stateNodesOf(originalOf(machine).root).map((node) => [node.id, collectDeclarations(node)] as const);
   const byState = new Map(states.filter(([, stateDeclarations]) => stateDeclarations.length > 0));
-  cache.set(machine, byState);
+  declarationsCache.set(machine, byState);
   return byState;
 };
 

@@ -11,21 +11,24 @@ import { signatureOf } from './signature.ts';
 
 export const otherVersionError = 'a process with another version of the machine ignored this event';
 
-const signatures = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
+const signatureCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
 
-const signaturesOf = ({ root }: AnyStateMachine): ReadonlyMap<string, string> => {
-  const paths = new Map<string, string[]>();
+const computeSignaturesByType = ({ root }: AnyStateMachine): ReadonlyMap<string, string> => {
+  const statePathsByType = new Map<string, string[]>();
   for (const { path, transitions } of stateNodesOf(root))
-    for (const type of transitions.keys()) paths.set(type, [...(paths.get(type) ?? []), `/${path.join('.')}`]);
-  const wildcards = [...paths].filter(([type]) => type.endsWith('*')).flat(2);
-  paths.set('*', []);
-  return new Map([...paths].map(([type, states]) => [type, signatureOf([...states, ...wildcards].sort().join())]));
+    for (const type of transitions.keys())
+      statePathsByType.set(type, [...(statePathsByType.get(type) ?? []), `/${path.join('.')}`]);
+  const wildcards = [...statePathsByType].filter(([type]) => type.endsWith('*')).flat(2);
+  statePathsByType.set('*', []);
+  return new Map(
+    [...statePathsByType].map(([type, states]) => [type, signatureOf([...states, ...wildcards].sort().join())]),
+  );
 };
 
 /** Returns a signature of the states that handle an event type. */
 export const handlersSignatureOf = (machine: AnyStateMachine, type: string): string => {
-  const byType = signatures.get(machine) ?? signaturesOf(machine);
-  signatures.set(machine, byType);
+  const byType = signatureCache.get(machine) ?? computeSignaturesByType(machine);
+  signatureCache.set(machine, byType);
   return byType.get(type) ?? byType.get('*') ?? '';
 };
 

@@ -29,7 +29,7 @@ import { type Declaration, declarationsOf } from './declarations.ts';
 import type { ReportFinding } from './findings.ts';
 import { pairWork, type StoredWork } from './pairing.ts';
 import { logicSignature } from './signature.ts';
-import { type RenamedStates, StateNames } from './stateNames.ts';
+import { type RenamedStates, StateResolver } from './stateNames.ts';
 
 export interface MatchOptions extends ContextOptions {
   readonly renamed: RenamedStates | undefined;
@@ -43,9 +43,9 @@ interface MachineParts extends Pick<PersistedState, 'value' | 'history' | 'entry
 }
 
 /** One machine in the tree of actors. */
-interface Level {
+interface MachineLevel {
   readonly machine: AnyStateMachine;
-  readonly names: StateNames;
+  readonly resolver: StateResolver;
   readonly storedPath: ActorPath;
   readonly path: ActorPath;
   /** Whether this machine's state was stored by release 0.5 or earlier. */
@@ -76,8 +76,8 @@ class TreeMatcher {
   match(machine: AnyStateMachine): PersistedState {
     const { renamed, report } = this.#options;
     const { invoked, finished, fields } = this.#state;
-    const names = new StateNames(machine, renamed);
-    const level = { machine, names, storedPath: [], path: [], isLegacy: fields === undefined, report };
+    const resolver = new StateResolver(machine, renamed);
+    const level = { machine, names: resolver, storedPath: [], path: [], isLegacy: fields === undefined, report };
     const { children, ...parts } = this.#matchLevel(level, {
       ...this.#state,
       children: [...invoked, ...(finished ?? [])],
@@ -96,17 +96,21 @@ class TreeMatcher {
 
   #withMovedChildren(state: PersistedState): PersistedState {
     if (this.#movedChildren.size === 0) return state;
-    const move = (path: ActorPath): ActorPath =>
+    const currentPathOf = (path: ActorPath): ActorPath =>
       this.#movedChildren.get(pathKey(path)) ??
-      (path.length === 0 ? path : [...move(path.slice(0, -1)), ...path.slice(-1)]);
-    const timers = state.timers?.map((timer) => ({ ...timer, from: move(timer.from), to: move(timer.to) }));
-    return moveRefs({ ...state, ...(timers && { timers }) }, move);
+      (path.length === 0 ? path : [...currentPathOf(path.slice(0, -1)), ...path.slice(-1)]);
+    const timers = state.timers?.map((timer) => ({
+      ...timer,
+      from: currentPathOf(timer.from),
+      to: currentPathOf(timer.to),
+    }));
+    return moveRefs({ ...state, ...(timers && { timers }) }, currentPathOf);
   }
 
-  #matchLevel(level: Level, stored: MachineParts): MachineParts {
-    const { machine, names, storedPath, isLegacy, report } = level;
+  #matchLevel(level: MachineLevel, stored: MachineParts): MachineParts {
+    const { machine, resolver, storedPath, isLegacy, report } = level;
     const isRoot = storedPath.length === 0;
-    const value = names.value(stored.value);
+    const value = resolver.resolveValue(stored.value);
     if (value === undefined) {
       const owner = isRoot ? 'the machine' : `its child '${storedPath.at(-1)}'`;
       this.#options.report('unreadable', `${owner} has no state ${JSON.stringify(stored.value)}`);
@@ -116,7 +120,7 @@ class TreeMatcher {
     const isFinal = typeof value === 'string' && machine.states[value]?.type === 'final';
     if (isFinal && !stored.spent?.some(({ id }) => id === value))
       report(isLegacy ? 'stalled' : 'ambiguous', `the state '${value}' is now final, but the actor has not finished`);
-    const entryOrder = stored.entryOrder && matchEntryOrder(names, stored.entryOrder, states);
+    const entryOrder = stored.entryOrder && matchEntryOrder(resolver, stored.entryOrder, states);
     return {
       ...stored,
       value,
@@ -128,16 +132,16 @@ class TreeMatcher {
   }
 
   /** Matches the timers and children of one machine, and returns the children. */
-  #matchWork(level: Level, stored: MachineParts, declarations: readonly Declaration[]): readonly InvokedWork[] {
+  #matchWork(level: MachineLevel, stored: MachineParts, declarations: readonly Declaration[]): readonly InvokedWork[] {
     const timers = this.#stateTimersOf(level);
     const children = new Map(stored.children.map((child) => [{ ...child, isPending: !hasFinished(child) }, child]));
-    const spent = (stored.spent ?? []).map((work) => ({ ...work, isPending: false }));
-    const spentWithOrigin = spent.filter(({ origin }) => origin !== undefined);
-    const pairs = pairWork([...timers, ...children.keys(), ...spentWithOrigin], declarations, level.names);
+    const spentWork = (stored.spent ?? []).map((work) => ({ ...work, isPending: false }));
+    const spentWithOrigin = spentWork.filter(({ origin }) => origin !== undefined);
+    const pairs = pairWork([...timers, ...children.keys(), ...spentWithOrigin], declarations, level.resolver);
     const pairedIds = new Set([...pairs.values()].map((declaration) => declaration?.id));
     // These ids also count as matched: unpaired children without an origin keep their ids, and a migration can skip a
     // new declaration by listing its id in `spent`.
-    const unchangedIds = [...children.keys(), ...spent].flatMap((work) =>
+    const unchangedIds = [...children.keys(), ...spentWork].flatMap((work) =>
       work.origin || pairs.get(work) ? [] : work.id,
     );
     for (const [work, declaration] of pairs) if (declaration === undefined && work.isPending) reportOrphan(level, work);
@@ -149,7 +153,7 @@ class TreeMatcher {
       const declaration = pairs.get(work);
       const isObsolete = declaration === undefined && !work.isPending && (work.origin || pairedIds.has(work.id));
       if (isObsolete) return [];
-      if (declaration !== undefined) return this.#matchChild(level, asDeclared(child, declaration), child.id);
+      if (declaration !== undefined) return this.#matchChild(level, applyDeclaration(child, declaration), child.id);
       // Rename a removed invoke whose id now belongs to another invoke, so that its result does not reach the wrong
       // handler.
       const id = pairedIds.has(child.id) ? `removed.${child.id}` : child.id;
@@ -158,7 +162,7 @@ class TreeMatcher {
   }
 
   /** Returns the `after` timers of a machine, and checks that it still handles its other delayed events. */
-  #stateTimersOf({ machine, storedPath, report }: Level): readonly StoredWork[] {
+  #stateTimersOf({ machine, storedPath, report }: MachineLevel): readonly StoredWork[] {
     return (this.#timers.get(pathKey(storedPath)) ?? []).flatMap(({ event: { type }, from, origin }) => {
       if (type.startsWith(afterEventPrefix))
         return pathKey(from) === pathKey(storedPath) ? { id: type, origin, isPending: true } : [];
@@ -168,7 +172,7 @@ class TreeMatcher {
     });
   }
 
-  #matchChild(parent: Level, child: InvokedWork, storedId: string): InvokedWork {
+  #matchChild(parent: MachineLevel, child: InvokedWork, storedId: string): InvokedWork {
     const storedPath = [...parent.storedPath, storedId];
     const path = [...parent.path, child.id];
     if (child.id !== storedId) this.#movedChildren.set(pathKey(storedPath), path);
@@ -180,12 +184,12 @@ class TreeMatcher {
       parent.report(parent.isLegacy ? 'warning' : 'ambiguous', reason);
     }
     if (!isMachine(machine) || snapshot === undefined) return child;
-    const names = new StateNames(machine, this.#options.renamed, child.source);
+    const resolver = new StateResolver(machine, this.#options.renamed, child.source);
     if (hasFinished(child))
-      return { ...child, snapshot: { ...snapshot, value: names.value(snapshot.value) ?? snapshot.value } };
+      return { ...child, snapshot: { ...snapshot, value: resolver.resolveValue(snapshot.value) ?? snapshot.value } };
     const report: ReportFinding = (severity, reason) =>
       parent.report(severity, `in the child '${child.source}', ${reason}`);
-    const level = { machine, names, storedPath, path, isLegacy: snapshot.fields === undefined, report };
+    const level = { machine, names: resolver, storedPath, path, isLegacy: snapshot.fields === undefined, report };
     const stored = { ...snapshot, history: historyOf(snapshot), children: childrenOf(child) };
     const { history, children, ...parts } = this.#matchLevel(level, stored);
     const historyStates = Object.entries(history).map(([state, ids]) => [state, ids.map((id) => ({ id }))]);
@@ -194,7 +198,7 @@ class TreeMatcher {
   }
 }
 
-const reportOrphan = ({ isLegacy, report }: Level, { id, source, origin }: StoredWork): void => {
+const reportOrphan = ({ isLegacy, report }: MachineLevel, { id, source, origin }: StoredWork): void => {
   const reason =
     source === undefined
       ? `the pending timer '${id}' matches no \`after\`: change or remove it in \`delayed\``
@@ -203,7 +207,10 @@ const reportOrphan = ({ isLegacy, report }: Level, { id, source, origin }: Store
   else if (isLegacy) report('warning', reason);
 };
 
-const reportUnstarted = ({ isLegacy, report }: Level, { kind, id, source, path, exitsState }: Declaration): void => {
+const reportUnstarted = (
+  { isLegacy, report }: MachineLevel,
+  { kind, id, source, path, exitsState }: Declaration,
+): void => {
   if (isLegacy && !exitsState) return;
   const kindName = kind === 'timer' ? 'delay' : 'invoke';
   const listName = kind === 'timer' ? 'delayed' : 'invoked';
@@ -213,7 +220,10 @@ const reportUnstarted = ({ isLegacy, report }: Level, { kind, id, source, path, 
   );
 };
 
-const asDeclared = (child: InvokedWork, { id, source, systemId, syncSnapshot = false }: Declaration): InvokedWork => {
+const applyDeclaration = (
+  child: InvokedWork,
+  { id, source, systemId, syncSnapshot = false }: Declaration,
+): InvokedWork => {
   const { systemId: _, failure, ...rest } = child;
   if (!hasFinished(child))
     return { ...rest, id, source, syncSnapshot, ...(systemId && { systemId }), ...(failure && { failure }) };
@@ -226,7 +236,7 @@ const asDeclared = (child: InvokedWork, { id, source, systemId, syncSnapshot = f
  * Updates the source name of a spawned child with inline logic. That name is a position in the machine, which an edit
  * may shift, so the logic is looked up by its signature.
  */
-const withSpawnedSource = ({ machine }: Level, child: InvokedWork): InvokedWork => {
+const withSpawnedSource = ({ machine }: MachineLevel, child: InvokedWork): InvokedWork => {
   if (child.logic === undefined) return child;
   const matches = new Map([...logicByName(machine)].filter(([, logic]) => logicSignature(logic) === child.logic));
   const [source = child.source] = matches.keys();
@@ -239,11 +249,11 @@ const withSpawnedSource = ({ machine }: Level, child: InvokedWork): InvokedWork 
  * key.
  */
 const matchEntryOrder = (
-  names: StateNames,
+  resolver: StateResolver,
   order: readonly string[],
   states: readonly AnyStateNode[],
 ): readonly string[] => {
-  const listedStates = order.map((id) => names.byId(id));
+  const listedStates = order.map((id) => resolver.findById(id));
   const unlistedStates = states.filter((state) => !listedStates.includes(state)).sort((a, b) => a.order - b.order);
   return order.map((id, index) => {
     const sameKeyIndex = unlistedStates.findIndex(({ key }) => id.endsWith(`.${key}`));
@@ -252,14 +262,14 @@ const matchEntryOrder = (
 };
 
 const matchHistory = (
-  { machine, names, isLegacy, report }: Level,
+  { machine, resolver, isLegacy, report }: MachineLevel,
   history: PersistedState['history'],
 ): PersistedState['history'] => {
   // If the machine has no history states any more, nothing can read the stored history, so drop it without a finding.
   if (Object.keys(history).length === 0 || !stateNodesOf(machine.root).some(({ type }) => type === 'history'))
     return {};
   const currentId = (id: string): readonly string[] => {
-    const state = names.byId(id);
+    const state = resolver.findById(id);
     if (state !== undefined) return [state.id];
     const reason = `the history refers to the missing state '${id}': list it in \`renamed\`, or remove it from \`history\``;
     report(isLegacy ? 'warning' : 'ambiguous', reason);

@@ -13,7 +13,7 @@ import { type ContextOptions, matchContext } from './contextFields.ts';
 import { type Finding, findBlocker, type ReportFinding } from './findings.ts';
 import { matchMachine } from './matchMachine.ts';
 import { migrateState, validateState } from './migration.ts';
-import { StateNames } from './stateNames.ts';
+import { StateResolver } from './stateNames.ts';
 import { attachKeys, migrateWithKeys, type TaskKeys } from './taskKeys.ts';
 
 /** The parts of an actor's definition on which a match depends. */
@@ -53,15 +53,15 @@ export const matchStoredState = (
 ): StateMatch => {
   const { machine, durable = { version: 0 } } = definition;
   const findings: Finding[] = [];
-  const report: ReportFinding = (severity, why) => void findings.push({ severity, why });
+  const report: ReportFinding = (severity, reason) => void findings.push({ severity, why: reason });
   try {
     const { version = Number.NaN } = stored;
     if (!Number.isSafeInteger(version)) throw new Error('the stored state has no version');
-    const decoded = validateState(decodeState(stored.state));
+    const decodedState = validateState(decodeState(stored.state));
     const migrate = (oldState: PersistedState): PersistedState => migrateState(durable, version, oldState);
-    const migrated =
-      keys === undefined ? migrate(decoded) : migrateWithKeys(attachKeys(decoded, keys), migrate, report);
-    const state = matchMachine(machine, migrated, {
+    const migratedState =
+      keys === undefined ? migrate(decodedState) : migrateWithKeys(attachKeys(decodedState, keys), migrate, report);
+    const state = matchMachine(machine, migratedState, {
       ...contextOptionsOf(definition),
       renamed: durable.renamed,
       report,
@@ -84,32 +84,33 @@ export const matchFinalState = (
   { value, context, output, version, fields }: StoredFinalState,
 ): { readonly state: VisibleState; readonly findings: readonly Finding[] } => {
   const { machine, durable = { version: 0 } } = definition;
-  const names = new StateNames(machine, durable.renamed);
+  const resolver = new StateResolver(machine, durable.renamed);
   const findings: Finding[] = [];
-  const report: ReportFinding = (_, why) =>
-    void findings.push({ severity: 'warning', why: `it has finished, and ${why}` });
-  const resultOf = (state: VisibleState) => ({
+  const report: ReportFinding = (_, reason) =>
+    void findings.push({ severity: 'warning', why: `it has finished, and ${reason}` });
+  const toResult = (state: VisibleState) => ({
     state: { value: state.value, context: state.context, ...(output !== undefined && { output }) },
     findings,
   });
   // Releases up to 0.5 stored no version, and a migration must not run twice. Assume the previous version only if the
   // machine lacks the stored state, and otherwise assume the current version.
-  const guessVersion = (): number => (names.value(value) === undefined ? durable.version - 1 : durable.version);
-const fromVersion = version ?? Math.max(1, guessVersion());
-  if (fromVersion > durable.version) return resultOf({ value, context });
+  const guessVersion = (): number =>
+    resolver.resolveValue(value) === undefined ? durable.version - 1 : durable.version;
+  const fromVersion = version ?? Math.max(1, guessVersion());
+  if (fromVersion > durable.version) return toResult({ value, context });
   try {
     const copy = fromVersion === durable.version ? context : deepCopy(context);
     const stored = { value, context: copy, history: {}, delayed: [], invoked: [], ...(fields && { fields }) };
     const state = migrateState(durable, fromVersion, stored);
-    const currentValue = names.value(state.value);
+    const currentValue = resolver.resolveValue(state.value);
     if (currentValue === undefined) throw new Error(`the machine has no state ${JSON.stringify(state.value)}`);
-    return resultOf({
+    return toResult({
       ...state,
       value: currentValue,
       ...matchContext(machine, state, contextOptionsOf(definition), report),
     });
   } catch (error) {
     report('warning', errorText(error));
-    return resultOf({ value, context });
+    return toResult({ value, context });
   }
 };

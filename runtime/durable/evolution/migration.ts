@@ -21,8 +21,7 @@ const identityOf = (work: DelayedEvent | InvokedWork): string =>
 export const migrateState = (options: DurableOptions, version: number, state: PersistedState): PersistedState => {
   const { version: targetVersion, migrate, renamed } = options;
   const needsOnlyRenames = migrate === undefined && renamed !== undefined && version < targetVersion;
-if (version === targetVersion || needsOnlyRenames)
-    return state;
+  if (version === targetVersion || needsOnlyRenames) return state;
   const versionText = `of version ${version}, not ${targetVersion}`;
   if (migrate === undefined)
     throw new Error(`the stored state is ${versionText}, and the definition has no \`migrate\``);

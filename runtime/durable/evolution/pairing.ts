@@ -8,7 +8,7 @@ import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, parseOrigin } from './declarations.ts';
 import { signatureOf } from './signature.ts';
-import type { StateNames } from './stateNames.ts';
+import type { StateResolver } from './stateNames.ts';
 
 export interface StoredWork {
   readonly id: string;
@@ -32,22 +32,26 @@ interface Candidate {
   readonly handlers?: string;
 }
 
-type Rule = (stored: Candidate, declared: Declaration) => boolean;
+type PairingRule = (stored: Candidate, declared: Declaration) => boolean;
 
 /** XState's id for an invoke that has none is `<index>.<state id>`. */
 const generatedIdPattern = /^(\d+)\.(.+)$/s;
 
 /** Prepares stored work for pairing. Returns undefined for a spawned child, which has no declaration. */
-const toCandidate = (work: StoredWork, declared: readonly Declaration[], names: StateNames): Candidate | undefined => {
+const toCandidate = (
+  work: StoredWork,
+  declared: readonly Declaration[],
+  resolver: StateResolver,
+): Candidate | undefined => {
   const { id, source = '', origin } = work;
   const kind = id.startsWith(afterEventPrefix) ? 'timer' : 'invoke';
   if (origin !== undefined) {
     const parsed = parseOrigin(origin);
-    return { work, kind, ...parsed, path: names.byPath(parsed.path)?.path.join('.') };
+    return { work, kind, ...parsed, path: resolver.findByPath(parsed.path)?.path.join('.') };
   }
   const [delayOrIndex = '', ...stateId] = id.replace(afterEventPrefix, '').split('.');
   const isGenerated = kind === 'timer' || generatedIdPattern.test(id);
-  const state = isGenerated ? names.byId(stateId.join('.')) : undefined;
+  const state = isGenerated ? resolver.findById(stateId.join('.')) : undefined;
   const path = declared.find((declaration) => declaration.id === id)?.path ?? state?.path.join('.');
   if (kind === 'timer') return { work, kind, path, name: signatureOf(delayOrIndex) };
   return path === undefined ? undefined : { work, kind, path, name: signatureOf(source) };
@@ -55,46 +59,46 @@ const toCandidate = (work: StoredWork, declared: readonly Declaration[], names: 
 
 const positionOf = (id: string): string => generatedIdPattern.exec(id)?.[1] ?? id;
 
-const sameId: Rule = ({ work }, { id }) => work.id === id;
-const sameState: Rule = ({ kind, path }, declared) => kind === declared.kind && path === declared.path;
-const sameName: Rule = ({ name }, declared) => name === declared.name;
-const sameHandlers: Rule = ({ handlers }, declared) => handlers === declared.handlers;
-const samePosition: Rule = ({ kind, name, work }, declared) =>
+const sameId: PairingRule = ({ work }, { id }) => work.id === id;
+const sameState: PairingRule = ({ kind, path }, declared) => kind === declared.kind && path === declared.path;
+const sameName: PairingRule = ({ name }, declared) => name === declared.name;
+const sameHandlers: PairingRule = ({ handlers }, declared) => handlers === declared.handlers;
+const samePosition: PairingRule = ({ kind, name, work }, declared) =>
   kind === 'timer' ? name === declared.name : positionOf(work.id) === positionOf(declared.id);
-const hasNoOrigin: Rule = ({ work }) => work.origin === undefined;
-const isPending: Rule = ({ work }) => work.isPending;
-const hasExplicitId: Rule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
+const hasNoOrigin: PairingRule = ({ work }) => work.origin === undefined;
+const isPending: PairingRule = ({ work }) => work.isPending;
+const hasExplicitId: PairingRule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
 /**
  * Whether a declaration has a real name. A numeric delay does not count, because another transition may use that number
  * by now.
  */
-const isNamed: Rule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
-const hasLostState: Rule = ({ path }) => path === undefined;
+const isNamed: PairingRule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
+const isStateMissing: PairingRule = ({ path }) => path === undefined;
 
 /**
  * Forbids pairing a running child with differently named logic, which would receive an input or a snapshot not meant
  * for it.
  */
-const isCompatible: Rule = ({ kind, work: { source, isPending } }, declared) =>
+const isCompatible: PairingRule = ({ kind, work: { source, isPending } }, declared) =>
   kind === declared.kind &&
   (source === undefined || source === declared.source || !isPending || [source, declared.source].every(isInlineSource));
 
-const isSameLogic: Rule = (stored, declared) =>
+const isSameLogic: PairingRule = (stored, declared) =>
   stored.work.source === undefined || isInlineSource(declared.source) || sameName(stored, declared);
 
 /** Returns the declaration of each piece of work, or undefined if it has none. Spawned children are left out. */
 export const pairWork = (
   work: readonly StoredWork[],
   declared: readonly Declaration[],
-  names: StateNames,
+  resolver: StateResolver,
 ): ReadonlyMap<StoredWork, Declaration | undefined> => {
-  const candidates = work.flatMap((stored) => toCandidate(stored, declared, names) ?? []);
+  const candidates = work.flatMap((stored) => toCandidate(stored, declared, resolver) ?? []);
   const pairs = new Map<Candidate, Declaration>();
   const unpairedDeclarations = new Set(declared);
-  const pairBy = (...rules: readonly Rule[]): void => {
+  const pairBy = (...rules: readonly PairingRule[]): void => {
     if (unpairedDeclarations.size === 0) return;
     const unpairedWork = candidates.filter((stored) => !pairs.has(stored));
-    const matches: Rule = (stored, target) =>
+    const matches: PairingRule = (stored, target) =>
       isCompatible(stored, target) && rules.every((rule) => rule(stored, target));
     const edges = unpairedWork.flatMap((stored) =>
       [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, target })),
@@ -110,11 +114,11 @@ export const pairWork = (
   };
   const storedSiblings = (target: Declaration) => candidates.filter((stored) => sameState(stored, target));
   const declaredSiblings = (stored: Candidate) => declared.filter((target) => sameState(stored, target));
-  const isLayoutUnchanged: Rule = (stored, target) =>
+  const isLayoutUnchanged: PairingRule = (stored, target) =>
     storedSiblings(target).every((sibling) =>
       declaredSiblings(stored).some((rival) => samePosition(sibling, rival) && (pairs.get(sibling) ?? rival) === rival),
     );
-  const isOnlyOne: Rule = (stored, target) =>
+  const isOnlyWorkInState: PairingRule = (stored, target) =>
     storedSiblings(target).length === 1 && declaredSiblings(stored).length === 1;
 
   pairBy(sameId, hasNoOrigin, isPending);
@@ -124,9 +128,9 @@ export const pairWork = (
   pairBy(sameState, sameName, isNamed);
   pairBy(sameState, sameHandlers);
   pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged);
-  pairBy(sameState, isPending, isOnlyOne);
+  pairBy(sameState, isPending, isOnlyWorkInState);
   // These rules cover a hand-written migration that renamed a state, but not the state's timers and invokes.
-  pairBy(hasLostState, sameName, sameHandlers, samePosition);
-  pairBy(hasLostState, sameName, samePosition);
+  pairBy(isStateMissing, sameName, sameHandlers, samePosition);
+  pairBy(isStateMissing, sameName, samePosition);
   return new Map(candidates.map((stored) => [stored.work, pairs.get(stored)]));
 };

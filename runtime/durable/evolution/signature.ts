@@ -20,13 +20,13 @@ export const signatureOf = (text: string): string => {
   return (hash >>> 0).toString(radix).padStart(signatureLength, '0').slice(-signatureLength);
 };
 
-const describe = (value: unknown, depth = 0): string => {
+const toCanonicalText = (value: unknown, depth = 0): string => {
   // XState's built-in actions and guards are functions whose fields hold the user's part.
   const isBuiltIn = typeof value === 'function' && ('resolve' in value || 'check' in value);
   if (!isBuiltIn && (typeof value !== 'object' || value === null)) return String(value).replace(/\s/g, '');
   if (depth > depthMax || !(isBuiltIn || Array.isArray(value) || isPlainObject(value))) return '';
   const fields = Object.entries(value).filter(([name]) => !isBuiltIn || !xstateMethods.includes(name));
-  return `{${fields.map(([name, part]) => `${name}:${describe(part, depth + 1)}`)}}`;
+  return `{${fields.map(([name, part]) => `${name}:${toCanonicalText(part, depth + 1)}`)}}`;
 };
 
 const xstateMethods = ['resolve', 'retryResolve', 'execute', 'check'];
@@ -34,10 +34,10 @@ const xstateMethods = ['resolve', 'retryResolve', 'execute', 'check'];
 export const transitionsSignature = (transitions: readonly AnyTransitionDefinition[], input?: unknown): string => {
   const parts = transitions.map(({ target = [], guard, actions }) => [
     target.map(({ key }) => key),
-    describe(guard),
-    describe(actions),
+    toCanonicalText(guard),
+    toCanonicalText(actions),
   ]);
-  return signatureOf(`${parts} ${describe(input)}`);
+  return signatureOf(`${parts} ${toCanonicalText(input)}`);
 };
 
 const logicSignatures = new WeakMap<AnyActorLogic, string>();
@@ -45,7 +45,7 @@ const logicSignatures = new WeakMap<AnyActorLogic, string>();
 export const logicSignature = (logic: AnyActorLogic): string => {
   const signature =
     logicSignatures.get(logic) ??
-    signatureOf(isMachine(logic) ? `${logic.id} ${Object.keys(logic.states)}` : describe(logic.config));
+    signatureOf(isMachine(logic) ? `${logic.id} ${Object.keys(logic.states)}` : toCanonicalText(logic.config));
   logicSignatures.set(logic, signature);
   return signature;
 };

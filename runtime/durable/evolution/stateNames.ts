@@ -26,8 +26,8 @@ const getStateIndex = (machine: AnyStateMachine): StateIndex => {
 
 const parseRenames = (renamed: RenamedStates) =>
   Object.entries(renamed).map(([key, to]) => {
-    const slash = key.indexOf('/');
-    return { key, child: key.slice(0, Math.max(slash, 0)), from: key.slice(slash + 1), to };
+    const slashIndex = key.indexOf('/');
+    return { key, child: key.slice(0, Math.max(slashIndex, 0)), from: key.slice(slashIndex + 1), to };
   });
 
 /** @throws DefinitionError unless each entry leads from a state that is gone to one that exists */
@@ -46,7 +46,7 @@ export const checkRenamedStates = (actor: string, root: AnyStateMachine, renamed
   }
 };
 
-export class StateNames {
+export class StateResolver {
   readonly #machine: AnyStateMachine;
   readonly #index: StateIndex;
   /** This machine's renames, longest old path first, so that the most specific rename wins. */
@@ -66,41 +66,41 @@ export class StateNames {
    * Finds the current state for a stored path. Several renames may apply in turn, such as those of a state and its
    * parent.
    */
-  byPath(path: string, renames = this.#renames): AnyStateNode | undefined {
+  findByPath(path: string, renames = this.#renames): AnyStateNode | undefined {
     const node = this.#index.byPath.get(path);
     const rename = renames.find(({ from }) => `${path}.`.startsWith(`${from}.`));
     if (node !== undefined || rename === undefined) return node;
     const remainingRenames = renames.filter((candidate) => candidate !== rename);
-    return this.byPath(rename.to + path.slice(rename.from.length), remainingRenames);
+    return this.findByPath(rename.to + path.slice(rename.from.length), remainingRenames);
   }
 
   /**
    * Finds the current state for a stored id. XState generates ids as `<machine id>.<path>`, and both parts may have
    * changed.
    */
-  byId(id: string): AnyStateNode | undefined {
+  findById(id: string): AnyStateNode | undefined {
     const { root } = this.#machine;
     const node = id === defaultMachineId ? root : this.#index.byId.get(id);
     if (node !== undefined) return node;
-    const dot = id.startsWith(`${root.id}.`) ? root.id.length : id.indexOf('.');
-    if (dot >= 0) return this.byPath(id.slice(dot + 1));
+    const dotIndex = id.startsWith(`${root.id}.`) ? root.id.length : id.indexOf('.');
+    if (dotIndex >= 0) return this.findByPath(id.slice(dotIndex + 1));
     // An explicit id often equals its state's name and is renamed with it, so look for a unique rename of that name.
     const [rename, secondRename] = this.#renames.filter(({ from }) => `.${from}`.endsWith(`.${id}`));
-    return rename === undefined || secondRename !== undefined ? undefined : this.byPath(rename.to);
+    return rename === undefined || secondRename !== undefined ? undefined : this.findByPath(rename.to);
   }
 
   /** Returns a complete state value of the machine, or undefined if the stored value corresponds to none. */
-  value(stored: unknown): unknown {
+  resolveValue(stored: unknown): unknown {
     const { root } = this.#machine;
     if (isCompleteStateValue(root, stored)) return stored;
     if (this.#renames.length === 0) return undefined;
-    const active = new Set<AnyStateNode>();
+    const activeStates = new Set<AnyStateNode>();
     for (const path of leafPathsOf(stored)) {
-      const leaf = this.byPath(path.join('.'));
+      const leaf = this.findByPath(path.join('.'));
       if (leaf === undefined) return undefined;
-      for (let node: AnyStateNode | undefined = leaf; node !== undefined; node = node.parent) active.add(node);
+      for (let node: AnyStateNode | undefined = leaf; node !== undefined; node = node.parent) activeStates.add(node);
     }
-    const value = stateValueOf(root, active);
+    const value = stateValueOf(root, activeStates);
     return isCompleteStateValue(root, value) ? value : undefined;
   }
 }
@@ -112,11 +112,11 @@ const leafPathsOf = (value: unknown): readonly (readonly string[])[] => {
   return regions.flatMap(([name, childValue]) => leafPathsOf(childValue).map((path) => [name, ...path]));
 };
 
-const stateValueOf = (node: AnyStateNode, active: ReadonlySet<AnyStateNode>): unknown => {
-  const children = Object.values(node.states).filter((child) => active.has(child));
+const stateValueOf = (node: AnyStateNode, activeStates: ReadonlySet<AnyStateNode>): unknown => {
+  const children = Object.values(node.states).filter((child) => activeStates.has(child));
   const onlyChild = node.type === 'compound' && children.length === 1 ? children[0] : undefined;
   if (onlyChild !== undefined && Object.keys(onlyChild.states).length === 0) return onlyChild.key;
-  return Object.fromEntries(children.map((child) => [child.key, stateValueOf(child, active)]));
+  return Object.fromEntries(children.map((child) => [child.key, stateValueOf(child, activeStates)]));
 };
 
 interface StateNode {

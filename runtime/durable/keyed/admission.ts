@@ -13,18 +13,18 @@ const pendingBytesMax = 64_000_000;
  * Actors with short queues accept events up to this multiple of the limits, so that one busy actor cannot starve the
  * rest.
  */
-const sharedLoadMax = 2;
+const shortQueueLoadMax = 2;
 const shortQueueMax = 64;
 /** A backlog begins at this number or size of pending events. */
 const backlogMin = 1_000;
 const backlogBytesMin = pendingBytesMax / 2;
 
-export class Admission {
+export class AdmissionControl {
   /** The number of events that have been accepted and have no outcome yet. */
-  pending = 0;
+  pendingCount = 0;
   readonly #clock: Pick<Clock, 'soon'>;
   readonly #capacity: number;
-  #bytes = 0;
+  #pendingBytes = 0;
   /**
    * Whether the backlog was built up by one synchronous loop. Such a burst is not overload, because the actors have had
    * no chance to run yet, so short queues keep accepting events.
@@ -39,17 +39,17 @@ export class Admission {
 
   /** @param queuedCount the number of events that are queued for the same actor */
   admits(bytes: number, queuedCount: number): boolean {
-    if (this.pending >= this.#capacity) return false;
-    const load = Math.max((this.pending + 1) / pendingMax, (this.#bytes + bytes) / pendingBytesMax);
+    if (this.pendingCount >= this.#capacity) return false;
+    const load = Math.max((this.pendingCount + 1) / pendingMax, (this.#pendingBytes + bytes) / pendingBytesMax);
     if (load <= 1) return true;
-const hasShortQueue = queuedCount < shortQueueMax;
-return hasShortQueue && (load <= sharedLoadMax || this.#isBurst);
+    const hasShortQueue = queuedCount < shortQueueMax;
+    return hasShortQueue && (load <= shortQueueLoadMax || this.#isBurst);
   }
 
   add(bytes: number): void {
     const hadBacklog = this.#hasBacklog;
-    this.#bytes += bytes;
-    this.pending++;
+    this.#pendingBytes += bytes;
+    this.pendingCount++;
     if (hadBacklog || !this.#hasBacklog) return;
     this.#isBurst = true;
     this.#clock.soon(() => {
@@ -58,11 +58,11 @@ return hasShortQueue && (load <= sharedLoadMax || this.#isBurst);
   }
 
   remove(bytes: number): void {
-    this.#bytes -= bytes;
-    this.pending--;
+    this.#pendingBytes -= bytes;
+    this.pendingCount--;
   }
 
   get #hasBacklog(): boolean {
-    return this.pending >= backlogMin || this.#bytes >= backlogBytesMin;
+    return this.pendingCount >= backlogMin || this.#pendingBytes >= backlogBytesMin;
   }
 }

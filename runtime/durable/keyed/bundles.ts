@@ -18,10 +18,10 @@ export interface BundleReply {
   readonly replies: readonly BundledReply[];
 }
 
-export type ServeBundled = (request: Uint8Array, respond: (reply?: Uint8Array) => void) => void;
+export type BundledRequestHandler = (request: Uint8Array, respond: (reply?: Uint8Array) => void) => void;
 
 /** The first byte of a bundle in CBOR. */
-const mapOfOneField = 0xa1;
+const singleFieldMapHeader = 0xa1;
 const bundleReplyBytesMax = 512_000;
 /** The owner replies after this time at the latest, so that one blocked actor does not fail its whole bundle. */
 export const bundleWaitMs = 1_000;
@@ -40,7 +40,7 @@ export const decodeBundleReply = (response: Uint8Array): BundleReply | undefined
 /** Returns the requests of a bundle, or undefined if the message is a single request or is malformed. */
 export const decodeBundle = (message: Uint8Array): readonly Uint8Array[] | undefined => {
   // Only a bundle is a map with one field, so the first byte rules out a single request without decoding it.
-  if (message[0] !== mapOfOneField) return undefined;
+  if (message[0] !== singleFieldMapHeader) return undefined;
   try {
     const { bundle } = decodeCbor(message) as { readonly bundle?: unknown };
     return Array.isArray(bundle) && bundle.every((request) => request instanceof Uint8Array) ? bundle : undefined;
@@ -55,7 +55,7 @@ export const serveBundle = (
   requests: readonly Uint8Array[],
   owner: string,
   clock: Pick<Clock, 'after' | 'cancel'>,
-  serve: ServeBundled,
+  serve: BundledRequestHandler,
 ): Promise<Uint8Array> =>
   new Promise((resolve) => {
     const replies = requests.map((): BundledReply => 'unfinished');

@@ -16,7 +16,7 @@ import type { Shutdown } from '../../supervisor/model.ts';
 export interface DrainableActor {
   readonly isRunningTask: boolean;
   /** Returns a promise if events are in progress, which resolves when they have been dispatched. */
-  dispatched(): Promise<unknown> | undefined;
+  whenDispatched(): Promise<unknown> | undefined;
 }
 
 export const interruptedReason = 'the task did not finish within the shutdown time';
@@ -26,11 +26,11 @@ export const interruptedReason = 'the task did not finish within the shutdown ti
  */
 export const stalledStopMs = 100;
 /** The share of the shutdown time for accepted events and running tasks. The rest is for releasing the actors. */
-const drainShare = 0.8;
+const drainFraction = 0.8;
 
 /** Returns how long a child with this shutdown timeout waits for running tasks. */
-export const tasksMsOf = (shutdown: Shutdown): number =>
-  typeof shutdown === 'number' ? drainShare * shutdown : { kill: 0, infinity: Number.POSITIVE_INFINITY }[shutdown];
+export const taskTimeoutMsOf = (shutdown: Shutdown): number =>
+  typeof shutdown === 'number' ? drainFraction * shutdown : { kill: 0, infinity: Number.POSITIVE_INFINITY }[shutdown];
 
 const pollMs = 20;
 /** The longest time for which events are turned away. Senders retry for twice as long, so their events do not fail. */
@@ -42,11 +42,11 @@ export class TaskDrainer {
   /** Whether events that could start a task are turned away. */
   isClosed = false;
   readonly #clock: Clock;
-  #endMs: number;
+  #deadlineMs: number;
 
   constructor(clock: Clock, withinMs: number) {
     this.#clock = clock;
-    this.#endMs = clock.elapsed() + withinMs;
+    this.#deadlineMs = clock.elapsed() + withinMs;
   }
 
   /**
@@ -56,38 +56,38 @@ export class TaskDrainer {
   async run(actors: () => readonly DrainableActor[]): Promise<void> {
     const clock = this.#clock;
     const listBusyActors = () => actors().filter(({ isRunningTask }) => isRunningTask);
-    const lastClosedPhaseMs = Math.min(closedPhaseMsMax, closedPhaseFraction * (this.#endMs - clock.elapsed()));
-const lastOpenMs = this.#endMs - lastClosedPhaseMs;
+    const lastClosedPhaseMs = Math.min(closedPhaseMsMax, closedPhaseFraction * (this.#deadlineMs - clock.elapsed()));
+    const lastOpenMs = this.#deadlineMs - lastClosedPhaseMs;
     do {
       this.isClosed = false;
       const initiallyBusy = listBusyActors();
-      if (initiallyBusy.length > 0) await this.finished(initiallyBusy, lastOpenMs);
+      if (initiallyBusy.length > 0) await this.waitForTasks(initiallyBusy, lastOpenMs);
       this.isClosed = true;
       const untilMs = clock.elapsed() + closedPhaseMsMax;
-      await Promise.all(actors().flatMap((actor) => actor.dispatched() ?? []));
+      await Promise.all(actors().flatMap((actor) => actor.whenDispatched() ?? []));
       let busyActors = listBusyActors();
-while (busyActors.length > 0 && this.#isBefore(untilMs)) {
-await this.finished(busyActors, untilMs);
-busyActors = listBusyActors();
-}
-    } while (listBusyActors().length > 0 && this.#isBefore(this.#endMs));
+      while (busyActors.length > 0 && this.#hasTimeUntil(untilMs)) {
+        await this.waitForTasks(busyActors, untilMs);
+        busyActors = listBusyActors();
+      }
+    } while (listBusyActors().length > 0 && this.#hasTimeUntil(this.#deadlineMs));
   }
 
   /** Resolves when each of these actors has been seen without a task, or the time is up. */
-  async finished(actors: readonly DrainableActor[], untilMs = this.#endMs): Promise<void> {
-    for (let remainingActors = actors; this.#isBefore(untilMs); await delay(this.#clock, pollMs)) {
+  async waitForTasks(actors: readonly DrainableActor[], untilMs = this.#deadlineMs): Promise<void> {
+    for (let remainingActors = actors; this.#hasTimeUntil(untilMs); await delay(this.#clock, pollMs)) {
       remainingActors = remainingActors.filter(({ isRunningTask }) => isRunningTask);
       if (remainingActors.length === 0) return;
     }
   }
 
   /** Shortens the time limit. */
-  endBy(endMs: number): void {
-    this.#endMs = Math.min(this.#endMs, endMs);
+  shortenDeadline(endMs: number): void {
+    this.#deadlineMs = Math.min(this.#deadlineMs, endMs);
   }
 
-  #isBefore(untilMs: number): boolean {
-    return this.#clock.elapsed() < Math.min(untilMs, this.#endMs);
+  #hasTimeUntil(untilMs: number): boolean {
+    return this.#clock.elapsed() < Math.min(untilMs, this.#deadlineMs);
   }
 }
 

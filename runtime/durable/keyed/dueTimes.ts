@@ -34,9 +34,9 @@ export class DueTimes {
 
   /** Removes a due time and returns it. */
   take(token: string): number | undefined {
-    const due = this.#times.get(token);
+    const dueTime = this.#times.get(token);
     this.set(token, undefined);
-    return due?.atMs;
+    return dueTime?.atMs;
   }
 
   /** @param atMs the due time in Unix milliseconds, or undefined to remove it */
@@ -47,10 +47,10 @@ export class DueTimes {
     this.#timers.delete(token);
     if (atMs === undefined) this.#times.delete(token);
     else {
-      const due = { atMs, elapsedMs: atMs - this.#clock.now() + this.#clock.elapsed() };
-      this.#times.set(token, due);
-      this.#arm(token, due);
-      if (!this.#nextWindow.isPending) this.#nextWindow.start(windowMs, () => this.#armAll());
+      const dueTime = { atMs, elapsedMs: atMs - this.#clock.now() + this.#clock.elapsed() };
+      this.#times.set(token, dueTime);
+      this.#startTimerIfDueSoon(token, dueTime);
+      if (!this.#nextWindow.isPending) this.#nextWindow.start(windowMs, () => this.#startUpcomingTimers());
     }
   }
 
@@ -58,7 +58,7 @@ export class DueTimes {
     if (atMs < (this.#times.get(token)?.atMs ?? Number.POSITIVE_INFINITY)) this.set(token, atMs);
   }
 
-  #arm(token: string, { atMs, elapsedMs }: DueTime): void {
+  #startTimerIfDueSoon(token: string, { atMs, elapsedMs }: DueTime): void {
     const delayMs = Math.min(atMs - this.#clock.now(), elapsedMs - this.#clock.elapsed());
     if (delayMs > windowMs || this.#timers.has(token)) return;
     const fire = (): void => {
@@ -68,9 +68,9 @@ export class DueTimes {
     this.#timers.set(token, this.#clock.after(Math.max(0, delayMs), fire));
   }
 
-  #armAll(): void {
-    for (const [token, due] of this.#times) this.#arm(token, due);
-    if (this.#times.size > 0) this.#nextWindow.start(windowMs, () => this.#armAll());
+  #startUpcomingTimers(): void {
+    for (const [token, dueTime] of this.#times) this.#startTimerIfDueSoon(token, dueTime);
+    if (this.#times.size > 0) this.#nextWindow.start(windowMs, () => this.#startUpcomingTimers());
   }
 
   close(): void {

@@ -19,13 +19,13 @@ import { type BundledReply, bundleWaitMs, decodeBundleReply, encodeBundle } from
 /**
  * Bundles are kept small for pipelining: the sender prepares the next bundle while the owner serves the previous one.
  */
-const bundleMax = 128;
+const bundleRequestsMax = 128;
 const bundleBytesMax = 256_000;
 /**
  * After an owner rejects a bundle, as releases up to 0.4 do, requests are sent singly for this long before bundling is
  * retried.
  */
-const unbundledMs = 10_000;
+const bundlingPauseMs = 10_000;
 
 /** The congestion window, in requests. */
 const windowLimits = { min: 4, first: 32, max: 2_048 };
@@ -33,35 +33,35 @@ const windowLimits = { min: 4, first: 32, max: 2_048 };
  * The window doubles with each round trip faster than `fastRoundTripMs`, and halves after one slower than
  * `slowRoundTripMs`.
  */
-const fastMs = 200;
-const slowMs = 500;
+const fastRoundTripMs = 200;
+const slowRoundTripMs = 500;
 /**
  * The maximum number of unresponsive actors that are tracked. Their requests are sent singly, outside the congestion
  * window.
  */
-const blockedMax = 64;
+const blockedActorsMax = 64;
 const noReply = new Uint8Array();
 
 /**
  * The time that a request has spent queued for a busy but responsive owner. It does not count towards the request's
  * timeout.
  */
-export interface Queueing {
+export interface QueueTime {
   queuedMs: number;
 }
 
 /** Where the requests for one partition go. */
 interface Route {
   /** The destination of this partition alone, which is used while its owner is unknown. */
-  readonly own: Destination;
+  readonly dedicated: Destination;
   /** Once the partition's owner is known, the destination that all partitions of that owner share. */
   shared?: { readonly owner: string; readonly destination: Destination } | undefined;
 }
 
 interface ForwardedRequest {
   readonly route: Route;
-  readonly sinceMs: number;
-  readonly queueing: Queueing | undefined;
+  readonly queuedAtMs: number;
+  readonly queueing: QueueTime | undefined;
   readonly token: string;
   readonly data: Uint8Array;
   readonly resolve: (reply: Uint8Array) => void;
@@ -86,24 +86,24 @@ export class Forwarder {
   }
 
   /** Sends a request to the actor's owner and resolves with the reply, like `Placement.forward`. */
-  forward(token: string, data: Uint8Array, queueing?: Queueing): Promise<Uint8Array> {
+  forward(token: string, data: Uint8Array, queueing?: QueueTime): Promise<Uint8Array> {
     const partition = this.#options.placement.partitionOf(token);
-    const route = this.#routes.get(partition) ?? { own: this.#createDestination() };
+    const route = this.#routes.get(partition) ?? { dedicated: this.#createDestination() };
     this.#routes.set(partition, route);
-    const sinceMs = this.#options.clock.elapsed();
+    const queuedAtMs = this.#options.clock.elapsed();
     return new Promise((resolve, reject) =>
-      (route.shared?.destination ?? route.own).add({ token, route, data, sinceMs, queueing, resolve, reject }),
+      (route.shared?.destination ?? route.dedicated).add({ token, route, data, queuedAtMs, queueing, resolve, reject }),
     );
   }
 
   #createDestination(): Destination {
-    return new Destination(this.#options, this.#blockedTokens, (route, owner) => this.#noteOwner(route, owner));
+    return new Destination(this.#options, this.#blockedTokens, (route, owner) => this.#routeToOwner(route, owner));
   }
 
-  #noteOwner(route: Route, owner: string): void {
+  #routeToOwner(route: Route, owner: string): void {
     if (route.shared?.owner === owner) return;
-    const routeToOwner = [...this.#routes.values()].find(({ shared }) => shared?.owner === owner);
-    route.shared = routeToOwner?.shared ?? { owner, destination: this.#createDestination() };
+    const existingRoute = [...this.#routes.values()].find(({ shared }) => shared?.owner === owner);
+    route.shared = existingRoute?.shared ?? { owner, destination: this.#createDestination() };
   }
 }
 
@@ -112,11 +112,11 @@ class Destination {
   readonly #queue = new Fifo<ForwardedRequest>();
   readonly #blockedTokens: Set<string>;
   readonly #onServed: (route: Route, owner: string) => void;
-  #window = windowLimits.first;
+  #congestionWindow = windowLimits.first;
   #inFlight = 0;
-  #shrunkMs = Number.NEGATIVE_INFINITY;
+  #windowShrunkAtMs = Number.NEGATIVE_INFINITY;
   /** When the destination last served a request. */
-  #repliedMs = Number.NEGATIVE_INFINITY;
+  #lastReplyMs = Number.NEGATIVE_INFINITY;
   #unbundledUntilMs = Number.NEGATIVE_INFINITY;
   #isScheduled = false;
 
@@ -139,13 +139,13 @@ class Destination {
     this.#isScheduled = true;
     atEndOfTurn(this.#options.clock, () => {
       this.#isScheduled = false;
-      while (this.#queue.size > 0 && this.#inFlight < this.#window) void this.#send(this.#take());
+      while (this.#queue.size > 0 && this.#inFlight < this.#congestionWindow) void this.#send(this.#takeNextBundle());
     });
   }
 
-  #take(): readonly [ForwardedRequest, ...ForwardedRequest[]] {
+  #takeNextBundle(): readonly [ForwardedRequest, ...ForwardedRequest[]] {
     const mayBundle = this.#options.clock.elapsed() >= this.#unbundledUntilMs;
-    const limit = mayBundle ? Math.min(bundleMax, this.#window - this.#inFlight) : 1;
+    const limit = mayBundle ? Math.min(bundleRequestsMax, this.#congestionWindow - this.#inFlight) : 1;
     const requests: [ForwardedRequest, ...ForwardedRequest[]] = [this.#queue.take() as ForwardedRequest];
     let bytes = requests[0].data.length;
     while (requests.length < limit && this.#queue.first !== undefined) {
@@ -162,15 +162,18 @@ class Destination {
     this.#inFlight += requests.length;
     const error = await (requests.length === 1 ? this.#sendAlone(requests[0]) : this.#sendBundle(requests));
     this.#inFlight -= requests.length;
-    const tookMs = clock.elapsed() - sentMs;
+    const roundTripMs = clock.elapsed() - sentMs;
     // Messages that were sent before the window last shrank say nothing about its current size.
-    if (tookMs > slowMs && sentMs >= this.#shrunkMs) {
-      this.#window = Math.max(windowLimits.min, this.#window >> 1);
-      this.#shrunkMs = clock.elapsed();
-    } else if (tookMs <= slowMs && error === undefined && this.#queue.size > 0)
-      this.#window = Math.min(windowLimits.max, this.#window + (tookMs < fastMs ? requests.length : 1));
+    if (roundTripMs > slowRoundTripMs && sentMs >= this.#windowShrunkAtMs) {
+      this.#congestionWindow = Math.max(windowLimits.min, this.#congestionWindow >> 1);
+      this.#windowShrunkAtMs = clock.elapsed();
+    } else if (roundTripMs <= slowRoundTripMs && error === undefined && this.#queue.size > 0)
+      this.#congestionWindow = Math.min(
+        windowLimits.max,
+        this.#congestionWindow + (roundTripMs < fastRoundTripMs ? requests.length : 1),
+      );
     // The owner has been silent for a whole timeout, so fail the queued requests too. Their senders retry them.
-    if (error instanceof AskTimeoutError && this.#repliedMs <= sentMs) {
+    if (error instanceof AskTimeoutError && this.#lastReplyMs <= sentMs) {
       const silenceError = new UnitStateError(id, 'runs in a process that is not responding');
       for (const request of this.#queue.takeAll()) this.#fail(request, silenceError);
     }
@@ -180,15 +183,15 @@ class Destination {
   /** Settles the request, and resolves with its error, if any. */
   async #sendAlone(request: ForwardedRequest): Promise<unknown> {
     const { token, data, resolve } = request;
-    const repliedMs = this.#repliedMs;
+    const lastReplyMs = this.#lastReplyMs;
     try {
       resolve(await this.#options.placement.forward(token, data));
-      this.#repliedMs = this.#options.clock.elapsed();
+      this.#lastReplyMs = this.#options.clock.elapsed();
       this.#blockedTokens.delete(token);
       return undefined;
     } catch (error) {
-      if (error instanceof AskTimeoutError) this.#noteBlocked(token);
-      this.#fail(request, error, repliedMs);
+      if (error instanceof AskTimeoutError) this.#markBlocked(token);
+      this.#fail(request, error, lastReplyMs);
       return error;
     }
   }
@@ -196,7 +199,7 @@ class Destination {
   /** Settles or requeues the requests, and resolves with the error of the whole bundle, if any. */
   async #sendBundle(requests: readonly [ForwardedRequest, ...ForwardedRequest[]]): Promise<unknown> {
     const { placement, clock, id } = this.#options;
-    const repliedMs = this.#repliedMs;
+    const lastReplyMs = this.#lastReplyMs;
     try {
       const response = await placement.forward(requests[0].token, encodeBundle(requests.map(({ data }) => data)));
       const { owner, replies } = decodeBundleReply(response) ?? {
@@ -205,14 +208,14 @@ class Destination {
       // An unfinished actor is marked as blocked only if other requests in its bundle have finished. Otherwise, the
       // whole owner process is slow.
       const hasProgress = replies.some((reply) => reply !== 'unfinished');
-      if (replies.some((reply) => reply !== 'unfinished' && reply.length > 0)) this.#repliedMs = clock.elapsed();
+      if (replies.some((reply) => reply !== 'unfinished' && reply.length > 0)) this.#lastReplyMs = clock.elapsed();
       for (const [index, request] of requests.entries()) {
         const reply = replies[index] ?? noReply;
         if (reply === 'large') void this.#sendAlone(request);
         else if (reply === 'unfinished') {
-          if (hasProgress) this.#noteBlocked(request.token);
-          this.#fail(request, new AskTimeoutError(id, 'keyed', bundleWaitMs), repliedMs);
-        } else if (reply.length === 0) this.#fail(request, new LeaseLostError(id), repliedMs);
+          if (hasProgress) this.#markBlocked(request.token);
+          this.#fail(request, new AskTimeoutError(id, 'keyed', bundleWaitMs), lastReplyMs);
+        } else if (reply.length === 0) this.#fail(request, new LeaseLostError(id), lastReplyMs);
         else {
           if (owner === undefined) request.route.shared = undefined;
           else this.#onServed(request.route, owner);
@@ -222,26 +225,30 @@ class Destination {
       return undefined;
     } catch (error) {
       if (error instanceof LeaseLostError || error instanceof PayloadTooLargeError) {
-        this.#unbundledUntilMs = clock.elapsed() + unbundledMs;
+        this.#unbundledUntilMs = clock.elapsed() + bundlingPauseMs;
         this.#queue.putBack(requests);
-      } else for (const request of requests) this.#fail(request, error, repliedMs);
+      } else for (const request of requests) this.#fail(request, error, lastReplyMs);
       return error;
     }
   }
 
   /**
    * Rejects a request, and credits it with the time that it was queued behind successful requests.
-   * @param repliedMs when the destination last replied before the request left the queue
+   * @param lastReplyMs when the destination last replied before the request left the queue
    */
-  #fail({ route, sinceMs, queueing, reject }: ForwardedRequest, error: unknown, repliedMs = this.#repliedMs): void {
+  #fail(
+    { route, queuedAtMs, queueing, reject }: ForwardedRequest,
+    error: unknown,
+    lastReplyMs = this.#lastReplyMs,
+  ): void {
     route.shared = undefined;
-    if (queueing !== undefined) queueing.queuedMs += Math.max(0, repliedMs - sinceMs);
+    if (queueing !== undefined) queueing.queuedMs += Math.max(0, lastReplyMs - queuedAtMs);
     reject(error);
   }
 
-  #noteBlocked(token: string): void {
+  #markBlocked(token: string): void {
     this.#blockedTokens.add(token);
-    if (this.#blockedTokens.size > blockedMax)
+    if (this.#blockedTokens.size > blockedActorsMax)
       this.#blockedTokens.delete(this.#blockedTokens.values().next().value ?? '');
   }
 }

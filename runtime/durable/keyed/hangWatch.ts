@@ -18,22 +18,22 @@ import { startWatch, type Watch } from '../../watchdog/watches.ts';
 import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import type { Log } from '../../world/world.ts';
 
-const board = new DispatchBoard();
+const dispatchBoard = new DispatchBoard();
 
 type DispatchHooks = NonNullable<RuntimeWorld['holders']>;
 
 export class HangWatchdog {
-  readonly #unit: string;
+  readonly #childId: string;
   #watch: Watch | undefined;
 
   constructor(unit: string) {
-    this.#unit = unit;
+    this.#childId = unit;
   }
 
   start(hungAfterMs: number, standIn: StandIn | undefined, log: Log): void {
     const standInSource = standIn?.kind === 'shared' ? source : '';
-    const settings = { unit: this.#unit, hungAfterMs, standIn, standInSource };
-    this.#watch = startWatch({ kind: 'dispatch', shared: board.shared, ...settings }, log);
+    const settings = { unit: this.#childId, hungAfterMs, standIn, standInSource };
+    this.#watch = startWatch({ kind: 'dispatch', shared: dispatchBoard.shared, ...settings }, log);
   }
 
   stop(): void {
@@ -50,12 +50,12 @@ export class HangWatchdog {
       begins: () => {
         if (enterWatchedDispatch()) {
           const { id = '', event } = currentDispatch() ?? {};
-          board.enter(this.#watch?.number ?? 0, token, id, event?.type ?? '', isInspectorOpen());
+          dispatchBoard.enter(this.#watch?.number ?? 0, token, id, event?.type ?? '', isInspectorOpen());
         }
         return innerHooks?.begins() ?? 0;
       },
       ends: (...dispatch) => {
-        if (leaveWatchedDispatch()) board.leave();
+        if (leaveWatchedDispatch()) dispatchBoard.leave();
         innerHooks?.ends(...dispatch);
       },
     };

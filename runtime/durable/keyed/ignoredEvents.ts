@@ -20,15 +20,15 @@ export const withDeadLettersForIgnoredEvents =
     receiver: { readonly letters: DeadLetterStore; readonly definition: AnyDefinition },
   ): DeliverBatch =>
   async (batch, queueing) => {
-    const expected = batch.events.map(({ type }) => handlersSignatureOf(receiver.definition.machine, type));
-    const result = await deliver({ handlers: expected, ...batch }, queueing);
-    const { answers, handlers = [] } = result;
-    if (!answers.includes(false)) return result;
-    const letters = batch.events.flatMap((encoded, index) => {
-      if (answers[index] !== false || handlers[index] === expected[index]) return [];
-      const event = decodeValue(encoded) as AnyEventObject;
+    const expectedSignatures = batch.events.map(({ type }) => handlersSignatureOf(receiver.definition.machine, type));
+    const result = await deliver({ handlers: expectedSignatures, ...batch }, queueing);
+    const { answers: outcomes, handlers = [] } = result;
+    if (!outcomes.includes(false)) return result;
+    const deadLetters = batch.events.flatMap((encodedEvent, index) => {
+      if (outcomes[index] !== false || handlers[index] === expectedSignatures[index]) return [];
+      const event = decodeValue(encodedEvent) as AnyEventObject;
       return { event, id: eventIdOf(batch, index), reason: 'invalid' as const, error: otherVersionError };
     });
-    await receiver.letters.addOrThrow(batch.token, batch.key, letters);
+    await receiver.letters.addOrThrow(batch.token, batch.key, deadLetters);
     return result;
   };

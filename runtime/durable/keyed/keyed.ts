@@ -24,7 +24,7 @@ import {
   rulesOf,
 } from '../../supervisor/tree.ts';
 import type { SanitizeHistory } from '../activation/history.ts';
-import { tasksMsOf } from './draining.ts';
+import { taskTimeoutMsOf } from './draining.ts';
 import { KeyedUnit } from './keyedUnit.ts';
 
 /** The options of `keyed`. */
@@ -141,7 +141,7 @@ export const keyed = <M extends AnyStateMachine>(
   };
   const start = (hooks: ChildHooks, _incarnation: number, context?: ProgramContext): ChildHandle => {
     const shutdownMs = rulesOf(child).shutdown;
-    const tasksMs = tasksMsOf(shutdownMs);
+    const tasksMs = taskTimeoutMsOf(shutdownMs);
     const drainMs = typeof shutdownMs === 'number' ? tasksMs : undefined;
     return new KeyedUnit({ ...settings, drainMs, tasksMs }, context as ProgramContext, hooks);
   };

@@ -62,7 +62,7 @@ export interface KeyedHost extends MachineHost {
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
 /** Caps `idleMs` for a finished actor with an expiry time, because its state can expire only after it is passivated. */
-const expiringIdleMaxMs = 30_000;
+const finishedIdleMaxMs = 30_000;
 
 const noTraces: readonly string[] = [];
 
@@ -114,54 +114,60 @@ export class KeyedActor implements DrainableActor {
 
   /** Why this process cannot use the stored state. */
   get unreadable(): string | undefined {
-    return this.activation.runner?.record.unreadable;
+    return this.activation.runner?.record.unreadableReason;
   }
 
   get isRunningTask(): boolean {
     return !this.activation.hasEnded && this.activation.runner?.isRunningTask === true;
   }
 
-  dispatched(): Promise<unknown> | undefined {
+  whenDispatched(): Promise<unknown> | undefined {
     // The rejection can be ignored: the failure has been reported, and has ended the activation.
     return this.activation.isSettled ? undefined : this.activation.execute(() => undefined).catch(() => undefined);
   }
 
   /** @param wireBatch a batch whose events are in their wire encoding */
   handle(wireBatch: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
-    this.#touch();
+    this.#markUsed();
     const { fingerprint, wantsResults, traces = noTraces } = wireBatch;
     const { sender, events } = decodeBatch(wireBatch, this.#host.name, this.token);
     // `Object.assign` is faster than a spread here. On Node.js 20, adding fields after a spread creates a hidden class
     // per object.
     const batch = Object.assign({}, wireBatch, { sender, traces, events });
-    const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined, error?: Error): BatchResult => {
+    const reply = (
+      outcomes: readonly EventOutcome[],
+      machine: KeyedMachine | undefined,
+      error?: Error,
+    ): BatchResult => {
       // Activating the actor has cancelled its scheduled wake-up, but a duplicate batch does not start the machine.
       // Start it now, so that its timers and tasks run.
       if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
-      if (wireBatch.origins !== undefined && answers.includes(false))
+      if (wireBatch.origins !== undefined && outcomes.includes(false))
         return {
-          answers,
+          answers: outcomes,
           handlers: events.map(({ type }) => handlersSignatureOf(this.#host.definition.machine, type)),
         };
-      if (wantsResults !== true) return { answers };
-      if (machine === undefined) return { answers, results: answers.map(() => ({ reply: encodeError(error) })) };
-      if (fingerprint !== undefined && machine.record.isReused(sender, fingerprint)) return { answers, isReused: true };
-      return { answers, results: resultsOf(machine, sender) };
+      if (wantsResults !== true) return { answers: outcomes };
+      if (machine === undefined)
+        return { answers: outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
+      if (fingerprint !== undefined && machine.record.isRequestIdReused(sender, fingerprint))
+        return { answers: outcomes, isReused: true };
+      return { answers: outcomes, results: resultsWithLastView(machine, sender) };
     };
     return this.activation.handle(batch, { reply, waiter });
   }
 
   /** Starts the machine if necessary, and returns its committed state in the wire encoding. */
-  look(): Promise<unknown> {
-    this.#touch();
+  readView(): Promise<unknown> {
+    this.#markUsed();
     return this.activation.execute((machine) => andThen(machine.prepare(), () => machine.encodedView()));
   }
 
   /** Called before the due time: it starts the machine for its timers and tasks, or deletes a final state that has expired. */
   async wake(): Promise<void> {
-    this.#touch();
+    this.#markUsed();
     const wakeUp = this.activation.execute((machine) => {
-      const untilMs = machine.record.done && machine.dueMs;
+      const untilMs = machine.record.finalState && machine.dueMs;
       // Routine expiry skips the secure erasure, which writes megabytes.
       if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete({ erases: false });
       else if (untilMs !== undefined) this.#scheduleStart(Math.max(0, untilMs - this.partition.clock.now()));
@@ -172,8 +178,8 @@ export class KeyedActor implements DrainableActor {
   }
 
   /** Deletes everything that is stored of the actor, and returns false if there was nothing. */
-  async forget(): Promise<boolean> {
-    this.#touch();
+  async delete(): Promise<boolean> {
+    this.#markUsed();
     let history: ActorHistory | undefined;
     const existed = await this.activation.execute(async (machine) => {
       const storedSlots = await machine.record.requests.findStoredSlots();
@@ -184,7 +190,7 @@ export class KeyedActor implements DrainableActor {
       return exists;
     });
     // On a server, do not wait for the history's deletion, which can take longer than a remote caller's timeout.
-    if (!this.partition.isShared) await history?.removal;
+    if (!this.partition.isShared) await history?.segmentDeletion;
     if (existed) await this.partition.erased();
     return existed;
   }
@@ -196,7 +202,7 @@ export class KeyedActor implements DrainableActor {
       if (activation.hasEnded) throw new UnitStateError(this.#id, 'is no longer running in this process');
     };
     const loadResult = await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error));
-const { data, aheadMs = 0 } = loadResult ?? {};
+    const { data, aheadMs = 0 } = loadResult ?? {};
     const storedRecord = data && tryDecodeRecord(data);
     this.#committedVersion = storedRecord?.version;
     const { openHistory, definition } = host;
@@ -217,18 +223,18 @@ const { data, aheadMs = 0 } = loadResult ?? {};
       record.exists = true;
       // Store the damaged bytes as the state. The machine rejects that state, sets it aside and starts from scratch.
       if (mayDiscard) record.store.put(record.stateKey, { damaged: data });
-      else record.unreadable = 'its record is damaged, or was written by a later version of Isochron';
+      else record.unreadableReason = 'its record is damaged, or was written by a later version of Isochron';
     }
     const storedVersion = machine.stored.open(aheadMs);
     if (storedVersion > version && (partition.isShared || !mayDiscard)) {
-      record.unreadable = laterVersionText(definition, storedVersion);
+      record.unreadableReason = laterVersionText(definition, storedVersion);
       partition.requireVersion(storedVersion);
     }
     // Check the state before the machine starts, because crash recovery would otherwise write its marks to an
     // unreadable record.
     if (partition.followsCrash && !mayDiscard && machine.dueMs !== undefined)
-      record.unreadable ??= machine.stored.mismatch;
-    if (record.unreadable !== undefined) host.reportUnreadable(this.#id, record.unreadable);
+      record.unreadableReason ??= machine.stored.mismatchReason;
+    if (record.unreadableReason !== undefined) host.reportUnreadable(this.#id, record.unreadableReason);
     machine.stored.applyRetention(host.keepMs);
     this.#committedDueMs = this.#dueMsOf(machine);
     // The previous owner may still be running a task. Starting now would report that task as interrupted, and the
@@ -283,7 +289,7 @@ const { data, aheadMs = 0 } = loadResult ?? {};
   #write({ record, erases, pages }: PendingRecord<RecordSnapshot>, { dueMs, waiter }: CommitDetails): Promise<void> {
     const pagedBytes = this.activation.runner?.record.requests.pagedBytes ?? 0;
     const data = record && encodeRecord(record, recordLimitOf(this.#host.world) - pagedBytes);
-    this.#touch();
+    this.#markUsed();
     // A failed write may still be stored, so the earlier of the two due times counts until the outcome is known.
     if (dueMs !== undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
     const [committed] = this.partition.commit([{ token: this.token, data, pages, dueMs, erases, waiter }]);
@@ -296,10 +302,10 @@ const { data, aheadMs = 0 } = loadResult ?? {};
   }
 
   #dueMsOf({ record, dueMs }: KeyedMachine): number | undefined {
-    return record.unreadable === undefined ? effectiveDueMs(record, dueMs) : undefined;
+    return record.unreadableReason === undefined ? effectiveDueMs(record, dueMs) : undefined;
   }
 
-  #touch(): void {
+  #markUsed(): void {
     this.#lastUsedMs = this.partition.clock.elapsed();
   }
 
@@ -309,24 +315,24 @@ const { data, aheadMs = 0 } = loadResult ?? {};
   }
 
   #checkIdleAfter(delayMs: number): void {
-    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : expiringIdleMaxMs;
+    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : finishedIdleMaxMs;
     this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
   }
 
   #checkIdle(): void {
     const { runner: machine, isSettled } = this.activation;
-    const expires = machine?.record.done?.untilMs !== undefined;
-    const idleMs = expires ? Math.min(this.#host.idleMs, expiringIdleMaxMs) : this.#host.idleMs;
+    const expires = machine?.record.finalState?.untilMs !== undefined;
+    const idleMs = expires ? Math.min(this.#host.idleMs, finishedIdleMaxMs) : this.#host.idleMs;
     const { clock } = this.partition;
     const remainingMs = this.#lastUsedMs + idleMs - clock.elapsed();
-    const timerMs = machine?.record.done === undefined ? machine?.dueMs : undefined;
+    const timerMs = machine?.record.finalState === undefined ? machine?.dueMs : undefined;
     const untilTimerMs = (timerMs ?? 0) - clock.now();
     // Keep the actor in memory if its timer is due soon, because it would have to be reloaded almost at once.
     if (untilTimerMs > 0 && untilTimerMs <= 2 * preloadMs)
       this.#checkIdleAfter(Math.max(remainingMs, untilTimerMs + idleMs));
     else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
       this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
-    else if (machine?.record.outbox.isEmpty === false && machine.record.unreadable === undefined) {
+    else if (machine?.record.outbox.isEmpty === false && machine.record.unreadableReason === undefined) {
       // An actor with undelivered outbox events stays active, possibly for days. Stop its machine unless a timer needs
       // it.
       if (machine.dueMs === undefined) machine.stop();
@@ -362,9 +368,9 @@ const { data, aheadMs = 0 } = loadResult ?? {};
  * Returns the results of a sender's last batch. Their views are lost in a failover, but if no other batch has followed,
  * the current state serves as the last event's view.
  */
-const resultsOf = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
+const resultsWithLastView = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
   const { record } = machine;
-  const results = record.resultsOf(sender);
+  const results = record.findResults(sender);
   const lastResult = results.at(-1);
   if (lastResult === undefined || lastResult.view !== undefined || isRequest(sender)) return results;
   const isCurrent = [...record.senders.keys()].at(-1) === sender && record.senders.get(sender)?.answer.at(-1) === true;

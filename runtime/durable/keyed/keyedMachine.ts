@@ -74,15 +74,15 @@ export class KeyedMachine implements Runner, ChildHooks {
   #consecutiveFailures = 0;
   #lastExit: ExitReason | undefined;
   /** Why the instance did not accept the current event. */
-  #refusal: DeadLetterReason | undefined;
+  #refusalReason: DeadLetterReason | undefined;
   /** The event being dispatched, and how many idempotency keys its actions have requested. */
-  #currentDispatch: { readonly id: string; readonly event: AnyEventObject; keys: number } | undefined;
+  #currentDispatch: { readonly id: string; readonly event: AnyEventObject; keyCount: number } | undefined;
   /** Collects the reply while a request's event is being dispatched. */
   #reply: PendingReply | undefined;
   /** The encoded input of the request that is creating, or has created, the actor. */
   #input: unknown;
   /** The task whose idempotency key is being committed. */
-  #keyPendingFor: string | undefined;
+  #taskAwaitingKeyCommit: string | undefined;
 
   constructor(options: KeyedMachineOptions, record: ActorRecord) {
     this.#options = options;
@@ -108,8 +108,8 @@ export class KeyedMachine implements Runner, ChildHooks {
 
   /** Whether the machine has timers or tasks, but is not running and may start now. */
   get needsStart(): boolean {
-    const { exists, done } = this.record;
-    if (this.#instance !== undefined || this.#recovery?.isWaiting === true) return false;
+    const { exists, finalState: done } = this.record;
+    if (this.#instance !== undefined || this.#recovery?.isWaitingForWave === true) return false;
     return (exists || this.#consecutiveFailures > 0) && done === undefined && this.dueMs !== undefined;
   }
 
@@ -125,7 +125,7 @@ export class KeyedMachine implements Runner, ChildHooks {
       id,
       token,
       startMachine: () => this.#start(),
-      onAdmitted: () => scheduleStart(0),
+      onWaveStarted: () => scheduleStart(0),
     });
     const hungDispatch = partition.hungDispatch;
     this.#hungAtStart = !this.record.exists && hungDispatch?.token === token && hungDispatch.eventId === '';
@@ -133,22 +133,22 @@ export class KeyedMachine implements Runner, ChildHooks {
 
   /** @throws UnreadableRecordError if this process cannot read the stored state */
   prepare(batch?: Batch): Awaitable<void> {
-    const restartsJob = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.done !== undefined;
+    const restartsJob = batch !== undefined && isResentDeadLetter(batch.sender) && this.record.finalState !== undefined;
     if (restartsJob && this.view().tags.has(restartableTag)) this.delete({ erases: false });
-    if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#startWith(batch.input);
+    if (batch !== undefined && (batch.input ?? this.#input) !== undefined) this.#applyInput(batch.input);
     if (this.#recovery !== undefined)
       return this.#recovery.run().finally(() => {
         this.#recovery = undefined;
       });
-    if (this.record.done === undefined) this.#start();
+    if (this.record.finalState === undefined) this.#start();
   }
 
   /**
    * Sets the input of an actor that does not exist yet. A read or a refused request may already have started the
    * machine with another input, in which case that state is discarded.
    */
-  #startWith(input: unknown): void {
-    const { exists, done, outbox, store, stateKey } = this.record;
+  #applyInput(input: unknown): void {
+    const { exists, finalState: done, outbox, store, stateKey } = this.record;
     const hasStarted = store.has(stateKey);
     if (exists || done !== undefined || (hasStarted && (this.dueMs !== undefined || !outbox.isEmpty))) return;
     if (hasStarted || this.#input !== undefined) this.delete({ erases: false });
@@ -161,44 +161,46 @@ export class KeyedMachine implements Runner, ChildHooks {
     const reply = new PendingReply(this.#options.host.definition, event);
     const previousVersion = this.record.version;
     const dispatchResult = this.#dispatch(event, id, reply);
-    if (dispatchResult.outcome === 'stopped') this.#refuseAfterEnd(reply);
+    if (dispatchResult.outcome === 'stopped') this.#refuseAsFinished(reply);
     const outcome = reply.isRefused && dispatchResult.outcome !== 'stopped' ? false : dispatchResult.outcome;
-    const isRunning = this.#instance !== undefined || this.record.done !== undefined;
+    const isRunning = this.#instance !== undefined || this.record.finalState !== undefined;
     const hasView = isRunning && (outcome === true || this.record.exists);
     const view = hasView ? this.encodedView(this.record.version > previousVersion) : undefined;
     return { outcome, error: dispatchResult.error, result: { reply: reply.data, view } };
   }
 
-  #refuseAfterEnd(reply: PendingReply): void {
+  #refuseAsFinished(reply: PendingReply): void {
     const { host, id } = this.#options;
     try {
       reply.after(this.view(), false);
     } catch (error) {
       // Only log an error from the user's `errors` function: the request is refused anyway, and the machine has already
       // ended.
-      if (!reply.threw(error)) host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
+      if (!reply.recordError(error)) host.world.log.error('actor_crashed', { unit: id, ...crashFields(error) });
     }
   }
 
   #dispatch(event: AnyEventObject, id: string, reply: PendingReply | undefined): DispatchResult {
     const { record } = this;
-    if (this.#hungAtStart) return this.#options.activation.quarantined(record, event, 'hung');
-    this.#refusal = undefined;
+    if (this.#hungAtStart) return this.#options.activation.reportQuarantined(record, event, 'hung');
+    this.#refusalReason = undefined;
     this.#lastExit = undefined;
-    const instance = record.done === undefined ? this.#start() : undefined;
-    this.#currentDispatch = { id, event, keys: 0 };
+    const instance = record.finalState === undefined ? this.#start() : undefined;
+    this.#currentDispatch = { id, event, keyCount: 0 };
     this.#reply = reply;
     const isHandled =
       (isResentInternalEvent(id) ? instance?.redeliver(event) : instance?.deliver(event, undefined, reply)) === true;
     this.#currentDispatch = undefined;
-this.#reply = undefined;
-    const hasSurvived = instance !== undefined && (this.#instance === instance || record.done !== undefined);
-if (hasSurvived) {
+    this.#reply = undefined;
+    const hasSurvived = instance !== undefined && (this.#instance === instance || record.finalState !== undefined);
+    if (hasSurvived) {
       this.#consecutiveFailures = 0;
-      return this.#refusal === undefined ? { outcome: isHandled } : this.#handleFailure(event, this.#refusal);
+      return this.#refusalReason === undefined
+        ? { outcome: isHandled }
+        : this.#handleFailure(event, this.#refusalReason);
     }
-    const wasAlreadyFinished = record.done !== undefined && instance === undefined;
-return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
+    const wasAlreadyFinished = record.finalState !== undefined && instance === undefined;
+    return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
   }
 
   #handleFailure(event: AnyEventObject, reason: DeadLetterReason): DispatchResult {
@@ -208,7 +210,7 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
   }
 
   view(): MachineView {
-    const { done } = this.record;
+    const { finalState: done } = this.record;
     const { host, id } = this.#options;
     if (done !== undefined) return finalViewOf(host.definition, decodeValue(done));
     const instance = this.#start();
@@ -244,10 +246,10 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
     const { record } = this;
     const { host, id, partition } = this.#options;
     if (this.#hungAtStart) return undefined;
-    if (record.unreadable === undefined && this.#instance === undefined) this.#createInstance();
-    if (record.unreadable === undefined) return this.#instance;
-    host.reportUnreadable(id, record.unreadable);
-    throw new UnreadableRecordError(id, record.unreadable, { isTemporary: partition.isShared });
+    if (record.unreadableReason === undefined && this.#instance === undefined) this.#createInstance();
+    if (record.unreadableReason === undefined) return this.#instance;
+    host.reportUnreadable(id, record.unreadableReason);
+    throw new UnreadableRecordError(id, record.unreadableReason, { isTemporary: partition.isShared });
   }
 
   #createInstance(): void {
@@ -267,7 +269,7 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
       const instance = new Instance(definition, id, world, this, {
         reach: record.outbox.createRouter(() => this.#instance?.effect),
         key: record.key,
-        keyFor: (task, isResumed) => this.#idempotencyKey(task, isResumed),
+        keyFor: (task, isResumed) => this.#getIdempotencyKey(task, isResumed),
         forgetKey: (task) => this.stored.forgetIdempotencyKey(task),
         storesResult: (view) => this.#storeResult(view),
       });
@@ -278,7 +280,7 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
       // A restored machine saves its state again. Undo the version increment if that state is unchanged.
       if (
         restoredState !== undefined &&
-        record.done === undefined &&
+        record.finalState === undefined &&
         compareBytes(restoredState, record.store.encodedState ?? restoredState) === 0
       )
         record.version = version;
@@ -317,7 +319,7 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
    */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (reason === 'crashed') this.#addDeadLetter(event, cause);
-    else this.#refusal = reason;
+    else this.#refusalReason = reason;
   }
 
   dispatched(): void {
@@ -335,7 +337,7 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
   }
 
   isExpected(error: unknown): boolean {
-    return this.#reply?.threw(error) === true;
+    return this.#reply?.recordError(error) === true;
   }
 
   exited(reason: ExitReason): void {
@@ -346,7 +348,7 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
     if (reason.type === 'normal') this.dispatched();
     else this.discarded();
     if (reason.type === 'error' && reason.code === unreadableCode) {
-      this.record.unreadable = reason.message.replace(/^.*?does not start without its state: /, '');
+      this.record.unreadableReason = reason.message.replace(/^.*?does not start without its state: /, '');
       return;
     }
     if (reason.type === 'killed' || !isAbnormal(reason)) return;
@@ -395,21 +397,23 @@ return this.#handleFailure(event, wasAlreadyFinished ? 'stopped' : 'crashed');
    * An action runs again only if its event is retried, so its key is derived from the event's id. A task restarts from
    * the stored state, so its key is random and is committed before the task receives it.
    */
-  async #idempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
+  async #getIdempotencyKey(task: string | undefined, isResumed: boolean): Promise<string> {
     const dispatch = this.#currentDispatch;
-    if (task === undefined && dispatch !== undefined) return `${dispatch.id}.${++dispatch.keys}`;
+    if (task === undefined && dispatch !== undefined) return `${dispatch.id}.${++dispatch.keyCount}`;
     const { host, activation } = this.#options;
     const { stored } = this;
     const storedKey =
-      task !== undefined && (isResumed || task === this.#keyPendingFor) ? stored.idempotencyKeys[task] : undefined;
+      task !== undefined && (isResumed || task === this.#taskAwaitingKeyCommit)
+        ? stored.idempotencyKeys[task]
+        : undefined;
     const key = storedKey ?? randomId(host.world.random);
     if (task !== undefined && storedKey === undefined)
       stored.idempotencyKeys = { ...stored.idempotencyKeys, [task]: key };
-    this.#keyPendingFor = task;
+    this.#taskAwaitingKeyCommit = task;
     // Yield first, so that the commit does not begin in the middle of a dispatch, such as one that a timer started.
     await Promise.resolve();
     await activation.execute(() => undefined);
-    this.#keyPendingFor = undefined;
+    this.#taskAwaitingKeyCommit = undefined;
     return key;
   }
 }

@@ -11,7 +11,7 @@ import type { RuntimeWorld } from '../../world/runtimeWorld.ts';
 import { hasBroker, type StorageMonitor, withBroker } from '../openStorage.ts';
 import { legacyServiceSignature } from './compat.ts';
 import { migrateLegacyTokens } from './legacyTokens.ts';
-import { eventTimeoutMs } from './router.ts';
+import { eventTimeoutMs } from './retryBudget.ts';
 
 interface StorageSettings {
   readonly definition: AnyDefinition;
@@ -35,7 +35,7 @@ interface StorageUser<T> {
 
 export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageUser<T>): Promise<T> => {
   const { id, world, monitor, join } = user;
-  if (hasBroker(world)) return withBroker(world, (broker) => openShared(broker, settings, user));
+  if (hasBroker(world)) return withBroker(world, (broker) => openSharedStorage(broker, settings, user));
   const { store, clock, random, log } = world;
   const { definition, historyMs, runsHere } = settings;
   if (!runsHere) log.warn('runs_here_ignored', { unit: id });
@@ -43,23 +43,23 @@ export const openKeyedStorage = <T>(settings: StorageSettings, user: StorageUser
   return join(createLocalActorStorage({ store, clock, random, name: definition.name, historyMs, reporter: monitor }));
 };
 
-const openShared = async <T>(broker: Broker, settings: StorageSettings, user: StorageUser<T>): Promise<T> => {
+const openSharedStorage = async <T>(broker: Broker, settings: StorageSettings, user: StorageUser<T>): Promise<T> => {
   const { world, monitor, isWanted, join } = user;
   const { clock, random, bus } = world;
   const { historyMs } = settings;
   const { createSharedActorStorage } = await import('../../../storage/distributed/actorStorage.ts');
-  const untilReachable = <R>(open: () => Promise<R>): Promise<R> =>
+  const retryOnTimeout = <R>(open: () => Promise<R>): Promise<R> =>
     retry(open, {
       clock,
       withinMs: eventTimeoutMs,
       isWanted,
       isTransient: (error) => isBrokerFailure(error, 'timeout'),
     });
-  const address = { cluster: bus.cluster, name: await untilReachable(() => resolveName(broker, settings, user)) };
+  const address = { cluster: bus.cluster, name: await retryOnTimeout(() => resolveName(broker, settings, user)) };
   const history = historyMs === undefined ? undefined : { maxAgeMs: historyMs, updates: true };
   const options = { broker, address, clock, random, history, shards: settings.shards, observer: monitor };
-  const storage = await untilReachable(() => createSharedActorStorage(options));
-  return untilReachable(() => join(storage));
+  const storage = await retryOnTimeout(() => createSharedActorStorage(options));
+  return retryOnTimeout(() => join(storage));
 };
 
 /** Returns the definition's name, qualified with the namespace of its service. */
@@ -72,7 +72,7 @@ const resolveName = async (
   const { name, machine } = definition;
   if (service === undefined) return name;
   const { resolveKeyedName } = await import('../../../storage/distributed/namespaces.ts');
-  const resolved = await resolveKeyedName({
+  const resolution = await resolveKeyedName({
     ...service,
     broker,
     clock,
@@ -80,8 +80,8 @@ const resolveName = async (
     name,
     runsActors: runsHere,
     words: legacyServiceSignature(machine),
-    onCollision: (other, namespace) => log.warn('name_shared', { unit: id, other, namespace }),
+    onCollision: (otherService, namespace) => log.warn('name_shared', { unit: id, other: otherService, namespace }),
   });
-  onCleanup(resolved.close);
-  return resolved.name;
+  onCleanup(resolution.close);
+  return resolution.name;
 };

@@ -21,10 +21,10 @@ import type { ChildHandle, ChildHooks, ChildView, ProgramContext } from '../../s
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
-import { missedReason } from '../activation/emittedEvents.ts';
+import { missedEventsReason } from '../activation/emittedEvents.ts';
 import { ActorHistory, type SanitizeHistory } from '../activation/history.ts';
 import { fingerprintOf } from '../activation/outcomes.ts';
-import { probationOf } from '../activation/quarantine.ts';
+import { getProbation } from '../activation/quarantine.ts';
 import { localScope } from '../activation/requestScopes.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { TimeSlices } from '../activation/timeSlices.ts';
@@ -32,14 +32,15 @@ import { hasBroker, StorageMonitor } from '../openStorage.ts';
 import { encodeWithin, recordBytesMax, unreadableStatusText } from '../record.ts';
 import { decodeValue, encodeValue } from '../state/values.ts';
 import { interruptedReason, stalledStopMs } from './draining.ts';
-import { Forwarder, type Queueing } from './forwarder.ts';
+import { Forwarder, type QueueTime } from './forwarder.ts';
 import { HangWatchdog } from './hangWatch.ts';
 import { withDeadLettersForIgnoredEvents } from './ignoredEvents.ts';
 import { openKeyedStorage } from './keyedStorage.ts';
 import { LocalActors } from './localActors.ts';
 import { StoredActorReader } from './queries/storedActorReader.ts';
 import { decodeView } from './remoteViews.ts';
-import { type DeliverBatch, KeyedRouter, retryRequest } from './router.ts';
+import { retryRequest } from './retryBudget.ts';
+import { type DeliverBatch, KeyedRouter } from './router.ts';
 import { type BatchResult, forwardRequest, type Request } from './rpc.ts';
 import { Watchers } from './watchers.ts';
 
@@ -72,7 +73,7 @@ interface OpenResources {
   readonly reading: StoredActorReader;
 }
 
-const failureBurstMs = 60_000;
+const failureLogWindowMs = 60_000;
 
 export class KeyedUnit implements ChildHandle, KeyedActors {
   readonly id: string;
@@ -109,13 +110,13 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     this.#context = context;
     this.#hooks = hooks;
     this.#monitor = new StorageMonitor(context.world, context.id, settings.definition.name);
-    this.#failureLog = createBurstLog(log, clock, failureBurstMs);
+    this.#failureLog = createBurstLog(log, clock, failureLogWindowMs);
     this.#hangWatch = new HangWatchdog(context.id);
     this.#watchers = new Watchers({
       definition: settings.definition,
       reporter: this.#monitor,
       onMissed: (token, count) =>
-        this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedReason }),
+        this.#failureLog.warn('events_missed', { unit: `${context.id}/${token}`, count, reason: missedEventsReason }),
     });
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason) =>
       hooks.undelivered?.(decodeValue(event) as AnyEventObject, reason);
@@ -130,7 +131,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   start(): void {
-    const opening = openKeyedStorage(this.#settings, {
+    const storageOpening = openKeyedStorage(this.#settings, {
       id: this.id,
       world: this.#context.world,
       monitor: this.#monitor,
@@ -138,7 +139,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
       onCleanup: (cleanup) => this.#cleanups.push(cleanup),
       join: (storage) => this.#join(storage),
     });
-    opening.then(
+    storageOpening.then(
       (resources) => this.#onStarted(resources),
       (error: unknown) => this.#reportExit(this.#exitReason ?? toExitReason(error)),
     );
@@ -156,17 +157,17 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         id: this.id,
         name: definition.name,
         world,
-        reach,
+        router: reach,
         deadLetters,
-        probation: probationOf(world.clock),
+        probation: getProbation(world.clock),
         senderSweep: new SenderSweep(world),
-        slices: new TimeSlices(world.clock),
+        timeSlices: new TimeSlices(world.clock),
         hangWatch: this.#hangWatch,
         openHistory:
           historyMs === undefined
             ? undefined
             : (token, { clock }, stored) => new ActorHistory({ ...history, clock }, token, stored),
-        undelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
+        reportUndelivered: (event, reason) => this.#hooks.undelivered?.(event, reason),
         onChanged: subject === undefined ? undefined : createChangePublisher(this, subject, world),
         reportUnreadable: (unit, reason) => this.#reportUnreadable(unit, reason),
         reportInterrupted: (unit) => this.#failureLog.warn('task_interrupted', { unit, reason: interruptedReason }),
@@ -232,9 +233,9 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   view(): ChildView {
-    const active = this.#openResources?.actors.active ?? [];
-    const unreadableReasons = active.flatMap(({ unreadable }) => unreadable ?? []);
-    const text = `${active.length} awake`;
+    const activeActors = this.#openResources?.actors.active ?? [];
+    const unreadableReasons = activeActors.flatMap(({ unreadable }) => unreadable ?? []);
+    const text = `${activeActors.length} awake`;
     const state =
       unreadableReasons[0] === undefined
         ? text
@@ -256,8 +257,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
     const encoded = this.#encode(event);
     const input = options.input === undefined ? undefined : this.#encode(event, options.input, 'input');
     const isInputUnsendable = options.input !== undefined && input === undefined;
-if (encoded === undefined || isInputUnsendable)
-      return { outcome: 'unsendable' };
+    if (encoded === undefined || isInputUnsendable) return { outcome: 'unsendable' };
     let result: CallResult | undefined;
     const onResult = ({ answers, results, isReused }: BatchResult, index: number): void => {
       const { reply, view } = results?.[index] ?? {};
@@ -305,7 +305,7 @@ if (encoded === undefined || isInputUnsendable)
     const options = traceparent === undefined ? sendOptions : { ...sendOptions, traceparent };
     // Inside a dispatch, send one microtask later. The hang watchdog would otherwise charge the receiver's time to the
     // sender.
-    const precondition = this.#watchers.positioning(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
+    const precondition = this.#watchers.cursorReady(token) ?? (isInWatchedDispatch() ? Promise.resolve() : undefined);
     if (precondition === undefined) return this.#router.send(token, key, encoded, options);
     return precondition.then(() => this.#router.send(token, key, encoded, options));
   }
@@ -333,7 +333,7 @@ if (encoded === undefined || isInputUnsendable)
    * Serves a request locally if this process owns its key, and otherwise forwards it.
    * @throws synchronously if the storage is not open
    */
-  #route(request: Request, queueing?: Queueing): Promise<unknown> {
+  #route(request: Request, queueing?: QueueTime): Promise<unknown> {
     const { actors, placement } = this.#resources;
     const partition = placement.owned(request.token);
     if (partition !== undefined) return actors.serve(partition, request);
@@ -378,25 +378,25 @@ if (encoded === undefined || isInputUnsendable)
   async #drain({ actors, placement }: OpenResources): Promise<void> {
     const { clock } = this.#context.world;
     const { drainMs, tasksMs } = this.#settings;
-    const beganMs = clock.elapsed();
-    const stalled = deferred<void>();
+    const startedAtMs = clock.elapsed();
+    const clockStalled = deferred<void>();
     const waitWithin = async (limitMs: number | undefined, work: Promise<unknown> | undefined): Promise<void> => {
       if (work === undefined) return;
-      const workOrStall = Promise.race([work, stalled.promise]);
+      const workOrStall = Promise.race([work, clockStalled.promise]);
       await (limitMs === undefined
         ? workOrStall
-        : settlesWithin(clock, Math.max(0, beganMs + limitMs - clock.elapsed()), workOrStall));
+        : settlesWithin(clock, Math.max(0, startedAtMs + limitMs - clock.elapsed()), workOrStall));
     };
     const stopWatching = whenStalled(clock, stalledStopMs, () => {
-      actors.stopBy(beganMs);
-      stalled.resolve();
+      actors.setStopDeadline(startedAtMs);
+      clockStalled.resolve();
     });
-    actors.stopBy(beganMs + tasksMs);
-    await waitWithin(drainMs, this.#router.drained());
+    actors.setStopDeadline(startedAtMs + tasksMs);
+    await waitWithin(drainMs, this.#router.whenDrained());
     await waitWithin(drainMs, placement.handOver?.() ?? actors.finishAllTasks());
     // Wait for the events sent during the handover. A local store has no handover, and no other process that could
     // serve them.
-    if (placement.handOver !== undefined) await waitWithin(drainMs, this.#router.drained());
+    if (placement.handOver !== undefined) await waitWithin(drainMs, this.#router.whenDrained());
     await waitWithin(drainMs, this.#waitingRequests.size === 0 ? undefined : Promise.allSettled(this.#waitingRequests));
     stopWatching();
   }
@@ -410,7 +410,7 @@ if (encoded === undefined || isInputUnsendable)
 
   #close(reason: ExitReason): ExitReason {
     const { log, metrics } = this.#context.world;
-    const count = this.#exitReason === undefined ? this.#router.pending : 0;
+    const count = this.#exitReason === undefined ? this.#router.pendingCount : 0;
     if (count > 0) {
       log.warn('events_dropped', { unit: this.id, count });
       metrics.count('events_dropped_total', { actor: this.definition.name }, count);

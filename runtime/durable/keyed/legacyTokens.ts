@@ -40,9 +40,9 @@ const moveActor = (store: Store, actor: string, oldToken: string, newToken: stri
   }
   // The CLI of release 0.5 could create a second actor for this key, under its hash. That actor must not be overwritten.
   const newKey = recordKey.replace(oldToken, newToken);
-  const existing = store.get(newKey) as Uint8Array | undefined;
+  const existingRecord = store.get(newKey) as Uint8Array | undefined;
   const record = movedEntries[newKey] as Uint8Array | undefined;
-  if (record === undefined || (existing !== undefined && Buffer.compare(existing, record) !== 0)) return;
+  if (record === undefined || (existingRecord !== undefined && Buffer.compare(existingRecord, record) !== 0)) return;
   store.putAll(movedEntries);
   for (const key of keys) store.delete(key);
 };

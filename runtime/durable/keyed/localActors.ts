@@ -11,7 +11,7 @@ import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import { Fifo } from '../../core/messaging/fifo.ts';
 import { keyOf } from '../record.ts';
-import { decodeBundle, type ServeBundled, serveBundle } from './bundles.ts';
+import { type BundledRequestHandler, decodeBundle, serveBundle } from './bundles.ts';
 import { createTaskStartPredicate, TaskDrainer } from './draining.ts';
 import { DueTimes, preloadMs } from './dueTimes.ts';
 import { KeyedActor, type KeyedHost } from './keyedActor.ts';
@@ -28,11 +28,11 @@ const pausedRetryMs = 1_000;
 
 interface OwnedActors {
   readonly active: Map<string, KeyedActor>;
-  readonly due: DueTimes;
+  readonly dueTimes: DueTimes;
   readonly nextDueScan: Timeout;
   readonly loader: RecordLoader;
   /** Waits for running tasks. It is created when the partition is about to move to another process. */
-  draining?: TaskDrainer;
+  drainer?: TaskDrainer;
 }
 
 export class LocalActors implements PlacementListener {
@@ -66,8 +66,8 @@ export class LocalActors implements PlacementListener {
       throw new UnitStateError(this.#host.id, 'is handing this actor over to another process');
     // Confirm ownership before a read, or a deposed owner could return a stale state. Writes are fenced by their
     // commit.
-    const confirming = request.do === 'look' ? partition.confirmed?.() : undefined;
-    if (confirming !== undefined) return confirming.then(() => this.#run(partition, request));
+    const ownershipCheck = request.do === 'look' ? partition.confirmed?.() : undefined;
+    if (ownershipCheck !== undefined) return ownershipCheck.then(() => this.#run(partition, request));
     return this.#run(partition, request, waiter);
   }
 
@@ -75,8 +75,8 @@ export class LocalActors implements PlacementListener {
     const actor = this.#activate(partition, request.token, request.key);
     if (actor === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
     if (request.do === 'handle') return actor.handle(request, waiter);
-    if (request.do === 'forget') return actor.forget();
-    return actor.look();
+    if (request.do === 'forget') return actor.delete();
+    return actor.readView();
   }
 
   requested(owner: PartitionOwner, data: Uint8Array, respond: (response?: Uint8Array) => void): void {
@@ -85,15 +85,15 @@ export class LocalActors implements PlacementListener {
       if (partition === undefined) throw new UnitStateError(this.#host.id, 'is not running this actor');
       return this.serve(partition, request, waiter);
     };
-    const bundled = decodeBundle(data);
-    if (bundled === undefined) {
+    const bundledRequests = decodeBundle(data);
+    if (bundledRequests === undefined) {
       void serveForwarded(data, respond, run);
       return;
     }
     // The reply to a bundle waits for the commits, because replying early would cost an acknowledgement for each actor.
     const runToCommit = (request: Request) => run(request);
-    const serve: ServeBundled = (requestData, reply) => void serveForwarded(requestData, reply, runToCommit);
-    void serveBundle(bundled, owner.processId, this.#host.world.clock, serve).then(respond);
+    const serve: BundledRequestHandler = (requestData, reply) => void serveForwarded(requestData, reply, runToCommit);
+    void serveBundle(bundledRequests, owner.processId, this.#host.world.clock, serve).then(respond);
   }
 
   refusal(reason: string): Uint8Array {
@@ -113,22 +113,22 @@ export class LocalActors implements PlacementListener {
       onDue: (token, dueMs) => {
         const partition = placement.owned(token);
         const partitionActors = partition && this.#partitions.get(partition);
-        if (partitionActors?.active.has(token) === false) partitionActors.due.setIfEarlier(token, dueMs);
+        if (partitionActors?.active.has(token) === false) partitionActors.dueTimes.setIfEarlier(token, dueMs);
       },
     });
-    if (this.#partitions.size > 0) this.#retentionSweep.request();
+    if (this.#partitions.size > 0) this.#retentionSweep.scheduleScan();
   }
 
   acquired(partition: Partition): void {
-    this.#retentionSweep?.request();
-    const due = new DueTimes(partition.clock, (token) => {
+    this.#retentionSweep?.scheduleScan();
+    const dueTimes = new DueTimes(partition.clock, (token) => {
       this.#wakeQueue.put({ partition, token });
-      if (this.#runningWakeCount < concurrentWakesMax) void this.#wakeAll();
+      if (this.#runningWakeCount < concurrentWakesMax) void this.#drainWakeQueue();
     });
     const active = new Map<string, KeyedActor>();
     const partitionActors = {
       active,
-      due,
+      due: dueTimes,
       loader: new RecordLoader(partition),
       nextDueScan: new Timeout(partition.clock),
     };
@@ -137,7 +137,7 @@ export class LocalActors implements PlacementListener {
   }
 
   #scanDueTimes(partition: Partition, partitionActors: OwnedActors): void {
-    const { active, due, nextDueScan } = partitionActors;
+    const { active, dueTimes, nextDueScan } = partitionActors;
     const isWanted = (): boolean => this.#partitions.has(partition);
     const options = {
       clock: partition.clock,
@@ -148,7 +148,7 @@ export class LocalActors implements PlacementListener {
     };
     retry(() => partition.dueTimes(), options).then(
       (times) => {
-        for (const [token, dueMs] of times) if (!active.has(token)) due.setIfEarlier(token, dueMs - preloadMs);
+        for (const [token, dueMs] of times) if (!active.has(token)) dueTimes.setIfEarlier(token, dueMs - preloadMs);
         if (partition.hasLaterDueTimes === true && isWanted())
           nextDueScan.start(dueScanIntervalMs, () => this.#scanDueTimes(partition, partitionActors));
       },
@@ -158,9 +158,9 @@ export class LocalActors implements PlacementListener {
   }
 
   /** Shortens the wait for running tasks, including the waits that have not begun. */
-  stopBy(endMs: number): void {
+  setStopDeadline(endMs: number): void {
     this.#stopDeadlineMs = endMs;
-    for (const { draining } of this.#partitions.values()) draining?.endBy(endMs);
+    for (const { drainer } of this.#partitions.values()) drainer?.shortenDeadline(endMs);
   }
 
   async finishAllTasks(): Promise<void> {
@@ -171,31 +171,31 @@ export class LocalActors implements PlacementListener {
     const partitionActors = this.#partitions.get(partition);
     if (partitionActors === undefined) return;
     const { world, tasksMs } = this.#host;
-    partitionActors.draining = new TaskDrainer(
+    partitionActors.drainer = new TaskDrainer(
       world.clock,
       Math.min(tasksMs, this.#stopDeadlineMs - world.clock.elapsed()),
     );
-    await partitionActors.draining.run(() => [...partitionActors.active.values()]);
+    await partitionActors.drainer.run(() => [...partitionActors.active.values()]);
   }
 
   #isClosed(partition: Partition): boolean {
-    return this.#partitions.get(partition)?.draining?.isClosed === true;
+    return this.#partitions.get(partition)?.drainer?.isClosed === true;
   }
 
   async releasing(partition: Partition): Promise<void> {
     const { id, tasksMs } = this.#host;
-    const draining = this.#partitions.get(partition)?.draining;
+    const drainer = this.#partitions.get(partition)?.drainer;
     const drain = async (actor: KeyedActor): Promise<void> => {
       // A timer may have started a task since `finishTasks`.
-      if (actor.isRunningTask) await draining?.finished([actor]);
+      if (actor.isRunningTask) await drainer?.waitForTasks([actor]);
       if (actor.isRunningTask && tasksMs > 0) this.#host.reportInterrupted(`${id}/${actor.token}`);
       await actor.drain();
     };
-    await Promise.all(this.#remove(partition).map(drain));
+    await Promise.all(this.#removePartition(partition).map(drain));
   }
 
   lost(partition: Partition): void {
-    for (const actor of this.#remove(partition)) actor.abort();
+    for (const actor of this.#removePartition(partition)) actor.abort();
     for (const actor of this.#releasingActors.get(partition) ?? []) actor.abort();
   }
 
@@ -210,24 +210,24 @@ export class LocalActors implements PlacementListener {
   /** The actors of partitions that are being released. They are aborted if the partition is lost before that is done. */
   readonly #releasingActors = new WeakMap<Partition, readonly KeyedActor[]>();
 
-  #remove(partition: Partition): readonly KeyedActor[] {
+  #removePartition(partition: Partition): readonly KeyedActor[] {
     const partitionActors = this.#partitions.get(partition);
     if (partitionActors === undefined) return [];
     this.#partitions.delete(partition);
     if (this.#partitions.size === 0) this.#retentionSweep?.cancel();
-    partitionActors.due.close();
+    partitionActors.dueTimes.close();
     partitionActors.nextDueScan.cancel();
     const actors = [...partitionActors.active.values()];
     this.#releasingActors.set(partition, actors);
     return actors;
   }
 
-  async #wakeAll(): Promise<void> {
+  async #drainWakeQueue(): Promise<void> {
     this.#runningWakeCount++;
     for (let next = this.#wakeQueue.take(); next !== undefined; next = this.#wakeQueue.take()) {
       const { partition, token } = next;
       if (partition.isHeld && !this.#isClosed(partition)) await this.#activate(partition, token, keyOf(token))?.wake();
-      else this.#partitions.get(partition)?.due.set(token, partition.clock.now() + pausedRetryMs);
+      else this.#partitions.get(partition)?.dueTimes.set(token, partition.clock.now() + pausedRetryMs);
     }
     this.#runningWakeCount--;
   }
@@ -242,7 +242,7 @@ export class LocalActors implements PlacementListener {
       partitionActors.loader,
       token,
       key,
-      partitionActors.due.take(token),
+      partitionActors.dueTimes.take(token),
     );
     partitionActors.active.set(token, actor);
     return actor;
@@ -252,6 +252,6 @@ export class LocalActors implements PlacementListener {
     const partitionActors = this.#partitions.get(actor.partition);
     if (partitionActors?.active.get(actor.token) !== actor) return;
     partitionActors.active.delete(actor.token);
-    partitionActors.due.set(actor.token, dueMs);
+    partitionActors.dueTimes.set(actor.token, dueMs);
   }
 }

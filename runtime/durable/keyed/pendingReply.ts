@@ -53,7 +53,7 @@ export class PendingReply implements DeliveryListener {
   }
 
   /** Records the error that ended the dispatch. Returns true if it is a business error. */
-  threw(error: unknown): boolean {
+  recordError(error: unknown): boolean {
     this.data = encodeError(error);
     this.isRefused = isBusinessError(error);
     return this.isRefused;

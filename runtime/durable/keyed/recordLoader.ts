@@ -10,29 +10,29 @@ const readsPerHashSlot = 32;
 
 export class RecordLoader {
   readonly #partition: Pick<Partition, 'get' | 'isShared' | 'hashSlotCount'>;
-  readonly #waiting = new Fifo<() => void>();
+  readonly #waiters = new Fifo<() => void>();
   /** The number of reads that are running or waiting. */
-  #reads = 0;
+  #readCount = 0;
 
   constructor(partition: Pick<Partition, 'get' | 'isShared' | 'hashSlotCount'>) {
     this.#partition = partition;
   }
 
-  /** @param check is called after a wait, and throws if the record is no longer wanted */
-  load(token: string, check: () => void): Promise<StoredRecord | undefined> {
-    return this.#partition.isShared ? this.#loadInTurn(token, check) : this.#partition.get(token);
+  /** @param throwIfCancelled is called after a wait, and throws if the record is no longer wanted */
+  load(token: string, throwIfCancelled: () => void): Promise<StoredRecord | undefined> {
+    return this.#partition.isShared ? this.#loadWithLimit(token, throwIfCancelled) : this.#partition.get(token);
   }
 
-  async #loadInTurn(token: string, check: () => void): Promise<StoredRecord | undefined> {
+  async #loadWithLimit(token: string, throwIfCancelled: () => void): Promise<StoredRecord | undefined> {
     try {
-      if (++this.#reads > readsPerHashSlot * (this.#partition.hashSlotCount ?? 1)) {
-        await new Promise<void>((resolve) => this.#waiting.put(resolve));
-        check();
+      if (++this.#readCount > readsPerHashSlot * (this.#partition.hashSlotCount ?? 1)) {
+        await new Promise<void>((resolve) => this.#waiters.put(resolve));
+        throwIfCancelled();
       }
       return await this.#partition.get(token);
     } finally {
-      this.#reads--;
-      this.#waiting.take()?.();
+      this.#readCount--;
+      this.#waiters.take()?.();
     }
   }
 }

@@ -15,7 +15,7 @@ import { taskEventPrefix } from '../state/storedTree.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
 /** How long to wait after starting a machine, so that its overdue timers have fired. */
-const settleMs = 5;
+const overdueTimersWaitMs = 5;
 /** A suspect task is cleared once it has run for this long without crashing the process. */
 const probationMs = 3_000;
 const pollMs = 100;
@@ -35,7 +35,7 @@ export interface RecoveryOptions<R extends Runner> {
   readonly token: string;
   readonly startMachine: () => void;
   /** Called when the suspect's wave begins. */
-  readonly onAdmitted: () => void;
+  readonly onWaveStarted: () => void;
 }
 
 /**
@@ -44,17 +44,17 @@ export interface RecoveryOptions<R extends Runner> {
  */
 export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Recovery<R> | undefined => {
   const { activation, runner, stored, ownership, id, token } = options;
-  const { marks } = runner.record;
+  const { crashMarks: marks } = runner.record;
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
   for (let event = stored.dueEvent; event !== undefined; event = stored.dueEvent) {
-    const { crashes, wasAlone } = marks.of(event);
+    const { crashes, wasAlone } = marks.crashHistoryOf(event);
     if (!isHung && crashes < (wasAlone ? markedCrashesMax : sharedCrashesMax))
       return new Recovery(options, event, crashes);
     const reason = isHung ? 'hung' : 'deadly';
     const error = event.type.startsWith(taskEventPrefix) ? 'every process that ran this task has died' : undefined;
-    activation.quarantined(runner.record, event, reason);
+    activation.reportQuarantined(runner.record, event, reason);
     activation.addDeadLetter({ event, id: `${id}.${event.type}.${Math.round(stored.dueMs ?? 0)}`, reason, error });
-    stored.skip(event);
+    stored.skipDueEvent(event);
     marks.remove(event);
     // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.
     if (isHung) ownership.hungDispatch = undefined;
@@ -65,25 +65,25 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
 
 export class Recovery<R extends Runner> {
   /** Whether the suspect's wave has not begun, so that only an incoming request may start the machine. */
-  isWaiting: boolean;
+  isWaitingForWave: boolean;
   readonly #options: RecoveryOptions<R>;
   readonly #event: AnyEventObject;
-  readonly #crashes: number;
+  readonly #crashCount: number;
   /** Resolves when the suspect's wave begins, with true if the wave contains no other suspect. */
-  readonly #admitted = deferred<boolean>();
-  readonly #finished = deferred<void>();
+  readonly #waveStarted = deferred<boolean>();
+  readonly #trialFinished = deferred<void>();
 
   constructor(options: RecoveryOptions<R>, event: AnyEventObject, crashes: number) {
     this.#options = options;
     this.#event = event;
-    this.#crashes = crashes;
-    this.isWaiting = crashes > 0;
-    if (!this.isWaiting) return;
-    options.probation.admit((isAlone) => {
-      this.isWaiting = false;
-      this.#admitted.resolve(isAlone);
-      options.onAdmitted();
-      return this.#finished.promise;
+    this.#crashCount = crashes;
+    this.isWaitingForWave = crashes > 0;
+    if (!this.isWaitingForWave) return;
+    options.probation.scheduleTrial((isAlone) => {
+      this.isWaitingForWave = false;
+      this.#waveStarted.resolve(isAlone);
+      options.onWaveStarted();
+      return this.#trialFinished.promise;
     });
   }
 
@@ -93,14 +93,14 @@ export class Recovery<R extends Runner> {
    */
   async run(): Promise<void> {
     const { activation, runner, ownership, startMachine } = this.#options;
-    const skipsProbation = this.#crashes === 0 || (this.isWaiting && this.#crashes < markedCrashesMax);
-    const isAlone = !skipsProbation && (await this.#admitted.promise);
+    const skipsProbation = this.#crashCount === 0 || (this.isWaitingForWave && this.#crashCount < markedCrashesMax);
+    const isAlone = !skipsProbation && (await this.#waveStarted.promise);
     const checkpoint = activation.checkpoint(runner);
-    runner.record.marks.add(this.#event, isAlone);
+    runner.record.crashMarks.add(this.#event, isAlone);
     try {
       await activation.commitMarks(runner.record, checkpoint);
       startMachine();
-      await delay(ownership.clock, settleMs);
+      await delay(ownership.clock, overdueTimersWaitMs);
     } finally {
       void this.#awaitProbation();
     }
@@ -108,7 +108,7 @@ export class Recovery<R extends Runner> {
 
   async #awaitProbation(): Promise<void> {
     const { activation, runner, stored, ownership } = this.#options;
-    const { marks } = runner.record;
+    const { crashMarks: marks } = runner.record;
     const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
     if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: probationMs });
     marks.remove(this.#event);
@@ -119,7 +119,7 @@ export class Recovery<R extends Runner> {
   }
 
   cancel(): void {
-    this.#admitted.resolve(false);
-    this.#finished.resolve();
+    this.#waveStarted.resolve(false);
+    this.#trialFinished.resolve();
   }
 }

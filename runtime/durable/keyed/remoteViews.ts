@@ -29,8 +29,8 @@ const encodeViewFields = ({ status, value, context, tags, output }: MachineView,
 export const encodeView = (view: MachineView, definition: AnyDefinition, version: number): unknown => {
   const { except = [] } = definition.durable ?? {};
   if (except.length === 0) return encodeViewFields(view, version);
-  const whole = isStorable(withoutLiveRefs(view.context)) ? encodeViewFields(view, version) : undefined;
-  if (whole !== undefined && encodeCbor(whole).length <= recordBytesMax) return whole;
+  const completeView = isStorable(withoutLiveRefs(view.context)) ? encodeViewFields(view, version) : undefined;
+  if (completeView !== undefined && encodeCbor(completeView).length <= recordBytesMax) return completeView;
   return encodeViewFields(withoutExcepted(view, definition), version);
 };
 

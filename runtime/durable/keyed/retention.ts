@@ -55,7 +55,7 @@ export interface SweepOptions {
 
 export class RetentionSweep {
   readonly #options: SweepOptions;
-  #runCount = 0;
+  #scanCount = 0;
   readonly #nextScan: Timeout;
   #isActive = false;
   #isScanning = false;
@@ -67,10 +67,11 @@ export class RetentionSweep {
     this.#nextScan = new Timeout(options.clock);
   }
 
-  request(): void {
+  scheduleScan(): void {
     this.#isActive = true;
     this.#isScanClean = false;
-    if (!this.#nextScan.isPending) this.#nextScan.start(backoffMs(this.#runCount, scanBackoff), () => void this.#run());
+    if (!this.#nextScan.isPending)
+      this.#nextScan.start(backoffMs(this.#scanCount, scanBackoff), () => void this.#run());
   }
 
   cancel(): void {
@@ -79,27 +80,27 @@ export class RetentionSweep {
   }
 
   async #run(): Promise<void> {
-    this.#runCount++;
+    this.#scanCount++;
     // Schedule another scan, because the running one may already have passed the records of a newly acquired partition.
-    if (this.#isScanning) return this.request();
+    if (this.#isScanning) return this.scheduleScan();
     const { getRetention, scan } = this.#options;
     const retention = getRetention?.();
     if (retention?.isApplied === true) return;
     this.#isScanning = true;
     this.#isScanClean = true;
     try {
-      await scan({ set: (token, data) => this.#visit(token, data), remove: () => {} });
+      await scan({ set: (token, data) => this.#checkRecord(token, data), remove: () => {} });
       if (this.#isScanClean && this.#isActive) retention?.markApplied();
     } catch (error) {
       if (!this.#isActive) return;
       this.#options.reporter.failed('scan', error);
-      this.request();
+      this.scheduleScan();
     } finally {
       this.#isScanning = false;
     }
   }
 
-  #visit(token: string, data: Uint8Array): void {
+  #checkRecord(token: string, data: Uint8Array): void {
     const { keepMs, clock, onDue } = this.#options;
     const stored = isPageToken(token) ? undefined : readRetention(data);
     const untilMs = stored && retentionOf(stored, keepMs, clock.now()).untilMs;

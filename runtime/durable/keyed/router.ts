@@ -11,10 +11,9 @@
 import type { AnyEventObject } from 'xstate';
 import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
-import { retry, retryDelayMs } from '../../../storage/retry.ts';
+import { retryDelayMs } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
-import { MachineStartError } from '../../core/errors.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import { Fifo } from '../../core/messaging/fifo.ts';
 import type { EventOrigin, StoredEvent } from '../../core/messaging/recipient.ts';
@@ -22,15 +21,16 @@ import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { RecordTooLargeError, UnreadableRecordError } from '../record.ts';
-import { Admission } from './admission.ts';
-import type { Queueing } from './forwarder.ts';
+import { AdmissionControl } from './admission.ts';
+import type { QueueTime } from './forwarder.ts';
+import { RetryBudget } from './retryBudget.ts';
 import type { BatchRequest, BatchResult } from './rpc.ts';
 
 /**
  * Delivers a batch to the actor's owner.
  * @throws if the batch is not known to have been handled
  */
-export type DeliverBatch = (request: BatchRequest, queueing: Queueing) => Promise<BatchResult>;
+export type DeliverBatch = (request: BatchRequest, queueing: QueueTime) => Promise<BatchResult>;
 
 /**
  * Why a batch has no outcome: it timed out, no process can read the actor's state, or it does not fit into a message.
@@ -41,7 +41,7 @@ interface QueuedEvent {
   readonly event: AnyEventObject;
   readonly resolve: (answer: EventOutcome) => void;
   readonly bytes: number;
-  readonly sinceMs: number;
+  readonly queuedAtMs: number;
   /**
    * The `whenDrained` call that was already waiting when this event was queued. That call does not wait for this event.
    */
@@ -65,12 +65,12 @@ interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
  * Limits how many actors can have their first batch in flight, because a queued event needs only a fifth of the memory
  * of a sent one. A batch that is being retried frees its slot, so that an unreachable partition blocks no others.
  */
-const startingMax = 2_048;
+const startingActorsMax = 2_048;
 /**
  * The maximum number of events in a batch. A batch is dispatched without yielding, so a larger one would delay other
  * actors.
  */
-const batchMax = 128;
+const batchEventsMax = 128;
 /** The replies to this many requests fit into one message. */
 const callsPerBatchMax = 16;
 /**
@@ -78,13 +78,6 @@ const callsPerBatchMax = 16;
  * this limit can be higher than `callsPerBatchMax`.
  */
 const requestsInFlightMax = 256;
-/** The timeout of an event. It is longer than a takeover from a killed process. */
-export const eventTimeoutMs = 20_000;
-/**
- * How long an unreadable state is retried. Within this time, a process that can read it would have taken over or
- * restarted.
- */
-const unreadableTimeoutMs = 5_000;
 /** The retry interval for outbox events once the usual timeout has passed. */
 const slowRetryMs = 5_000;
 /**
@@ -96,37 +89,7 @@ const quickActorsMax = 32;
 /**
  * Acknowledgements are remembered for this many receivers, so that their deduplication entries can be released later.
  */
-const acknowledgedMax = 10_000;
-
-/** Decides how long a failed request is retried, which depends on the error. */
-class RetryBudget {
-  readonly #clock: Clock;
-  readonly #beganMs: number;
-  #unreadableSinceMs: number | undefined;
-
-  constructor(clock: Clock, beganMs = clock.elapsed()) {
-    this.#clock = clock;
-    this.#beganMs = beganMs;
-  }
-
-  /** Whether another attempt may succeed. @param queuedMs time that does not count towards the timeout */
-  allowsRetry(error: unknown, queuedMs = 0): boolean {
-    const nowMs = this.#clock.elapsed();
-    if (!(error instanceof UnreadableRecordError)) this.#unreadableSinceMs = undefined;
-    else if (error.isTemporary) this.#unreadableSinceMs ??= nowMs;
-    else return false;
-    const eventDeadlineMs = this.#beganMs + queuedMs + eventTimeoutMs;
-const unreadableDeadlineMs = (this.#unreadableSinceMs ?? nowMs) + unreadableTimeoutMs;
-return nowMs < Math.min(eventDeadlineMs, unreadableDeadlineMs);
-  }
-}
-
-/** Retries a request while its partition has no owner, or while another process may be able to read its state. */
-export const retryRequest = <T>(clock: Clock, request: () => Promise<T>, isWanted: () => boolean): Promise<T> => {
-  const budget = new RetryBudget(clock);
-  const isTransient = (error: unknown): boolean => !(error instanceof MachineStartError) && budget.allowsRetry(error);
-  return retry(request, { clock, isWanted, isTransient });
-};
+const trackedReceiversMax = 10_000;
 
 export class KeyedRouter {
   readonly #id: string;
@@ -136,19 +99,19 @@ export class KeyedRouter {
   readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
-  /** The tokens of the actors that count towards `startingMax`. */
+  /** The tokens of the actors that count towards `startingActorsMax`. */
   readonly #startingTokens = new Set<string>();
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
   /**
    * The last acknowledged event of each outbox, by receiver. Once the outbox has committed that acknowledgement, the
    * next batch tells the receiver to drop its deduplication entry.
    */
-  readonly #acknowledged = new Map<string, Map<string, StoredEvent['origin']>>();
+  readonly #acknowledgedOrigins = new Map<string, Map<string, StoredEvent['origin']>>();
   /** Functions that cut short the current backoff delays. */
   readonly #backoffCancellers = new Set<() => void>();
-  readonly #admission: Admission;
+  readonly #admission: AdmissionControl;
   /** Counts down the events that were pending when `whenDrained` was called. */
-  #drained: (Deferred<void> & { left: number }) | undefined;
+  #pendingDrain: (Deferred<void> & { remainingCount: number }) | undefined;
   #batchNumber = 0;
   #eventNumber = 0;
   #isClosed = false;
@@ -160,7 +123,7 @@ export class KeyedRouter {
     undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void,
     capacity?: number,
   ) {
-    this.#admission = new Admission(clock, capacity);
+    this.#admission = new AdmissionControl(clock, capacity);
     this.#id = id;
     this.#clock = clock;
     this.#deliver = deliver;
@@ -168,8 +131,8 @@ export class KeyedRouter {
   }
 
   /** The number of events that have been accepted and have no outcome yet. */
-  get pending(): number {
-    return this.#admission.pending;
+  get pendingCount(): number {
+    return this.#admission.pendingCount;
   }
 
   /**
@@ -184,7 +147,7 @@ export class KeyedRouter {
   ): Promise<EventOutcome> {
     const existingQueue = this.#queues.get(token);
     const bytes = estimatedBytesOf(event);
-    const sinceMs = this.#clock.elapsed();
+    const queuedAtMs = this.#clock.elapsed();
     if (stored === undefined && !this.#admission.admits(bytes, existingQueue?.size ?? 0)) {
       this.#onUndelivered(event, 'overflow');
       return Promise.resolve('overflow');
@@ -192,19 +155,29 @@ export class KeyedRouter {
     this.#admission.add(bytes);
     return new Promise((resolve) => {
       const queue = existingQueue ?? new Fifo();
-      queue.put({ event, resolve, bytes, sinceMs, earlierDrain: this.#drained, stored, request, call, traceparent });
+      queue.put({
+        event,
+        resolve,
+        bytes,
+        queuedAtMs,
+        earlierDrain: this.#pendingDrain,
+        stored,
+        request,
+        call,
+        traceparent,
+      });
       if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
-      if (this.#startingTokens.size < startingMax || this.#isClosed) void this.#sendAll(token, key, queue);
+      if (this.#startingTokens.size < startingActorsMax || this.#isClosed) void this.#sendAll(token, key, queue);
       else this.#waitingActors.put({ token, key, queue });
     });
   }
 
   /** Returns a promise that resolves when the pending events have their outcomes, or undefined if there are none. */
-  drained(): Promise<void> | undefined {
-    if (this.pending === 0) return undefined;
-    this.#drained = { ...deferred<void>(), left: this.pending };
-    return this.#drained.promise;
+  whenDrained(): Promise<void> | undefined {
+    if (this.pendingCount === 0) return undefined;
+    this.#pendingDrain = { ...deferred<void>(), remainingCount: this.pendingCount };
+    return this.#pendingDrain.promise;
   }
 
   /** Stops retrying. Events without an outcome end as `away`. */
@@ -217,20 +190,19 @@ export class KeyedRouter {
   async #sendAll(token: string, key: string, queue: Fifo<QueuedEvent>): Promise<void> {
     if (!this.#isClosed) this.#startingTokens.add(token);
     while (queue.first !== undefined) {
-      const beganMs = this.#clock.elapsed();
+      const startedAtMs = this.#clock.elapsed();
       const queued = takeBatch(queue);
       if (queued[0].request !== undefined) {
         // Each request is a batch of its own, and all of them share the actor's next commit.
-        const deliveries = queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, beganMs));
-for (const sent of deliveries)
-          await sent;
+        const deliveries = queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, startedAtMs));
+        for (const delivery of deliveries) await delivery;
         continue;
       }
       this.#eventNumber += queued.length;
-      const failure = await this.#sendBatch(token, key, queued, this.#eventNumber - queued.length, beganMs);
+      const failure = await this.#sendBatch(token, key, queued, this.#eventNumber - queued.length, startedAtMs);
       if (failure !== 'away' && failure !== 'unreadable') continue;
       // Events that were queued throughout this timeout fail too, instead of waiting for another one.
-      while (queue.first !== undefined && queue.first.sinceMs <= beganMs && queue.first.stored === undefined)
+      while (queue.first !== undefined && queue.first.queuedAtMs <= startedAtMs && queue.first.stored === undefined)
         this.#fail(queue.take() as QueuedEvent, failure);
     }
     this.#queues.delete(token);
@@ -239,7 +211,7 @@ for (const sent of deliveries)
   /**
    * Frees this actor's slot under `startingActorsMax`, if it holds one, and starts sending to the next waiting actor.
    */
-  #endTurn(token: string): void {
+  #releaseStartSlot(token: string): void {
     const next = this.#startingTokens.delete(token) ? this.#waitingActors.take() : undefined;
     if (next !== undefined) void this.#sendAll(next.token, next.key, next.queue);
   }
@@ -247,8 +219,8 @@ for (const sent of deliveries)
   #settle({ resolve, bytes, earlierDrain }: QueuedEvent, outcome: EventOutcome): void {
     resolve(outcome);
     this.#admission.remove(bytes);
-    const drained = this.#drained;
-    if (drained !== undefined && drained !== earlierDrain && --drained.left === 0) drained.resolve();
+    const drained = this.#pendingDrain;
+    if (drained !== undefined && drained !== earlierDrain && --drained.remainingCount === 0) drained.resolve();
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
@@ -262,13 +234,13 @@ for (const sent of deliveries)
     key: string,
     queued: readonly QueuedEvent[],
     first: number,
-    beganMs = this.#clock.elapsed(),
+    startedAtMs = this.#clock.elapsed(),
   ): Promise<DeliveryFailure | undefined> {
     const batch = this.#createBatch(token, key, queued, first);
     const stored =
       queued[0]?.stored === undefined ? noStoredEvents : queued.flatMap((queuedEvent) => queuedEvent.stored ?? []);
-    const result = await this.#sendWithRetries(batch, stored, beganMs);
-    this.#endTurn(token);
+    const result = await this.#sendWithRetries(batch, stored, startedAtMs);
+    this.#releaseStartSlot(token);
     if (typeof result !== 'string') {
       if (stored.length > 0) this.#recordAcknowledged(token, stored, batch.settled ?? []);
       queued.forEach((queuedEvent, index) => {
@@ -285,10 +257,10 @@ for (const sent of deliveries)
     }
     // A batch of outbox events is abandoned when one of its senders moves to another process. Resend the other senders'
     // events right away, so that later events do not overtake them.
-    const remaining =
+    const resendableEvents =
       result === 'away' && !this.#isClosed ? queued.filter((queuedEvent) => queuedEvent.stored?.mayLeave) : [];
-    for (const queuedEvent of queued) if (!remaining.includes(queuedEvent)) this.#fail(queuedEvent, result);
-    return remaining.length > 0 ? this.#sendBatch(token, key, remaining, first) : result;
+    for (const queuedEvent of queued) if (!resendableEvents.includes(queuedEvent)) this.#fail(queuedEvent, result);
+    return resendableEvents.length > 0 ? this.#sendBatch(token, key, resendableEvents, first) : result;
   }
 
   /** Optional fields are assigned instead of spread, which is several times faster, and this runs for every event. */
@@ -313,7 +285,7 @@ for (const sent of deliveries)
     batch.origins = queued.flatMap((queuedEvent) =>
       queuedEvent.stored === undefined ? [] : [copyOrigin(queuedEvent.stored.origin)],
     );
-    batch.settled = [...(this.#acknowledged.get(token)?.values() ?? [])]
+    batch.settled = [...(this.#acknowledgedOrigins.get(token)?.values() ?? [])]
       .filter(({ isSettled }) => isSettled)
       .map(copyOrigin);
     return batch;
@@ -325,19 +297,19 @@ for (const sent of deliveries)
     acknowledgedEvents: readonly StoredEvent[],
     settled: readonly EventOrigin[],
   ): void {
-    const lastOrigins = this.#acknowledged.get(token) ?? new Map();
+    const lastOrigins = this.#acknowledgedOrigins.get(token) ?? new Map();
     for (const { from } of settled) lastOrigins.delete(from);
     for (const { origin } of acknowledgedEvents) lastOrigins.set(origin.from, origin);
-    this.#acknowledged.delete(token);
-    this.#acknowledged.set(token, lastOrigins);
-    if (this.#acknowledged.size > acknowledgedMax)
-      this.#acknowledged.delete(this.#acknowledged.keys().next().value ?? '');
+    this.#acknowledgedOrigins.delete(token);
+    this.#acknowledgedOrigins.set(token, lastOrigins);
+    if (this.#acknowledgedOrigins.size > trackedReceiversMax)
+      this.#acknowledgedOrigins.delete(this.#acknowledgedOrigins.keys().next().value ?? '');
   }
 
   async #sendWithRetries(
     batch: BatchRequest,
     stored: readonly StoredEvent[],
-    beganMs: number,
+    startedAtMs: number,
   ): Promise<BatchResult | DeliveryFailure> {
     let budget: RetryBudget | undefined;
     let request = batch;
@@ -355,7 +327,7 @@ for (const sent of deliveries)
           isBrokerFailure(error, 'rejected')
         )
           return 'unsendable';
-        budget ??= new RetryBudget(this.#clock, beganMs);
+        budget ??= new RetryBudget(this.#clock, startedAtMs);
         const isWithinBudget = budget.allowsRetry(error, queueing.queuedMs);
         if (!isWithinBudget && stored.length === 0)
           return error instanceof UnreadableRecordError ? 'unreadable' : 'away';
@@ -363,7 +335,7 @@ for (const sent of deliveries)
         if (error instanceof AskTimeoutError) request = { ...batch, isRepeated: true };
         // Free the slot asynchronously. If deliveries fail synchronously, starting the next actor here would recurse
         // through all waiting actors.
-        this.#clock.soon(() => this.#endTurn(batch.token));
+        this.#clock.soon(() => this.#releaseStartSlot(batch.token));
         await this.#backOff(isWithinBudget ? this.#retryDelayMs(error, attempt) : slowRetryMs);
       }
     }
@@ -399,9 +371,9 @@ const noStoredEvents: readonly StoredEvent[] = [];
 const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEvent[]] => {
   const first = queue.take() as QueuedEvent;
   const queued: [QueuedEvent, ...QueuedEvent[]] = [first];
-  const eventsMax = first.call === undefined ? batchMax : callsPerBatchMax;
+  const eventsMax = first.call === undefined ? batchEventsMax : callsPerBatchMax;
   const limit = first.request === undefined ? eventsMax : requestsInFlightMax;
-  while (queued.length < limit && queue.first !== undefined && mayFollow(first, queue.first))
+  while (queued.length < limit && queue.first !== undefined && canShareBatch(first, queue.first))
     queued.push(queue.take() as QueuedEvent);
   return queued;
 };
@@ -410,20 +382,20 @@ const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEv
  * Whether an event can be sent together with `first`. Requests with an id go only with each other. Other events need
  * the same scope, and an event with an input must begin a batch, because the machine starts before the first event.
  */
-const mayFollow = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
+const canShareBatch = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
   first.request !== undefined
     ? request !== undefined
     : request === undefined && call?.scope === first.call?.scope && call?.input === undefined;
 
 const isTraced = ({ traceparent }: QueuedEvent): boolean => traceparent !== undefined;
 
-const fieldBytes = 16;
+const valueOverheadBytes = 16;
 
 /** Estimates the memory that plain data takes. Encoding it would cost more than handling a small event. */
 const estimatedBytesOf = (value: unknown): number => {
-  if (typeof value === 'string' || value instanceof Uint8Array) return fieldBytes + value.length;
-  if (typeof value !== 'object' || value === null) return fieldBytes;
-  let bytes = fieldBytes;
+  if (typeof value === 'string' || value instanceof Uint8Array) return valueOverheadBytes + value.length;
+  if (typeof value !== 'object' || value === null) return valueOverheadBytes;
+  let bytes = valueOverheadBytes;
   for (const name of Object.keys(value)) bytes += name.length + estimatedBytesOf(value[name as keyof object]);
   return bytes;
 };

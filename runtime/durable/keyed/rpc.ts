@@ -16,7 +16,7 @@ import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { decodeOutcomes, type EncodedOutcomes, encodeOutcomes } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordBytesMax, UnreadableRecordError } from '../record.ts';
-import type { Forwarder, Queueing } from './forwarder.ts';
+import type { Forwarder, QueueTime } from './forwarder.ts';
 
 /** The result of a batch. */
 export interface BatchResult {
@@ -40,12 +40,12 @@ interface Address {
 export type BatchRequest = Address & Batch & { readonly do: 'handle' };
 export type Request = BatchRequest | (Address & { readonly do: 'look' | 'forget' });
 
-const address = { token: z.string(), key: z.string() };
-const origins = z.array(z.object({ from: z.string(), number: z.number() })).optional();
+const addressFields = { token: z.string(), key: z.string() };
+const originsSchema = z.array(z.object({ from: z.string(), number: z.number() })).optional();
 const requestSchema = z.discriminatedUnion('do', [
   z.object({
     do: z.literal('handle'),
-    ...address,
+    ...addressFields,
     sender: z.string(),
     number: z.number(),
     // A custom check is faster than `looseObject`, which would copy each event.
@@ -53,8 +53,8 @@ const requestSchema = z.discriminatedUnion('do', [
     isRepeated: z.boolean().optional(),
     isDivisible: z.boolean().optional(),
     first: z.number().optional(),
-    origins,
-    settled: origins,
+    origins: originsSchema,
+    settled: originsSchema,
     handlers: z.array(z.string()).optional(),
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
@@ -63,7 +63,7 @@ const requestSchema = z.discriminatedUnion('do', [
     input: z.unknown().optional(),
     traces: z.array(z.string()).optional(),
   }),
-  z.object({ do: z.enum(['look', 'forget']), ...address }),
+  z.object({ do: z.enum(['look', 'forget']), ...addressFields }),
 ]);
 
 /** The capabilities of the caller. Release 0.3 omits these fields. */
@@ -109,7 +109,7 @@ export const forwardRequest = async (
   { placement, forwarder }: { readonly placement: Placement; readonly forwarder: Forwarder },
   id: string,
   request: Request,
-  queueing?: Queueing,
+  queueing?: QueueTime,
 ): Promise<unknown> => {
   const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
   const reply = decodeCborExactly(await forwarder.forward(request.token, data, queueing)) as Reply;
@@ -139,11 +139,11 @@ export const serveForwarded = async (
   // An empty message only checks whether this process is still connected.
   if (data.length === 0) return;
   const reply = (answer: Reply): void => respond(encodeWithinLimit(answer));
-  let received: (Request & CallerCapabilities) | undefined;
+  let receivedRequest: (Request & CallerCapabilities) | undefined;
   let hasReplied = false;
   try {
-    received = decodeCborExactly(data) as Request & CallerCapabilities;
-    const { hearer: processId } = received;
+    receivedRequest = decodeCborExactly(data) as Request & CallerCapabilities;
+    const { hearer: processId } = receivedRequest;
     const waiter: WaiterFactory = (batchResult) => ({
       processId: processId ?? '',
       onSent: (storedAs) => {
@@ -151,19 +151,22 @@ export const serveForwarded = async (
         reply({ ...toReply(batchResult), storedAs });
       },
     });
-    const result = await run(requestSchema.parse(received) as Request, processId === undefined ? undefined : waiter);
-    if (!hasReplied) reply(received.do === 'handle' ? toReply(result as BatchResult) : { result });
+    const result = await run(
+      requestSchema.parse(receivedRequest) as Request,
+      processId === undefined ? undefined : waiter,
+    );
+    if (!hasReplied) reply(receivedRequest.do === 'handle' ? toReply(result as BatchResult) : { result });
   } catch (error) {
     if (hasReplied) return;
-    const errorReply = received && toErrorReply(received, error);
+    const errorReply = receivedRequest && toErrorReply(receivedRequest, error);
     if (errorReply === undefined) respond();
     else reply(errorReply);
   }
 };
 
 /** Builds the reply to a batch. Views are nested CBOR, so that a caller that never reads them need not decode them. */
-const toReply = ({ answers, results, isReused, handlers }: BatchResult): Reply => {
-  const { answer: result, why } = encodeOutcomes(answers);
+const toReply = ({ answers: outcomes, results, isReused, handlers }: BatchResult): Reply => {
+  const { answer: result, why } = encodeOutcomes(outcomes);
   if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
   const encodedResults = results?.map(({ reply, view }) => ({
     reply,
@@ -188,13 +191,13 @@ const encodeWithinLimit = (reply: Reply): Uint8Array => {
   });
 };
 
-const toErrorReply = (received: Request & CallerCapabilities, error: unknown): Reply | undefined => {
+const toErrorReply = (receivedRequest: Request & CallerCapabilities, error: unknown): Reply | undefined => {
   // A caller without `takesReasons` would mistake this reply for a result.
-  if (error instanceof UnreadableRecordError && received.takesReasons === true)
+  if (error instanceof UnreadableRecordError && receivedRequest.takesReasons === true)
     return { waits: String(error.details.why) };
-  if (error instanceof MachineStartError && received.do === 'look' && received.takesReasons === true)
+  if (error instanceof MachineStartError && receivedRequest.do === 'look' && receivedRequest.takesReasons === true)
     return { startFailure: error.why };
-  if (error instanceof RecordTooLargeError && received.do === 'handle' && received.isDivisible === true)
+  if (error instanceof RecordTooLargeError && receivedRequest.do === 'handle' && receivedRequest.isDivisible === true)
     return { bytes: Number(error.details.bytes) };
   return error instanceof StaleFenceError ? { overtaken: error.fences } : undefined;
 };

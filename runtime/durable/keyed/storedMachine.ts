@@ -42,7 +42,7 @@ export class StoredMachine {
   /**
    * The wall clock minus the monotonic clock when the stored times were computed. A change in it reveals a clock jump.
    */
-  #offsetMs: number;
+  #wallClockOffsetMs: number;
   /** The due time of the earliest timer, or 0 if a task is running. */
   #stateDueMs: number | undefined;
   /** The machine's own context object, if the stored state was serialised directly from it. */
@@ -53,7 +53,7 @@ export class StoredMachine {
     this.#definition = definition;
     this.#id = id;
     this.#clock = clock;
-    this.#offsetMs = wallClockOffsetOf(clock);
+    this.#wallClockOffsetMs = wallClockOffsetOf(clock);
     const { store } = record;
     this.store = {
       get: (key) => store.get(key),
@@ -72,34 +72,34 @@ export class StoredMachine {
    * @param aheadMs how far the writer's clock was ahead
    */
   open(aheadMs: number): number {
-    const { state, version = 0 } = this.#entry;
+    const { state, version = 0 } = this.#stateEntry;
     this.#stateDueMs = state && earliestDueMs(state);
     // Correct the timers for the writer's clock skew, unless a later version wrote the state, which must then stay
     // untouched.
-    if (version <= (this.#definition.durable?.version ?? 0)) this.#offsetMs += aheadMs;
+    if (version <= (this.#definition.durable?.version ?? 0)) this.#wallClockOffsetMs += aheadMs;
     this.#adjustForClockJump();
     return version;
   }
 
   /** Stores a new final state. Its times are current, so an earlier jump of the clock must not shift them. */
-  finish(done: ActorRecord['done']): void {
+  finish(done: ActorRecord['finalState']): void {
     this.#adjustForClockJump();
-    this.#record.done = done;
+    this.#record.finalState = done;
   }
 
   /** Makes a final state expire according to the current `keepMs`. */
   applyRetention(keepMs: number | undefined): void {
-    const { done, senders } = this.#record;
+    const { finalState: done, senders } = this.#record;
     if (done === undefined) return;
     const lastEventMs = Math.max(0, ...Array.from(senders.values(), ({ atMs }) => atMs));
     const retention = retentionOf(done, keepMs, this.#clock.now(), lastEventMs);
-    if (retention.untilMs !== done.untilMs) this.#record.done = { ...done, ...retention };
+    if (retention.untilMs !== done.untilMs) this.#record.finalState = { ...done, ...retention };
   }
 
   /** Why the machine could not start from the stored state. */
-  get mismatch(): string | undefined {
-    const entry = this.#entry;
-    if (entry.state === undefined || this.#record.done !== undefined) return undefined;
+  get mismatchReason(): string | undefined {
+    const entry = this.#stateEntry;
+    if (entry.state === undefined || this.#record.finalState !== undefined) return undefined;
     return findBlocker(matchStoredState(this.#definition, entry, this.idempotencyKeys).findings)?.why;
   }
 
@@ -134,19 +134,19 @@ export class StoredMachine {
 
   /** Shifts the stored times by any jump of the wall clock, so that each timer keeps its remaining duration. */
   #adjustForClockJump(): void {
-    const aheadMs = this.#offsetMs - wallClockOffsetOf(this.#clock);
+    const aheadMs = this.#wallClockOffsetMs - wallClockOffsetOf(this.#clock);
     if (Math.abs(aheadMs) < skewMinMs) return;
     const record = this.#record;
-    this.#offsetMs -= aheadMs;
-    const { done } = record;
+    this.#wallClockOffsetMs -= aheadMs;
+    const { finalState: done } = record;
     if (done !== undefined && (done.atMs ?? done.untilMs) !== undefined)
-      record.done = {
+      record.finalState = {
         ...done,
         atMs: done.atMs && done.atMs - aheadMs,
         untilMs: done.untilMs && done.untilMs - aheadMs,
       };
     if (this.#stateDueMs) this.#stateDueMs -= aheadMs;
-    const { state, ...rest } = this.#entry;
+    const { state, ...rest } = this.#stateEntry;
     const shiftedState = state && mapTimers(state, (timer) => ({ ...timer, dueMs: timer.dueMs - aheadMs }));
     if (shiftedState !== undefined)
       record.store.put(record.stateKey, { ...rest, state: shiftedState } as unknown as StoreValue);
@@ -154,9 +154,9 @@ export class StoredMachine {
 
   /** When the machine must run, or when its final state expires. */
   get dueMs(): number | undefined {
-    if (this.#record.unreadable !== undefined) return undefined;
+    if (this.#record.unreadableReason !== undefined) return undefined;
     this.#adjustForClockJump();
-    const { done } = this.#record;
+    const { finalState: done } = this.#record;
     if (done !== undefined) return done.untilMs;
     const { every } = this.#definition;
     const scheduledMs = every && nextScheduledMs(every as Times, this.store, this.#id, this.#clock.now());
@@ -164,7 +164,7 @@ export class StoredMachine {
   }
 
   get hasTasks(): boolean {
-    return this.#record.done === undefined && this.#stateDueMs === 0;
+    return this.#record.finalState === undefined && this.#stateDueMs === 0;
   }
 
   /** Whether a task was running that must not run twice. */
@@ -174,12 +174,12 @@ export class StoredMachine {
 
   /** What the machine would begin by itself if it started now: a scheduled event, a timer, or else its tasks. */
   get dueEvent(): AnyEventObject | undefined {
-    if (this.#record.done !== undefined || this.#record.unreadable !== undefined) return undefined;
+    if (this.#record.finalState !== undefined || this.#record.unreadableReason !== undefined) return undefined;
     this.#adjustForClockJump();
     const { every } = this.#definition;
     const nowMs = this.#clock.now();
     const scheduledEvent = every && dueScheduledEvent(every as Times, this.store, this.#id, nowMs);
-    const { state } = this.#entry;
+    const { state } = this.#stateEntry;
     const timer = state && collectTimers(state).find(({ dueMs }) => dueMs <= nowMs);
     return scheduledEvent ?? (decodeValue(timer?.event) as AnyEventObject | undefined) ?? this.taskEvent;
   }
@@ -195,10 +195,10 @@ export class StoredMachine {
   }
 
   /** Removes a due event from the stored state. For tasks, the machine receives an `InterruptedError` instead. */
-  skip({ type }: AnyEventObject): void {
+  skipDueEvent({ type }: AnyEventObject): void {
     const nowMs = this.#clock.now();
     skipScheduledEvent(this.store, this.#id, type, nowMs);
-    const { state: encoded, version = 0 } = this.#entry;
+    const { state: encoded, version = 0 } = this.#stateEntry;
     if (encoded === undefined) return;
     const state = decodeState(encoded);
     const newState = type.startsWith(taskEventPrefix)
@@ -234,12 +234,12 @@ export class StoredMachine {
       this.store.put(this.#record.stateKey + inputSuffix, encodeCbor(encoded));
   }
 
-  get #entry(): Partial<StateEntry> {
+  get #stateEntry(): Partial<StateEntry> {
     return (this.#record.store.get(this.#record.stateKey) ?? {}) as Partial<StateEntry>;
   }
 
   get #tasks(): readonly InvokedWork[] {
-    const { state } = this.#entry;
+    const { state } = this.#stateEntry;
     return state === undefined ? [] : runningTasksOf(state);
   }
 

@@ -4,9 +4,9 @@ import type { FailureReporter } from '../../../storage/retry.ts';
 import type { StoreValue } from '../../../storage/store.ts';
 import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
-import { EmittedCursor, emittedSuffix } from '../activation/emittedEvents.ts';
+import { EmittedEventCursor, emittedSuffix } from '../activation/emittedEvents.ts';
 import { decodeRecord, type KeyedRecord } from '../record.ts';
-import { entryOf, storedView } from './queries/storedActor.ts';
+import { readRecordEntry, storedView } from './queries/storedActor.ts';
 
 interface WatchersOptions {
   readonly definition: AnyDefinition;
@@ -17,14 +17,14 @@ interface WatchersOptions {
 
 interface Watcher {
   observer: Observer;
-  release?: () => void;
+  unsubscribe?: () => void;
   /** The position in the actor's log of emitted events. Undefined if the observer does not want emitted events. */
-  cursor?: EmittedCursor | undefined;
+  cursor?: EmittedEventCursor | undefined;
   /**
    * Pending while the record is read to move the cursor past the events that were emitted before the listener
    * subscribed.
    */
-  positioning?: Promise<void> | undefined;
+  cursorReady?: Promise<void> | undefined;
   version?: number | undefined;
 }
 
@@ -45,17 +45,17 @@ export class Watchers {
 
   set(token: string, observer: Observer | undefined, wantsEmitted: boolean): void {
     if (observer === undefined) {
-      this.#watchers.get(token)?.release?.();
+      this.#watchers.get(token)?.unsubscribe?.();
       this.#watchers.delete(token);
       return;
     }
     const watcher = this.#watchers.get(token) ?? { observer };
-    const isListening = watcher.cursor !== undefined && watcher.release !== undefined;
+    const isListening = watcher.cursor !== undefined && watcher.unsubscribe !== undefined;
     this.#watchers.set(token, watcher);
     watcher.observer = observer;
-    watcher.cursor = wantsEmitted ? (watcher.cursor ?? new EmittedCursor()) : undefined;
+    watcher.cursor = wantsEmitted ? (watcher.cursor ?? new EmittedEventCursor()) : undefined;
     if (this.#records === undefined) return;
-    watcher.release ??= this.#records.watch(token, (data) => this.#onRecordChanged(token, watcher, data));
+    watcher.unsubscribe ??= this.#records.watch(token, (data) => this.#onRecordChanged(token, watcher, data));
     if (wantsEmitted && !isListening) this.#initCursor(token, watcher, this.#records);
   }
 
@@ -63,8 +63,8 @@ export class Watchers {
    * Returns a promise while a new listener's cursor is being initialised. Senders must wait for it, or the cursor could
    * skip what their events emit.
    */
-  positioning(token: string): Promise<void> | undefined {
-    return this.#watchers.get(token)?.positioning;
+  cursorReady(token: string): Promise<void> | undefined {
+    return this.#watchers.get(token)?.cursorReady;
   }
 
   /**
@@ -73,20 +73,20 @@ export class Watchers {
    */
   #initCursor(token: string, watcher: Watcher, records: RecordSource): void {
     const { cursor } = watcher;
-    const positioning = records
+    const cursorReady = records
       .get(token)
       .then((data) => void cursor?.advance(data && this.#emittedLogOf(token, decodeRecord(data))))
       .catch((error: unknown) => this.#options.reporter.failed('watch', error))
       .then(() => {
-        if (watcher.positioning === positioning) watcher.positioning = undefined;
+        if (watcher.cursorReady === cursorReady) watcher.cursorReady = undefined;
       });
-    watcher.positioning = positioning;
+    watcher.cursorReady = cursorReady;
   }
 
   #onRecordChanged(token: string, watcher: Watcher, data: Uint8Array): void {
     const { definition, reporter, onMissed } = this.#options;
-    if (watcher.positioning !== undefined) {
-      watcher.positioning
+    if (watcher.cursorReady !== undefined) {
+      watcher.cursorReady
         .then(() => this.#watchers.get(token) === watcher && this.#onRecordChanged(token, watcher, data))
         .catch((error: unknown) => reporter.failed('watch', error));
       return;
@@ -96,20 +96,20 @@ export class Watchers {
     if (view === undefined) return;
     // Do not notify the observer of a commit that changed only the outbox. Release 0.4 writes no version, so its
     // commits always notify.
-    const isRepeated = record.version !== undefined && record.version === watcher.version;
+    const isSameState = record.version !== undefined && record.version === watcher.version;
     watcher.version = record.version;
-    if (!isRepeated) watcher.observer({ type: 'stored' }, view, []);
+    if (!isSameState) watcher.observer({ type: 'stored' }, view, []);
     const { events = [], missed = 0 } = watcher.cursor?.advance(this.#emittedLogOf(token, record)) ?? {};
     if (missed > 0) onMissed(token, missed);
     for (const event of events) if (this.#watchers.get(token) === watcher) watcher.observer(event, view, [], true);
   }
 
   #emittedLogOf(token: string, record: KeyedRecord): StoreValue | undefined {
-    return entryOf(this.#options.definition, token, record, emittedSuffix);
+    return readRecordEntry(this.#options.definition, token, record, emittedSuffix);
   }
 
   close(): void {
-    for (const { release } of this.#watchers.values()) release?.();
+    for (const { unsubscribe } of this.#watchers.values()) unsubscribe?.();
     this.#records = undefined;
   }
 }

@@ -32,9 +32,9 @@ export const parseOrigins = (id: string): readonly EventOrigin[] => {
 
 /** An entry's checksum covers its key, so renaming it means encoding it again. */
 const withRenamedEntry = (entries: KeyedRecord['entries'], from: string, to: string): KeyedRecord['entries'] => {
-  const { [from]: entry, ...others } = entries;
+  const { [from]: entry, ...otherEntries } = entries;
   const value = entry && decodeEntry(from, entry, () => {});
-  return value === undefined ? others : { ...others, [to]: encodeEntry(to, to, value) };
+  return value === undefined ? otherEntries : { ...otherEntries, [to]: encodeEntry(to, to, value) };
 };
 
 export const toActorRecord = (name: string, { handled, entries: stored }: SingletonRecord): KeyedRecord => {

@@ -14,7 +14,7 @@ const failuresMax = 64;
  * How many commits a waiting sender buffers. The commit of its event may arrive before the sender learns the event's
  * sequence number.
  */
-const recentMax = 16;
+const recentCommitsMax = 16;
 
 type Failure = { readonly seq: number; readonly reason: string };
 
@@ -59,25 +59,25 @@ export class InboxResults {
     return results;
   }
 
-  committed(record: SingletonRecord, view: MachineView): void {
+  onCommitted(record: SingletonRecord, view: MachineView): void {
     for (const listener of this.#listeners) listener(record, view);
   }
 
   /**
    * Waits for the result of an event that is being appended.
-   * @param appending resolves with the event's sequence number
+   * @param pendingSequence resolves with the event's sequence number
    */
-  async resultOf(appending: Promise<number>, signal: AbortSignal): Promise<InboxResult> {
+  async waitForResult(pendingSequence: Promise<number>, signal: AbortSignal): Promise<InboxResult> {
     const recentCommits: { record: SingletonRecord; view: MachineView }[] = [];
     let wake = (): void => {};
     const listener = (record: SingletonRecord, view: MachineView): void => {
-      if (recentCommits.push({ record, view }) > recentMax) recentCommits.shift();
+      if (recentCommits.push({ record, view }) > recentCommitsMax) recentCommits.shift();
       wake();
     };
     this.#listeners.add(listener);
     signal.addEventListener('abort', () => wake(), { once: true });
     try {
-      const seq = await appending;
+      const seq = await pendingSequence;
       for (;;) {
         const commit = recentCommits.find(({ record }) => record.handled >= seq);
         if (commit !== undefined) return { view: commit.view, failure: findFailure(commit.record, seq) };

@@ -51,8 +51,8 @@ export class LocalSingleton implements ChildHandle {
   #isKilled = false;
 
   constructor(settings: SingletonSettings) {
-    const { site, definition, hooks } = settings;
-    const { id, world } = site;
+    const { context, definition, hooks } = settings;
+    const { id, world } = context;
     const { store, clock, random } = world;
     const name = singletonNameOf(id);
     this.id = id;
@@ -69,15 +69,19 @@ export class LocalSingleton implements ChildHandle {
       isHeld: true,
       followsCrash: false,
     };
-    const letters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
-    this.deadLetters = { letters, definition, request: (_token, _key, event, sender) => this.#resend(event, sender) };
+    const deadLetters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
+    this.deadLetters = {
+      letters: deadLetters,
+      definition,
+      request: (_token, _key, event, sender) => this.#resend(event, sender),
+    };
     this.#actor = new SingletonActor({
       ...settings,
       ownership,
-      deadLetters: letters,
+      deadLetters,
       stored: { key: name, entries: this.#store.read(), senders: {} },
       write: (pending) => this.#write(pending),
-      worldFor: (recordStore) => ({ store: routedStore(id, recordStore, store) }),
+      createWorldOverrides: (recordStore) => ({ store: createRoutedStore(id, recordStore, store) }),
       onStarted: () => hooks.started(),
       onEnding: () => hooks.ending?.(),
     });
@@ -89,7 +93,7 @@ export class LocalSingleton implements ChildHandle {
       // Yield, so that the callbacks in `deliver` remove the events that were committed. The rest return to the
       // mailbox.
       if (this.#uncommittedEvents.length > 0)
-        await new Promise<void>((resolve) => this.#settings.site.world.clock.soon(resolve));
+        await new Promise<void>((resolve) => this.#settings.context.world.clock.soon(resolve));
       this.deadLetters.letters.close();
       if (this.#uncommittedEvents.length > 0)
         hooks.returned?.(this.#uncommittedEvents.splice(0).map(({ event }) => event));
@@ -100,7 +104,7 @@ export class LocalSingleton implements ChildHandle {
   }
 
   get machine(): ChildHandle | undefined {
-    return this.#actor.unit;
+    return this.#actor.machine;
   }
 
   view(): ChildView {
@@ -121,7 +125,7 @@ export class LocalSingleton implements ChildHandle {
   #waitForUncommitted(): Awaitable<unknown> {
     if (this.#uncommittedEvents.length === 0) return undefined;
     // The empty batch is rejected only if the activation has ended, which `start` reports as this child's exit.
-    return this.#actor.handle(this.#batchOf()).catch(() => undefined);
+    return this.#actor.handle(this.#createBatch()).catch(() => undefined);
   }
 
   watch(observer: Observer | undefined): void {
@@ -138,14 +142,14 @@ export class LocalSingleton implements ChildHandle {
     const actor = this.#actor;
     const pendingEvent = { event };
     actor.lastOutcome = undefined;
-    const handled = actor.handle(this.#batchOf(event));
+    const handling = actor.handle(this.#createBatch(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
       // A failure after the dispatch ends the activation, and is reported as its exit.
-      handled.catch(() => undefined);
+      handling.catch(() => undefined);
       return actor.lastOutcome === true;
     }
     this.#uncommittedEvents.push(pendingEvent);
-    handled.then(
+    handling.then(
       () => {
         this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
         this.#settings.hooks.handled?.();
@@ -157,7 +161,7 @@ export class LocalSingleton implements ChildHandle {
   }
 
   async receive({ event, origin, traceparent = '' }: StoredEvent): Promise<boolean | undefined> {
-    if (this.#actor.hasFinished && this.#settings.site.completion !== 'repeat') {
+    if (this.#actor.hasFinished && this.#settings.context.completion !== 'repeat') {
       this.#settings.hooks.undelivered?.(event, 'stopped');
       return false;
     }
@@ -169,7 +173,7 @@ export class LocalSingleton implements ChildHandle {
     // Treat an incarnation's first event as a possible poison message (`isRepeated`), because such a message is
     // redelivered after the restart.
     const batch = {
-      ...this.#batchOf(event),
+      ...this.#createBatch(event),
       origins: [origin],
       settled,
       traces: [traceparent],
@@ -188,22 +192,22 @@ export class LocalSingleton implements ChildHandle {
     return this.#actor.handle({ sender, number: 1, events: [event] }).catch(() => 'away');
   }
 
-  #batchOf(...events: AnyEventObject[]): Batch {
+  #createBatch(...events: AnyEventObject[]): Batch {
     return { sender: this.#sender, number: ++this.#batchCount, events };
   }
 
   /** While the store fails, the machine keeps its state in memory, and nothing is acknowledged or sent. */
   #write({ record }: PendingRecord): Awaitable<void> {
     const entries = record?.entries ?? {};
-    const oversized = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);
-    if (oversized !== undefined)
-      throw new RecordTooLargeError(singletonNameOf(this.id), oversized.length, valueBytesMax);
+    const oversizedEntry = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);
+    if (oversizedEntry !== undefined)
+      throw new RecordTooLargeError(singletonNameOf(this.id), oversizedEntry.length, valueBytesMax);
     const write = (): void => this.#store.write(entries);
     try {
       return write();
     } catch (error) {
       this.#monitor.failed('write', error);
-      const { clock } = this.#settings.site.world;
+      const { clock } = this.#settings.context.world;
       return retry(async () => write(), {
         clock,
         isWanted: () => !this.#isKilled,
@@ -227,7 +231,7 @@ export class LocalSingleton implements ChildHandle {
  * Routes the actor's own keys to its record. All other keys go to the process's store, where other actors can read them
  * at once.
  */
-const routedStore = (id: string, record: Store, process: Store): Store => {
+const createRoutedStore = (id: string, record: Store, process: Store): Store => {
   const storeOf = (key: string): Store => (isOwnKey(id, key) ? record : process);
   return {
     get: (key) => storeOf(key).get(key),

@@ -31,7 +31,7 @@ import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
-import { EmittedCursor, emittedSuffix, missedReason } from '../activation/emittedEvents.ts';
+import { EmittedEventCursor, emittedSuffix, missedEventsReason } from '../activation/emittedEvents.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
@@ -84,7 +84,7 @@ export class SharedSingleton implements ChildHandle {
   /** Resolves with the storage once it is open, or with undefined if opening failed. */
   readonly #storageOpened = deferred<OpenedStorage | undefined>();
   readonly #firstView = deferred<MachineView>();
-  readonly #emittedCursor: EmittedCursor;
+  readonly #emittedCursor: EmittedEventCursor;
   /** The appends in progress, which `stop` waits for. */
   readonly #pendingAppends = new Set<Promise<unknown>>();
   /** The last origin of each outbox that has reached the inbox, until the actor is told that it is settled. */
@@ -100,16 +100,16 @@ export class SharedSingleton implements ChildHandle {
   #exitReason: ExitReason | undefined;
 
   constructor(settings: SingletonSettings, capacity: number) {
-    const { site, definition } = settings;
-    this.id = site.id;
+    const { context, definition } = settings;
+    this.id = context.id;
     this.#settings = settings;
-    this.#name = singletonNameOf(site.id);
+    this.#name = singletonNameOf(context.id);
     this.#capacity = capacity;
-    this.#results = InboxResults.of(site);
-    this.#emittedCursor = new EmittedCursor(site.world.clock.now());
-    this.#context = site;
-    this.#monitor = new StorageMonitor(site.world, site.id, definition.name);
-    this.#observer = site.world.observerOf(site.id);
+    this.#results = InboxResults.of(context);
+    this.#emittedCursor = new EmittedEventCursor(context.world.clock.now());
+    this.#context = context;
+    this.#monitor = new StorageMonitor(context.world, context.id, definition.name);
+    this.#observer = context.world.observerOf(context.id);
   }
 
   start(): void {
@@ -155,7 +155,7 @@ export class SharedSingleton implements ChildHandle {
       clock,
       random,
       observer: this.#monitor,
-      onAcquired: () => void this.#run(),
+      onAcquired: () => void this.#runWhileLeaseHeld(),
       onLost: () => this.#onLeaseLost(),
       onCommitted: (record) => this.#onCommitted(record),
     });
@@ -177,12 +177,12 @@ export class SharedSingleton implements ChildHandle {
 
   view(): ChildView {
     const holderText = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
-    const state = this.#isRunning ? (this.#actor?.unit?.view().state ?? 'starting') : holderText;
+    const state = this.#isRunning ? (this.#actor?.machine?.view().state ?? 'starting') : holderText;
     return { state, mailbox: 0, isolation: this.#settings.limits.isolation, pid: null };
   }
 
   /** Activates the actor whenever this process holds the lease, until the actor exits. */
-  async #run(): Promise<void> {
+  async #runWhileLeaseHeld(): Promise<void> {
     const storage = this.#storage;
     if (storage === undefined || this.#exitReason !== undefined || this.#isRunning) return;
     this.#isRunning = true;
@@ -200,23 +200,23 @@ export class SharedSingleton implements ChildHandle {
   }
 
   async #activate({ store, letters }: OpenedStorage, claim: SingletonClaim): Promise<ExitReason | undefined> {
-    const site = this.#context;
+    const context = this.#context;
     const name = this.#name;
     const consumerAbort = new AbortController();
-    let committed = claim.record;
+    let committedRecord = claim.record;
     const commit = (next: SingletonRecord, failure: string | undefined): Promise<void> => {
-      const record = withFailures(next, committed, failure);
+      const record = withFailures(next, committedRecord, failure);
       return claim.commit(record).then(() => {
-        committed = record;
+        committedRecord = record;
       });
     };
     const observer: Observer = (event, _view, _taken, isEmitted) => {
       if (isEmitted === true) actor.storeEmitted(event);
     };
-    const limit = recordLimitOf(site.world, singletonBytesMax);
+    const limit = recordLimitOf(context.world, singletonBytesMax);
     const actor: SingletonActor = new SingletonActor({
       ...this.#settings,
-      site,
+      context,
       ownership: claim,
       deadLetters: letters,
       stored: toActorRecord(name, claim.record),
@@ -225,17 +225,17 @@ export class SharedSingleton implements ChildHandle {
       hangWatch: this.#hangWatch,
       write: ({ record }) =>
         commit(toSingletonRecord(name, record as KeyedRecord, limit), record?.senders[inboxSender]?.why?.[0]),
-      worldFor: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
+      createWorldOverrides: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
       onEnding: () => consumerAbort.abort(),
     });
     this.#actor = actor;
     // `reset` reruns a finished workflow on request. It applies to this activation only, and not after later takeovers.
-    if (site.completion === 'reset') this.#context = { ...site, completion: 'keep' };
+    if (context.completion === 'reset') this.#context = { ...context, completion: 'keep' };
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
       await this.#handle(actor, event);
       // An event that made the record too large has become a dead letter, and must not be delivered again.
-      if (committed.handled < event.seq) await commit({ ...committed, handled: event.seq }, 'crashed');
+      if (committedRecord.handled < event.seq) await commit({ ...committedRecord, handled: event.seq }, 'crashed');
     });
     const reason = await actor.ended;
     this.#actor = undefined;
@@ -304,11 +304,11 @@ export class SharedSingleton implements ChildHandle {
   /** The runtime calls `receive` for outbox events, but the second form is part of the public `ChildHandle` interface. */
   async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
     if (stored !== undefined) return this.receive(stored);
-    return this.#report(event, await this.#enqueue(event));
+    return this.#reportOutcome(event, await this.#enqueue(event));
   }
 
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
-    const settled = this.#takeSettled();
+    const settled = this.#takeSettledOrigins();
     const id = `${formatOrigin(origin)}.${handlersSignatureOf(this.#settings.definition.machine, event.type)}`;
     const outcome = await this.#enqueue(event, id, traceparent ?? '', settled.map(formatOrigin));
     if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
@@ -317,10 +317,10 @@ export class SharedSingleton implements ChildHandle {
         if (!this.#receivedOrigins.has(unsentOrigin.from)) this.#receivedOrigins.set(unsentOrigin.from, unsentOrigin);
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
-    return this.#report(event, outcome);
+    return this.#reportOutcome(event, outcome);
   }
 
-  #takeSettled(): readonly StoredEvent['origin'][] {
+  #takeSettledOrigins(): readonly StoredEvent['origin'][] {
     const settled: StoredEvent['origin'][] = [];
     for (const origin of this.#receivedOrigins.values()) {
       if (!origin.isSettled) continue;
@@ -331,18 +331,18 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /** Returns whether the event is in the inbox, and otherwise reports it to the supervisor. */
-  #report(event: AnyEventObject, outcome: EventOutcome): boolean {
+  #reportOutcome(event: AnyEventObject, outcome: EventOutcome): boolean {
     if (typeof outcome === 'string') this.#settings.hooks.undelivered?.(event, outcome);
     return outcome === true;
   }
 
   async sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
-    const appending = this.#append(event).then((outcome) => {
+    const pendingSequence = this.#append(event).then((outcome) => {
       if (typeof outcome === 'number') return outcome;
-      this.#report(event, outcome);
+      this.#reportOutcome(event, outcome);
       throw new UnitStateError(this.id, `did not accept the event: ${outcome}`);
     });
-    const { view, failure } = await this.#results.resultOf(appending, signal);
+    const { view, failure } = await this.#results.waitForResult(pendingSequence, signal);
     if (failure !== undefined) throw new UnitStateError(this.id, `did not handle the event: ${failure}`);
     return view;
   }
@@ -366,7 +366,7 @@ export class SharedSingleton implements ChildHandle {
   ): Promise<number | DeadLetterReason> {
     // Refuse events for an actor that has finished in another process. This child itself exits only once it gets the
     // lease.
-    if (this.#committedView?.status === 'done' && this.#settings.site.completion === 'keep') return 'stopped';
+    if (this.#committedView?.status === 'done' && this.#settings.context.completion === 'keep') return 'stopped';
     // Wait for the storage to open, because an event may be sent while the supervisor is restarting this child.
     const storage = this.#storage ?? (await this.#storageOpened.promise);
     if (storage === undefined) return 'away';
@@ -416,12 +416,12 @@ export class SharedSingleton implements ChildHandle {
     this.storedState = state;
     this.#committedView = view;
     this.#firstView.resolve(view);
-    this.#results.committed(record, view);
+    this.#results.onCommitted(record, view);
     this.#observer?.({ type: 'stored' }, view, []);
     const { events, missed } = this.#emittedCursor.advance(store.get(`actor.${name}${emittedSuffix}`));
     if (this.#observer === undefined) return;
     if (missed > 0)
-      this.#context.world.log.warn('events_missed', { unit: this.id, count: missed, reason: missedReason });
+      this.#context.world.log.warn('events_missed', { unit: this.id, count: missed, reason: missedEventsReason });
     for (const event of events) this.#observer?.(event, view, [], true);
   }
 }

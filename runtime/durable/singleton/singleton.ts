@@ -18,7 +18,7 @@ import {
   program,
   rulesOf,
 } from '../../supervisor/tree.ts';
-import { tasksMsOf } from '../keyed/draining.ts';
+import { taskTimeoutMsOf } from '../keyed/draining.ts';
 import { hasBroker } from '../openStorage.ts';
 import { LocalSingleton } from './localSingleton.ts';
 import { SharedSingleton } from './sharedSingleton.ts';
@@ -58,11 +58,11 @@ export const singleton = <M extends AnyStateMachine>(
     throw new DefinitionError(name, 'module', 'is missing: a thread or process needs it to load the actor');
   const actor = anyDefinition(definition);
   const start = (hooks: ChildHooks, incarnation: number, context?: ProgramContext): ChildHandle => {
-    const site = context as ProgramContext;
+    const programContext = context as ProgramContext;
     const limits = { isolation, heapMb, hungAfterMs, input };
-    const tasksMs = tasksMsOf(rulesOf(child).shutdown);
-    const settings = { definition: actor, limits, incarnation, site, hooks, tasksMs };
-    return hasBroker(site.world) ? new SharedSingleton(settings, capacity) : new LocalSingleton(settings);
+    const tasksMs = taskTimeoutMsOf(rulesOf(child).shutdown);
+    const settings = { definition: actor, limits, incarnation, context: programContext, hooks, tasksMs };
+    return hasBroker(programContext.world) ? new SharedSingleton(settings, capacity) : new LocalSingleton(settings);
   };
   const child = program({ name, start, isSingleton: true, actor }, childOptions);
   return child;

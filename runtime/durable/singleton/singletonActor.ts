@@ -30,7 +30,7 @@ import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { isResentInternalEvent } from '../activation/outcomes.ts';
-import { probationOf } from '../activation/quarantine.ts';
+import { getProbation } from '../activation/quarantine.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
@@ -40,7 +40,7 @@ export interface SingletonSettings {
   readonly definition: AnyDefinition;
   readonly limits: Pick<CreateUnitOptions, 'isolation' | 'heapMb' | 'hungAfterMs' | 'input'>;
   readonly incarnation: number;
-  readonly site: ProgramContext;
+  readonly context: ProgramContext;
   /** The hooks of the supervisor. */
   readonly hooks: ChildHooks;
   /** How long a graceful stop waits for running tasks. */
@@ -55,7 +55,7 @@ export interface SingletonActorOptions
   readonly stored: KeyedRecord;
   readonly write: (pending: PendingRecord) => Awaitable<void>;
   /** Returns the parts of the World that differ for the machine, given the store of its record. */
-  readonly worldFor: (store: Store) => Partial<RuntimeWorld>;
+  readonly createWorldOverrides: (store: Store) => Partial<RuntimeWorld>;
   /** Detects a dispatch of an inline machine that blocks the event loop. */
   readonly hangWatch?: HangWatchdog | undefined;
   readonly onStarted?: () => void;
@@ -85,7 +85,7 @@ export class SingletonActor implements Runner, ChildHooks {
   /** Resolves with the machine's exit reason, or with undefined if this process has lost ownership. */
   readonly ended: Promise<ExitReason | undefined>;
   /** The machine, once it has been created. */
-  unit: ChildHandle | undefined;
+  machine: ChildHandle | undefined;
   /** The outcome of the most recent dispatch. */
   lastOutcome: EventOutcome | undefined;
   /** Whether the machine has declined to start. */
@@ -94,7 +94,7 @@ export class SingletonActor implements Runner, ChildHooks {
   readonly #activation: Activation<SingletonActor>;
   readonly #ended = deferred<ExitReason | undefined>();
   /** Resolves when the machine has started, and is undefined from then on. */
-  #starting: Deferred<void> | undefined = deferred();
+  #startup: Deferred<void> | undefined = deferred();
   #currentDispatch: CurrentDispatch | undefined;
   #exitReason: ExitReason | undefined;
   #isEnding = false;
@@ -103,9 +103,9 @@ export class SingletonActor implements Runner, ChildHooks {
   #tasksFinished: Deferred<void> | undefined;
 
   constructor(options: SingletonActorOptions) {
-    const { site, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
+    const { context, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
       options;
-    const { id, world, reach } = site;
+    const { id, world, reach } = context;
     const undelivered = (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason);
     const host = {
       world,
@@ -114,7 +114,7 @@ export class SingletonActor implements Runner, ChildHooks {
       undelivered,
       definition,
       name: definition.name,
-      probation: probationOf(world.clock),
+      probation: getProbation(world.clock),
       senderSweep: new SenderSweep(world),
     };
     const onFailure = (error: unknown): void =>
@@ -142,31 +142,32 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   start(): void {
-    const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
-    const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
-    const { holders: outerHooks } = site.world;
-    const holders =
-      hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
-    const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
+    const { definition, limits, incarnation, context, createWorldOverrides, hangWatch } = this.#options;
+    const bus = withRepliesAfterCommit(context.world.bus, () => this.#waitForCommit());
+    const { holders: outerHooks } = context.world;
+    const dispatchHooks =
+      hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(context.id), () => this.#currentDispatch) ??
+      outerHooks;
+    const world = { ...context.world, bus, holders: dispatchHooks, ...createWorldOverrides(this.record.store) };
     const reach = this.record.outbox.createRouter(() => this.#runningEffect);
-    const create = (): void => {
+    const createMachine = (): void => {
       try {
-        this.unit = createUnit(definition, {
+        this.machine = createUnit(definition, {
           ...limits,
-          id: site.id,
+          id: context.id,
           incarnation,
-          site: { ...site, world, reach },
+          site: { ...context, world, reach },
           hooks: this,
           isTransactional: true,
         });
-        this.unit.start?.();
+        this.machine.start?.();
       } catch (error) {
         if (error instanceof StartDeclinedError) this.ignored();
         else this.exited(toExitReason(error));
       }
     };
     // A failure ends the activation, and is reported through `ended`.
-    this.#activation.execute(create).catch(() => undefined);
+    this.#activation.execute(createMachine).catch(() => undefined);
   }
 
   /** Resolves once everything that the machine has done is committed, which may include its final state. */
@@ -187,7 +188,7 @@ export class SingletonActor implements Runner, ChildHooks {
    * by an action.
    */
   get #runningEffect(): string | undefined {
-    return this.unit instanceof Instance || this.unit instanceof IsolatedUnit ? this.unit.effect : undefined;
+    return this.machine instanceof Instance || this.machine instanceof IsolatedUnit ? this.machine.effect : undefined;
   }
 
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */
@@ -200,7 +201,7 @@ export class SingletonActor implements Runner, ChildHooks {
     this.#isStopping = true;
     this.ending();
     if (this.#isRunningTask && this.#options.tasksMs > 0) void this.#stopAfterTasks();
-    else if (this.#exitReason === undefined) this.unit?.stop();
+    else if (this.#exitReason === undefined) this.machine?.stop();
   }
 
   /**
@@ -208,12 +209,12 @@ export class SingletonActor implements Runner, ChildHooks {
    * here.
    */
   get #isRunningTask(): boolean {
-    return this.#exitReason === undefined && this.unit instanceof Instance && this.unit.hasTask;
+    return this.#exitReason === undefined && this.machine instanceof Instance && this.machine.hasTask;
   }
 
   async #stopAfterTasks(): Promise<void> {
-    const { tasksMs, site } = this.#options;
-    const { clock, log } = site.world;
+    const { tasksMs, context } = this.#options;
+    const { clock, log } = context.world;
     this.#tasksFinished ??= deferred();
     const { promise, resolve } = this.#tasksFinished;
     const timeout = new Timeout(clock);
@@ -222,8 +223,8 @@ export class SingletonActor implements Runner, ChildHooks {
     await Promise.race([promise, this.ended]);
     timeout.cancel();
     stopWatching();
-    if (this.#isRunningTask) log.warn('task_interrupted', { unit: site.id, reason: interruptedReason });
-    if (this.#exitReason === undefined) this.unit?.stop();
+    if (this.#isRunningTask) log.warn('task_interrupted', { unit: context.id, reason: interruptedReason });
+    if (this.#exitReason === undefined) this.machine?.stop();
   }
 
   /** Ends the activation at once, without committing anything. */
@@ -234,13 +235,13 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   prepare(): Awaitable<void> {
-    return this.#starting?.promise;
+    return this.#startup?.promise;
   }
 
   dispatch(event: AnyEventObject, id: string): Awaitable<DispatchResult> {
-    const { unit } = this;
+    const { machine } = this;
     // Check the lease explicitly: if the process was suspended, the lease may have expired before its timer could fire.
-    if (this.#isEnding || !this.#options.ownership.isHeld || unit?.deliver === undefined)
+    if (this.#isEnding || !this.#options.ownership.isHeld || machine?.deliver === undefined)
       throw this.#eventNotStartedError;
     const current: CurrentDispatch = { id, event };
     this.#currentDispatch = current;
@@ -253,8 +254,8 @@ export class SingletonActor implements Runner, ChildHooks {
       return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
     };
     try {
-      const isAccepted = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
-      if (unit.inFlight === undefined || current.refusal !== undefined) return finishDispatch(isAccepted);
+      const isAccepted = (isResentInternalEvent(id) ? machine.redeliver?.(event) : machine.deliver(event)) !== false;
+      if (machine.inFlight === undefined || current.refusal !== undefined) return finishDispatch(isAccepted);
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
       current.refusal = 'unsendable';
@@ -266,7 +267,7 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   get #eventNotStartedError(): Error {
-    return new UnitStateError(this.#options.site.id, 'ended before it began this event');
+    return new UnitStateError(this.#options.context.id, 'ended before it began this event');
   }
 
   /** There is nothing to stop, because a singleton's activation ends only after its machine has exited. */
@@ -274,12 +275,12 @@ export class SingletonActor implements Runner, ChildHooks {
 
   kill(): void {
     this.ending();
-    this.unit?.kill();
+    this.machine?.kill();
   }
 
   started(): void {
-    this.#starting?.resolve();
-    this.#starting = undefined;
+    this.#startup?.resolve();
+    this.#startup = undefined;
     this.#options.onStarted?.();
   }
 
@@ -329,7 +330,7 @@ export class SingletonActor implements Runner, ChildHooks {
     this.#activation.emit(this.record, event);
     // Accept the event at once if an isolated machine emitted it from a timer or a task, because the end of such a
     // dispatch is not reported.
-    if (this.unit?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
+    if (this.machine?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
   }
 
   ending(): void {
@@ -344,16 +345,16 @@ export class SingletonActor implements Runner, ChildHooks {
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (cause === undefined && this.#currentDispatch !== undefined) this.#currentDispatch.refusal = reason;
     else {
-      const id = randomId(this.#options.site.world.random);
+      const id = randomId(this.#options.context.world.random);
       this.#activation.addDeadLetter({ event, id, reason, error: cause });
     }
   }
 
   returned(events: readonly AnyEventObject[]): void {
     const current = this.#currentDispatch;
-    const isNotBegun = current?.finish !== undefined && events.at(-1) === current.event;
-    if (isNotBegun) current.isReturned = true;
-    const deferredEvents = isNotBegun ? events.slice(0, -1) : events;
+    const wasNeverStarted = current?.finish !== undefined && events.at(-1) === current.event;
+    if (wasNeverStarted) current.isReturned = true;
+    const deferredEvents = wasNeverStarted ? events.slice(0, -1) : events;
     if (deferredEvents.length > 0) this.#options.hooks.returned?.(deferredEvents);
   }
 
@@ -363,7 +364,7 @@ export class SingletonActor implements Runner, ChildHooks {
     if (isAbnormal(reason)) this.record.discardDispatch();
     else this.record.acceptDispatch();
     this.ending();
-    this.#starting?.resolve();
+    this.#startup?.resolve();
     this.#currentDispatch?.finish?.();
     this.#activation.flush();
     void this.#finish(reason);
@@ -373,24 +374,24 @@ export class SingletonActor implements Runner, ChildHooks {
     const activation = this.#activation;
     const { clock } = this.#options.ownership;
     // Wait for the outbox to drain, because no later activation will deliver the last events of a finished workflow.
-    const staysFinished = reason.type === 'normal' && this.#options.site.completion !== 'repeat';
+    const staysFinished = reason.type === 'normal' && this.#options.context.completion !== 'repeat';
     while (staysFinished && !this.record.outbox.isEmpty && !this.#isStopping && !activation.hasEnded)
       await delay(clock, outboxPollMs);
-    const wasLost = activation.hasEnded;
+    const wasAborted = activation.hasEnded;
     await activation.drain();
-    if (!wasLost) this.#ended.resolve(reason);
+    if (!wasAborted) this.#ended.resolve(reason);
   }
 }
 
-/** Wraps a bus so that each RPC reply waits for `committed`, and never describes state that may still be lost. */
-const withRepliesAfterCommit = (bus: Bus, committed: () => Promise<void>): Bus => {
-  const answer: Bus['answer'] = (verb, handler, own) => {
-    const replyLater = async (request: Parameters<typeof handler>[0]): Promise<unknown> => {
+/** Wraps a bus so that each RPC reply waits for `waitForCommit`, and never describes state that may still be lost. */
+const withRepliesAfterCommit = (bus: Bus, waitForCommit: () => Promise<void>): Bus => {
+  const answer: Bus['answer'] = (verb, handler, customSubject) => {
+    const replyAfterCommit = async (request: Parameters<typeof handler>[0]): Promise<unknown> => {
       const reply = await handler(request);
-      await committed();
+      await waitForCommit();
       return reply;
     };
-    return bus.answer(verb, replyLater, own);
+    return bus.answer(verb, replyAfterCommit, customSubject);
   };
   const get = (_: Bus, name: string | symbol): unknown => {
     if (name === 'answer') return answer;

@@ -76,10 +76,10 @@ export const assignBlame = (
   const lastRetry = state.retries.get(actor);
   const taskRetry = nextTaskRetry(lastRetry, nowMs, backoff);
   const mayRetry = isIdempotent(child, captured, idempotent) && taskRetry.failures < attempts;
-const recovery = chooseRecovery(child, crash, mayRetry);
-  const deadLetter = deadLetterOf(child, crash);
+  const recovery = chooseRecovery(child, crash, mayRetry);
+  const deadLetter = deadLetterEventOf(child, crash);
   if (recovery === 'report' || recovery === 'drop') {
-    state.fail(captured, child, recovery, deadLetter.type);
+    state.markFailed(captured, child, recovery, deadLetter.type);
     return { captured, deadLetter };
   }
   const retry = recovery === 'retry' ? taskRetry : nextRetry(lastRetry, nowMs);
@@ -88,7 +88,10 @@ const recovery = chooseRecovery(child, crash, mayRetry);
   return recovery === 'retry' || retry.failures > 1 ? { captured } : { captured, deadLetter };
 };
 
-const deadLetterOf = ({ actor, path }: CapturedChild, { error, handling, isUnstorable }: Crash): AnyEventObject => {
+const deadLetterEventOf = (
+  { actor, path }: CapturedChild,
+  { error, handling, isUnstorable }: Crash,
+): AnyEventObject => {
   const failure = errorEventOf(path[0] ?? actor.id, error);
   if (isUnstorable) return failure;
   const { status, output } = actor.getSnapshot();

@@ -58,10 +58,10 @@ interface UsableState {
 }
 
 interface SetAsideOptions {
-/** Whether another version of the definition may later resume from the state that is set aside. */
-readonly mayRecover: boolean;
-/** The state that takes its place. Without one, the actor starts from scratch. */
-readonly replacement?: UsableState | undefined;
+  /** Whether another version of the definition may later resume from the state that is set aside. */
+  readonly mayRecover: boolean;
+  /** The state that takes its place. Without one, the actor starts from scratch. */
+  readonly replacement?: UsableState | undefined;
 }
 
 /**
@@ -205,7 +205,7 @@ export class DurableState {
           ...(isFromScratch && { isFromScratch }),
         },
       }),
-      ...(replacement && { [this.#key]: { version, state: this.#copy(replacement.state).value } }),
+      ...(replacement && { [this.#key]: { version, state: this.#copyState(replacement.state).value } }),
     });
     if (replacement === undefined) store.delete(this.#key);
     else log.info('state_recovered');
@@ -214,12 +214,12 @@ export class DurableState {
   /** @throws DefinitionError if part of the state cannot be stored, or the state is too large */
   save(state: PersistedState): void {
     const { version, except = [] } = this.#options;
-    const keptState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
+    const retainedState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
     const { store } = this.#world;
     const isStored =
-      this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: keptState });
+      this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: retainedState });
     if (!isStored) {
-      const { value, bytesMax } = this.#copy(keptState);
+      const { value, bytesMax } = this.#copyState(retainedState);
       this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
     }
     if (this.#stagedKeys === undefined) return;
@@ -234,7 +234,7 @@ export class DurableState {
   saveFinal(state: VisibleState): void {
     this.#put(
       finishedKey(this.#key.slice(keyPrefix.length)),
-      this.#copy({ ...state, ...versionOf(this.#definition) }).value,
+      this.#copyState({ ...state, ...versionOf(this.#definition) }).value,
     );
   }
 
@@ -248,14 +248,14 @@ export class DurableState {
 
   /** Returns false, and stores nothing, if the events are too large. */
   saveDeferred(events: readonly StoreValue[]): boolean {
-    const staged = this.#stagedDeferred;
+    const previousEvents = this.#stagedDeferred;
     try {
       this.stageDeferred(events);
       this.flushDeferred();
       return true;
     } catch (error) {
       if (!(error instanceof DefinitionError)) throw error;
-      this.#stagedDeferred = staged;
+      this.#stagedDeferred = previousEvents;
       return false;
     }
   }
@@ -348,13 +348,13 @@ export class DurableState {
     const key = this.#versionedKey(this.#options.version);
     const entry = store.get(key) as Readonly<Record<string, StoreValue>> | undefined;
     if (entry === undefined) return undefined;
-    const { isFromScratch, ...keptState } = entry;
+    const { isFromScratch, ...retainedState } = entry;
     const interimState = store.get(this.#key) ?? null;
     const isMigrated =
       isFromScratch === true &&
       matchStoredState(this.#definition, deepCopy(interimState) as Partial<StateEntry>).state !== undefined;
-    const resumedState = isMigrated ? interimState : keptState;
-const stored = isMigrated ? keptState : interimState;
+    const resumedState = isMigrated ? interimState : retainedState;
+    const stored = isMigrated ? retainedState : interimState;
     const isOriginal = isFromScratch === true && !isMigrated;
     const newestState = {
       why: 'an earlier version ran',
@@ -372,7 +372,7 @@ const stored = isMigrated ? keptState : interimState;
     return resumedState as Partial<StateEntry>;
   }
 
-  #copy(state: object): StateCopy {
+  #copyState(state: object): StateCopy {
     try {
       return copyState(state);
     } catch (error) {

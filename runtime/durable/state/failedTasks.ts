@@ -22,7 +22,7 @@ import { taskEventPrefix } from './storedTree.ts';
 export type Repair =
   /** Starts the failed tasks again, and returns false if none could be started. */
   | { readonly rerun: () => boolean }
-  | { readonly target: AnyActorRef; readonly event: AnyEventObject; readonly completes?: AnyActorRef | undefined };
+  | { readonly target: AnyActorRef; readonly event: AnyEventObject; readonly completedTask?: AnyActorRef | undefined };
 
 export interface RepairOptions {
   readonly root: AnyActorRef;
@@ -35,7 +35,7 @@ export interface RepairOptions {
 /** Carries out a repair, and returns false if it had no effect. */
 export const applyRepair = (repair: Repair): boolean => {
   if ('rerun' in repair) return repair.rerun();
-  if (repair.completes !== undefined) stopChildSilently(repair.completes, { status: 'done' });
+  if (repair.completedTask !== undefined) stopChildSilently(repair.completedTask, { status: 'done' });
   repair.target.send(repair.event);
   return true;
 };
@@ -48,17 +48,17 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   const captured = state.capture(undefined);
   if (captured === undefined) return undefined;
   const failedTasks = captured.children.filter(({ snapshot }) => snapshot.status === 'error');
-  const tasksWithLetter = failedTasks.filter(({ actor }) => state.failures.get(actor)?.letter === event.type);
+  const tasksForDeadLetter = failedTasks.filter(({ actor }) => state.failures.get(actor)?.letter === event.type);
   // Releases up to 0.5 did not record which dead letter belongs to a task, so their tasks are matched by id.
-  const tasksWithoutLetter = failedTasks.filter(({ actor }) => options.matchesById || !state.failures.has(actor));
+  const tasksMatchableById = failedTasks.filter(({ actor }) => options.matchesById || !state.failures.has(actor));
   if (event.type.startsWith(taskEventPrefix) && !isHandledIn(captured.snapshot, event.type))
-    return planRerun(tasksWithLetter, captured, options);
+    return planRerun(tasksForDeadLetter, captured, options);
   const [, outcome, storedId = ''] = resultPattern.exec(event.type) ?? [];
   if (outcome === undefined) return planDelivery(event, captured, root);
   const tasks =
-    tasksWithLetter.length > 0
-      ? tasksWithLetter
-      : tasksWithoutLetter.filter(({ path }) => path[0] === storedId || path.join('/') === storedId);
+    tasksForDeadLetter.length > 0
+      ? tasksForDeadLetter
+      : tasksMatchableById.filter(({ path }) => path[0] === storedId || path.join('/') === storedId);
   const [task] = tasks;
   // The event is either the task's own result, or that of the root's child that contains the task. Rebuild its type
   // from the current id, which a migration may have changed.
@@ -72,7 +72,7 @@ export const planRepair = (event: AnyEventObject, options: RepairOptions): Repai
   // result.
   const isSuperseded = task === undefined && captured.snapshot.children[actorId]?.getSnapshot().status === 'active';
   if (isSuperseded || !hasTransitionIn(target.getSnapshot(), currentEvent.type)) return undefined;
-  return { target, event: currentEvent, completes: isOwnResult ? task.actor : undefined };
+  return { target, event: currentEvent, completedTask: isOwnResult ? task.actor : undefined };
 };
 
 /**

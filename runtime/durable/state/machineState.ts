@@ -28,7 +28,7 @@ export class MachineState {
   /**
    * These four tables are created lazily, because most actors need none, and weak maps slow down the garbage collector.
    */
-  #wholeDelays: WeakMap<AnyEventObject, number> | undefined;
+  #fullDelays: WeakMap<AnyEventObject, number> | undefined;
   #records: WeakMap<AnyActorRef, InvokedWork> | undefined;
   #failures: WeakMap<AnyActorRef, TaskFailure> | undefined;
   #retries: WeakMap<AnyActorRef | AnyEventObject, RetryState> | undefined;
@@ -46,9 +46,9 @@ export class MachineState {
   }
 
   /** The full delays of restored timers, which may be scheduled with only the remainder. */
-  get wholeDelays(): WeakMap<AnyEventObject, number> {
-    this.#wholeDelays ??= new WeakMap();
-    return this.#wholeDelays;
+  get fullDelays(): WeakMap<AnyEventObject, number> {
+    this.#fullDelays ??= new WeakMap();
+    return this.#fullDelays;
   }
 
   /** What to store for the children whose live snapshot is unusable, such as placeholders and failed tasks. */
@@ -70,31 +70,31 @@ export class MachineState {
   }
 
   /**
-   * Captures the current state. Returns `before` itself if nothing has changed, and undefined if the machine has ended.
+   * Captures the current state. Returns `previous` itself if nothing has changed, and undefined if the machine has ended.
    */
-  capture(before: CapturedState | undefined): CapturedState | undefined {
+  capture(previous: CapturedState | undefined): CapturedState | undefined {
     const snapshot = this.#root.getSnapshot() as AnyMachineSnapshot;
     if (snapshot.status !== 'active') return undefined;
     const children = this.#captureChildren(snapshot);
     this.#mayHaveRefs ||= children.length > 0;
-    const previousDelays = before?.delayed ?? [];
+    const previousDelays = previous?.delayed ?? [];
     const delayed = delayedSendsOf(this.#root).map(
       (send) => previousDelays.find((delay) => delay.send === send) ?? this.#captureDelay(send),
     );
     const captured = { snapshot, delayed, children };
-    return before?.snapshot === snapshot && hasSameTimersAndChildren(before, captured) ? before : captured;
+    return previous?.snapshot === snapshot && hasSameTimersAndChildren(previous, captured) ? previous : captured;
   }
 
   #captureChildren(root: AnyMachineSnapshot): readonly CapturedChild[] {
-    const running = runningActorsOf(this.#root);
-    if (running.length === 0 && Object.keys(root.children).length === 0) return noChildren;
+    const runningActors = runningActorsOf(this.#root);
+    if (runningActors.length === 0 && Object.keys(root.children).length === 0) return noChildren;
     const captureDescendants = (
       owner: AnyActorRef,
       { children }: AnyMachineSnapshot,
       parent?: CapturedChild,
     ): CapturedChild[] => {
       // XState lists all children of `spawnChild` without an `id` under one key, so only the last one is in `children`.
-      const unlistedChildren = running.filter((actor) => parentActorOf(actor) === owner);
+      const unlistedChildren = runningActors.filter((actor) => parentActorOf(actor) === owner);
       const listedChildren = (Object.values(children) as (AnyActorRef | undefined)[]).filter(
         (actor) => actor !== undefined,
       );
@@ -115,7 +115,7 @@ export class MachineState {
     const delayMs = Math.max(send.delay, 0);
     return {
       send,
-      delayMs: this.#wholeDelays?.get(send.event) ?? delayMs,
+      delayMs: this.#fullDelays?.get(send.event) ?? delayMs,
       dueElapsedMs: this.#clock.elapsed() + delayMs,
     };
   }
@@ -124,7 +124,7 @@ export class MachineState {
    * Records that a child must not run again by itself. With `report`, its parent is notified after the restart.
    * @param letter the event type of its dead letter
    */
-  fail(
+  markFailed(
     captured: CapturedState,
     { actor, parent, snapshot }: CapturedChild,
     recovery: 'report' | 'drop',
@@ -147,13 +147,13 @@ export class MachineState {
    * storable.
    */
   toPersistedState(captured: CapturedState, options: PersistOptions): PersistedState {
-    const hasRefs = this.#mayHaveRefs || options.fits !== undefined;
+    const hasRefs = this.#mayHaveRefs || options.canStore !== undefined;
     // A fast path for the common state without timers or children, because this runs after every event.
     if (!hasRefs && captured.delayed.length === 0)
       return rootStateOf(captured.snapshot, { context: captured.snapshot.context, delayed: [], invoked: [] }, options);
     return new StateWriter(this.#root, captured, {
       idempotent: options.idempotent,
-      fits: options.fits,
+      canStore: options.canStore,
       except: options.except,
       hasRefs,
       failures: this.#failures,

@@ -32,6 +32,6 @@ export const pendingWorkOf = (state: PersistedState): PendingWork => {
       return { id, source: child.source, status, ...(value !== undefined && { value }), ...(retry && { retry }) };
     })
     .filter(({ status }) => status !== 'done');
-  const omitted = Math.max(0, timers.length - itemsMax) + Math.max(0, children.length - itemsMax);
-  return { timers: timers.slice(0, itemsMax), children: children.slice(0, itemsMax), omitted };
+  const omittedCount = Math.max(0, timers.length - itemsMax) + Math.max(0, children.length - itemsMax);
+  return { timers: timers.slice(0, itemsMax), children: children.slice(0, itemsMax), omitted: omittedCount };
 };

@@ -88,7 +88,7 @@ export class Restoration {
   readonly #stateToRestore: StateToRestore;
   /** A parent comes before its children. */
   readonly #children: RestoredChild[] = [];
-  readonly #byPath = new Map<string, AnyActorRef>();
+  readonly #actorsByPath = new Map<string, AnyActorRef>();
 
   /**
    * Creates the children and starts none of them.
@@ -99,7 +99,7 @@ export class Restoration {
     const { context, invoked, finished = [], entryOrder } = stateToRestore.state;
     this.#root = root;
     this.#stateToRestore = stateToRestore;
-    this.#byPath.set(pathKey([]), root);
+    this.#actorsByPath.set(pathKey([]), root);
     for (const stored of [...invoked, ...finished]) this.#createChild(stored, undefined);
     if (this.#children.length > 0) reserveIds(root, new Set(this.#children.map(({ stored }) => stored.id)));
     // No snapshot has been published yet, so it is safe to complete them in place.
@@ -119,13 +119,14 @@ export class Restoration {
   #createChild(stored: InvokedWork, parent: RestoredChild | undefined): void {
     const owner = parent?.actor ?? this.#root;
     const path = [...(parent?.path ?? []), stored.id];
-    const restorable = resolveRestorableChild(snapshotOf(owner).machine, stored);
+    const restorableChild = resolveRestorableChild(snapshotOf(owner).machine, stored);
     const { id, source: src, systemId } = stored;
     // A restarted task begins from scratch, so XState may report its first snapshot. Other children resume reporting in
     // `resumeState`.
     const syncSnapshot = stored.syncSnapshot === true && isRunningTask(stored);
-    const snapshot = restorable?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);
-    const actor = createActor(restorable?.logic ?? inertLogic, {
+    const snapshot =
+      restorableChild?.snapshot ?? (hasFinished(stored) ? { ...(stored.snapshot as object) } : undefined);
+    const actor = createActor(restorableChild?.logic ?? inertLogic, {
       id,
       src,
       parent: owner,
@@ -135,25 +136,25 @@ export class Restoration {
     });
     const { status, error } = actor.getSnapshot();
     if (status === 'error' && !hasFinished(stored)) throw new UnrestorableError(errorText(error), { cause: error });
-    const child = { stored, actor, owner, parent, path, isPlaceholder: restorable === undefined };
+    const child = { stored, actor, owner, parent, path, isPlaceholder: restorableChild === undefined };
     this.#children.push(child);
-    this.#byPath.set(pathKey(path), actor);
-    if (restorable !== undefined && !hasFinished(stored))
+    this.#actorsByPath.set(pathKey(path), actor);
+    if (restorableChild !== undefined && !hasFinished(stored))
       for (const grandchild of childrenOf(stored)) this.#createChild(grandchild, child);
   }
 
   #resolveRefs<T>(value: T, owner: ActorPath): T {
     return restoreRefs(value, ({ id, path = [...owner, id], isStopped }: StoredRef) => {
-      const actor = isStopped === true ? undefined : this.#byPath.get(pathKey(path));
+      const actor = isStopped === true ? undefined : this.#actorsByPath.get(pathKey(path));
       if (actor !== undefined) return actor;
       // The actor was stopped before the state was stored. Substitute an inert actor under the same parent, because
       // XState lets only the parent stop a child.
-      const stopped = createActor(inertLogic, {
+      const stoppedActor = createActor(inertLogic, {
         id,
-        parent: this.#byPath.get(pathKey(path.slice(0, -1))) ?? this.#root,
+        parent: this.#actorsByPath.get(pathKey(path.slice(0, -1))) ?? this.#root,
       });
-      stopChildSilently(stopped, { status: 'stopped' });
-      return stopped;
+      stopChildSilently(stoppedActor, { status: 'stopped' });
+      return stoppedActor;
     });
   }
 
@@ -180,14 +181,14 @@ export class Restoration {
       // Overdue timers all wait for 0 ms, and must still fire in the order of their deadlines.
       .sort((a, b) => a.waitMs - b.waitMs || a.dueMs - b.dueMs || (a.order ?? 0) - (b.order ?? 0));
     for (const { id, event, from, to, delayMs, waitMs, retry } of timers) {
-      const source = this.#byPath.get(pathKey(from));
-const target = this.#byPath.get(pathKey(to));
+      const source = this.#actorsByPath.get(pathKey(from));
+      const target = this.#actorsByPath.get(pathKey(to));
       // Skip the timer if its sender or target was not restored from a snapshot, because that child starts from
       // scratch.
       if (source === undefined || target === undefined || state.records.has(source)) continue;
       // Copy the event before using it as a map key, because XState reuses one event object for every visit of a state.
       const copy = { ...this.#resolveRefs(event, from) };
-      state.wholeDelays.set(copy, delayMs);
+      state.fullDelays.set(copy, delayMs);
       if (retry !== undefined) state.retries.set(copy, retry);
       sendLater(source, target, copy, waitMs, id);
     }
@@ -203,7 +204,7 @@ const target = this.#byPath.get(pathKey(to));
     );
     for (const child of work)
       if (child.stored.hasFailed === true || !this.#isIdempotent(child)) this.#reportInterruption(child, host);
-    for (const child of work.filter((candidate) => this.#isCurrent(candidate))) {
+    for (const child of work.filter((candidate) => this.#isStillActive(candidate))) {
       const waitMs =
         child.stored.hasFailed === true ? 0 : retryDelayMs(child.stored.retry, nowMs, this.#stateToRestore.backoff);
       const cause = { target: child.actor, step: 'restart' } as const;
@@ -227,7 +228,7 @@ const target = this.#byPath.get(pathKey(to));
    * Whether a child still belongs to a running machine. An earlier restoration step may have exited its state or ended
    * the machine.
    */
-  #isCurrent({ actor, owner }: RestoredChild): boolean {
+  #isStillActive({ actor, owner }: RestoredChild): boolean {
     return (
       [this.#root, owner, actor].every((candidate) => candidate.getSnapshot().status === 'active') &&
       snapshotOf(owner).children[actor.id] === actor
@@ -236,7 +237,7 @@ const target = this.#byPath.get(pathKey(to));
 
   /** Sends an `InterruptedError` to the innermost machine that handles it, as an error would propagate in XState. */
   #reportInterruption(work: RestoredChild, host: RestorationHost): void {
-    if (!this.#isCurrent(work)) return;
+    if (!this.#isStillActive(work)) return;
     host.step({ target: work.actor, step: 'interrupt' }, () => {
       for (let child: RestoredChild | undefined = work; child !== undefined; child = child.parent) {
         const event = interruptedEventOf(child.stored);
@@ -250,16 +251,16 @@ const target = this.#byPath.get(pathKey(to));
 
   #restart(child: RestoredChild, host: RestorationHost): void {
     const { stored, actor, isPlaceholder } = child;
-    if (!this.#isCurrent(child)) return;
+    if (!this.#isStillActive(child)) return;
     const mayRun = stored.hasFailed !== true;
-    const restarted = mayRun && (isPlaceholder ? reinvoke(child) : actor);
-    if (restarted) {
-      restarted.start();
+    const restartedActor = mayRun && (isPlaceholder ? reinvoke(child) : actor);
+    if (restartedActor) {
+      restartedActor.start();
       return;
     }
     // The task cannot be restarted, so report it to `onError`. `resumeWork` has skipped that step for idempotent tasks.
     if (mayRun) this.#reportInterruption(child, host);
-    if (!this.#isCurrent(child)) return;
+    if (!this.#isStillActive(child)) return;
     const event = interruptedEventOf(stored);
     stopChildSilently(actor, { status: 'error', error: event.error });
     // Create a dead letter, unless the task failed before the restart and already has one.

@@ -100,10 +100,10 @@ export const checkRestoreOptions = (
   const { delays = {}, idempotent = [] } = restore;
   const optionError = (field: string, message: string) => new DefinitionError(actor, `restore.${field}`, message);
   const machines = [...withChildMachines(machine)];
-  const delayNames = machines.flatMap((chart) => [
-    ...Object.keys(chart.implementations.delays),
-    ...stateNodesOf(chart.root).flatMap(({ config }) => Object.keys(config.after ?? {})),
-    ...eventTypesOf(chart),
+  const delayNames = machines.flatMap((candidateMachine) => [
+    ...Object.keys(candidateMachine.implementations.delays),
+    ...stateNodesOf(candidateMachine.root).flatMap(({ config }) => Object.keys(config.after ?? {})),
+    ...eventTypesOf(candidateMachine),
   ]);
   for (const [name, policy] of Object.entries(delays)) {
     if (name !== '*' && !delayNames.includes(name))
@@ -116,7 +116,7 @@ export const checkRestoreOptions = (
   if (unusedOption !== undefined && restore.idempotent === undefined)
     throw optionError(unusedOption, 'applies only to the tasks in `restore.idempotent`, which is missing');
   const isKnown = (name: string): boolean =>
-    machines.some((chart) => Object.hasOwn(chart.implementations.actors, name));
+    machines.some((candidateMachine) => Object.hasOwn(candidateMachine.implementations.actors, name));
   const unknownTask = idempotent.find((name) => !isKnown(name));
   if (unknownTask !== undefined) throw optionError('idempotent', `'${unknownTask}' is not invoked by its machine`);
 };
@@ -168,7 +168,7 @@ const retryResetMs = 60_000;
 export const nextRetry = (lastRetry: RetryState | undefined, nowMs: number): RetryState => {
   const earlierFailures = lastRetry === undefined || nowMs - lastRetry.atMs > retryResetMs ? 0 : lastRetry.failures;
   const delayMs = earlierFailures === 0 ? 0 : backoffMs(earlierFailures - 1, { minMs: retryBaseMs, maxMs: retryMaxMs });
-return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
+  return { failures: earlierFailures + 1, atMs: nowMs + delayMs };
 };
 
 const longestDelayMs = ({ minMs = 0, maxMs = Math.max(minMs, retryMaxMs) }: TaskBackoff = {}): number => maxMs;

@@ -24,7 +24,7 @@ const noFields: readonly string[] = [];
 export class StateSaver {
   readonly durable: DurableState | undefined;
   readonly #definition: AnyDefinition;
-  readonly #except: PersistOptions['except'];
+  readonly #unstoredFields: PersistOptions['except'];
   readonly #world: DurableWorld;
   readonly #notifySupervisor: ((state: PersistedState) => void) | undefined;
   #lastGoodState: CapturedState | undefined;
@@ -43,7 +43,7 @@ export class StateSaver {
     this.#definition = definition;
     this.#world = world;
     this.durable = durable && new DurableState(definition, id, durable, world);
-    this.#except = durable && (durable.except ?? noFields);
+    this.#unstoredFields = durable && (durable.except ?? noFields);
     this.#notifySupervisor = notifySupervisor;
   }
 
@@ -79,9 +79,9 @@ export class StateSaver {
     const captured = engine.state.capture(this.#lastGoodState);
     if (captured === undefined || captured === this.#lastGoodState) return;
     const { except = [] } = this.#definition.durable ?? {};
-    const isStored =
+    const isAlreadyStored =
       except.length > 0 && this.#lastGoodState !== undefined && differOnlyIn(except, this.#lastGoodState, captured);
-    this.#save(engine, captured, isStored);
+    this.#save(engine, captured, isAlreadyStored);
     this.#lastGoodState = captured;
   }
 
@@ -116,7 +116,7 @@ export class StateSaver {
   persist(engine: Engine): PersistedState | undefined {
     return (
       this.#lastGoodState &&
-      engine.state.toPersistedState(this.#lastGoodState, { except: this.#except, idempotent: this.#idempotent })
+      engine.state.toPersistedState(this.#lastGoodState, { except: this.#unstoredFields, idempotent: this.#idempotent })
     );
   }
 
@@ -124,12 +124,12 @@ export class StateSaver {
    * Saves a state. An unstorable child must not prevent that if it can be invoked again, so a failed attempt is
    * repeated without the unstorable children's snapshots, and finally without any optional snapshot.
    */
-  #save(engine: Engine, captured: CapturedState, isStored = false): void {
-    if ((isStored || this.durable === undefined) && this.#notifySupervisor === undefined) return;
+  #save(engine: Engine, captured: CapturedState, isAlreadyStored = false): void {
+    if ((isAlreadyStored || this.durable === undefined) && this.#notifySupervisor === undefined) return;
     let firstError: unknown;
     for (const snapshotFilter of snapshotFilterFallbacks) {
       const omittedChildren: string[] = [];
-      const recordingFilter: PersistOptions['fits'] =
+      const recordingFilter: PersistOptions['canStore'] =
         snapshotFilter &&
         ((snapshot, path) => {
           const isIncluded = snapshotFilter(snapshot, path);
@@ -138,11 +138,11 @@ export class StateSaver {
         });
       try {
         const state = engine.state.toPersistedState(captured, {
-          except: this.#except,
+          except: this.#unstoredFields,
           idempotent: this.#idempotent,
-          fits: recordingFilter,
+          canStore: recordingFilter,
         });
-        if (!isStored) this.durable?.save(state);
+        if (!isAlreadyStored) this.durable?.save(state);
         this.#notifySupervisor?.(state);
         for (const child of omittedChildren) this.#reportOmitted(child, firstError);
         return;
@@ -162,7 +162,7 @@ export class StateSaver {
   }
 }
 
-const snapshotFilterFallbacks: readonly PersistOptions['fits'][] = [
+const snapshotFilterFallbacks: readonly PersistOptions['canStore'][] = [
   undefined,
   (snapshot: object, path: ActorPath) => isStorable(snapshot, levelsPerChild * path.length),
   () => false,

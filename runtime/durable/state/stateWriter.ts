@@ -39,7 +39,7 @@ export interface PersistOptions {
    * Decides whether the snapshot of a child is included. A child without one is started again from its `invoke`, so this is
    * never asked for a spawned machine. Default: every snapshot is included.
    */
-  readonly fits?: ((snapshot: object, path: ActorPath) => boolean) | undefined;
+  readonly canStore?: ((snapshot: object, path: ActorPath) => boolean) | undefined;
 }
 
 interface WriterOptions extends PersistOptions {
@@ -54,7 +54,7 @@ export class StateWriter {
   readonly #root: AnyActor;
   readonly #captured: CapturedState;
   readonly #options: WriterOptions;
-  readonly #byActor: ReadonlyMap<AnyActorRef, CapturedChild>;
+  readonly #childrenByActor: ReadonlyMap<AnyActorRef, CapturedChild>;
   /** The children that a stored value refers to. */
   readonly #referencedChildren = new Set<CapturedChild>();
 
@@ -62,7 +62,7 @@ export class StateWriter {
     this.#root = root;
     this.#captured = captured;
     this.#options = options;
-    this.#byActor = new Map(captured.children.map((child) => [child.actor, child]));
+    this.#childrenByActor = new Map(captured.children.map((child) => [child.actor, child]));
   }
 
   write(clock: Clock): PersistedState {
@@ -92,7 +92,7 @@ export class StateWriter {
     const elapsedMs = clock.elapsed();
     const nowMs = clock.now();
     const rootPath: ActorPath = [];
-    const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#byActor.get(actor)?.path);
+    const pathOf = (actor: AnyActorRef) => (actor === this.#root ? rootPath : this.#childrenByActor.get(actor)?.path);
     const { delayed, children } = this.#captured;
     return delayed.flatMap(({ send: { id, event, source, target }, delayMs, dueElapsedMs }, order) => {
       const from = pathOf(source);
@@ -100,14 +100,14 @@ export class StateWriter {
       // Omit a timer whose sender or target has stopped, because it would have no effect.
       if (from === undefined || to === undefined) return [];
       const times = { delayMs, dueMs: nowMs + dueElapsedMs - elapsedMs, leftMs: Math.max(dueElapsedMs - elapsedMs, 0) };
-      const origin = findTimerOrigin((this.#byActor.get(target) ?? this.#captured).snapshot, event.type);
+      const origin = findTimerOrigin((this.#childrenByActor.get(target) ?? this.#captured).snapshot, event.type);
       return [
         {
           id,
           event: this.#withStoredRefs(event),
           ...times,
           ...(origin !== undefined && { origin }),
-          ...this.#retryOf(event),
+          ...this.#retryField(event),
           ...(children.length > 0 && { order }),
           from,
           to,
@@ -118,9 +118,9 @@ export class StateWriter {
 
   #serializeChildren(parent: CapturedChild | undefined): Record<'running' | 'finished', readonly InvokedWork[]> {
     const children = this.#captured.children.filter((child) => child.parent === parent);
-    const active = children.filter(isActive).map((child) => ({
-      ...this.#annotate(child, this.#serializeRunningChild(child)),
-      ...this.#retryOf(child.actor),
+    const activeChildren = children.filter(isActive).map((child) => ({
+      ...this.#withOriginAndFailure(child, this.#serializeRunningChild(child)),
+      ...this.#retryField(child.actor),
     }));
     // Select the finished children only now, because serialising the running children has revealed which siblings they
     // refer to.
@@ -131,10 +131,10 @@ export class StateWriter {
           this.#isNeeded(child) || index >= finishedChildren.length - finishedChildrenMax,
       );
     return {
-      running: active.filter((child) => !hasFinished(child)),
+      running: activeChildren.filter((child) => !hasFinished(child)),
       finished: [
-        ...finished.map((child) => this.#annotate(child, this.#serializeFinishedChild(child))),
-        ...active.filter(hasFinished),
+        ...finished.map((child) => this.#withOriginAndFailure(child, this.#serializeFinishedChild(child))),
+        ...activeChildren.filter(hasFinished),
       ],
     };
   }
@@ -147,13 +147,13 @@ export class StateWriter {
    * Adds the child's current origin and failure, replacing any restored values. The idempotency key is dropped, because
    * it is stored separately.
    */
-  #annotate(child: CapturedChild, stored: InvokedWork): InvokedWork {
+  #withOriginAndFailure(child: CapturedChild, stored: InvokedWork): InvokedWork {
     const { origin: _origin, failure: _failure, idempotencyKey: _key, ...rest } = stored;
     const work = { ...rest, ...findChildOrigin(this.#parentSnapshotOf(child), stored) };
     const failure = this.#withStoredRefs(this.#options.failures?.get(child.actor));
     if (failure === undefined) return work;
-    const fits = this.#options.fits?.(failure, child.path) !== false;
-    return { ...work, failure: fits ? failure : { ...failure, hasInput: false, input: undefined } };
+    const isStorable = this.#options.canStore?.(failure, child.path) !== false;
+    return { ...work, failure: isStorable ? failure : { ...failure, hasInput: false, input: undefined } };
   }
 
   #serializeRunningChild(child: CapturedChild): InvokedWork {
@@ -171,14 +171,18 @@ export class StateWriter {
     };
     if (source === unnamedSource) return identity;
     const logic = logicOf(actor);
-    const isState = isMachine(logic) || logic.start === undefined;
+    const resumesFromSnapshot = isMachine(logic) || logic.start === undefined;
     // The input of a task that will not run again is not needed, and may be large or secret.
-    if (!isState && hasOnErrorIn(owner, id) && !isIdempotent(child, this.#captured, this.#options.idempotent))
+    if (
+      !resumesFromSnapshot &&
+      hasOnErrorIn(owner, id) &&
+      !isIdempotent(child, this.#captured, this.#options.idempotent)
+    )
       return identity;
     const snapshot = this.#snapshotOf(child);
     const isRequired = isMachine(logic) && !isInvokedIn(owner, id);
-    if (!isRequired && this.#options.fits?.(snapshot, path) === false) return identity;
-    if (!isMachine(logic)) return { ...identity, snapshot, ...(isState && { isPassive: true }) };
+    if (!isRequired && this.#options.canStore?.(snapshot, path) === false) return identity;
+    if (!isMachine(logic)) return { ...identity, snapshot, ...(resumesFromSnapshot && { isPassive: true }) };
     const { running, finished } = this.#serializeChildren(child);
     const children = [...running, ...finished];
     const timers = this.#captured.delayed.flatMap(({ send }) => (send.source === actor ? send : []));
@@ -195,7 +199,7 @@ export class StateWriter {
     const { actor, path } = child;
     const identity = { id: actor.id, source: sourceOfChild(this.#parentSnapshotOf(child).machine, actor) };
     const snapshot = this.#referencedChildren.has(child) ? this.#snapshotOf(child) : undefined;
-    const isIncluded = snapshot !== undefined && this.#options.fits?.(snapshot, path) !== false;
+    const isIncluded = snapshot !== undefined && this.#options.canStore?.(snapshot, path) !== false;
     return { ...identity, snapshot: isIncluded ? snapshot : { status: child.snapshot.status } };
   }
 
@@ -203,20 +207,20 @@ export class StateWriter {
   #snapshotOf({ actor, snapshot }: CapturedChild): object {
     const logic = logicOf(actor);
     const strippedSnapshot = isMachine(logic) ? { ...snapshot, context: {}, children: {} } : snapshot;
-    const persisted = logic.getPersistedSnapshot(strippedSnapshot) as object;
+    const persistedSnapshot = logic.getPersistedSnapshot(strippedSnapshot) as object;
     const fullSnapshot = isMachine(logic)
       ? {
-          ...persisted,
+          ...persistedSnapshot,
           context: (snapshot as AnyMachineSnapshot).context,
-          ...entryOrderIn(snapshot as AnyMachineSnapshot),
+          ...entryOrderField(snapshot as AnyMachineSnapshot),
         }
-      : persisted;
+      : persistedSnapshot;
     return this.#withStoredRefs(
       Object.fromEntries(Object.entries(fullSnapshot).filter(([, part]) => part !== undefined)),
     );
   }
 
-  #retryOf(taskOrTimer: AnyActorRef | AnyEventObject): { readonly retry?: RetryState } {
+  #retryField(taskOrTimer: AnyActorRef | AnyEventObject): { readonly retry?: RetryState } {
     const retry = this.#options.retries?.get(taskOrTimer);
     return retry === undefined ? {} : { retry };
   }
@@ -226,15 +230,15 @@ export class StateWriter {
   }
 
   #withStoredRefs<T>(value: T): T {
-    return this.#options.hasRefs ? serializeRefs(value, (ref) => this.#refTo(ref)) : value;
+    return this.#options.hasRefs ? serializeRefs(value, (ref) => this.#serializeRef(ref)) : value;
   }
 
-  #refTo(ref: AnyActorRef): StoredRef | undefined {
+  #serializeRef(ref: AnyActorRef): StoredRef | undefined {
     if (ref === this.#root) return toStoredRef(ref, { path: [] });
     if (ref.system !== this.#root.system) return undefined;
-    const child = this.#byActor.get(ref);
+    const child = this.#childrenByActor.get(ref);
     if (child === undefined) {
-      const parentPath = this.#byActor.get(parentActorOf(ref) ?? ref)?.path ?? [];
+      const parentPath = this.#childrenByActor.get(parentActorOf(ref) ?? ref)?.path ?? [];
       return toStoredRef(ref, { path: [...parentPath, ref.id], isStopped: true });
     }
     if (isActive(child) && sourceOfChild(this.#parentSnapshotOf(child).machine, ref) === unnamedSource)
@@ -261,10 +265,10 @@ export const rootStateOf = (
   if (except !== undefined) state.fields = fieldsSignatureOf(snapshot.machine, except);
   const spent = findSpentWork(snapshot, delayed, invoked, finished);
   if (spent !== undefined) state.spent = spent;
-  return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderIn(snapshot) } : state;
+  return hasEventlessTransitions(snapshot.machine) ? { ...state, ...entryOrderField(snapshot) } : state;
 };
 
-const entryOrderIn = (snapshot: AnyMachineSnapshot): Pick<PersistedState, 'entryOrder'> => {
+const entryOrderField = (snapshot: AnyMachineSnapshot): Pick<PersistedState, 'entryOrder'> => {
   const entryOrder = hasEventlessTransitions(snapshot.machine) ? entryOrderOf(snapshot) : undefined;
   return entryOrder === undefined ? {} : { entryOrder };
 };

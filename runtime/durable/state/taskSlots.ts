@@ -8,7 +8,7 @@ import { type CapturedChild, isIdempotent } from './capturedState.ts';
 
 export class TaskSlots {
   #freeCount: number;
-  readonly #waiting = new Set<() => void>();
+  readonly #waiters = new Set<() => void>();
 
   constructor(count: number) {
     this.#freeCount = count;
@@ -21,24 +21,24 @@ export class TaskSlots {
   acquire(task: AnyActorRef, scope: Scope, onGranted: () => void): boolean {
     const isFree = this.#freeCount > 0;
     if (isFree) this.#freeCount--;
-    else this.#waiting.add(onGranted);
+    else this.#waiters.add(onGranted);
     let isReleased = false;
     const release = (): void => {
       if (isReleased) return;
       isReleased = true;
       scope.drop(release);
-      if (!this.#waiting.delete(onGranted)) this.#passOn();
+      if (!this.#waiters.delete(onGranted)) this.#releaseSlot();
     };
     task.subscribe({ complete: release, error: release });
     scope.hold(release);
     return isFree;
   }
 
-  #passOn(): void {
-    const [next] = this.#waiting;
+  #releaseSlot(): void {
+    const [next] = this.#waiters;
     if (next === undefined) this.#freeCount++;
     else {
-      this.#waiting.delete(next);
+      this.#waiters.delete(next);
       next();
     }
   }
@@ -46,9 +46,9 @@ export class TaskSlots {
 
 const slotsByProcess = new WeakMap<object, Map<string, TaskSlots>>();
 
-const asChild = (actor: AnyActorRef): CapturedChild | undefined => {
+const toCapturedChild = (actor: AnyActorRef): CapturedChild | undefined => {
   const owner = parentActorOf(actor);
-  return owner && { actor, snapshot: actor.getSnapshot(), parent: asChild(owner), path: [] };
+  return owner && { actor, snapshot: actor.getSnapshot(), parent: toCapturedChild(owner), path: [] };
 };
 
 const rootOf = (actor: AnyActorRef): AnyActorRef => {
@@ -66,7 +66,7 @@ export const slotsFor = (
   task: AnyActorRef,
 ): TaskSlots | undefined => {
   const { concurrency, idempotent = [] } = restore ?? {};
-  const child = asChild(task);
+  const child = toCapturedChild(task);
   const root = { snapshot: rootOf(task).getSnapshot() };
   if (concurrency === undefined || child === undefined || !isIdempotent(child, root, idempotent)) return undefined;
   const key = `${name}/${sourceOfChild((child.parent ?? root).snapshot.machine, task)}/${concurrency}`;

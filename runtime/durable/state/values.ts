@@ -71,7 +71,7 @@ const isWellFormed = (text: string): boolean => (text as string & { isWellFormed
 
 const withoutLoneSurrogates = (text: string): string => text.replace(loneSurrogatePattern, '\ufffd');
 
-const refinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
+const createRefinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
 
 export const isRefinement = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
 
@@ -91,7 +91,7 @@ class Encoder {
    */
   #isTagged = false;
   /** The errors that enclose the current value. */
-  #errors: readonly Error[] | undefined;
+  #enclosingErrors: readonly Error[] | undefined;
 
   constructor(root: Path, undefinedPaths?: Path[]) {
     this.#path = [...root];
@@ -115,21 +115,21 @@ class Encoder {
   #encodeIllFormedText(text: string): Fields {
     this.bytesMax = Number.POSITIVE_INFINITY;
     const units = [...text.matchAll(loneSurrogatePattern)].flatMap(({ index }) => [index, text.charCodeAt(index)]);
-    return { ...refinement('String', withoutLoneSurrogates(text)), units };
+    return { ...createRefinement('String', withoutLoneSurrogates(text)), units };
   }
 
   /** The bytes are copied, so that a sender and its receivers never share them. */
   #encodeBytes(bytes: Uint8Array): unknown {
     this.bytesMax += bytes.length;
     const copy = new Uint8Array(bytes);
-    return Buffer.isBuffer(bytes) ? refinement('Buffer', copy) : copy;
+    return Buffer.isBuffer(bytes) ? createRefinement('Buffer', copy) : copy;
   }
 
   #encodeSpecial(value: unknown, depth: number): unknown {
     this.bytesMax += tagBytesMax;
     if (value === undefined) return encodedUndefined;
     if (typeof value === 'function' || typeof value === 'symbol') throw this.#unstorableError(`is a ${typeof value}`);
-    if (Object.is(value, -0)) return refinement('-0', 0);
+    if (Object.is(value, -0)) return createRefinement('-0', 0);
     if (value instanceof Uint8Array) return this.#encodeBytes(value);
     // A bigint can have any size.
     if (typeof value === 'bigint') this.bytesMax = Number.POSITIVE_INFINITY;
@@ -199,23 +199,23 @@ class Encoder {
   }
 
   #encodeError(error: Error, depth: number): Fields {
-    const enclosingErrors = this.#errors ?? [];
+    const enclosingErrors = this.#enclosingErrors ?? [];
     // The depth limit would end this cycle too, but only after a time that grows exponentially with the fields.
     if (enclosingErrors.includes(error)) throw this.#unstorableError('is circular');
-    this.#errors = [...enclosingErrors, error];
+    this.#enclosingErrors = [...enclosingErrors, error];
     const [type = 'Error'] = Object.entries(errorClasses).find(([, errorClass]) => error instanceof errorClass) ?? [];
     this.bytesMax = Number.POSITIVE_INFINITY;
     const fields: Fields = {};
-    const hidden: Fields = {};
+    const hiddenFields: Fields = {};
     for (const name of Object.getOwnPropertyNames(error)) {
       const value = name === 'message' || name === '__proto__' ? undefined : this.#encodeErrorField(error, name, depth);
-      const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hidden;
+      const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hiddenFields;
       if (value !== undefined) group[name] = value;
     }
-    this.#errors = enclosingErrors;
+    this.#enclosingErrors = enclosingErrors;
     const message = String(error.message);
-    if (!isWellFormed(message)) hidden.message = this.#encodeChild('message', message, depth);
-    return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden };
+    if (!isWellFormed(message)) hiddenFields.message = this.#encodeChild('message', message, depth);
+    return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden: hiddenFields };
   }
 
   /** Errors of client libraries refer to sockets and requests. Such a field is left out, so that every error can be stored. */
@@ -358,12 +358,12 @@ interface EncodedError {
   readonly hidden: Fields;
 }
 
-const decodeError = ({ type, name, message, fields, hidden }: EncodedError): Error => {
+const decodeError = ({ type, name, message, fields, hidden: hiddenFields }: EncodedError): Error => {
   const error: Error =
     type === 'DOMException'
       ? new DOMException(message, name)
       : Object.setPrototypeOf(new Error(message), (errorClasses[type] ?? Error).prototype);
-  const define = (group: Fields, enumerable: boolean): void => {
+  const defineFields = (group: Fields, enumerable: boolean): void => {
     for (const [field, value] of Object.entries(group))
       Object.defineProperty(error, field, {
         value: decodeValue(value),
@@ -372,8 +372,8 @@ const decodeError = ({ type, name, message, fields, hidden }: EncodedError): Err
         configurable: true,
       });
   };
-  define(error.name === name ? hidden : { name, ...hidden }, false);
-  define(fields, true);
+  defineFields(error.name === name ? hiddenFields : { name, ...hiddenFields }, false);
+  defineFields(fields, true);
   return error;
 };
 

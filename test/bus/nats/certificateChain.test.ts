@@ -5,7 +5,7 @@ import { generateKeyPairSync, X509Certificate } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, expect, test } from 'vitest';
-import { chainsToAuthority, splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
+import { chainsToTrustedCa, splitPemCertificates } from '../../../bus/nats/certificateChain.ts';
 import { sharedDirectory } from '../../support/temporary.ts';
 
 const dir = sharedDirectory();
@@ -75,23 +75,23 @@ beforeAll(() => {
 
 test('a complete chain to any CA in a bundle is trusted, whatever the local time', () => {
   const bundle = splitPemCertificates(`${otherRoot}# A comment\n${root}`);
-  expect(chainsToAuthority(chainOf(server, intermediate), bundle)).toBe(true);
-  expect(chainsToAuthority(chainOf(server), bundle)).toBe(false);
+  expect(chainsToTrustedCa(chainOf(server, intermediate), bundle)).toBe(true);
+  expect(chainsToTrustedCa(chainOf(server), bundle)).toBe(false);
 });
 
 test('a root is not trusted merely because the server sends it', () => {
-  expect(chainsToAuthority(chainOf(server, intermediate, root), [otherRoot])).toBe(false);
-  expect(chainsToAuthority(chainOf(root), [])).toBe(false);
+  expect(chainsToTrustedCa(chainOf(server, intermediate, root), [otherRoot])).toBe(false);
+  expect(chainsToTrustedCa(chainOf(root), [])).toBe(false);
 });
 
 test('an intermediate must be a CA and have the name of the issuer', () => {
-  expect(chainsToAuthority(chainOf(server, issue('intermediate', root, endEntity)), [root])).toBe(false);
-  expect(chainsToAuthority(chainOf(server, root), [root])).toBe(false);
+  expect(chainsToTrustedCa(chainOf(server, issue('intermediate', root, endEntity)), [root])).toBe(false);
+  expect(chainsToTrustedCa(chainOf(server, root), [root])).toBe(false);
 });
 
 test('every signature in the chain is verified', () => {
-  expect(chainsToAuthority(chainOf(withDamagedSignature(server), intermediate), [root])).toBe(false);
-  expect(chainsToAuthority(chainOf(server, withDamagedSignature(intermediate)), [root])).toBe(false);
+  expect(chainsToTrustedCa(chainOf(withDamagedSignature(server), intermediate), [root])).toBe(false);
+  expect(chainsToTrustedCa(chainOf(server, withDamagedSignature(intermediate)), [root])).toBe(false);
 });
 
 test.each([
@@ -100,7 +100,7 @@ test.each([
   ['clientAuth', false],
 ])('a certificate for %s may identify a server: %s', (purposes, isTrusted) => {
   const pem = issue('server', root, { extension: `extendedKeyUsage=${purposes}` });
-  expect(chainsToAuthority(chainOf(pem), [root])).toBe(isTrusted);
+  expect(chainsToTrustedCa(chainOf(pem), [root])).toBe(isTrusted);
 });
 
 test.each([
@@ -109,13 +109,13 @@ test.each([
   [2111, 2120, false],
 ])('a certificate for the years %i to %i overlaps with others for 2100 to 2110: %s', (from, to, isTrusted) => {
   const pem = issue('intermediate', root, { from, to });
-  expect(chainsToAuthority(chainOf(pem), [root])).toBe(isTrusted);
-  expect(chainsToAuthority(chainOf(server, pem), [root])).toBe(isTrusted);
-  expect(chainsToAuthority(chainOf(server), [pem])).toBe(isTrusted);
+  expect(chainsToTrustedCa(chainOf(pem), [root])).toBe(isTrusted);
+  expect(chainsToTrustedCa(chainOf(server, pem), [root])).toBe(isTrusted);
+  expect(chainsToTrustedCa(chainOf(server), [pem])).toBe(isTrusted);
 });
 
 test('a chain has at most eight certificates below its CA', () => {
   const selfIssued = issue('intermediate');
   const chainOfLength = (length: number) => chainOf(server, ...Array(length - 2).fill(selfIssued), intermediate);
-  expect([8, 9].map((length) => chainsToAuthority(chainOfLength(length), [root]))).toEqual([true, false]);
+  expect([8, 9].map((length) => chainsToTrustedCa(chainOfLength(length), [root]))).toEqual([true, false]);
 });

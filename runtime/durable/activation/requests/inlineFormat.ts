@@ -19,8 +19,8 @@ const outcomeBytes = fingerprintOffset;
 const detailBytes = tagOffset - fingerprintOffset;
 export const inlineRowBytes = outcomeBytes + detailBytes;
 /** The size of a run length. Scope tags are run-length encoded, because most actors have one caller. */
-const countBytes = 2;
-const runBytes = tagBytes + countBytes;
+const runLengthBytes = 2;
+const runBytes = tagBytes + runLengthBytes;
 
 /**
  * Release 0.4 appends outcomes without details, so `lastHash` names the request at which the details end. Release 0.5
@@ -90,7 +90,7 @@ export const decodeInline = ({ outcomes, details: storedDetails }: InlineTable):
 const fillTags = (rows: Uint8Array, tagRuns: Uint8Array): void => {
   let row = rows.length;
   for (let run = tagRuns.length - runBytes; run >= 0; run -= runBytes)
-    for (let remaining = readNumber(tagRuns, run + tagBytes, countBytes); remaining > 0 && row > 0; remaining--) {
+    for (let remaining = readNumber(tagRuns, run + tagBytes, runLengthBytes); remaining > 0 && row > 0; remaining--) {
       row -= rowBytes;
       copyBytes(tagRuns, run, rows, row + tagOffset, tagBytes);
     }

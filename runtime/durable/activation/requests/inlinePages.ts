@@ -16,9 +16,9 @@ const inlinePages = ({ readPage, ...item }: StoredItem): StoredItem => {
   const stateKey = `actor.${withoutNamespace(item.actor)}/${item.name}`;
   const { [stateKey + pagedSuffix]: pagedEntry, ...otherEntries } = record?.entries ?? {};
   if (record === undefined || pagedEntry === undefined) return item;
-  const paged = decodeEntry(stateKey + pagedSuffix, pagedEntry, () => {}) as PagedTable | undefined;
+  const pagedTable = decodeEntry(stateKey + pagedSuffix, pagedEntry, () => {}) as PagedTable | undefined;
   const table = new RequestTable();
-  const loss = paged === undefined ? 'ids' : table.loadPages(paged, readPage);
+  const loss = pagedTable === undefined ? 'ids' : table.loadPages(pagedTable, readPage);
   const { outcomes, details = [] } = table.toInline();
   const entries: Record<string, Uint8Array> = otherEntries;
   const addEntry = (key: string, value: StoreValue): void => {

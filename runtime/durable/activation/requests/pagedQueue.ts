@@ -91,9 +91,9 @@ export class PagedQueue {
   append(bytes: Uint8Array): void {
     const end = this.#end + bytes.length;
     if (end > this.#buffer.length) {
-      const larger = new Uint8Array(end + Math.min(end, pageBytes));
-      larger.set(this.#buffer);
-      this.#buffer = larger;
+      const grownBuffer = new Uint8Array(end + Math.min(end, pageBytes));
+      grownBuffer.set(this.#buffer);
+      this.#buffer = grownBuffer;
     }
     this.#buffer.set(bytes, this.#end);
     this.#end = end;

@@ -6,7 +6,7 @@
  */
 import type { EventOutcome } from '../../../core/messaging/deadLetterQueue.ts';
 import { expiredReply, idHashOf, repliesBytesMax, scopeTagOf } from '../outcomes.ts';
-import { isIdentified } from '../requestScopes.ts';
+import { hasIdentifiedCaller } from '../requestScopes.ts';
 import { decodeInline, encodeInline, type InlineTable } from './inlineFormat.ts';
 import { PagedQueue, type PageReader, type SlotRing, type StoredQueue } from './pagedQueue.ts';
 import {
@@ -63,7 +63,7 @@ export type PageLoss = 'ids' | 'replies';
 const unknownTag = new Uint8Array(tagBytes);
 
 /** A request is looked up several times in a row, so the last sender id stays parsed. */
-const parsed = {
+const lastParsedSender = {
   sender: '',
   hash: Buffer.alloc(hashBytes),
   tag: Buffer.alloc(tagBytes),
@@ -74,17 +74,17 @@ const parsed = {
   displacedHash: Buffer.alloc(hashBytes),
 };
 
-const parseSender = (sender: string): Readonly<typeof parsed> => {
-  if (parsed.sender === sender) return parsed;
-  const { hash, tag, displacedHash } = parsed;
-  parsed.sender = sender;
+const parseSender = (sender: string): Readonly<typeof lastParsedSender> => {
+  if (lastParsedSender.sender === sender) return lastParsedSender;
+  const { hash, tag, displacedHash } = lastParsedSender;
+  lastParsedSender.sender = sender;
   hash.write(idHashOf(sender), 'hex');
   tag.write(scopeTagOf(sender), 'hex');
   for (let i = 0; i < hashBytes; i++) displacedHash[i] = (hash[i] ?? 0) ^ (tag[i] ?? 0);
-  return parsed;
+  return lastParsedSender;
 };
 
-const newRow = Buffer.alloc(rowBytes);
+const scratchRow = Buffer.alloc(rowBytes);
 
 export class RequestTable {
   readonly #rowQueue = new PagedQueue(rowSlots);
@@ -129,20 +129,20 @@ export class RequestTable {
     const length = this.#replyLength(row);
     if (length === 0) return { fingerprint };
     const start = this.#replyQueue.length - this.#replyBytesFrom(row);
-    const mayBelongToAnotherCaller = isIdentified(sender) && this.#hasTag(row, unknownTag);
+    const mayBelongToAnotherCaller = hasIdentifiedCaller(sender) && this.#hasTag(row, unknownTag);
     if (start < 0 || mayBelongToAnotherCaller) return { fingerprint, reply: expiredReply };
     return { fingerprint, reply: this.#replyQueue.bytes.subarray(start, start + length) };
   }
 
   add(sender: string, outcome: EventOutcome, { fingerprint = 0, reply }: RequestDetails = {}): void {
     const { hash, displacedHash, tag } = parseSender(sender);
-    copyBytes(this.#findHash(hash) === undefined ? hash : displacedHash, 0, newRow, 0, hashBytes);
-    newRow[outcomeOffset] = Math.max(0, outcomesByCode.indexOf(outcome));
-    newRow.writeUIntBE(fingerprint, fingerprintOffset, fingerprintBytes);
-    newRow.writeUIntBE(reply?.length ?? 0, replyLengthOffset, replyLengthBytes);
-    copyBytes(tag, 0, newRow, tagOffset, tagBytes);
+    copyBytes(this.#findHash(hash) === undefined ? hash : displacedHash, 0, scratchRow, 0, hashBytes);
+    scratchRow[outcomeOffset] = Math.max(0, outcomesByCode.indexOf(outcome));
+    scratchRow.writeUIntBE(fingerprint, fingerprintOffset, fingerprintBytes);
+    scratchRow.writeUIntBE(reply?.length ?? 0, replyLengthOffset, replyLengthBytes);
+    copyBytes(tag, 0, scratchRow, tagOffset, tagBytes);
     if (this.#rows.length === requestsMax * rowBytes) this.#replyBytes -= this.#replyLength(0);
-    this.#rowQueue.append(newRow);
+    this.#rowQueue.append(scratchRow);
     this.#rowQueue.truncate(requestsMax * rowBytes);
     this.#rows = this.#rowQueue.bytes;
     if (reply !== undefined) {

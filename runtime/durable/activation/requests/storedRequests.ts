@@ -51,14 +51,14 @@ export class StoredRequests {
   table: RequestTable | undefined;
   readonly #storage: PageStorage | undefined;
   /** The paged form as of the last change to the pages. It is undefined while the table is inline. */
-  #paged: PagedTable | undefined;
+  #pagedTable: PagedTable | undefined;
   /** The pages that the next commit writes or deletes. */
   #pageChanges: Map<number, Uint8Array | undefined> | undefined;
 
   /** @param takeEntry returns the record's entry with this suffix */
   constructor(storage: PageStorage | undefined, takeEntry: (suffix: string) => StoreValue | undefined) {
     this.#storage = storage;
-    this.#paged = takeEntry(pagedSuffix) as PagedTable | undefined;
+    this.#pagedTable = takeEntry(pagedSuffix) as PagedTable | undefined;
     const outcomes = takeEntry(outcomesSuffix);
     const details = takeEntry(detailsSuffix);
     if (outcomes !== undefined) this.table = new RequestTable({ outcomes, details } as InlineTable);
@@ -68,7 +68,7 @@ export class StoredRequests {
    * Reads the table's pages, which must happen before `table` is used. Returns undefined if there is nothing to read.
    */
   load(): Promise<void> | undefined {
-    return this.table === undefined && this.#paged !== undefined ? this.#loadPages(this.#paged) : undefined;
+    return this.table === undefined && this.#pagedTable !== undefined ? this.#loadPages(this.#pagedTable) : undefined;
   }
 
   async #loadPages(paged: PagedTable): Promise<void> {
@@ -101,16 +101,19 @@ export class StoredRequests {
   }
 
   #releasePages(): void {
-    if (this.#paged === undefined) return;
-    this.deletePages([...usedSlots(rowSlots, this.#paged.rows), ...usedSlots(replySlots, this.#paged.replies)]);
-    this.#paged = undefined;
+    if (this.#pagedTable === undefined) return;
+    this.deletePages([
+      ...usedSlots(rowSlots, this.#pagedTable.rows),
+      ...usedSlots(replySlots, this.#pagedTable.replies),
+    ]);
+    this.#pagedTable = undefined;
   }
 
   /**
    * Prepares the next commit: moves a long table's newest bytes to pages, or inlines the table if pages cannot be
    * written.
    */
-  repage(): void {
+  updatePages(): void {
     if (this.table?.hasLongTail !== true) return;
     if (this.#storage?.isWritable !== true) {
       this.#releasePages();
@@ -118,7 +121,7 @@ export class StoredRequests {
     }
     this.#pageChanges ??= new Map();
     this.table.flushLongTails(this.#pageChanges);
-    this.#paged = this.table.toPaged();
+    this.#pagedTable = this.table.toPaged();
   }
 
   takePageChanges(): PageChanges | undefined {
@@ -129,12 +132,12 @@ export class StoredRequests {
 
   /** About how much larger the record is in a backup, where the table is inline. It counts towards the size limit. */
   get pagedBytes(): number {
-    if (this.#paged === undefined) return 0;
-    return (storedLength(this.#paged.rows) / rowBytes) * inlineRowBytes + storedLength(this.#paged.replies);
+    if (this.#pagedTable === undefined) return 0;
+    return (storedLength(this.#pagedTable.rows) / rowBytes) * inlineRowBytes + storedLength(this.#pagedTable.replies);
   }
 
   serialize(addEntry: (suffix: string, value: StoreValue | undefined) => void): void {
-    if (this.#paged !== undefined) addEntry(pagedSuffix, this.table?.toPaged() ?? this.#paged);
+    if (this.#pagedTable !== undefined) addEntry(pagedSuffix, this.table?.toPaged() ?? this.#pagedTable);
     else if (this.table !== undefined) {
       const { outcomes, details } = this.table.toInline();
       addEntry(outcomesSuffix, outcomes);

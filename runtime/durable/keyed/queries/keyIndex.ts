@@ -18,47 +18,47 @@ const defaultLimit = 1_000;
 
 export class KeyIndex implements RecordVisitor {
   readonly #definition: AnyDefinition;
-  readonly #readListed: ReturnType<typeof createListReader>;
+  readonly #readSummary: ReturnType<typeof createListReader>;
   readonly #byToken = new Map<string, KeyedActorSummary>();
   /** Removed actors that are still in the sorted list. */
-  readonly #removed = new Set<KeyedActorSummary>();
+  readonly #removedActors = new Set<KeyedActorSummary>();
   /** The actors in key order. The list is sorted lazily. */
-  #sorted: KeyedActorSummary[] = [];
+  #sortedActors: KeyedActorSummary[] = [];
   #isSorted = true;
 
   constructor(definition: AnyDefinition) {
     this.#definition = definition;
-    this.#readListed = createListReader(definition);
+    this.#readSummary = createListReader(definition);
   }
 
   set(token: string, data: Uint8Array): void {
     if (isPageToken(token)) return;
-    const actor = this.#read(token, data);
-    const existing = this.#byToken.get(token);
+    const actor = this.#summarize(token, data);
+    const indexedActor = this.#byToken.get(token);
     if (actor === undefined) {
       this.remove(token);
       return;
     }
-    if (existing !== undefined) {
-      Object.assign(existing, actor);
+    if (indexedActor !== undefined) {
+      Object.assign(indexedActor, actor);
       return;
     }
     this.#byToken.set(token, actor);
-    this.#sorted.push(actor);
+    this.#sortedActors.push(actor);
     this.#isSorted = false;
   }
 
   remove(token: string): void {
-    const existing = this.#byToken.get(token);
-    if (existing === undefined) return;
-    this.#removed.add(existing);
+    const indexedActor = this.#byToken.get(token);
+    if (indexedActor === undefined) return;
+    this.#removedActors.add(indexedActor);
     this.#byToken.delete(token);
     this.#isSorted = false;
   }
 
-  #read(token: string, data: Uint8Array): KeyedActorSummary | undefined {
+  #summarize(token: string, data: Uint8Array): KeyedActorSummary | undefined {
     try {
-      return this.#readListed(token, data);
+      return this.#readSummary(token, data);
     } catch {
       // A damaged record is still listed.
       return { key: token, value: null, status: 'unreadable', fields: {}, atMs: undefined };
@@ -81,24 +81,24 @@ export class KeyIndex implements RecordVisitor {
           (typeof expected === 'object' && isDeepStrictEqual(actorFields[field], expected)),
       );
     const hasFilter = fields.length > 0 || (text ?? state ?? status) !== undefined;
-const matchingActors = hasFilter ? this.#sorted.filter(matches) : this.#sorted;
+    const matchingActors = hasFilter ? this.#sortedActors.filter(matches) : this.#sortedActors;
     if (matchingActors.length === 0 && state !== undefined) this.#checkState(state);
-    const ordered = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
+    const orderedActors = order === undefined ? matchingActors : sortByLastEvent(matchingActors, order);
     const findStart = order === undefined ? binarySearchAfter : linearSearchAfter;
-    const startIndex = after === undefined ? 0 : findStart(ordered, after);
-    const actors = ordered.slice(startIndex, startIndex + limit).map((actor) => ({ ...actor }));
+    const startIndex = after === undefined ? 0 : findStart(orderedActors, after);
+    const actors = orderedActors.slice(startIndex, startIndex + limit).map((actor) => ({ ...actor }));
     return { total: matchingActors.length, actors };
   }
 
   /** Counts the actors in each top-level state, or in each state of the parallel regions. */
-  states(): Readonly<Record<string, number>> {
+  countByState(): Readonly<Record<string, number>> {
     const counts = new Map<string, number>();
     for (const { value } of this.#byToken.values())
       for (const path of topLevelStates(value)) counts.set(path, (counts.get(path) ?? 0) + 1);
     return Object.fromEntries(counts);
   }
 
-  statuses(): Readonly<Record<KeyStatus, number>> {
+  countByStatus(): Readonly<Record<KeyStatus, number>> {
     const counts = { active: 0, done: 0, unreadable: 0 };
     for (const { status = 'active' } of this.#byToken.values()) counts[status]++;
     return counts;
@@ -138,9 +138,10 @@ const matchingActors = hasFilter ? this.#sorted.filter(matches) : this.#sorted;
 
   #sort(): void {
     if (this.#isSorted) return;
-    if (this.#removed.size > 0) this.#sorted = this.#sorted.filter((actor) => !this.#removed.has(actor));
-    this.#removed.clear();
-    this.#sorted.sort((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
+    if (this.#removedActors.size > 0)
+      this.#sortedActors = this.#sortedActors.filter((actor) => !this.#removedActors.has(actor));
+    this.#removedActors.clear();
+    this.#sortedActors.sort((a, b) => (a.key < b.key ? -1 : Number(a.key > b.key)));
     this.#isSorted = true;
   }
 }
@@ -152,10 +153,10 @@ const statesShownMax = 30;
 
 interface StateNodeLike {
   readonly path: readonly string[];
-  readonly states: Readonly<Record<string, StateNodeLike>>;
+  readonly countByState: Readonly<Record<string, StateNodeLike>>;
 }
 /** Returns the paths of all states, such as `paying` and `paying.card`. */
-const statePathsOf = ({ states }: Pick<StateNodeLike, 'states'>): readonly string[] =>
+const statePathsOf = ({ countByState: states }: Pick<StateNodeLike, 'states'>): readonly string[] =>
   Object.values(states).flatMap((state) => [state.path.join('.'), ...statePathsOf(state)]);
 
 /** Returns `paying` for `{ paying: 'card' }`, and for example `money.paid` and `parcel.sent` for a parallel machine. */

@@ -38,7 +38,7 @@ export interface NamedDefinition extends MatchedDefinition {
 }
 
 /** Returns the entry of a record whose key has this suffix. */
-export const entryOf = (
+export const readRecordEntry = (
   { name }: NamedDefinition,
   token: string,
   { entries }: KeyedRecord,
@@ -61,17 +61,20 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
     const { state, findings } = matchFinalState(definition, decodeValue(record.done) as StoredFinalState);
     return { done: state, findings };
   }
-  const readEntry = () => entryOf(definition, token, record) as Partial<StateEntry> | undefined;
-  const unreadable = (why: string): StateMatch => ({ state: undefined, findings: [{ severity: 'unreadable', why }] });
+  const readEntry = () => readRecordEntry(definition, token, record) as Partial<StateEntry> | undefined;
+  const unreadableMatch = (reason: string): StateMatch => ({
+    state: undefined,
+    findings: [{ severity: 'unreadable', why: reason }],
+  });
   const entry = readEntry();
   if (entry === undefined)
     return `actor.${definition.name}/${token}` in record.entries
-      ? unreadable('the stored state is damaged')
+      ? unreadableMatch('the stored state is damaged')
       : { findings: [] };
-  const keys = entryOf(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
+  const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
   const versionProblem = laterVersionText(definition, entry.version ?? 0);
   const { state, findings } =
-    versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadable(versionProblem);
+    versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadableMatch(versionProblem);
   // A failed migration may have changed the entry in place, so it is decoded again.
   return { running: state ?? decodeState(readEntry()?.state), findings };
 };
@@ -147,8 +150,8 @@ export const createListReader = (
     const listedActor: ListedActor = { key, value, status, fields, atMs };
     const outline = outlineOf(entry, state, listedActor);
     if (unchangedOutlines.has(outline)) return listedActor;
-    const matchedActor = { ...listedActor, ...matchListed(definition, token, data) };
-    const isUnchanged = isCurrent(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
+    const matchedActor = { ...listedActor, ...matchListedActor(definition, token, data) };
+    const isUnchanged = hasCurrentVersion(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
     if (isUnchanged && unchangedOutlines.size < outlinesMax) unchangedOutlines.add(outline);
     return matchedActor;
   };
@@ -156,7 +159,7 @@ export const createListReader = (
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const matchListed = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
+const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
   const { findings, running, done } = matchRecord(definition, token, decodeRecord(data));
   const { value = null, context } = done ?? running ?? {};
   const fields: Record<string, unknown> = {};
@@ -196,7 +199,7 @@ const withoutActorData = (name: string, part: unknown): unknown => {
  * Whether a state was stored with the current version and context fields, so that its match does not depend on its
  * context.
  */
-const isCurrent = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
+const hasCurrentVersion = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
   const { version, fields } = versionOf(definition);
   return (
     (entry.field('version')?.decode() ?? version) === version && (state.field('fields')?.decode() ?? fields) === fields

@@ -17,7 +17,7 @@ import { findBlocker } from '../../evolution/findings.ts';
 import { decodeRecord } from '../../record.ts';
 import { pendingWorkOf } from '../../state/pendingWork.ts';
 import { KeyIndex } from './keyIndex.ts';
-import { entryOf, matchRecord, storedView } from './storedActor.ts';
+import { matchRecord, readRecordEntry, storedView } from './storedActor.ts';
 
 const defaultLimit = 200;
 
@@ -57,7 +57,7 @@ export class StoredActorReader implements StoredActors {
     { before = Number.POSITIVE_INFINITY, limit = defaultLimit }: HistoryQuery,
   ): Promise<readonly HistoryStep[] | undefined> {
     const data = await this.#records.get(token);
-    const stored = data && entryOf(this.#definition, token, decodeRecord(data), historySuffix);
+    const stored = data && readRecordEntry(this.#definition, token, decodeRecord(data), historySuffix);
     if (stored === undefined) return undefined;
     const steps = decodeSteps(stored, await this.#history.read(token)).filter(({ number }) => number < before);
     return steps.slice(Math.max(0, steps.length - limit));
@@ -65,11 +65,11 @@ export class StoredActorReader implements StoredActors {
 
   /** The number of actors in each state, as of the last call to `keys`. */
   get states(): Readonly<Record<string, number>> {
-    return this.#index.states();
+    return this.#index.countByState();
   }
 
   get statuses(): StoredActors['statuses'] {
-    return this.#index.statuses();
+    return this.#index.countByStatus();
   }
 
   async keys(query: KeysQuery): Promise<KeysPage> {

@@ -65,11 +65,11 @@ const activate = (disk: Disk, overrides: Partial<Ownership> = {}, timerDueMs?: n
       world,
       name: 'order',
       definition: anyDefinition(counter),
-      reach,
+      router: reach,
       deadLetters,
       senderSweep: new SenderSweep(world),
       probation: new Probation(clock),
-      undelivered: () => {},
+      reportUndelivered: () => {},
     },
     id: 'node/order/a',
     token: 'a',
@@ -261,11 +261,13 @@ describe('quarantine', () => {
     await activate(disk).send('pay', { sender: 'other' });
     await activate(disk).send('poison', retry);
     const { activation } = activate(disk, { processId: 'second' });
-    await activation.execute(({ record }) => record.marks.add({ type: 'poison' }, false));
+    await activation.execute(({ record }) => record.crashMarks.add({ type: 'poison' }, false));
     await activation.drain();
-    expect(await activate(disk).activation.execute(({ record }) => record.marks.of({ type: 'poison' }).crashes)).toBe(
-      1,
-    );
+    expect(
+      await activate(disk).activation.execute(
+        ({ record }) => record.crashMarks.crashHistoryOf({ type: 'poison' }).crashes,
+      ),
+    ).toBe(1);
   });
 
   test.each([
@@ -276,9 +278,9 @@ describe('quarantine', () => {
     await activate(disk).send('poison', retry);
     const { activation, clock } = activate(disk, { processId: 'second' });
     await clock.advance(laterMs);
-    const counts = await activation.execute(({ record: { marks } }) => {
+    const counts = await activation.execute(({ record: { crashMarks: marks } }) => {
       marks.add({ type: 'other' }, false);
-      return ['poison', 'other'].map((type) => marks.of({ type }).crashes);
+      return ['poison', 'other'].map((type) => marks.crashHistoryOf({ type }).crashes);
     });
     expect(counts).toEqual([crashes, 1]);
   });

@@ -19,7 +19,7 @@ describe.each([
     const table = new DeduplicationTable(undefined);
     table.recordHandled([], [], { a: 3, b: 9 });
     table.recordHandled([], [], { a: 5 });
-    expect(await verdictOf(() => reopen(table).check(fences))).toBe(verdict);
+    expect(await verdictOf(() => reopen(table).checkFences(fences))).toBe(verdict);
   });
 
   test("only numbers above a sender's highest are new, also within a batch", () => {

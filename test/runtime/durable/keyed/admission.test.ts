@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { decodeCbor, encodeCbor } from '../../../../bus/codec.ts';
 import { AskTimeoutError } from '../../../../bus/errors.ts';
-import { Admission } from '../../../../runtime/durable/keyed/admission.ts';
+import { AdmissionControl } from '../../../../runtime/durable/keyed/admission.ts';
 import { decodeBundle, serveBundle } from '../../../../runtime/durable/keyed/bundles.ts';
 import { Forwarder } from '../../../../runtime/durable/keyed/forwarder.ts';
 import { type DeliverBatch, KeyedRouter } from '../../../../runtime/durable/keyed/router.ts';
@@ -48,7 +48,7 @@ const open = (capacity?: number) => {
           const { count = 0, slowestMs = 0 } = outcomes.get(outcome) ?? {};
           outcomes.set(outcome, { count: count + 1, slowestMs: Math.max(slowestMs, clock.elapsed() - sentMs) });
         });
-      pendingHighest = Math.max(pendingHighest, router.pending);
+      pendingHighest = Math.max(pendingHighest, router.pendingCount);
       await clock.advance(100);
     }
     return { outcomes, pendingHighest };
@@ -69,7 +69,7 @@ test('at ten times the capacity, goodput holds, the backlog is bounded, and the 
   expect([later.outcomes.get('overflow')?.slowestMs, owner.resends]).toEqual([0, 0]);
 
   await offer(0, 15);
-  expect(router.pending).toBe(0);
+  expect(router.pendingCount).toBe(0);
   expect([...(await offer(capacityPerSecond / 2, 2)).outcomes.keys()]).toEqual([true]);
 });
 
@@ -85,16 +85,19 @@ test('a backlog that takes longer than the timeout is handled completely, even a
     owner.isDown = false;
   }
   all.push(await offer(0, 20));
-  expect([new Set(all.flatMap(({ outcomes }) => [...outcomes.keys()])), router.pending]).toEqual([new Set([true]), 0]);
+  expect([new Set(all.flatMap(({ outcomes }) => [...outcomes.keys()])), router.pendingCount]).toEqual([
+    new Set([true]),
+    0,
+  ]);
 });
 
 test('a synchronous burst to many actors is accepted, but a lasting backlog stops at twice the limit', async () => {
   const { clock } = createVirtualWorld();
-  const fill = (admission: Admission, count: number): number => {
+  const fill = (admission: AdmissionControl, count: number): number => {
     for (let i = 0; i < count; i++) if (admission.admits(100, 0)) admission.add(100);
-    return admission.pending;
+    return admission.pendingCount;
   };
-  const [burst, lasting] = [new Admission(clock), new Admission(clock)];
+  const [burst, lasting] = [new AdmissionControl(clock), new AdmissionControl(clock)];
   expect([fill(burst, 300_000), fill(lasting, 5_000)]).toEqual([300_000, 5_000]);
   await clock.advance(1);
   expect([fill(burst, 1), fill(lasting, 300_000)]).toEqual([300_000, 200_000]);

@@ -48,9 +48,9 @@ test('a takeover during a scan causes one more scan after it', async () => {
   const { clock } = createDeployment();
   const scan = vi.fn(() => new Promise<void>((resolve) => clock.after(20_000, resolve)));
   const sweep = new RetentionSweep({ keepMs: 1, clock, scan, reporter: {} as never, onDue: () => {} });
-  sweep.request();
+  sweep.scheduleScan();
   await clock.advance(2_000);
-  sweep.request();
+  sweep.scheduleScan();
   await clock.advance(15_000);
   expect(scan).toHaveBeenCalledTimes(1);
   await clock.advance(120_000);

@@ -80,7 +80,7 @@ describe("an event that the actor's thread has not handled is left for the next 
       limits: { isolation: 'thread' },
       incarnation: 1,
       tasksMs: 0,
-      site: {
+      context: {
         id: 'node-1/mayfly',
         world: { ...world, clock, facts, memory: new MemoStore(), observerOf: () => undefined },
         reach: nullRouter,
@@ -90,7 +90,7 @@ describe("an event that the actor's thread has not handled is left for the next 
       deadLetters: new DeadLetterStore(new LocalDeadLetterLog(world.store, 'mayfly'), world, 'mayfly'),
       stored: { key: 'mayfly', entries: {}, senders: {} },
       write: async ({ record }) => void commits.push(record?.senders.inbox?.number),
-      worldFor: (store) => ({ store }),
+      createWorldOverrides: (store) => ({ store }),
       onEnding: ignore,
     });
     actor.start();
