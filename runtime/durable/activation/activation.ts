@@ -244,7 +244,7 @@ export class Activation<R extends Runner> {
     if (!(error instanceof RecordTooLargeError) || round.length <= 1 || this.hasEnded) throw error;
     if (this.runner !== undefined) this.#discard(this.runner);
     this.runner = undefined;
-    this.#tasks.unshift(...round.map((task) => ({ ...task, isAlone: true })));
+    this.#tasks.unshift(...round.map((task) => ({ ...task, needsOwnCommit: true })));
   }
 
   /** Starts writing the record. Returns false if it has no changes to write. */

@@ -77,7 +77,7 @@ class TreeMatcher {
     const { renamed, report } = this.#options;
     const { invoked, finished, fields } = this.#state;
     const resolver = new StateResolver(machine, renamed);
-    const level = { machine, names: resolver, storedPath: [], path: [], isLegacy: fields === undefined, report };
+    const level = { machine, resolver, storedPath: [], path: [], isLegacy: fields === undefined, report };
     const { children, ...parts } = this.#matchLevel(level, {
       ...this.#state,
       children: [...invoked, ...(finished ?? [])],
@@ -189,7 +189,7 @@ class TreeMatcher {
       return { ...child, snapshot: { ...snapshot, value: resolver.resolveValue(snapshot.value) ?? snapshot.value } };
     const report: ReportFinding = (severity, reason) =>
       parent.report(severity, `in the child '${child.source}', ${reason}`);
-    const level = { machine, names: resolver, storedPath, path, isLegacy: snapshot.fields === undefined, report };
+    const level = { machine, resolver, storedPath, path, isLegacy: snapshot.fields === undefined, report };
     const stored = { ...snapshot, history: historyOf(snapshot), children: childrenOf(child) };
     const { history, children, ...parts } = this.#matchLevel(level, stored);
     const historyStates = Object.entries(history).map(([state, ids]) => [state, ids.map((id) => ({ id }))]);

@@ -146,7 +146,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
   }
 
   async #join(storage: ActorStorage): Promise<OpenResources> {
-    const { world, reach } = this.#context;
+    const { world, reach: router } = this.#context;
     const { definition, historyMs, sanitize, runsHere, subject } = this.#settings;
     const deadLetters = new DeadLetterStore(storage.deadLetters, world, definition.name);
     this.#cleanups.push(() => deadLetters.close());
@@ -157,7 +157,7 @@ export class KeyedUnit implements ChildHandle, KeyedActors {
         id: this.id,
         name: definition.name,
         world,
-        router: reach,
+        router,
         deadLetters,
         probation: getProbation(world.clock),
         senderSweep: new SenderSweep(world),

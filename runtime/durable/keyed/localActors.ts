@@ -128,7 +128,7 @@ export class LocalActors implements PlacementListener {
     const active = new Map<string, KeyedActor>();
     const partitionActors = {
       active,
-      due: dueTimes,
+      dueTimes,
       loader: new RecordLoader(partition),
       nextDueScan: new Timeout(partition.clock),
     };

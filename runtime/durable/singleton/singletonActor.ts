@@ -105,13 +105,13 @@ export class SingletonActor implements Runner, ChildHooks {
   constructor(options: SingletonActorOptions) {
     const { context, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
       options;
-    const { id, world, reach } = context;
-    const undelivered = (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason);
+    const { id, world, reach: router } = context;
+    const reportUndelivered = (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason);
     const host = {
       world,
-      reach,
+      router,
       deadLetters,
-      undelivered,
+      reportUndelivered,
       definition,
       name: definition.name,
       probation: getProbation(world.clock),
@@ -149,14 +149,14 @@ export class SingletonActor implements Runner, ChildHooks {
       hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(context.id), () => this.#currentDispatch) ??
       outerHooks;
     const world = { ...context.world, bus, holders: dispatchHooks, ...createWorldOverrides(this.record.store) };
-    const reach = this.record.outbox.createRouter(() => this.#runningEffect);
+    const router = this.record.outbox.createRouter(() => this.#runningEffect);
     const createMachine = (): void => {
       try {
         this.machine = createUnit(definition, {
           ...limits,
           id: context.id,
           incarnation,
-          site: { ...context, world, reach },
+          site: { ...context, world, reach: router },
           hooks: this,
           isTransactional: true,
         });

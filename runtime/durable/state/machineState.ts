@@ -70,7 +70,7 @@ export class MachineState {
   }
 
   /**
-   * Captures the current state. Returns `previous` itself if nothing has changed, and undefined if the machine has ended.
+   * Captures the current state. Returns `previous` if nothing has changed, and undefined if the machine has ended.
    */
   capture(previous: CapturedState | undefined): CapturedState | undefined {
     const snapshot = this.#root.getSnapshot() as AnyMachineSnapshot;

@@ -287,7 +287,7 @@ test('an event sent on reaching the final state survives a crash later in the sa
       writes.push({ disk: store.image(), before: count });
     };
     const world = { ...run.world, store };
-    const reach = {
+    const router = {
       idOf: (name: string) => `node/${name}`,
       idOfOwn: () => 'node/stock/a',
       send: () => false,
@@ -301,13 +301,13 @@ test('an event sent on reaching the final state survives a crash later in the sa
       id: 'node/guest',
       name: 'guest',
       world,
-      reach,
+      router,
       definition: anyDefinition(guest),
       idleMs: 1_000,
       probation: new Probation(world.clock),
       hangWatch: new HangWatchdog('node/guest'),
       deadLetters: { add: async () => {} },
-      undelivered: () => {},
+      reportUndelivered: () => {},
     };
     const reporter = { failed: () => {}, succeeded: () => {} };
     const actors = new LocalActors(host as unknown as KeyedHost, reporter);
