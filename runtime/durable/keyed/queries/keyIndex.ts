@@ -153,10 +153,10 @@ const statesShownMax = 30;
 
 interface StateNodeLike {
   readonly path: readonly string[];
-  readonly countByState: Readonly<Record<string, StateNodeLike>>;
+  readonly states: Readonly<Record<string, StateNodeLike>>;
 }
 /** Returns the paths of all states, such as `paying` and `paying.card`. */
-const statePathsOf = ({ countByState: states }: Pick<StateNodeLike, 'states'>): readonly string[] =>
+const statePathsOf = ({ states }: Pick<StateNodeLike, 'states'>): readonly string[] =>
   Object.values(states).flatMap((state) => [state.path.join('.'), ...statePathsOf(state)]);
 
 /** Returns `paying` for `{ paying: 'card' }`, and for example `money.paid` and `parcel.sent` for a parallel machine. */
