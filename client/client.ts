@@ -1,6 +1,8 @@
 /**
  * A NATS client for the synchronisation service. It requests epochs, configurations, keys and tokens from any ready
  * validator or from a specific node.
+ *
+ * A name in parentheses, such as `get_current_epoch`, is the equivalent method of a node's local HTTP API (service.ts).
  */
 import type { Bus } from '../bus/bus.ts';
 import { RemoteError } from '../bus/errors.ts';
@@ -78,7 +80,9 @@ const fetchCurrentServers = async (
   login: string | ClientCredentials,
   { name, nats, role, servers = [nats] }: ClientCredentials,
 ) => {
+  // Only a node directory has a local node to query. Operators and viewers are named after their role.
   if (typeof login !== 'string' || name === role) return servers;
+  // If the local node is not running, the addresses from the files have to do.
   const reply = await askService(login, 'get_servers', {}, { timeoutMs: localNodeTimeoutMs }).catch(() => undefined);
   const [scheme] = nats.split('://');
   return [...new Set([...(reply?.servers ?? []).map((server) => `${scheme}://${server}`), ...servers])];
@@ -89,7 +93,7 @@ export class Client {
   readonly #bus: Bus;
   readonly #credentials: ClientCredentials;
   readonly #node: string;
-  #sealKey: SealRecipient | undefined;
+  #decryptionKey: SealRecipient | undefined;
 
   constructor(bus: Bus, login: ClientCredentials, node = 'any') {
     this.#bus = bus;
@@ -99,7 +103,7 @@ export class Client {
 
   /** Returns the current epoch, its start time, the tolerated epochs and the leader (`get_current_epoch`). */
   epoch(options?: CallOptions): Promise<EpochReply> {
-    return this.#ask('epoch.get', {}, options);
+    return this.#request('epoch.get', {}, options);
   }
 
   /**
@@ -112,12 +116,12 @@ export class Client {
 
   /** Checks whether an epoch is within tolerance (`is_epoch_valid`). */
   async isEpochValid(epoch: number, options?: CallOptions): Promise<boolean> {
-    return (await this.#ask('epoch.valid', { epoch }, options)).valid;
+    return (await this.#request('epoch.valid', { epoch }, options)).valid;
   }
 
   /** Returns the current feature configuration (`get_feature_config`). */
   async featureConfig(options?: CallOptions): Promise<FeatureConfig> {
-    return featureConfigFromJson(await this.#ask('config.get', {}, options));
+    return featureConfigFromJson(await this.#request('config.get', {}, options));
   }
 
   /**
@@ -136,13 +140,13 @@ export class Client {
    * @throws NoSealKeyError if the credentials have no `kexSecret`
    */
   async keysByPseudonym(pseudonym: Uint8Array | string, options?: CallOptions): Promise<ClientKeys | undefined> {
-    this.#requireSealKey();
+    this.#requireDecryptionKey();
     return this.#findKeys({ pseudonym: asHex(pseudonym) }, options);
   }
 
   async #findKeys(request: VerbRequest<'keys.get'>, options?: CallOptions): Promise<ClientKeys | undefined> {
     try {
-      return this.#decryptKeys('keys.get', await this.#ask('keys.get', request, options));
+      return this.#decryptKeys('keys.get', await this.#request('keys.get', request, options));
     } catch (error) {
       if (isNotFound(error)) return undefined;
       throw error;
@@ -163,7 +167,7 @@ export class Client {
       ...(features === undefined ? {} : { features: { count: features.count, bits: toBase64(features.packed) } }),
       ...(featureVector === undefined ? {} : { featureVector: Array.from(featureVector) }),
     };
-    const reply = await this.#ask('keys.derive', request, options);
+    const reply = await this.#request('keys.derive', request, options);
     return { ...this.#decryptKeys('keys.derive', reply), ...measurementField(request, reply) };
   }
 
@@ -177,7 +181,7 @@ export class Client {
       // The MAC address lets a validator find keys that another validator derived.
       ...(deviceMac === undefined ? {} : { deviceMac: asHex(deviceMac) }),
     };
-    return toToken(await this.#ask('mat.issue', request, options));
+    return toToken(await this.#request('mat.issue', request, options));
   }
 
   /** Checks whether a token is currently valid, and returns the reason if it is not (`verify_mat_token`). */
@@ -186,7 +190,7 @@ export class Client {
     options?: CallOptions,
   ): Promise<TokenVerification> {
     const tokenObject = ArrayBuffer.isView(token) ? { bytes: token } : token;
-    return this.#ask(
+    return this.#request(
       'mat.verify',
       { token: 'bytes' in tokenObject ? toBase64(tokenObject.bytes) : tokenObject.token },
       options,
@@ -211,7 +215,7 @@ export class Client {
     token: Uint8Array | string | Pick<Token, 'matId'> | ServiceToken,
     options?: CallOptions,
   ): Promise<boolean> {
-    return (await this.#ask('mat.revoke', { matId: asHex(toTokenId(token)) }, options)).revoked;
+    return (await this.#request('mat.revoke', { matId: asHex(toTokenId(token)) }, options)).revoked;
   }
 
   /** Waits for pending replies, then disconnects. */
@@ -219,7 +223,7 @@ export class Client {
     return this.#bus.drain();
   }
 
-  async #ask<V extends Verb>(
+  async #request<V extends Verb>(
     verb: V,
     request: VerbRequest<V>,
     { node = this.#node, ...options }: CallOptions = {},
@@ -230,21 +234,24 @@ export class Client {
     return reply.data as VerbReply<V>;
   }
 
-  #requireSealKey(): void {
+  #requireDecryptionKey(): void {
     if (this.#credentials.kexSecret === undefined) throw new NoSealKeyError(this.#credentials.name);
   }
 
   #keyRequest({ epoch, deviceMac = this.#credentials.mac }: DeviceKeysQuery): KeyRequest {
-    this.#requireSealKey();
+    this.#requireDecryptionKey();
     if (deviceMac === undefined) throw new MacError('deviceMac');
     const mac = typeof deviceMac === 'string' ? parseMac(deviceMac, 'deviceMac') : deviceMac;
     return { epoch, deviceMac: toHex(mac) };
   }
 
-  /** Decrypts the keys and checks them against the pseudonym, which is derived from K, the epoch and Ci. */
+  /**
+   * Decrypts the keys and checks them against the pseudonym, which is derived from the feature key, the epoch and the
+   * counter.
+   */
   #decryptKeys(verb: Verb, reply: VerbReply<'keys.get'>): ClientKeys {
-    this.#sealKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
-    const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#sealKey);
+    this.#decryptionKey ??= createAgreer(fromHex(this.#credentials.kexSecret ?? '', 32, 'kexSecret'));
+    const { featureKey, sessionKey } = openKeys(fromBase64(reply.sealed), this.#decryptionKey);
     const { epoch, counter, validator, validFromMs, validUntilMs, channel } = reply;
     const pseudonym = pseudonymOf(featureKey, epoch, counter);
     if (toHex(pseudonym) !== reply.pseudonym) throw new ReplyError(verb, 'the keys do not match their pseudonym');
@@ -295,20 +302,23 @@ export interface ClientKeys {
   /** The validator that derived the keys. */
   readonly validator: string;
   readonly nonce: Uint8Array;
-  /** Ci: the number of earlier derivations for this device in this epoch. */
+  /** The number of earlier derivations for this device in this epoch (Ci). */
   readonly counter: number;
-  /** K: the 32-byte feature key. */
+  /** The 32-byte feature key (K). */
   readonly featureKey: Uint8Array;
-  /** Ks: the 32-byte session key. */
+  /** The 32-byte session key (Ks). */
   readonly sessionKey: Uint8Array;
   /** The device's 12-byte pseudonym for this epoch. */
   readonly pseudonym: Uint8Array;
   /** A digest that both ends can compare to confirm that they have the same keys. */
   readonly digest: Uint8Array;
-  /** Cluster time, Unix ms. */
+  /** The start of the keys' validity, in Unix milliseconds of cluster time. */
   readonly validFromMs: number;
   readonly validUntilMs: number;
-  /** Source of the channel bits. The `test` bits are public, so such keys depend only on the link secret. */
+  /**
+   * The source of the radio channel bits in the keys. With `test`, those bits are public, and only the link secret
+   * protects the keys.
+   */
   readonly channel: VerbReply<'keys.get'>['channel'];
   /** Whether the keys were derived from the call's `features` or `featureVector`. Absent if it had neither. */
   readonly measurement?: 'used' | 'ignored' | 'unknown';
@@ -340,7 +350,7 @@ export interface Token {
   /** The 16-byte token ID, which `revokeToken` accepts. */
   readonly matId: Uint8Array;
   readonly epoch: number;
-  /** Cluster time, Unix ms. */
+  /** When the token expires, in Unix milliseconds of cluster time. */
   readonly expiresAtMs: number;
   readonly region: string;
   /** The validators that signed the token. */

@@ -31,7 +31,7 @@ import { idPartOf } from '../record.ts';
 import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export interface OutboxOptions extends Pick<World, 'clock' | 'random' | 'tracing'> {
-  readonly reach: ActorRouter;
+  readonly router: ActorRouter;
   /** Whether this process still runs the actor. */
   readonly maySend: () => boolean;
   readonly fence: FencingToken | undefined;
@@ -50,14 +50,14 @@ export class Outbox {
   /** The entries, in the order in which they were sent. */
   #entries: OutboxEntry[];
   /** The entries of the current dispatch, which may still fail. */
-  #uncommitted: OutboxEntry[] = [];
+  #dispatchEntries: OutboxEntry[] = [];
   /** The entries whose new phase is being committed. */
-  #committing: readonly OutboxEntry[] = [];
+  #committingEntries: readonly OutboxEntry[] = [];
   /** The receivers to which a delivery is in progress. */
   #busyReceivers: Set<string> | undefined;
   /**
-   * The sender id of this activation. Stored numbers cannot be continued, because a power cut may have rolled them
-   * back.
+   * A random sender id for this activation. Continuing under a stored id would be unsafe: a power cut may have rolled
+   * its sequence number back, and receivers would drop the new events as duplicates.
    */
   #senderId: string | undefined;
   #lastSequence = 0;
@@ -71,6 +71,7 @@ export class Outbox {
     this.#entries = ((stored ?? []) as readonly StoredEntry[]).map((entry) => new OutboxEntry(this, entry, 'stored'));
   }
 
+  /** Whether events may be sent now, because the outbox is open and this process still runs the actor. */
   get mayLeave(): boolean {
     return !this.#isClosed && this.#options.maySend();
   }
@@ -90,23 +91,28 @@ export class Outbox {
   }
 
   /**
-   * Returns the `ActorRouter` through which the actor's own code sends.
-   * @param effect returns the running effect, like `EngineHost.effect`
+   * Returns the router for the actor's own code, which diverts events for durable actors into this outbox.
+   * @param effect tells which code is sending, like `EngineHost.effect`: an empty string stands for an action, and
+   * undefined for code outside a dispatch
    */
-  reach(effect: () => string | undefined): ActorRouter {
-    const { reach: router } = this.#options;
+  createRouter(effect: () => string | undefined): ActorRouter {
+    const { router } = this.#options;
+    const isInAction = (): boolean => effect() === '';
     const send = (id: string, event: AnyEventObject) => {
+      // Only a durable receiver has an address that stays valid in other processes.
       const to = router.lastingPlace?.(id);
       // A task bypasses the outbox, unless its event would overtake one that an action has sent.
-      const isStored = to !== undefined && (effect() === '' || this.#hasPendingFor(to));
-      return (isStored && this.#add(to, event, effect() === undefined)) || router.send(id, event);
+      const usesOutbox = to !== undefined && (isInAction() || this.#hasPendingFor(to));
+      return (
+        (usesOutbox && this.#add(to, event, { isOutsideDispatch: effect() === undefined })) || router.send(id, event)
+      );
     };
     const pool: PoolFinder = (job, name) => {
       const jobPool = (router.pool as PoolFinder)(job, name);
       const run: typeof jobPool.run = async (input, options = {}) => {
         const { id } = options;
-        const to = id && effect() === '' && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
-        if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), false);
+        const to = id && isInAction() && router.lastingPlace?.(`${jobPool.id}/${idPartOf(job.name, id)}`);
+        if (to) await this.#add(to, submitEvent(input, this.#options.clock.now()), { isOutsideDispatch: false });
         // If the actor has moved to another process, its code here must not continue with the result.
         return this.#isClosed ? new Promise(() => {}) : jobPool.run(input, options);
       };
@@ -116,7 +122,7 @@ export class Outbox {
       // A request bypasses the outbox, so it waits for the events that it would overtake.
       const to = router.lastingPlace?.(id);
       await Promise.all(
-        [...this.#entries, ...this.#uncommitted].filter((entry) => entry.to === to).map((entry) => entry.answer),
+        [...this.#entries, ...this.#dispatchEntries].filter((entry) => entry.to === to).map((entry) => entry.outcome),
       );
       return this.#isClosed
         ? { outcome: 'failed', reason: 'stopped' }
@@ -133,27 +139,33 @@ export class Outbox {
   }
 
   #hasPendingFor(receiver: string): boolean {
-    return [...this.#entries, ...this.#uncommitted].some(({ to, phase }) => to === receiver && phase !== 'arrived');
+    return [...this.#entries, ...this.#dispatchEntries].some(
+      ({ to, phase }) => to === receiver && phase !== 'delivered',
+    );
   }
 
-  /** Returns undefined if the event is not plain data, or is too large. */
-  #add(to: string, event: AnyEventObject, isOutsideDispatch: boolean): Promise<boolean> | undefined {
+  /** Queues an event, and resolves with whether it was handled. Returns undefined if it is unstorable or too large. */
+  #add(
+    to: string,
+    event: AnyEventObject,
+    { isOutsideDispatch }: { isOutsideDispatch: boolean },
+  ): Promise<boolean> | undefined {
     const data = tryEncodeEvent(event);
     if (data === undefined) return undefined;
     this.#senderId ??= randomId(this.#options.random);
     const stored = [to, this.#senderId, ++this.#lastSequence, data] as const;
     const trace = currentCarrier(this.#options.tracing);
     const entry = new OutboxEntry(this, trace === undefined ? stored : [...stored, trace], 'new');
-    this.#uncommitted.push(entry);
+    this.#dispatchEntries.push(entry);
     if (isOutsideDispatch) this.acceptDispatch();
-    return entry.answer;
+    return entry.outcome;
   }
 
   /** Accepts the entries of a dispatch that succeeded. */
   acceptDispatch(): void {
-    if (this.#uncommitted.length === 0) return;
-    this.#entries.push(...this.#uncommitted);
-    this.#uncommitted = [];
+    if (this.#dispatchEntries.length === 0) return;
+    this.#entries.push(...this.#dispatchEntries);
+    this.#dispatchEntries = [];
     this.#markChanged();
   }
 
@@ -163,26 +175,28 @@ export class Outbox {
   }
 
   discardDispatch(): void {
-    for (const entry of this.#uncommitted) entry.settle(false);
-    this.#uncommitted = [];
+    for (const entry of this.#dispatchEntries) entry.settle(false);
+    this.#dispatchEntries = [];
   }
 
-  /** Called when a commit begins that contains the current `serialize`. */
+  /** Notes which entries the commit that is starting adds or removes, for `onCommitted`. */
   beginCommit(): void {
     this.isChanged = false;
     if (this.#entries.length === 0) return;
-    this.#committing = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'arrived');
+    this.#committingEntries = this.#entries.filter(({ phase }) => phase === 'new' || phase === 'delivered');
   }
 
-  /** Called when that commit is durable. */
+  /**
+   * Called when a commit is durable. Sends the entries that it added, and drops those that it recorded as delivered.
+   */
   onCommitted(): void {
     if (this.#entries.length === 0) return;
-    for (const entry of this.#committing) {
+    for (const entry of this.#committingEntries) {
       if (entry.phase === 'new') entry.phase = 'stored';
       else entry.origin.isSettled = true;
     }
-    if (this.#committing.length > 0) this.#entries = this.#entries.filter(({ origin }) => !origin.isSettled);
-    this.#committing = [];
+    if (this.#committingEntries.length > 0) this.#entries = this.#entries.filter(({ origin }) => !origin.isSettled);
+    this.#committingEntries = [];
     this.flush();
   }
 
@@ -193,7 +207,7 @@ export class Outbox {
   }
 
   async #deliverAll(to: string): Promise<void> {
-    const { clock, reach: router } = this.#options;
+    const { clock, router } = this.#options;
     this.#busyReceivers ??= new Set();
     this.#busyReceivers.add(to);
     let receiverSeenMs = clock.elapsed();
@@ -202,15 +216,15 @@ export class Outbox {
       if (entries.length === 0 || !this.mayLeave) break;
       const outcomes = await router.bring?.(to, entries).catch((error: unknown) => errorCode(error));
       if (outcomes !== 'NOT_FOUND') receiverSeenMs = clock.elapsed();
-      const isUnknown = clock.elapsed() >= receiverSeenMs + unknownReceiverTimeoutMs;
+      const isReceiverUnknown = clock.elapsed() >= receiverSeenMs + unknownReceiverTimeoutMs;
       for (const [i, entry] of entries.entries()) {
         const reportedOutcome = Array.isArray(outcomes) ? outcomes[i] : undefined;
-        const outcome = isUnknown ? false : reportedOutcome;
-        // A direct send turns the event into a dead letter.
-        if (isUnknown) void router.send(router.idOf(to), entry.event);
+        const outcome = isReceiverUnknown ? false : reportedOutcome;
+        // Hand the event to the ordinary router, which turns an event for an unknown receiver into a dead letter.
+        if (isReceiverUnknown) void router.send(router.idOf(to), entry.event);
         if (outcome !== undefined) entry.settle(outcome);
       }
-      if (entries.some(({ phase }) => phase === 'arrived')) this.#markChanged();
+      if (entries.some(({ phase }) => phase === 'delivered')) this.#markChanged();
       if (entries.some(({ phase }) => phase === 'stored')) await delay(clock, retryMs);
     }
     this.#busyReceivers.delete(to);
@@ -226,8 +240,8 @@ export class Outbox {
 /** The receiver, the sender id, the sequence number, the CBOR-encoded event and, with tracing, its `traceparent`. */
 type StoredEntry = readonly [to: string, from: string, number: number, data: Uint8Array, ...trace: string[]];
 
-/** An entry is `new` until it is committed, `stored` until it has an outcome, and then `arrived`. */
-type Phase = 'new' | 'stored' | 'arrived';
+/** An entry is `new` until it is committed, `stored` until it has an outcome, and then `delivered`. */
+type DeliveryPhase = 'new' | 'stored' | 'delivered';
 
 const isUndelivered = ({ phase }: OutboxEntry): boolean => phase === 'new' || phase === 'stored';
 
@@ -235,25 +249,26 @@ class OutboxEntry implements StoredEvent {
   readonly to: string;
   readonly origin: EventOrigin & { isSettled: boolean };
   readonly stored: StoredEntry;
-  readonly answer: Promise<boolean>;
-  phase: Phase;
+  readonly outcome: Promise<boolean>;
+  phase: DeliveryPhase;
   readonly #outbox: Outbox;
   resolve: (isHandled: boolean) => void = () => {};
 
-  constructor(outbox: Outbox, stored: StoredEntry, phase: Phase) {
+  constructor(outbox: Outbox, stored: StoredEntry, phase: DeliveryPhase) {
     const [to, from, number] = stored;
     this.to = to;
     this.origin = { from, number, isSettled: false };
     this.stored = stored;
     this.phase = phase;
     this.#outbox = outbox;
-    this.answer = new Promise((resolve) => {
+    this.outcome = new Promise((resolve) => {
       this.resolve = resolve;
     });
   }
 
   get event(): AnyEventObject {
-    return valueFromBytes(this.stored[3]) as AnyEventObject;
+    const [, , , encodedEvent] = this.stored;
+    return valueFromBytes(encodedEvent) as AnyEventObject;
   }
 
   get traceparent(): string | undefined {
@@ -269,7 +284,7 @@ class OutboxEntry implements StoredEvent {
   }
 
   settle(isHandled: boolean): void {
-    this.phase = 'arrived';
+    this.phase = 'delivered';
     this.resolve(isHandled);
   }
 }
@@ -278,6 +293,7 @@ const tryEncodeEvent = (event: AnyEventObject): Uint8Array | undefined => {
   try {
     return valueToBytes(event, 'event', eventBytesMax);
   } catch {
+    // The event then bypasses the outbox, and the ordinary router reports why it cannot be sent.
     return undefined;
   }
 };

@@ -1,20 +1,25 @@
 /**
  * Pairs the stored timers and invoked children of one machine with the declarations of its active states. Like a
  * structural diff, it applies rules from the strongest evidence to the weakest, and accepts only one-to-one matches.
+ *
+ * *Work* means a timer or a child. declarations.ts defines *declarations* and *origins*.
  */
 import { afterEventPrefix } from '../../core/machine/xstatePrivate.ts';
 import { isInlineSource } from '../state/actorSources.ts';
 import { type Declaration, parseOrigin } from './declarations.ts';
 import { signatureOf } from './signature.ts';
-import type { StateNames } from './stateNames.ts';
+import type { StateResolver } from './stateNames.ts';
 
 export interface StoredWork {
   readonly id: string;
   /** The name of a child's logic. */
   readonly source?: string | undefined;
-  /** It is missing if release 0.5 or earlier stored the work, or if a migration has assigned its id. */
+  /**
+   * Identifies the work's declaration. Absent if release 0.5 or earlier stored the work, or if a migration assigned its
+   * id.
+   */
   readonly origin?: string | undefined;
-  /** Whether the machine is still waiting for it. */
+  /** Whether the machine is still waiting for this timer or child. */
   readonly isPending: boolean;
 }
 
@@ -27,22 +32,26 @@ interface Candidate {
   readonly handlers?: string;
 }
 
-type Rule = (stored: Candidate, declared: Declaration) => boolean;
+type PairingRule = (stored: Candidate, declared: Declaration) => boolean;
 
 /** XState's id for an invoke that has none is `<index>.<state id>`. */
 const generatedIdPattern = /^(\d+)\.(.+)$/s;
 
-/** Returns undefined for a spawned child. */
-const toCandidate = (work: StoredWork, declared: readonly Declaration[], names: StateNames): Candidate | undefined => {
+/** Prepares stored work for pairing. Returns undefined for a spawned child, which has no declaration. */
+const toCandidate = (
+  work: StoredWork,
+  declared: readonly Declaration[],
+  resolver: StateResolver,
+): Candidate | undefined => {
   const { id, source = '', origin } = work;
   const kind = id.startsWith(afterEventPrefix) ? 'timer' : 'invoke';
   if (origin !== undefined) {
     const parsed = parseOrigin(origin);
-    return { work, kind, ...parsed, path: names.byPath(parsed.path)?.path.join('.') };
+    return { work, kind, ...parsed, path: resolver.findByPath(parsed.path)?.path.join('.') };
   }
   const [delayOrIndex = '', ...stateId] = id.replace(afterEventPrefix, '').split('.');
   const isGenerated = kind === 'timer' || generatedIdPattern.test(id);
-  const state = isGenerated ? names.byId(stateId.join('.')) : undefined;
+  const state = isGenerated ? resolver.findById(stateId.join('.')) : undefined;
   const path = declared.find((declaration) => declaration.id === id)?.path ?? state?.path.join('.');
   if (kind === 'timer') return { work, kind, path, name: signatureOf(delayOrIndex) };
   return path === undefined ? undefined : { work, kind, path, name: signatureOf(source) };
@@ -50,46 +59,53 @@ const toCandidate = (work: StoredWork, declared: readonly Declaration[], names: 
 
 const positionOf = (id: string): string => generatedIdPattern.exec(id)?.[1] ?? id;
 
-const sameId: Rule = ({ work }, { id }) => work.id === id;
-const sameState: Rule = ({ kind, path }, declared) => kind === declared.kind && path === declared.path;
-const sameName: Rule = ({ name }, declared) => name === declared.name;
-const sameHandlers: Rule = ({ handlers }, declared) => handlers === declared.handlers;
-const samePosition: Rule = ({ kind, name, work }, declared) =>
+const sameId: PairingRule = ({ work }, { id }) => work.id === id;
+const sameState: PairingRule = ({ kind, path }, declared) => kind === declared.kind && path === declared.path;
+const sameName: PairingRule = ({ name }, declared) => name === declared.name;
+const sameHandlers: PairingRule = ({ handlers }, declared) => handlers === declared.handlers;
+const samePosition: PairingRule = ({ kind, name, work }, declared) =>
   kind === 'timer' ? name === declared.name : positionOf(work.id) === positionOf(declared.id);
-const hasNoOrigin: Rule = ({ work }) => work.origin === undefined;
-const isPending: Rule = ({ work }) => work.isPending;
-const hasExplicitId: Rule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
-/** A number of milliseconds is no name, because it may belong to another transition by now. */
-const isNamed: Rule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
-const hasLostState: Rule = ({ path }) => path === undefined;
+const hasNoOrigin: PairingRule = ({ work }) => work.origin === undefined;
+const isPending: PairingRule = ({ work }) => work.isPending;
+const hasExplicitId: PairingRule = (_, { kind, id }) => kind === 'invoke' && !generatedIdPattern.test(id);
+/**
+ * Whether a declaration has a real name. A numeric delay does not count, because another transition may use that number
+ * by now.
+ */
+const isNamed: PairingRule = (_, { kind, source }) => kind === 'invoke' || Number.isNaN(Number(source));
+const isStateMissing: PairingRule = ({ path }) => path === undefined;
 
-/** The input or snapshot of one named logic must never reach another. */
-const isCompatible: Rule = ({ kind, work: { source, isPending } }, declared) =>
+/**
+ * Forbids pairing a running child with differently named logic, which would receive an input or a snapshot not meant
+ * for it.
+ */
+const isCompatible: PairingRule = ({ kind, work: { source, isPending } }, declared) =>
   kind === declared.kind &&
   (source === undefined || source === declared.source || !isPending || [source, declared.source].every(isInlineSource));
 
-const isSameLogic: Rule = (stored, declared) =>
+const isSameLogic: PairingRule = (stored, declared) =>
   stored.work.source === undefined || isInlineSource(declared.source) || sameName(stored, declared);
 
 /** Returns the declaration of each piece of work, or undefined if it has none. Spawned children are left out. */
 export const pairWork = (
   work: readonly StoredWork[],
   declared: readonly Declaration[],
-  names: StateNames,
+  resolver: StateResolver,
 ): ReadonlyMap<StoredWork, Declaration | undefined> => {
-  const candidates = work.flatMap((stored) => toCandidate(stored, declared, names) ?? []);
+  const candidates = work.flatMap((stored) => toCandidate(stored, declared, resolver) ?? []);
   const pairs = new Map<Candidate, Declaration>();
   const unpairedDeclarations = new Set(declared);
-  const pairBy = (...rules: readonly Rule[]): void => {
+  const pairBy = (...rules: readonly PairingRule[]): void => {
     if (unpairedDeclarations.size === 0) return;
     const unpairedWork = candidates.filter((stored) => !pairs.has(stored));
-    const matches: Rule = (stored, target) =>
+    const matches: PairingRule = (stored, target) =>
       isCompatible(stored, target) && rules.every((rule) => rule(stored, target));
     const edges = unpairedWork.flatMap((stored) =>
-      [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, to: target })),
+      [...unpairedDeclarations].filter((target) => matches(stored, target)).map((target) => ({ stored, target })),
     );
-    for (const { stored, to: target } of edges) {
-      if (edges.some((rival) => (rival.stored === stored) !== (rival.to.id === target.id))) continue;
+    for (const { stored, target } of edges) {
+      // Skip an ambiguous match, where another edge shares exactly one end with this edge.
+      if (edges.some((rival) => (rival.stored === stored) !== (rival.target.id === target.id))) continue;
       pairs.set(stored, target);
       // Several states may declare the same id, but a machine has only one child for it.
       for (const declaration of unpairedDeclarations)
@@ -98,11 +114,11 @@ export const pairWork = (
   };
   const storedSiblings = (target: Declaration) => candidates.filter((stored) => sameState(stored, target));
   const declaredSiblings = (stored: Candidate) => declared.filter((target) => sameState(stored, target));
-  const isLayoutUnchanged: Rule = (stored, target) =>
+  const isLayoutUnchanged: PairingRule = (stored, target) =>
     storedSiblings(target).every((sibling) =>
       declaredSiblings(stored).some((rival) => samePosition(sibling, rival) && (pairs.get(sibling) ?? rival) === rival),
     );
-  const isOnlyOne: Rule = (stored, target) =>
+  const isOnlyWorkInState: PairingRule = (stored, target) =>
     storedSiblings(target).length === 1 && declaredSiblings(stored).length === 1;
 
   pairBy(sameId, hasNoOrigin, isPending);
@@ -112,9 +128,9 @@ export const pairWork = (
   pairBy(sameState, sameName, isNamed);
   pairBy(sameState, sameHandlers);
   pairBy(sameState, samePosition, isSameLogic, isLayoutUnchanged);
-  pairBy(sameState, isPending, isOnlyOne);
-  // A hand-written migration has renamed the state, but not everything that belongs to it.
-  pairBy(hasLostState, sameName, sameHandlers, samePosition);
-  pairBy(hasLostState, sameName, samePosition);
+  pairBy(sameState, isPending, isOnlyWorkInState);
+  // These rules cover a hand-written migration that renamed a state, but not the state's timers and invokes.
+  pairBy(isStateMissing, sameName, sameHandlers, samePosition);
+  pairBy(isStateMissing, sameName, samePosition);
   return new Map(candidates.map((stored) => [stored.work, pairs.get(stored)]));
 };

@@ -1,3 +1,11 @@
+/**
+ * One keyed actor while it is in memory. It connects the activation loop to the actor's partition, which is the group
+ * of keys that this process owns and commits together. It loads and writes the record, and passivates the actor when it
+ * is idle.
+ *
+ * An actor is *due* when it must be activated without an event: for a timer, a task, an undelivered outbox event or the
+ * expiry of its final state.
+ */
 import { errorText } from '../../../protocol/errors.ts';
 import type { CommitWaiter, Partition } from '../../../storage/actorStorage.ts';
 import { isStoreError } from '../../../storage/errors.ts';
@@ -40,7 +48,7 @@ export interface KeyedHost extends MachineHost {
   /** How long a partition that has to move waits for running tasks. */
   readonly tasksMs: number;
   readonly reportInterrupted: (id: string) => void;
-  /** It is undefined if no history is kept. */
+  /** Opens an actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory:
     | ((token: string, partition: Partition, stored: StoreValue | undefined) => ActorHistory)
     | undefined;
@@ -53,8 +61,8 @@ export interface KeyedHost extends MachineHost {
 
 /** After a failed load or commit, an actor that is due is activated again after this delay. */
 const retryMs = 5_000;
-/** A final state expires only after its actor is passivated, so a longer `idleMs` does not apply to it. */
-const expiringIdleMaxMs = 30_000;
+/** Caps `idleMs` for a finished actor with an expiry time, because its state can expire only after it is passivated. */
+const finishedIdleMaxMs = 30_000;
 
 const noTraces: readonly string[] = [];
 
@@ -70,7 +78,7 @@ export class KeyedActor implements DrainableActor {
   #committedVersion: number | undefined;
   #lastUsedMs: number;
   readonly #idleTimer: Timeout;
-  /** It is undefined until a start has been scheduled. */
+  /** Starts the machine after a delay, such as a restart backoff. It is created on first use. */
   #startTimer: Timeout | undefined;
 
   constructor(
@@ -106,54 +114,62 @@ export class KeyedActor implements DrainableActor {
 
   /** Why this process cannot use the stored state. */
   get unreadable(): string | undefined {
-    return this.activation.runner?.record.unreadable;
+    return this.activation.runner?.record.unreadableReason;
   }
 
   get isRunningTask(): boolean {
     return !this.activation.hasEnded && this.activation.runner?.isRunningTask === true;
   }
 
-  dispatched(): Promise<unknown> | undefined {
-    // A failure has been reported, and has ended the activation.
+  whenDispatched(): Promise<unknown> | undefined {
+    // The rejection can be ignored: the failure has been reported, and has ended the activation.
     return this.activation.isSettled ? undefined : this.activation.execute(() => undefined).catch(() => undefined);
   }
 
   /** @param wireBatch a batch whose events are in their wire encoding */
   handle(wireBatch: Batch, waiter?: (result: BatchResult) => CommitWaiter): Promise<BatchResult> {
-    this.#touch();
+    this.#markUsed();
     const { fingerprint, wantsResults, traces = noTraces } = wireBatch;
     const { sender, events } = decodeBatch(wireBatch, this.#host.name, this.token);
-    // On Node.js 20, a field that is added after a spread costs a hidden class for each object.
+    // `Object.assign` is faster than a spread here. On Node.js 20, adding fields after a spread creates a hidden class
+    // per object.
     const batch = Object.assign({}, wireBatch, { sender, traces, events });
-    const reply = (answers: readonly EventOutcome[], machine: KeyedMachine | undefined, error?: Error): BatchResult => {
-      // A duplicate batch activates the actor without starting its machine, and has taken the place of its wake-up.
+    const reply = (
+      outcomes: readonly EventOutcome[],
+      machine: KeyedMachine | undefined,
+      error?: Error,
+    ): BatchResult => {
+      // Activating the actor has cancelled its scheduled wake-up, but a duplicate batch does not start the machine.
+      // Start it now, so that its timers and tasks run.
       if (this.#startTimer === undefined && machine?.needsStart) this.#scheduleStart(0);
-      if (wireBatch.origins !== undefined && answers.includes(false))
+      if (wireBatch.origins !== undefined && outcomes.includes(false))
         return {
-          answers,
+          answers: outcomes,
           handlers: events.map(({ type }) => handlersSignatureOf(this.#host.definition.machine, type)),
         };
-      if (wantsResults !== true) return { answers };
-      if (machine === undefined) return { answers, results: answers.map(() => ({ reply: encodeError(error) })) };
-      if (fingerprint !== undefined && machine.record.isReused(sender, fingerprint)) return { answers, isReused: true };
-      return { answers, results: resultsOf(machine, sender) };
+      if (wantsResults !== true) return { answers: outcomes };
+      if (machine === undefined)
+        return { answers: outcomes, results: outcomes.map(() => ({ reply: encodeError(error) })) };
+      if (fingerprint !== undefined && machine.record.isRequestIdReused(sender, fingerprint))
+        return { answers: outcomes, isReused: true };
+      return { answers: outcomes, results: resultsWithLastView(machine, sender) };
     };
     return this.activation.handle(batch, { reply, waiter });
   }
 
   /** Starts the machine if necessary, and returns its committed state in the wire encoding. */
-  look(): Promise<unknown> {
-    this.#touch();
+  readView(): Promise<unknown> {
+    this.#markUsed();
     return this.activation.execute((machine) => andThen(machine.prepare(), () => machine.encodedView()));
   }
 
   /** Called before the due time: it starts the machine for its timers and tasks, or deletes a final state that has expired. */
   async wake(): Promise<void> {
-    this.#touch();
+    this.#markUsed();
     const wakeUp = this.activation.execute((machine) => {
-      const untilMs = machine.record.done && machine.dueMs;
+      const untilMs = machine.record.finalState && machine.dueMs;
       // Routine expiry skips the secure erasure, which writes megabytes.
-      if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete(false);
+      if (untilMs !== undefined && untilMs <= this.partition.clock.now()) machine.delete({ erases: false });
       else if (untilMs !== undefined) this.#scheduleStart(Math.max(0, untilMs - this.partition.clock.now()));
       return machine.needsStart ? machine.prepare() : undefined;
     });
@@ -162,19 +178,19 @@ export class KeyedActor implements DrainableActor {
   }
 
   /** Deletes everything that is stored of the actor, and returns false if there was nothing. */
-  async forget(): Promise<boolean> {
-    this.#touch();
+  async delete(): Promise<boolean> {
+    this.#markUsed();
     let history: ActorHistory | undefined;
     const existed = await this.activation.execute(async (machine) => {
       const storedSlots = await machine.record.requests.findStoredSlots();
       const { exists } = machine.record;
       history = machine.record.history;
-      machine.delete(true);
+      machine.delete({ erases: true });
       machine.record.requests.deletePages(storedSlots);
       return exists;
     });
-    // A remote caller would time out while a server removes a long history.
-    if (!this.partition.isShared) await history?.removal;
+    // On a server, do not wait for the history's deletion, which can take longer than a remote caller's timeout.
+    if (!this.partition.isShared) await history?.segmentDeletion;
     if (existed) await this.partition.erased();
     return existed;
   }
@@ -185,8 +201,8 @@ export class KeyedActor implements DrainableActor {
     const checkActive = (): void => {
       if (activation.hasEnded) throw new UnitStateError(this.#id, 'is no longer running in this process');
     };
-    const { data, aheadMs = 0 } =
-      (await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error))) ?? {};
+    const loadResult = await loader.load(token, checkActive).catch((error: unknown) => this.#throwReadError(error));
+    const { data, aheadMs = 0 } = loadResult ?? {};
     const storedRecord = data && tryDecodeRecord(data);
     this.#committedVersion = storedRecord?.version;
     const { openHistory, definition } = host;
@@ -199,44 +215,50 @@ export class KeyedActor implements DrainableActor {
     const record = new ActorRecord(options, data && (storedRecord ?? { key: this.#key, entries: {}, senders: {} }));
     const scheduleStart = (delayMs: number): void => this.#scheduleStart(delayMs);
     const machine = new KeyedMachine({ host, activation, partition, id: this.#id, token, scheduleStart }, record);
-    // Among thousands of actors, nobody would notice one that started from scratch, so that needs an explicit option.
+    // An unreadable state is discarded only with an explicit option, because one reset among thousands of actors would
+    // go unnoticed.
     const { unreadable, version = 0 } = definition.durable ?? {};
     const mayDiscard = unreadable === 'restart';
     if (data !== undefined && storedRecord === undefined) {
       record.exists = true;
-      // The machine rejects this entry, keeps a copy of it and starts from scratch.
+      // Store the damaged bytes as the state. The machine rejects that state, sets it aside and starts from scratch.
       if (mayDiscard) record.store.put(record.stateKey, { damaged: data });
-      else record.unreadable = 'its record is damaged, or was written by a later version of Isochron';
+      else record.unreadableReason = 'its record is damaged, or was written by a later version of Isochron';
     }
     const storedVersion = machine.stored.open(aheadMs);
     if (storedVersion > version && (partition.isShared || !mayDiscard)) {
-      record.unreadable = laterVersionText(definition, storedVersion);
+      record.unreadableReason = laterVersionText(definition, storedVersion);
       partition.requireVersion(storedVersion);
     }
-    // Recovery writes crash marks before the machine starts, and an unreadable record must stay as it is.
+    // Check the state before the machine starts, because crash recovery would otherwise write its marks to an
+    // unreadable record.
     if (partition.followsCrash && !mayDiscard && machine.dueMs !== undefined)
-      record.unreadable ??= machine.stored.mismatch;
-    if (record.unreadable !== undefined) host.reportUnreadable(this.#id, record.unreadable);
+      record.unreadableReason ??= machine.stored.mismatchReason;
+    if (record.unreadableReason !== undefined) host.reportUnreadable(this.#id, record.unreadableReason);
     machine.stored.applyRetention(host.keepMs);
     this.#committedDueMs = this.#dueMsOf(machine);
-    // The machine would be told that the task was interrupted, and might start it a second time.
+    // The previous owner may still be running a task. Starting now would report that task as interrupted, and the
+    // machine might run it twice.
     if (partition.mayRunElsewhere && machine.stored.hasNonIdempotentTasks)
       throw new UnitStateError(this.#id, 'waits: its work may still run in a process that is not responding');
     if (partition.followsCrash) machine.planRecovery();
     return machine;
   }
 
-  /** A retry cannot read a damaged part of a file either, so senders need not wait for their timeout. */
+  /**
+   * Rethrows a read error. A damaged database file is reported as permanent, so that senders fail at once instead of
+   * retrying.
+   */
   #throwReadError(error: unknown): never {
     if (!isStoreError(error, 'STORE_UNREADABLE')) throw error;
     this.#host.reportUnreadable(this.#id, errorText(error));
-    throw new UnreadableRecordError(this.#id, errorText(error), false);
+    throw new UnreadableRecordError(this.#id, errorText(error), { isTemporary: false });
   }
 
   #createPageStorage(loader: RecordLoader, checkActive: () => void): PageStorage {
     const { partition, token } = this;
     const { world } = this.#host;
-    // A record and its pages must fit into one message.
+    // A record and its pages are committed in one message, so pages are disabled if the server's message limit is low.
     const isWritable = canHavePages(partition, token) && recordLimitOf(world) === recordBytesMax;
     return {
       isWritable,
@@ -249,14 +271,17 @@ export class KeyedActor implements DrainableActor {
     };
   }
 
-  /** Once ids are lost, any request with an id may be a retry. It is refused unless the definition accepts data loss. */
+  /**
+   * Handles a damaged page of the request table. If request ids were lost, retries can no longer be recognised, so the
+   * request is refused unless the definition accepts data loss.
+   */
   #onPageLoss(loss: PageLoss): void {
     const { definition, world } = this.#host;
     const reason = pageLossReasons[loss];
     if (loss === 'ids' && definition.durable?.unreadable !== 'restart') {
       this.#host.reportUnreadable(this.#id, reason);
-      // On a broker, the page may be intact, and merely rewritten by a process that has taken over.
-      throw new UnreadableRecordError(this.#id, reason, this.partition.isShared);
+      // On a broker, the error counts as temporary, because a new owner may simply have rewritten the page.
+      throw new UnreadableRecordError(this.#id, reason, { isTemporary: this.partition.isShared });
     }
     world.log.error('store_entry_damaged', { key: this.#id, reason });
   }
@@ -264,7 +289,7 @@ export class KeyedActor implements DrainableActor {
   #write({ record, erases, pages }: PendingRecord<RecordSnapshot>, { dueMs, waiter }: CommitDetails): Promise<void> {
     const pagedBytes = this.activation.runner?.record.requests.pagedBytes ?? 0;
     const data = record && encodeRecord(record, recordLimitOf(this.#host.world) - pagedBytes);
-    this.#touch();
+    this.#markUsed();
     // A failed write may still be stored, so the earlier of the two due times counts until the outcome is known.
     if (dueMs !== undefined) this.#committedDueMs = Math.min(dueMs, this.#committedDueMs ?? dueMs);
     const [committed] = this.partition.commit([{ token: this.token, data, pages, dueMs, erases, waiter }]);
@@ -277,10 +302,10 @@ export class KeyedActor implements DrainableActor {
   }
 
   #dueMsOf({ record, dueMs }: KeyedMachine): number | undefined {
-    return record.unreadable === undefined ? effectiveDueMs(record, dueMs) : undefined;
+    return record.unreadableReason === undefined ? effectiveDueMs(record, dueMs) : undefined;
   }
 
-  #touch(): void {
+  #markUsed(): void {
     this.#lastUsedMs = this.partition.clock.elapsed();
   }
 
@@ -290,25 +315,26 @@ export class KeyedActor implements DrainableActor {
   }
 
   #checkIdleAfter(delayMs: number): void {
-    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : expiringIdleMaxMs;
+    const intervalMaxMs = this.#host.keepMs === undefined ? delayMs : finishedIdleMaxMs;
     this.#idleTimer.start(Math.min(delayMs, intervalMaxMs), () => this.#checkIdle());
   }
 
   #checkIdle(): void {
     const { runner: machine, isSettled } = this.activation;
-    const expires = machine?.record.done?.untilMs !== undefined;
-    const idleMs = expires ? Math.min(this.#host.idleMs, expiringIdleMaxMs) : this.#host.idleMs;
+    const expires = machine?.record.finalState?.untilMs !== undefined;
+    const idleMs = expires ? Math.min(this.#host.idleMs, finishedIdleMaxMs) : this.#host.idleMs;
     const { clock } = this.partition;
     const remainingMs = this.#lastUsedMs + idleMs - clock.elapsed();
-    const timerMs = machine?.record.done === undefined ? machine?.dueMs : undefined;
+    const timerMs = machine?.record.finalState === undefined ? machine?.dueMs : undefined;
     const untilTimerMs = (timerMs ?? 0) - clock.now();
-    // An actor that would soon be preloaded again stays, so that it is not reloaded just when others are due.
+    // Keep the actor in memory if its timer is due soon, because it would have to be reloaded almost at once.
     if (untilTimerMs > 0 && untilTimerMs <= 2 * preloadMs)
       this.#checkIdleAfter(Math.max(remainingMs, untilTimerMs + idleMs));
     else if (remainingMs > 0 || !isSettled || machine?.isIdle === false)
       this.#checkIdleAfter(Math.max(remainingMs, idleMs / 4, 1));
-    else if (machine?.record.outbox.isEmpty === false && machine.record.unreadable === undefined) {
-      // The outbox may wait for days, and needs no machine for that. A timer does.
+    else if (machine?.record.outbox.isEmpty === false && machine.record.unreadableReason === undefined) {
+      // An actor with undelivered outbox events stays active, possibly for days. Stop its machine unless a timer needs
+      // it.
       if (machine.dueMs === undefined) machine.stop();
       else if (machine.needsStart) void this.wake();
       this.#checkIdleAfter(idleMs);
@@ -338,10 +364,13 @@ export class KeyedActor implements DrainableActor {
   }
 }
 
-/** After a failover, the state that the last event produced is still known if no other batch has followed. */
-const resultsOf = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
+/**
+ * Returns the results of a sender's last batch. Their views are lost in a failover, but if no other batch has followed,
+ * the current state serves as the last event's view.
+ */
+const resultsWithLastView = (machine: KeyedMachine, sender: string): readonly EventResult[] => {
   const { record } = machine;
-  const results = record.resultsOf(sender);
+  const results = record.findResults(sender);
   const lastResult = results.at(-1);
   if (lastResult === undefined || lastResult.view !== undefined || isRequest(sender)) return results;
   const isCurrent = [...record.senders.keys()].at(-1) === sender && record.senders.get(sender)?.answer.at(-1) === true;

@@ -2,15 +2,18 @@
  * Sends events to keyed actors, wherever they run. Only one batch for each actor is in flight, and it is retried until
  * it is acknowledged (stop-and-wait). Events therefore arrive in order, and the actor can recognise a retry by its
  * number.
+ *
+ * Terms: a *token* is an actor's escaped key. A *call* is an event whose sender wants a reply or the resulting state. A
+ * `StoredEvent` comes from another actor's outbox, and is identified by its *origin* (activation/deduplication.ts). The
+ * outcome `away` means that no acknowledgement arrived, so the event may or may not have been handled.
  */
 
 import type { AnyEventObject } from 'xstate';
 import { AskTimeoutError, PayloadTooLargeError } from '../../../bus/errors.ts';
 import { isBrokerFailure } from '../../../storage/broker.ts';
-import { retry, retryDelayMs } from '../../../storage/retry.ts';
+import { retryDelayMs } from '../../../storage/retry.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { type Deferred, deferred } from '../../../timing/promises.ts';
-import { MachineStartError } from '../../core/errors.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import { Fifo } from '../../core/messaging/fifo.ts';
 import type { EventOrigin, StoredEvent } from '../../core/messaging/recipient.ts';
@@ -18,15 +21,16 @@ import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { RecordTooLargeError, UnreadableRecordError } from '../record.ts';
-import { Admission } from './admission.ts';
-import type { Queueing } from './forwarder.ts';
+import { AdmissionControl } from './admission.ts';
+import type { QueueTime } from './forwarder.ts';
+import { RetryBudget } from './retryBudget.ts';
 import type { BatchRequest, BatchResult } from './rpc.ts';
 
 /**
  * Delivers a batch to the actor's owner.
  * @throws if the batch is not known to have been handled
  */
-export type DeliverBatch = (request: BatchRequest, queueing: Queueing) => Promise<BatchResult>;
+export type DeliverBatch = (request: BatchRequest, queueing: QueueTime) => Promise<BatchResult>;
 
 /**
  * Why a batch has no outcome: it timed out, no process can read the actor's state, or it does not fit into a message.
@@ -37,14 +41,16 @@ interface QueuedEvent {
   readonly event: AnyEventObject;
   readonly resolve: (answer: EventOutcome) => void;
   readonly bytes: number;
-  readonly sinceMs: number;
-  /** The wait of `drained` that had begun before this event, and therefore does not count it. */
+  readonly queuedAtMs: number;
+  /**
+   * The `whenDrained` call that was already waiting when this event was queued. That call does not wait for this event.
+   */
   readonly earlierDrain: object | undefined;
-  /** It is set for an event from an outbox, which is retried without a time limit. */
+  /** The outbox entry, if the event comes from an outbox. Such an event is retried without a time limit. */
   readonly stored?: StoredEvent | undefined;
   /** The sender id of a request with an id (activation/outcomes.ts). */
   readonly request?: string | undefined;
-  /** It is set if the sender wants more than the outcome. */
+  /** Present if the sender wants the reply and the resulting state, and not only the outcome. */
   readonly call?: Call | undefined;
   readonly traceparent?: string | undefined;
 }
@@ -56,60 +62,34 @@ interface Call extends Pick<Batch, 'fingerprint' | 'input'> {
 }
 
 /**
- * At most this many actors are in the first attempt of their first batch, and the others wait in line. A waiting event takes
- * a fifth of the memory of one in flight. Retries do not count, so that an unreachable partition blocks no others.
+ * Limits how many actors can have their first batch in flight, because a queued event needs only a fifth of the memory
+ * of a sent one. A batch that is being retried frees its slot, so that an unreachable partition blocks no others.
  */
-const startingMax = 2_048;
-/** A batch is dispatched without a break, so a larger one would make other actors wait longer. */
-const batchMax = 128;
+const startingActorsMax = 2_048;
+/**
+ * The maximum number of events in a batch. A batch is dispatched without yielding, so a larger one would delay other
+ * actors.
+ */
+const batchEventsMax = 128;
 /** The replies to this many requests fit into one message. */
 const callsPerBatchMax = 16;
-/** Requests with an id are batches of their own, so more of them can share a commit without enlarging the record. */
+/**
+ * How many requests with an id are sent to one actor at once. Each is a separate batch with its own reply message, so
+ * this limit can be higher than `callsPerBatchMax`.
+ */
 const requestsInFlightMax = 256;
-/** The timeout of an event. It is longer than a takeover from a killed process. */
-export const eventTimeoutMs = 20_000;
-/** A process that can read the state would have taken over the actor, or restarted, within this time. */
-const unreadableTimeoutMs = 5_000;
 /** The retry interval for outbox events once the usual timeout has passed. */
 const slowRetryMs = 5_000;
-/** Up to `quickActorsMax` waiting actors retry this many times without a growing backoff. */
+/**
+ * While at most `quickActorsMax` actors have queued events, this many retries use the shortest delay instead of a
+ * growing backoff.
+ */
 const quickAttempts = 30;
 const quickActorsMax = 32;
 /**
  * Acknowledgements are remembered for this many receivers, so that their deduplication entries can be released later.
  */
-const acknowledgedMax = 10_000;
-
-/** Decides how long a failed request is retried, which depends on the error. */
-class RetryBudget {
-  readonly #clock: Clock;
-  readonly #beganMs: number;
-  #unreadableSinceMs: number | undefined;
-
-  constructor(clock: Clock, beganMs = clock.elapsed()) {
-    this.#clock = clock;
-    this.#beganMs = beganMs;
-  }
-
-  /** Whether another attempt may succeed. @param queuedMs time that does not count towards the timeout */
-  allowsRetry(error: unknown, queuedMs = 0): boolean {
-    const nowMs = this.#clock.elapsed();
-    if (!(error instanceof UnreadableRecordError)) this.#unreadableSinceMs = undefined;
-    else if (error.isTemporary) this.#unreadableSinceMs ??= nowMs;
-    else return false;
-    return (
-      nowMs <
-      Math.min(this.#beganMs + queuedMs + eventTimeoutMs, (this.#unreadableSinceMs ?? nowMs) + unreadableTimeoutMs)
-    );
-  }
-}
-
-/** Retries a request while its partition has no owner, or while another process may be able to read its state. */
-export const retryRequest = <T>(clock: Clock, request: () => Promise<T>, isWanted: () => boolean): Promise<T> => {
-  const budget = new RetryBudget(clock);
-  const isTransient = (error: unknown): boolean => !(error instanceof MachineStartError) && budget.allowsRetry(error);
-  return retry(request, { clock, isWanted, isTransient });
-};
+const trackedReceiversMax = 10_000;
 
 export class KeyedRouter {
   readonly #id: string;
@@ -119,16 +99,19 @@ export class KeyedRouter {
   readonly #onUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
   /** The queued events, by the token of their receiver. */
   readonly #queues = new Map<string, Fifo<QueuedEvent>>();
-  /** The tokens of the actors that count towards `startingMax`. */
+  /** The tokens of the actors that count towards `startingActorsMax`. */
   readonly #startingTokens = new Set<string>();
   readonly #waitingActors = new Fifo<{ token: string; key: string; queue: Fifo<QueuedEvent> }>();
-  /** For each receiver, the last acknowledged origin of each outbox, until the receiver learns that it is settled. */
-  readonly #acknowledged = new Map<string, Map<string, StoredEvent['origin']>>();
+  /**
+   * The last acknowledged event of each outbox, by receiver. Once the outbox has committed that acknowledgement, the
+   * next batch tells the receiver to drop its deduplication entry.
+   */
+  readonly #acknowledgedOrigins = new Map<string, Map<string, StoredEvent['origin']>>();
   /** Functions that cut short the current backoff delays. */
   readonly #backoffCancellers = new Set<() => void>();
-  readonly #admission: Admission;
-  /** Counts down the events that were pending when `drained` was called. */
-  #drained: (Deferred<void> & { left: number }) | undefined;
+  readonly #admission: AdmissionControl;
+  /** Counts down the events that were pending when `whenDrained` was called. */
+  #pendingDrain: (Deferred<void> & { remainingCount: number }) | undefined;
   #batchNumber = 0;
   #eventNumber = 0;
   #isClosed = false;
@@ -140,7 +123,7 @@ export class KeyedRouter {
     undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void,
     capacity?: number,
   ) {
-    this.#admission = new Admission(clock, capacity);
+    this.#admission = new AdmissionControl(clock, capacity);
     this.#id = id;
     this.#clock = clock;
     this.#deliver = deliver;
@@ -148,13 +131,13 @@ export class KeyedRouter {
   }
 
   /** The number of events that have been accepted and have no outcome yet. */
-  get pending(): number {
-    return this.#admission.pending;
+  get pendingCount(): number {
+    return this.#admission.pendingCount;
   }
 
   /**
-   * Outbox events need a router of their own, because they may wait for days. For them, `away` means that the outbox
-   * will retry, and does not produce a dead letter.
+   * Queues an event, and resolves with its outcome. For an outbox event, `away` produces no dead letter, because the
+   * outbox retries it. Such events may wait for days, so they must not share a router with other events.
    */
   send(
     token: string,
@@ -164,7 +147,7 @@ export class KeyedRouter {
   ): Promise<EventOutcome> {
     const existingQueue = this.#queues.get(token);
     const bytes = estimatedBytesOf(event);
-    const sinceMs = this.#clock.elapsed();
+    const queuedAtMs = this.#clock.elapsed();
     if (stored === undefined && !this.#admission.admits(bytes, existingQueue?.size ?? 0)) {
       this.#onUndelivered(event, 'overflow');
       return Promise.resolve('overflow');
@@ -172,19 +155,29 @@ export class KeyedRouter {
     this.#admission.add(bytes);
     return new Promise((resolve) => {
       const queue = existingQueue ?? new Fifo();
-      queue.put({ event, resolve, bytes, sinceMs, earlierDrain: this.#drained, stored, request, call, traceparent });
+      queue.put({
+        event,
+        resolve,
+        bytes,
+        queuedAtMs,
+        earlierDrain: this.#pendingDrain,
+        stored,
+        request,
+        call,
+        traceparent,
+      });
       if (existingQueue !== undefined) return;
       this.#queues.set(token, queue);
-      if (this.#startingTokens.size < startingMax || this.#isClosed) void this.#sendAll(token, key, queue);
+      if (this.#startingTokens.size < startingActorsMax || this.#isClosed) void this.#sendAll(token, key, queue);
       else this.#waitingActors.put({ token, key, queue });
     });
   }
 
   /** Returns a promise that resolves when the pending events have their outcomes, or undefined if there are none. */
-  drained(): Promise<void> | undefined {
-    if (this.pending === 0) return undefined;
-    this.#drained = { ...deferred<void>(), left: this.pending };
-    return this.#drained.promise;
+  whenDrained(): Promise<void> | undefined {
+    if (this.pendingCount === 0) return undefined;
+    this.#pendingDrain = { ...deferred<void>(), remainingCount: this.pendingCount };
+    return this.#pendingDrain.promise;
   }
 
   /** Stops retrying. Events without an outcome end as `away`. */
@@ -197,26 +190,28 @@ export class KeyedRouter {
   async #sendAll(token: string, key: string, queue: Fifo<QueuedEvent>): Promise<void> {
     if (!this.#isClosed) this.#startingTokens.add(token);
     while (queue.first !== undefined) {
-      const beganMs = this.#clock.elapsed();
+      const startedAtMs = this.#clock.elapsed();
       const queued = takeBatch(queue);
       if (queued[0].request !== undefined) {
         // Each request is a batch of its own, and all of them share the actor's next commit.
-        for (const sent of queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, beganMs)))
-          await sent;
+        const deliveries = queued.map((queuedEvent) => this.#sendBatch(token, key, [queuedEvent], 1, startedAtMs));
+        for (const delivery of deliveries) await delivery;
         continue;
       }
       this.#eventNumber += queued.length;
-      const failure = await this.#sendBatch(token, key, queued, this.#eventNumber - queued.length, beganMs);
+      const failure = await this.#sendBatch(token, key, queued, this.#eventNumber - queued.length, startedAtMs);
       if (failure !== 'away' && failure !== 'unreadable') continue;
       // Events that were queued throughout this timeout fail too, instead of waiting for another one.
-      while (queue.first !== undefined && queue.first.sinceMs <= beganMs && queue.first.stored === undefined)
+      while (queue.first !== undefined && queue.first.queuedAtMs <= startedAtMs && queue.first.stored === undefined)
         this.#fail(queue.take() as QueuedEvent, failure);
     }
     this.#queues.delete(token);
   }
 
-  /** Lets the next waiting actor start, if this one was starting. */
-  #endTurn(token: string): void {
+  /**
+   * Frees this actor's slot under `startingActorsMax`, if it holds one, and starts sending to the next waiting actor.
+   */
+  #releaseStartSlot(token: string): void {
     const next = this.#startingTokens.delete(token) ? this.#waitingActors.take() : undefined;
     if (next !== undefined) void this.#sendAll(next.token, next.key, next.queue);
   }
@@ -224,8 +219,8 @@ export class KeyedRouter {
   #settle({ resolve, bytes, earlierDrain }: QueuedEvent, outcome: EventOutcome): void {
     resolve(outcome);
     this.#admission.remove(bytes);
-    const drained = this.#drained;
-    if (drained !== undefined && drained !== earlierDrain && --drained.left === 0) drained.resolve();
+    const drained = this.#pendingDrain;
+    if (drained !== undefined && drained !== earlierDrain && --drained.remainingCount === 0) drained.resolve();
   }
 
   #fail(queued: QueuedEvent, reason: DeliveryFailure): void {
@@ -239,13 +234,13 @@ export class KeyedRouter {
     key: string,
     queued: readonly QueuedEvent[],
     first: number,
-    beganMs = this.#clock.elapsed(),
+    startedAtMs = this.#clock.elapsed(),
   ): Promise<DeliveryFailure | undefined> {
     const batch = this.#createBatch(token, key, queued, first);
     const stored =
       queued[0]?.stored === undefined ? noStoredEvents : queued.flatMap((queuedEvent) => queuedEvent.stored ?? []);
-    const result = await this.#sendWithRetries(batch, stored, beganMs);
-    this.#endTurn(token);
+    const result = await this.#sendWithRetries(batch, stored, startedAtMs);
+    this.#releaseStartSlot(token);
     if (typeof result !== 'string') {
       if (stored.length > 0) this.#recordAcknowledged(token, stored, batch.settled ?? []);
       queued.forEach((queuedEvent, index) => {
@@ -260,11 +255,12 @@ export class KeyedRouter {
       await this.#sendBatch(token, key, queued.slice(half), first + half);
       return undefined;
     }
-    // Some senders have moved to another process. The events of the others are resent first, to keep their order.
-    const remaining =
+    // A batch of outbox events is abandoned when one of its senders moves to another process. Resend the other senders'
+    // events right away, so that later events do not overtake them.
+    const resendableEvents =
       result === 'away' && !this.#isClosed ? queued.filter((queuedEvent) => queuedEvent.stored?.mayLeave) : [];
-    for (const queuedEvent of queued) if (!remaining.includes(queuedEvent)) this.#fail(queuedEvent, result);
-    return remaining.length > 0 ? this.#sendBatch(token, key, remaining, first) : result;
+    for (const queuedEvent of queued) if (!resendableEvents.includes(queuedEvent)) this.#fail(queuedEvent, result);
+    return resendableEvents.length > 0 ? this.#sendBatch(token, key, resendableEvents, first) : result;
   }
 
   /** Optional fields are assigned instead of spread, which is several times faster, and this runs for every event. */
@@ -289,7 +285,7 @@ export class KeyedRouter {
     batch.origins = queued.flatMap((queuedEvent) =>
       queuedEvent.stored === undefined ? [] : [copyOrigin(queuedEvent.stored.origin)],
     );
-    batch.settled = [...(this.#acknowledged.get(token)?.values() ?? [])]
+    batch.settled = [...(this.#acknowledgedOrigins.get(token)?.values() ?? [])]
       .filter(({ isSettled }) => isSettled)
       .map(copyOrigin);
     return batch;
@@ -301,24 +297,25 @@ export class KeyedRouter {
     acknowledgedEvents: readonly StoredEvent[],
     settled: readonly EventOrigin[],
   ): void {
-    const lastOrigins = this.#acknowledged.get(token) ?? new Map();
+    const lastOrigins = this.#acknowledgedOrigins.get(token) ?? new Map();
     for (const { from } of settled) lastOrigins.delete(from);
     for (const { origin } of acknowledgedEvents) lastOrigins.set(origin.from, origin);
-    this.#acknowledged.delete(token);
-    this.#acknowledged.set(token, lastOrigins);
-    if (this.#acknowledged.size > acknowledgedMax)
-      this.#acknowledged.delete(this.#acknowledged.keys().next().value ?? '');
+    this.#acknowledgedOrigins.delete(token);
+    this.#acknowledgedOrigins.set(token, lastOrigins);
+    if (this.#acknowledgedOrigins.size > trackedReceiversMax)
+      this.#acknowledgedOrigins.delete(this.#acknowledgedOrigins.keys().next().value ?? '');
   }
 
   async #sendWithRetries(
     batch: BatchRequest,
     stored: readonly StoredEvent[],
-    beganMs: number,
+    startedAtMs: number,
   ): Promise<BatchResult | DeliveryFailure> {
     let budget: RetryBudget | undefined;
     let request = batch;
     const queueing = { queuedMs: 0 };
-    // Once a sender has moved, its new owner may already have sent these events and later ones.
+    // Stop retrying once a sending actor has moved, because its new owner may already have sent these events and later
+    // ones.
     for (let attempt = 0; !this.#isClosed && stored.every(({ mayLeave }) => mayLeave); attempt++) {
       try {
         return await this.#deliver(stored.length === 0 ? request : { ...request, fences: fencesOf(stored) }, queueing);
@@ -330,21 +327,25 @@ export class KeyedRouter {
           isBrokerFailure(error, 'rejected')
         )
           return 'unsendable';
-        budget ??= new RetryBudget(this.#clock, beganMs);
+        budget ??= new RetryBudget(this.#clock, startedAtMs);
         const isWithinBudget = budget.allowsRetry(error, queueing.queuedMs);
         if (!isWithinBudget && stored.length === 0)
           return error instanceof UnreadableRecordError ? 'unreadable' : 'away';
-        // Only a timeout leaves open whether a process began the batch.
+        // After a timeout, the batch may have killed the owner, so flag the retry as a possible poison message.
         if (error instanceof AskTimeoutError) request = { ...batch, isRepeated: true };
-        // A delivery may fail synchronously, and the next start would then recurse through the whole line.
-        this.#clock.soon(() => this.#endTurn(batch.token));
+        // Free the slot asynchronously. If deliveries fail synchronously, starting the next actor here would recurse
+        // through all waiting actors.
+        this.#clock.soon(() => this.#releaseStartSlot(batch.token));
         await this.#backOff(isWithinBudget ? this.#retryDelayMs(error, attempt) : slowRetryMs);
       }
     }
     return 'away';
   }
 
-  /** A restarted owner is back within a second, so a few waiting actors poll quickly. Together they send little. */
+  /**
+   * Returns the delay before a retry. A restarted owner is back within a second, so the backoff is skipped while few
+   * actors are waiting.
+   */
   #retryDelayMs(error: unknown, attempt: number): number {
     const isQuick =
       isBrokerFailure(error, 'unavailable') && attempt < quickAttempts && this.#queues.size <= quickActorsMax;
@@ -370,28 +371,31 @@ const noStoredEvents: readonly StoredEvent[] = [];
 const takeBatch = (queue: Fifo<QueuedEvent>): readonly [QueuedEvent, ...QueuedEvent[]] => {
   const first = queue.take() as QueuedEvent;
   const queued: [QueuedEvent, ...QueuedEvent[]] = [first];
-  const eventsMax = first.call === undefined ? batchMax : callsPerBatchMax;
+  const eventsMax = first.call === undefined ? batchEventsMax : callsPerBatchMax;
   const limit = first.request === undefined ? eventsMax : requestsInFlightMax;
-  while (queued.length < limit && queue.first !== undefined && mayFollow(first, queue.first))
+  while (queued.length < limit && queue.first !== undefined && canShareBatch(first, queue.first))
     queued.push(queue.take() as QueuedEvent);
   return queued;
 };
 
-/** The input must reach the actor before its machine starts, so it begins a batch. Only calls have a scope. */
-const mayFollow = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
+/**
+ * Whether an event can be sent together with `first`. Requests with an id go only with each other. Other events need
+ * the same scope, and an event with an input must begin a batch, because the machine starts before the first event.
+ */
+const canShareBatch = (first: QueuedEvent, { request, call }: QueuedEvent): boolean =>
   first.request !== undefined
     ? request !== undefined
     : request === undefined && call?.scope === first.call?.scope && call?.input === undefined;
 
 const isTraced = ({ traceparent }: QueuedEvent): boolean => traceparent !== undefined;
 
-const fieldBytes = 16;
+const valueOverheadBytes = 16;
 
 /** Estimates the memory that plain data takes. Encoding it would cost more than handling a small event. */
 const estimatedBytesOf = (value: unknown): number => {
-  if (typeof value === 'string' || value instanceof Uint8Array) return fieldBytes + value.length;
-  if (typeof value !== 'object' || value === null) return fieldBytes;
-  let bytes = fieldBytes;
+  if (typeof value === 'string' || value instanceof Uint8Array) return valueOverheadBytes + value.length;
+  if (typeof value !== 'object' || value === null) return valueOverheadBytes;
+  let bytes = valueOverheadBytes;
   for (const name of Object.keys(value)) bytes += name.length + estimatedBytesOf(value[name as keyof object]);
   return bytes;
 };

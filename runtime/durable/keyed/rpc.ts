@@ -1,4 +1,9 @@
-/** The wire format of the requests that one process forwards to the owner of a keyed actor, and of their replies. */
+/**
+ * The wire format of the requests that one process forwards to the owner of a keyed actor, and of their replies.
+ *
+ * The field `do` selects the operation: `handle` dispatches a batch, `look` reads the state, and `forget` deletes the
+ * actor.
+ */
 import type { AnyEventObject } from 'xstate';
 import { z } from 'zod';
 import { decodeCborExactly } from '../../../bus/codec.ts';
@@ -11,16 +16,20 @@ import type { Batch } from '../activation/batch.ts';
 import { type Fences, StaleFenceError } from '../activation/deduplication.ts';
 import { decodeOutcomes, type EncodedOutcomes, encodeOutcomes } from '../activation/outcomes.ts';
 import { RecordTooLargeError, recordBytesMax, UnreadableRecordError } from '../record.ts';
-import type { Forwarder, Queueing } from './forwarder.ts';
+import type { Forwarder, QueueTime } from './forwarder.ts';
 
 /** The result of a batch. */
 export interface BatchResult {
+  /** The outcome of each event, in order. */
   readonly answers: readonly EventOutcome[];
   /** The results of requests. Releases up to 0.4 omit them. */
   readonly results?: readonly EventResult[] | undefined;
   /** Whether the request's id was first used for another event, to which the outcome belongs. */
   readonly isReused?: boolean | undefined;
-  /** If an outbox event was ignored, the owner's `handlersSignatureOf` each event. Releases up to 0.5 omit it. */
+  /**
+   * Set if an outbox event was ignored: each event's `handlersSignatureOf` on the owner, from which the sender detects
+   * a version mismatch. Releases up to 0.5 omit it.
+   */
   readonly handlers?: readonly string[] | undefined;
 }
 
@@ -31,21 +40,21 @@ interface Address {
 export type BatchRequest = Address & Batch & { readonly do: 'handle' };
 export type Request = BatchRequest | (Address & { readonly do: 'look' | 'forget' });
 
-const address = { token: z.string(), key: z.string() };
-const origins = z.array(z.object({ from: z.string(), number: z.number() })).optional();
+const addressFields = { token: z.string(), key: z.string() };
+const originsSchema = z.array(z.object({ from: z.string(), number: z.number() })).optional();
 const requestSchema = z.discriminatedUnion('do', [
   z.object({
     do: z.literal('handle'),
-    ...address,
+    ...addressFields,
     sender: z.string(),
     number: z.number(),
-    // `looseObject` would copy each event.
+    // A custom check is faster than `looseObject`, which would copy each event.
     events: z.array(z.custom<AnyEventObject>((event) => typeof (event as AnyEventObject | null)?.type === 'string')),
     isRepeated: z.boolean().optional(),
     isDivisible: z.boolean().optional(),
     first: z.number().optional(),
-    origins,
-    settled: origins,
+    origins: originsSchema,
+    settled: originsSchema,
     handlers: z.array(z.string()).optional(),
     fences: z.record(z.string(), z.number()).optional(),
     wantsResults: z.boolean().optional(),
@@ -54,12 +63,12 @@ const requestSchema = z.discriminatedUnion('do', [
     input: z.unknown().optional(),
     traces: z.array(z.string()).optional(),
   }),
-  z.object({ do: z.enum(['look', 'forget']), ...address }),
+  z.object({ do: z.enum(['look', 'forget']), ...addressFields }),
 ]);
 
 /** The capabilities of the caller. Release 0.3 omits these fields. */
 interface CallerCapabilities {
-  /** Whether it understands the replies `waits` and `startFailure`. */
+  /** Whether the caller understands the error replies `waits` and `startFailure`. */
   readonly takesReasons?: boolean;
   /** The caller's process id, to which the server sends the acknowledgement of the commit. */
   readonly hearer?: string;
@@ -78,14 +87,17 @@ type Reply =
     }
   /** The owner cannot read the stored state, for this reason. */
   | { readonly waits: string }
-  /** The machine that a read had to start crashed, for this reason. */
+  /** A read had to start the machine, which crashed. The value is the reason. */
   | { readonly startFailure: string }
-  /** The batch made the record this large. Smaller batches may succeed. */
+  /** The batch made the record too large, and `bytes` is the size that it reached. Smaller batches may succeed. */
   | { readonly bytes: number }
   /** The batch has a stale fencing token. */
   | { readonly overtaken: Fences };
 
-/** Sends the reply early, and returns the process that will wait for the commit. */
+/**
+ * Creates the `CommitWaiter` that sends a result while its write is still in flight. The remote caller then awaits the
+ * commit itself.
+ */
 export type WaiterFactory = (result: BatchResult) => CommitWaiter;
 
 /**
@@ -97,11 +109,11 @@ export const forwardRequest = async (
   { placement, forwarder }: { readonly placement: Placement; readonly forwarder: Forwarder },
   id: string,
   request: Request,
-  queueing?: Queueing,
+  queueing?: QueueTime,
 ): Promise<unknown> => {
   const data = encodePlain({ takesReasons: true, hearer: placement.processId, ...request });
   const reply = decodeCborExactly(await forwarder.forward(request.token, data, queueing)) as Reply;
-  if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, true);
+  if ('waits' in reply) throw new UnreadableRecordError(id, reply.waits, { isTemporary: true });
   if ('startFailure' in reply) throw new MachineStartError(id, reply.startFailure);
   if ('bytes' in reply) throw new RecordTooLargeError(request.key, reply.bytes);
   if ('overtaken' in reply) throw new StaleFenceError(reply.overtaken);
@@ -127,11 +139,11 @@ export const serveForwarded = async (
   // An empty message only checks whether this process is still connected.
   if (data.length === 0) return;
   const reply = (answer: Reply): void => respond(encodeWithinLimit(answer));
-  let received: (Request & CallerCapabilities) | undefined;
+  let receivedRequest: (Request & CallerCapabilities) | undefined;
   let hasReplied = false;
   try {
-    received = decodeCborExactly(data) as Request & CallerCapabilities;
-    const { hearer: processId } = received;
+    receivedRequest = decodeCborExactly(data) as Request & CallerCapabilities;
+    const { hearer: processId } = receivedRequest;
     const waiter: WaiterFactory = (batchResult) => ({
       processId: processId ?? '',
       onSent: (storedAs) => {
@@ -139,19 +151,22 @@ export const serveForwarded = async (
         reply({ ...toReply(batchResult), storedAs });
       },
     });
-    const result = await run(requestSchema.parse(received) as Request, processId === undefined ? undefined : waiter);
-    if (!hasReplied) reply(received.do === 'handle' ? toReply(result as BatchResult) : { result });
+    const result = await run(
+      requestSchema.parse(receivedRequest) as Request,
+      processId === undefined ? undefined : waiter,
+    );
+    if (!hasReplied) reply(receivedRequest.do === 'handle' ? toReply(result as BatchResult) : { result });
   } catch (error) {
     if (hasReplied) return;
-    const errorReply = received && toErrorReply(received, error);
+    const errorReply = receivedRequest && toErrorReply(receivedRequest, error);
     if (errorReply === undefined) respond();
     else reply(errorReply);
   }
 };
 
-/** Views travel as embedded CBOR, because many callers never read them and then need not decode them. */
-const toReply = ({ answers, results, isReused, handlers }: BatchResult): Reply => {
-  const { answer: result, why } = encodeOutcomes(answers);
+/** Builds the reply to a batch. Views are nested CBOR, so that a caller that never reads them need not decode them. */
+const toReply = ({ answers: outcomes, results, isReused, handlers }: BatchResult): Reply => {
+  const { answer: result, why } = encodeOutcomes(outcomes);
   if ((why ?? results ?? isReused ?? handlers) === undefined) return { result };
   const encodedResults = results?.map(({ reply, view }) => ({
     reply,
@@ -160,7 +175,10 @@ const toReply = ({ answers, results, isReused, handlers }: BatchResult): Reply =
   return { result, why, results: encodedResults, isReused, ...(handlers && { handlers }) };
 };
 
-/** The replies of a batch always fit into a message. Views that do not fit are left out, and their callers read the state. */
+/**
+ * Encodes a reply, and drops views until it fits into one message. A caller whose view was dropped reads the state
+ * separately.
+ */
 const encodeWithinLimit = (reply: Reply): Uint8Array => {
   const data = encodePlain(reply);
   if (data.length <= recordBytesMax || !('results' in reply)) return data;
@@ -173,13 +191,13 @@ const encodeWithinLimit = (reply: Reply): Uint8Array => {
   });
 };
 
-const toErrorReply = (received: Request & CallerCapabilities, error: unknown): Reply | undefined => {
+const toErrorReply = (receivedRequest: Request & CallerCapabilities, error: unknown): Reply | undefined => {
   // A caller without `takesReasons` would mistake this reply for a result.
-  if (error instanceof UnreadableRecordError && received.takesReasons === true)
+  if (error instanceof UnreadableRecordError && receivedRequest.takesReasons === true)
     return { waits: String(error.details.why) };
-  if (error instanceof MachineStartError && received.do === 'look' && received.takesReasons === true)
+  if (error instanceof MachineStartError && receivedRequest.do === 'look' && receivedRequest.takesReasons === true)
     return { startFailure: error.why };
-  if (error instanceof RecordTooLargeError && received.do === 'handle' && received.isDivisible === true)
+  if (error instanceof RecordTooLargeError && receivedRequest.do === 'handle' && receivedRequest.isDivisible === true)
     return { bytes: Number(error.details.bytes) };
   return error instanceof StaleFenceError ? { overtaken: error.fences } : undefined;
 };

@@ -1,6 +1,9 @@
 /**
  * One activation of a singleton. It runs the machine in any isolation, and reports the machine's exit only after the last
  * change is committed.
+ *
+ * The class is an adapter with two sides. The activation loop calls its `Runner` methods, such as `dispatch`. The
+ * machine reports back through its `ChildHooks` methods, such as `started` and `exited`, as it would to a supervisor.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Bus } from '../../../bus/bus.ts';
@@ -27,7 +30,7 @@ import type { Awaitable } from '../activation/awaitable.ts';
 import type { Batch } from '../activation/batch.ts';
 import type { DeadLetterStore } from '../activation/deadLetters.ts';
 import { isResentInternalEvent } from '../activation/outcomes.ts';
-import { probationOf } from '../activation/quarantine.ts';
+import { getProbation } from '../activation/quarantine.ts';
 import { SenderSweep } from '../activation/senderSweep.ts';
 import { interruptedReason, stalledStopMs } from '../keyed/draining.ts';
 import type { HangWatchdog } from '../keyed/hangWatch.ts';
@@ -37,7 +40,7 @@ export interface SingletonSettings {
   readonly definition: AnyDefinition;
   readonly limits: Pick<CreateUnitOptions, 'isolation' | 'heapMb' | 'hungAfterMs' | 'input'>;
   readonly incarnation: number;
-  readonly site: ProgramContext;
+  readonly context: ProgramContext;
   /** The hooks of the supervisor. */
   readonly hooks: ChildHooks;
   /** How long a graceful stop waits for running tasks. */
@@ -52,8 +55,8 @@ export interface SingletonActorOptions
   readonly stored: KeyedRecord;
   readonly write: (pending: PendingRecord) => Awaitable<void>;
   /** Returns the parts of the World that differ for the machine, given the store of its record. */
-  readonly worldFor: (store: Store) => Partial<RuntimeWorld>;
-  /** It watches the dispatches of an inline machine. */
+  readonly createWorldOverrides: (store: Store) => Partial<RuntimeWorld>;
+  /** Detects a dispatch of an inline machine that blocks the event loop. */
   readonly hangWatch?: HangWatchdog | undefined;
   readonly onStarted?: () => void;
   /** Called as soon as the machine accepts no more events. */
@@ -64,9 +67,9 @@ interface CurrentDispatch {
   readonly id: string;
   readonly event: AnyEventObject;
   refusal?: DeadLetterReason;
-  /** It is set once the event has been handed to another thread or process. */
+  /** Completes the dispatch. Set only if the event was handed to another thread or process. */
   finish?: () => void;
-  /** Whether that thread or process ended before it began the event. */
+  /** Whether the machine's thread or process exited before it began the event, which must then be delivered again. */
   isReturned?: true;
   /** Whether the event has taken effect, even if a deferred event has failed since. */
   isApplied?: true;
@@ -79,10 +82,10 @@ export class SingletonActor implements Runner, ChildHooks {
   readonly record: ActorRecord;
   /** The machine is always running, so nothing has to wake it. */
   readonly dueMs = undefined;
-  /** It resolves with the machine's exit, or with undefined if the activation lost its ownership. */
+  /** Resolves with the machine's exit reason, or with undefined if this process has lost ownership. */
   readonly ended: Promise<ExitReason | undefined>;
   /** The machine, once it has been created. */
-  unit: ChildHandle | undefined;
+  machine: ChildHandle | undefined;
   /** The outcome of the most recent dispatch. */
   lastOutcome: EventOutcome | undefined;
   /** Whether the machine has declined to start. */
@@ -90,28 +93,28 @@ export class SingletonActor implements Runner, ChildHooks {
   readonly #options: SingletonActorOptions;
   readonly #activation: Activation<SingletonActor>;
   readonly #ended = deferred<ExitReason | undefined>();
-  /** It exists until the machine has started. */
-  #starting: Deferred<void> | undefined = deferred();
+  /** Resolves when the machine has started, and is undefined from then on. */
+  #startup: Deferred<void> | undefined = deferred();
   #currentDispatch: CurrentDispatch | undefined;
   #exitReason: ExitReason | undefined;
   #isEnding = false;
   #isStopping = false;
-  /** It exists while a graceful stop waits for running tasks. */
+  /** Set during a graceful stop, and resolves when the running tasks have finished or timed out. */
   #tasksFinished: Deferred<void> | undefined;
 
   constructor(options: SingletonActorOptions) {
-    const { site, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
+    const { context, hooks, definition, ownership, deadLetters, write, stored, entryBytesMax, settledOriginsMax } =
       options;
-    const { id, world, reach } = site;
-    const undelivered = (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason);
+    const { id, world, reach: router } = context;
+    const reportUndelivered = (event: AnyEventObject, reason: DeadLetterReason): void => hooks.undelivered?.(event, reason);
     const host = {
       world,
-      reach,
+      router,
       deadLetters,
-      undelivered,
+      reportUndelivered,
       definition,
       name: definition.name,
-      probation: probationOf(world.clock),
+      probation: getProbation(world.clock),
       senderSweep: new SenderSweep(world),
     };
     const onFailure = (error: unknown): void =>
@@ -139,31 +142,32 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   start(): void {
-    const { definition, limits, incarnation, site, worldFor, hangWatch } = this.#options;
-    const bus = withRepliesAfterCommit(site.world.bus, () => this.#waitForCommit());
-    const { holders: outerHooks } = site.world;
-    const holders =
-      hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(site.id), () => this.#currentDispatch) ?? outerHooks;
-    const world = { ...site.world, bus, holders, ...worldFor(this.record.store) };
-    const reach = this.record.outbox.reach(() => this.#runningEffect);
-    const create = (): void => {
+    const { definition, limits, incarnation, context, createWorldOverrides, hangWatch } = this.#options;
+    const bus = withRepliesAfterCommit(context.world.bus, () => this.#waitForCommit());
+    const { holders: outerHooks } = context.world;
+    const dispatchHooks =
+      hangWatch?.createDispatchHooks(outerHooks, singletonNameOf(context.id), () => this.#currentDispatch) ??
+      outerHooks;
+    const world = { ...context.world, bus, holders: dispatchHooks, ...createWorldOverrides(this.record.store) };
+    const router = this.record.outbox.createRouter(() => this.#runningEffect);
+    const createMachine = (): void => {
       try {
-        this.unit = createUnit(definition, {
+        this.machine = createUnit(definition, {
           ...limits,
-          id: site.id,
+          id: context.id,
           incarnation,
-          site: { ...site, world, reach },
+          site: { ...context, world, reach: router },
           hooks: this,
           isTransactional: true,
         });
-        this.unit.start?.();
+        this.machine.start?.();
       } catch (error) {
         if (error instanceof StartDeclinedError) this.ignored();
         else this.exited(toExitReason(error));
       }
     };
     // A failure ends the activation, and is reported through `ended`.
-    this.#activation.execute(create).catch(() => undefined);
+    this.#activation.execute(createMachine).catch(() => undefined);
   }
 
   /** Resolves once everything that the machine has done is committed, which may include its final state. */
@@ -179,9 +183,12 @@ export class SingletonActor implements Runner, ChildHooks {
     return this.#exitReason?.type === 'normal';
   }
 
-  /** For a machine in another thread or process, everything that it sends during a dispatch counts as sent by an action. */
+  /**
+   * Tells the outbox which effect is sending. Anything that an isolated machine sends during a dispatch counts as sent
+   * by an action.
+   */
   get #runningEffect(): string | undefined {
-    return this.unit instanceof Instance || this.unit instanceof IsolatedUnit ? this.unit.effect : undefined;
+    return this.machine instanceof Instance || this.machine instanceof IsolatedUnit ? this.machine.effect : undefined;
   }
 
   /** Handles one event, and resolves once its effect is committed. @throws if the event must be delivered again */
@@ -194,17 +201,20 @@ export class SingletonActor implements Runner, ChildHooks {
     this.#isStopping = true;
     this.ending();
     if (this.#isRunningTask && this.#options.tasksMs > 0) void this.#stopAfterTasks();
-    else if (this.#exitReason === undefined) this.unit?.stop();
+    else if (this.#exitReason === undefined) this.machine?.stop();
   }
 
-  /** The tasks of a machine in another thread or process are not visible here. */
+  /**
+   * Whether an inline machine is running a task. The tasks of a machine in another thread or process are not visible
+   * here.
+   */
   get #isRunningTask(): boolean {
-    return this.#exitReason === undefined && this.unit instanceof Instance && this.unit.hasTask;
+    return this.#exitReason === undefined && this.machine instanceof Instance && this.machine.hasTask;
   }
 
   async #stopAfterTasks(): Promise<void> {
-    const { tasksMs, site } = this.#options;
-    const { clock, log } = site.world;
+    const { tasksMs, context } = this.#options;
+    const { clock, log } = context.world;
     this.#tasksFinished ??= deferred();
     const { promise, resolve } = this.#tasksFinished;
     const timeout = new Timeout(clock);
@@ -213,8 +223,8 @@ export class SingletonActor implements Runner, ChildHooks {
     await Promise.race([promise, this.ended]);
     timeout.cancel();
     stopWatching();
-    if (this.#isRunningTask) log.warn('task_interrupted', { unit: site.id, reason: interruptedReason });
-    if (this.#exitReason === undefined) this.unit?.stop();
+    if (this.#isRunningTask) log.warn('task_interrupted', { unit: context.id, reason: interruptedReason });
+    if (this.#exitReason === undefined) this.machine?.stop();
   }
 
   /** Ends the activation at once, without committing anything. */
@@ -225,13 +235,13 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   prepare(): Awaitable<void> {
-    return this.#starting?.promise;
+    return this.#startup?.promise;
   }
 
   dispatch(event: AnyEventObject, id: string): Awaitable<DispatchResult> {
-    const { unit } = this;
-    // After a pause of the process, the lease may have expired before its timer has fired.
-    if (this.#isEnding || !this.#options.ownership.isHeld || unit?.deliver === undefined)
+    const { machine } = this;
+    // Check the lease explicitly: if the process was suspended, the lease may have expired before its timer could fire.
+    if (this.#isEnding || !this.#options.ownership.isHeld || machine?.deliver === undefined)
       throw this.#eventNotStartedError;
     const current: CurrentDispatch = { id, event };
     this.#currentDispatch = current;
@@ -244,8 +254,8 @@ export class SingletonActor implements Runner, ChildHooks {
       return { outcome: this.lastOutcome, error: exit?.type === 'error' ? exit.message : undefined };
     };
     try {
-      const isAccepted = (isResentInternalEvent(id) ? unit.redeliver?.(event) : unit.deliver(event)) !== false;
-      if (unit.inFlight === undefined || current.refusal !== undefined) return finishDispatch(isAccepted);
+      const isAccepted = (isResentInternalEvent(id) ? machine.redeliver?.(event) : machine.deliver(event)) !== false;
+      if (machine.inFlight === undefined || current.refusal !== undefined) return finishDispatch(isAccepted);
     } catch {
       // The event cannot be copied to another thread or process, which the dead letter's reason reports.
       current.refusal = 'unsendable';
@@ -257,20 +267,20 @@ export class SingletonActor implements Runner, ChildHooks {
   }
 
   get #eventNotStartedError(): Error {
-    return new UnitStateError(this.#options.site.id, 'ended before it began this event');
+    return new UnitStateError(this.#options.context.id, 'ended before it began this event');
   }
 
-  /** The machine has already exited when the activation is passivated. */
+  /** There is nothing to stop, because a singleton's activation ends only after its machine has exited. */
   stop(): void {}
 
   kill(): void {
     this.ending();
-    this.unit?.kill();
+    this.machine?.kill();
   }
 
   started(): void {
-    this.#starting?.resolve();
-    this.#starting = undefined;
+    this.#startup?.resolve();
+    this.#startup = undefined;
     this.#options.onStarted?.();
   }
 
@@ -318,8 +328,9 @@ export class SingletonActor implements Runner, ChildHooks {
   /** Stores an emitted event with the state, for listeners in all processes. */
   storeEmitted(event: AnyEventObject): void {
     this.#activation.emit(this.record, event);
-    // Another thread or process reports the end of a dispatch only for events from outside.
-    if (this.unit?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
+    // Accept the event at once if an isolated machine emitted it from a timer or a task, because the end of such a
+    // dispatch is not reported.
+    if (this.machine?.inFlight !== undefined && this.#currentDispatch === undefined) this.record.acceptDispatch();
   }
 
   ending(): void {
@@ -327,20 +338,23 @@ export class SingletonActor implements Runner, ChildHooks {
     this.#isEnding = true;
   }
 
-  /** A failed task or timer comes with a cause. Anything else concerns the event being dispatched, if there is one. */
+  /**
+   * Records the refusal of the current event. A failed task or timer, which comes with a `cause`, gets its own dead
+   * letter instead.
+   */
   undelivered(event: AnyEventObject, reason: DeadLetterReason, cause?: string): void {
     if (cause === undefined && this.#currentDispatch !== undefined) this.#currentDispatch.refusal = reason;
     else {
-      const id = randomId(this.#options.site.world.random);
+      const id = randomId(this.#options.context.world.random);
       this.#activation.addDeadLetter({ event, id, reason, error: cause });
     }
   }
 
   returned(events: readonly AnyEventObject[]): void {
     const current = this.#currentDispatch;
-    const isNotBegun = current?.finish !== undefined && events.at(-1) === current.event;
-    if (isNotBegun) current.isReturned = true;
-    const deferredEvents = isNotBegun ? events.slice(0, -1) : events;
+    const wasNeverStarted = current?.finish !== undefined && events.at(-1) === current.event;
+    if (wasNeverStarted) current.isReturned = true;
+    const deferredEvents = wasNeverStarted ? events.slice(0, -1) : events;
     if (deferredEvents.length > 0) this.#options.hooks.returned?.(deferredEvents);
   }
 
@@ -350,7 +364,7 @@ export class SingletonActor implements Runner, ChildHooks {
     if (isAbnormal(reason)) this.record.discardDispatch();
     else this.record.acceptDispatch();
     this.ending();
-    this.#starting?.resolve();
+    this.#startup?.resolve();
     this.#currentDispatch?.finish?.();
     this.#activation.flush();
     void this.#finish(reason);
@@ -359,25 +373,25 @@ export class SingletonActor implements Runner, ChildHooks {
   async #finish(reason: ExitReason): Promise<void> {
     const activation = this.#activation;
     const { clock } = this.#options.ownership;
-    // Nothing restarts a workflow that stays finished, so the events that it sent last must leave now.
-    const staysFinished = reason.type === 'normal' && this.#options.site.completion !== 'repeat';
+    // Wait for the outbox to drain, because no later activation will deliver the last events of a finished workflow.
+    const staysFinished = reason.type === 'normal' && this.#options.context.completion !== 'repeat';
     while (staysFinished && !this.record.outbox.isEmpty && !this.#isStopping && !activation.hasEnded)
       await delay(clock, outboxPollMs);
-    const wasLost = activation.hasEnded;
+    const wasAborted = activation.hasEnded;
     await activation.drain();
-    if (!wasLost) this.#ended.resolve(reason);
+    if (!wasAborted) this.#ended.resolve(reason);
   }
 }
 
-/** Wraps a bus so that each RPC reply waits for `committed`, and never describes state that may still be lost. */
-const withRepliesAfterCommit = (bus: Bus, committed: () => Promise<void>): Bus => {
-  const answer: Bus['answer'] = (verb, handler, own) => {
-    const replyLater = async (request: Parameters<typeof handler>[0]): Promise<unknown> => {
+/** Wraps a bus so that each RPC reply waits for `waitForCommit`, and never describes state that may still be lost. */
+const withRepliesAfterCommit = (bus: Bus, waitForCommit: () => Promise<void>): Bus => {
+  const answer: Bus['answer'] = (verb, handler, customSubject) => {
+    const replyAfterCommit = async (request: Parameters<typeof handler>[0]): Promise<unknown> => {
       const reply = await handler(request);
-      await committed();
+      await waitForCommit();
       return reply;
     };
-    return bus.answer(verb, replyLater, own);
+    return bus.answer(verb, replyAfterCommit, customSubject);
   };
   const get = (_: Bus, name: string | symbol): unknown => {
     if (name === 'answer') return answer;
