@@ -4,7 +4,7 @@
  */
 
 import { inspectOptions } from '../protocol/libraryOptions.ts';
-import { warnAboutUnknownOptions } from '../protocol/optionNames.ts';
+import { emitWarningOnce, warnAboutUnknownOptions } from '../protocol/optionNames.ts';
 import type { Program } from '../protocol/programs/reports.ts';
 import type { Sanitize } from '../runtime/observability/inspect/reportWriter.ts';
 import { type InspectionEvent, InspectorConnection } from './inspectLink.ts';
@@ -33,6 +33,12 @@ export const createInspect = (options: InspectOptions = {}): Inspect => {
   const { url, name, sanitize } = options;
   const address = resolveWebUiUrl(url);
   if (address === undefined) return () => {};
+  if (isNode && process.env.NODE_ENV === 'production')
+    emitWarningOnce(
+      'ISOCHRON_INSPECTOR_IN_PRODUCTION',
+      'The inspector',
+      'is enabled in production, so the web UI can send events to your actors. Remove it, or omit `url` and set ISOCHRON_VIZ=off.',
+    );
   let connection: InspectorConnection | undefined;
   return (event) => {
     connection ??= new InspectorConnection(address, describeProcess(name), sanitize);

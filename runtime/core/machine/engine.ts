@@ -43,6 +43,7 @@ import { hasEventType, isMachine } from '../definition/machineNames.ts';
 import { brandPlaceholder, placeholderKind } from '../definition/placeholder.ts';
 import type { Scope } from '../instance/scope.ts';
 import { guardedCopyOf } from './guardedMachine.ts';
+import { isTaskLogic } from './taskLogic.ts';
 import type { MachineView } from './view.ts';
 import { createActor } from './xstate.ts';
 import {
@@ -52,7 +53,6 @@ import {
   delayedSendsOf,
   interceptEvents,
   isHandledIn,
-  isPromiseLogic,
   logicOf,
   onActorStart,
   parentActorOf,
@@ -560,11 +560,6 @@ const requireEffect = ({ effects }: EngineHost, name: string): Effects[string] =
 const taskPathOf = (task: AnyActorRef): string => {
   const owner = parentActorOf(task);
   return owner === undefined || parentActorOf(owner) === undefined ? task.id : `${taskPathOf(owner)}/${task.id}`;
-};
-
-const isTaskLogic = (logic: AnyActorLogic): boolean => {
-  const kind = placeholderKind(logic);
-  return kind === undefined ? !isMachine(logic) && logic.start !== undefined && isPromiseLogic(logic) : kind === 'task';
 };
 
 /**

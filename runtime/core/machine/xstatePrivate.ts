@@ -157,6 +157,10 @@ export const errorEventOf = (id: string, error: unknown) => ({ type: `xstate.err
 export const hasOnErrorIn = ({ _nodes }: AnyMachineSnapshot, id: string): boolean =>
   _nodes.some(({ transitions }) => transitions.get(`xstate.error.actor.${id}`)?.some(({ guard }) => !guard));
 
+/** Returns whether an active state has transitions for this event, and their guards all reject it. */
+export const failsAllGuardsIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
+  isHandledIn(snapshot, event.type) && snapshot.machine.getTransitionData(snapshot, event).length === 0;
+
 /** Returns whether an error handler would handle this event now. A catch-all `*` transition does not count. */
 export const handlesErrorIn = (snapshot: AnyMachineSnapshot, event: AnyEventObject): boolean =>
   (snapshot.machine.getTransitionData(snapshot, event) as AnyTransitionDefinition[]).some(

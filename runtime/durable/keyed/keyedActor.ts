@@ -15,6 +15,7 @@ import { Timeout } from '../../../timing/timeout.ts';
 import { UnitStateError } from '../../core/errors.ts';
 import type { EventOutcome } from '../../core/messaging/deadLetterQueue.ts';
 import type { EventResult } from '../../core/messaging/keyedActors.ts';
+import { warnOnce } from '../../options/warnings.ts';
 import { Activation, type CommitDetails, effectiveDueMs } from '../activation/activation.ts';
 import { ActorRecord, type PendingRecord } from '../activation/actorRecord.ts';
 import { andThen } from '../activation/awaitable.ts';
@@ -160,7 +161,18 @@ export class KeyedActor implements DrainableActor {
   /** Starts the machine if necessary, and returns its committed state in the wire encoding. */
   readView(): Promise<unknown> {
     this.#markUsed();
-    return this.activation.execute((machine) => andThen(machine.prepare(), () => machine.encodedView()));
+    return this.activation.execute((machine) => {
+      const isUnknownKey = !machine.record.exists && !machine.isRunningTask;
+      return andThen(machine.prepare(), () => {
+        if (isUnknownKey && machine.isRunningTask)
+          warnOnce(
+            'ISOCHRON_STARTED_BY_READ',
+            `Reading an unknown key of '${this.#host.definition.name}'`,
+            'started its machine and a task. Use `system.peek` to read a key without starting it.',
+          );
+        return machine.encodedView();
+      });
+    });
   }
 
   /** Called before the due time: it starts the machine for its timers and tasks, or deletes a final state that has expired. */

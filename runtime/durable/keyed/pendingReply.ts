@@ -9,6 +9,8 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Replying, RequestError } from '../../core/definition/replies.ts';
 import type { DeliveryListener } from '../../core/instance/instance.ts';
 import type { MachineView } from '../../core/machine/view.ts';
+import { failsAllGuardsIn } from '../../core/machine/xstatePrivate.ts';
+import { warnOnce } from '../../options/warnings.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
 
@@ -21,6 +23,7 @@ export class PendingReply implements DeliveryListener {
   isRefused = false;
   readonly #definition: AnyDefinition;
   #event: AnyEventObject;
+  #viewBefore: MachineView | undefined;
 
   constructor(definition: AnyDefinition, event: AnyEventObject) {
     this.#definition = definition;
@@ -37,19 +40,31 @@ export class PendingReply implements DeliveryListener {
    */
   before(event: AnyEventObject, view: MachineView): void {
     this.#event = event;
+    this.#viewBefore = view;
     if (findEventFunction(this.#definition.errors, event) !== undefined)
       this.isRefused = !(view as AnyMachineSnapshot).can(event);
   }
 
   /** Called after the dispatch. Computes the reply, or the error if the event was refused. */
-  after({ value, context, output }: MachineView, isHandled: boolean): void {
+  after(view: MachineView, isHandled: boolean): void {
+    const { value, context, output } = view;
     const event = this.#event;
     const { replies, errors } = this.#definition;
     this.isRefused ||= !isHandled;
+    if (!this.isRefused && view === this.#viewBefore) this.#warnIfGuardsFailed(view);
     const result = findEventFunction(this.isRefused ? errors : replies, event)?.({ value, context, output, event });
     if (isPromiseLike(result))
       throw new TypeError(`the reply to '${event.type}' is a promise: invoke a task instead, and wait with \`until\``);
     this.data = result === undefined ? undefined : encodeReply(result);
+  }
+
+  #warnIfGuardsFailed(unchangedView: MachineView): void {
+    if (!failsAllGuardsIn(unchangedView as AnyMachineSnapshot, this.#event)) return;
+    warnOnce(
+      'ISOCHRON_GUARDS_FAILED',
+      `A request to '${this.#definition.name}'`,
+      `was reported as handled, although every guard rejected ${JSON.stringify(this.#event.type)}. To refuse such requests, add the event to \`errors\`.`,
+    );
   }
 
   /** Records the error that ended the dispatch. Returns true if it is a business error. */

@@ -21,6 +21,7 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import { isMachine } from '../../core/definition/machineNames.ts';
 import { InterruptedError } from '../../core/errors.ts';
 import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
+import { isTaskLogic } from '../../core/machine/taskLogic.ts';
 import { createActor, getInitialSnapshot } from '../../core/machine/xstate.ts';
 import {
   errorEventOf,
@@ -37,6 +38,7 @@ import {
   sendLater,
   stopChildSilently,
 } from '../../core/machine/xstatePrivate.ts';
+import { warnOnce } from '../../options/warnings.ts';
 import { fieldsSignatureOf } from '../evolution/contextFields.ts';
 import { isCompleteStateValue } from '../evolution/stateNames.ts';
 import { type ActorPath, pathKey, restoreRefs, type StoredRef } from './actorRefs.ts';
@@ -44,6 +46,7 @@ import { findLogic } from './actorSources.ts';
 import type { DispatchCause } from './crashRecovery.ts';
 import type { MachineState } from './machineState.ts';
 import {
+  findPolicy,
   type IdempotentTasks,
   type RestorePolicies,
   restoredDelayMs,
@@ -55,6 +58,7 @@ import { childrenOf, collectTimers, hasFinished, historyOf, isRunningTask, machi
 
 /** A state to restore, with the policies for its timers and tasks. */
 export interface StateToRestore {
+  readonly definitionName: string;
   readonly state: PersistedState;
   readonly delays: RestorePolicies;
   readonly idempotent: IdempotentTasks;
@@ -191,7 +195,18 @@ export class Restoration {
       state.fullDelays.set(copy, delayMs);
       if (retry !== undefined) state.retries.set(copy, retry);
       sendLater(source, target, copy, waitMs, id);
+      this.#warnIfPolicyIsMissing(event);
     }
+  }
+
+  #warnIfPolicyIsMissing(timerEvent: AnyEventObject): void {
+    const { definitionName, delays } = this.#stateToRestore;
+    if (findPolicy(timerEvent.type, delays) !== undefined) return;
+    warnOnce(
+      'ISOCHRON_TIMER_RESTARTED',
+      `A restored timer of '${definitionName}'`,
+      "started its full delay again. Set `restore.delays` to { '*': 'deadline' } to keep its deadline, or to { '*': 'restart' } if you intend this.",
+    );
   }
 
   /**
@@ -255,6 +270,12 @@ export class Restoration {
     const mayRun = stored.hasFailed !== true;
     const restartedActor = mayRun && (isPlaceholder ? reinvoke(child) : actor);
     if (restartedActor) {
+      if (!this.#isIdempotent(child) && isTaskLogic(logicOf(restartedActor)))
+        warnOnce(
+          'ISOCHRON_TASK_REPEATED',
+          `An interrupted task of '${this.#stateToRestore.definitionName}' (${stored.source})`,
+          'is running again. If that is safe, set `restore.idempotent`. Otherwise, give the task an `onError` transition.',
+        );
       restartedActor.start();
       return;
     }

@@ -132,9 +132,9 @@ export const policiesOf = ({ delays = {}, idempotent }: RestoreOptions = {}): Re
  * Returns the policy for a timer's event type. The type `xstate.after.<delay>.<state id>` cannot be split, because both
  * parts may contain dots, so each configured name is tried as a prefix.
  */
-const policyOf = (type: string, policies: RestorePolicies): RestorePolicy => {
+export const findPolicy = (type: string, policies: RestorePolicies): RestorePolicy | undefined => {
   const matchingName = Object.keys(policies).find((name) => type === name || type.startsWith(`xstate.after.${name}.`));
-  return policies[matchingName ?? '*'] ?? 'restart';
+  return policies[matchingName ?? '*'];
 };
 
 /** Whether the saved state must contain the exact remainder of each delay. */
@@ -146,7 +146,7 @@ export const usesRemainingPolicy = (policies: RestorePolicies): boolean =>
  * back.
  */
 export const restoredDelayMs = (delayed: DelayedEvent, policies: RestorePolicies, nowMs: number): number => {
-  switch (policyOf(delayed.event.type, policies)) {
+  switch (findPolicy(delayed.event.type, policies) ?? 'restart') {
     case 'deadline':
       return Math.min(Math.max(delayed.dueMs - nowMs, 0), delayed.delayMs);
     case 'remaining':

@@ -56,6 +56,7 @@ export class StateSaver {
     const state = restore ?? this.durable?.load();
     return (
       state && {
+        definitionName: this.#definition.name,
         state,
         delays: policiesOf(this.#definition.restore),
         idempotent: this.#idempotent,

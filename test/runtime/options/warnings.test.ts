@@ -1,0 +1,81 @@
+/** A released default that can surprise causes a warning when it takes effect, unless the application has chosen. */
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { createMachine, fromCallback, fromPromise } from 'xstate';
+import { createInspect } from '../../../client/inspect.ts';
+import { actor, defineActor, keyed } from '../../../index.ts';
+import { createDeployment } from '../../support/durable/deployment.ts';
+import { captureWarnings } from '../../support/runtime/warnings.ts';
+
+const endlessTask = fromPromise(() => new Promise(() => {}));
+const timer = { after: { 60000: {} } };
+let definitionCount = 0;
+
+/** Each definition has a new name, because a warning is emitted only once for each name. */
+const defineDurable = (state: object, options: object = {}) =>
+  defineActor({
+    name: `warned-${++definitionCount}`,
+    machine: createMachine({ initial: 'first', states: { first: state, second: {} } }),
+    durable: { version: 1 },
+    ...options,
+  });
+
+const containing = (texts: readonly string[]) => texts.map((text) => expect.stringContaining(text));
+
+test.each([
+  ['a timer without a policy', timer, {}, ['restore.delays']],
+  ['a timer with a policy', timer, { delays: { '*': 'restart' } }, []],
+  ['a task without onError', { invoke: { src: endlessTask } }, {}, ['restore.idempotent']],
+  ['a task with onError', { invoke: { src: endlessTask, onError: 'second' } }, {}, []],
+  ['an idempotent task', { invoke: { src: endlessTask } }, { idempotent: true }, []],
+  ['a callback', { invoke: { src: fromCallback(() => {}) } }, {}, []],
+])('restoring %s', async (_, state, restore, expected) => {
+  const warnings = captureWarnings();
+  const { start, clock } = createDeployment('a local store');
+  const children = [actor(defineDurable(state, { restore }))];
+  const { kill } = await start(children);
+  await clock.advance(1_000);
+  kill();
+  expect(warnings).toEqual([]);
+  await start(children);
+  expect(warnings).toEqual(containing(expected));
+});
+
+test.each([
+  ['a failing guard', { guard: () => false }, {}, ['`errors`']],
+  ['a failing guard and an error', { guard: () => false }, { errors: { go: () => ({ code: 'NO' }) } }, []],
+  ['a passing guard', { guard: () => true }, {}, []],
+  ['an empty transition', {}, {}, []],
+])('a request with %s', async (_, go, options, expected) => {
+  const warnings = captureWarnings();
+  const { start, settle } = createDeployment('a local store');
+  const definition = defineDurable({ on: { go } }, options);
+  const { system } = await start([keyed(definition)]);
+  await settle(system.actor(definition, 'a').request({ type: 'go' }));
+  expect(warnings).toEqual(containing(expected));
+});
+
+test('a snapshot warns only if it starts the task of an unknown key', async () => {
+  const warnings = captureWarnings();
+  const { start, settle } = createDeployment('a local store');
+  const passive = defineDurable({});
+  const working = defineDurable({ invoke: { src: endlessTask }, on: { go: {} } });
+  const { system } = await start([keyed(passive), keyed(working)]);
+  await settle(system.actor(passive, 'unknown').snapshot());
+  await settle(system.actor(working, 'known').send({ type: 'go' }));
+  await settle(system.actor(working, 'known').snapshot());
+  expect(warnings).toEqual([]);
+  await settle(system.actor(working, 'unknown').snapshot());
+  expect(warnings).toEqual(containing(['system.peek']));
+});
+
+test('the inspector warns if it is enabled in production', () => {
+  const warnings = captureWarnings();
+  onTestFinished(() => void vi.unstubAllEnvs());
+  vi.stubEnv('NODE_ENV', 'production');
+  vi.stubEnv('ISOCHRON_VIZ', 'off');
+  createInspect();
+  expect(warnings).toEqual([]);
+  vi.stubEnv('ISOCHRON_VIZ', '');
+  createInspect();
+  expect(warnings).toEqual(containing(['ISOCHRON_VIZ=off']));
+});
