@@ -1,15 +1,19 @@
 /**
  * The storage ports of durable actors. `embedded/` implements them for one process on a `Store` (SQLite or memory), and
- * `distributed/` for many processes on a `Broker` (JetStream or memory). Records are opaque bytes here, addressed by a token:
- * the actor's key in a form that is safe in subjects and entry names.
+ * `distributed/` for many processes on a `Broker` (JetStream or memory). Records are opaque bytes here, addressed by a
+ * token: the actor's key in a form that is safe in subjects and entry names.
+ *
+ * A definition is one named kind of actor, and a record is the stored state of one actor. A partition is a set of
+ * records that only one process, its owner, may write. A record's due time is when its actor must next be activated,
+ * for example because a timer fires.
  */
 import type { Clock } from '../timing/clock.ts';
 import type { FailureReporter } from './retry.ts';
 
-/** Receives what operators need to know about storage. */
+/** Receives storage failures and ownership changes, in order to log and count them. */
 export interface StorageObserver extends FailureReporter {
   ownershipChanged(change: 'acquired' | 'released' | 'lost' | 'paused' | 'resumed', partition: string): void;
-  /** Some processes own nothing, because there are more of them than shards. */
+  /** Reports that some processes are idle, because there are more processes than shards. */
   tooFewShards?(shards: number, processes: number): void;
   /** The option `shards` has no effect, because the definition was created with another count. */
   shardCountDiffers?(stored: number, configured: number): void;
@@ -31,14 +35,14 @@ export interface FencingToken {
   /** The name of the partition or lease. */
   readonly of: string;
   readonly number: number;
-  /** Raises the number above the given one, if this process still owns the partition. */
+  /** Raises `number` beyond `above`, if this process still owns the partition. */
   renew(above: number): Promise<void>;
 }
 
 /** The dispatch that a process was running when its watchdog killed it. */
 export interface HungDispatch {
   readonly token: string;
-  /** It is empty if the actor was handling a timer or the result of a task. */
+  /** The id of the event that hung, or an empty string if the actor was handling a timer or the result of a task. */
   readonly eventId: string;
 }
 
@@ -46,17 +50,20 @@ export interface HungDispatch {
 export interface Ownership extends Liveness {
   /** The clock on which all possible owners agree. With a broker, it follows the server's time. */
   readonly clock: Clock;
-  /** Whether this process may act for the records right now. */
+  /** Whether this process still owns the records, and so may run their actors. */
   readonly isHeld: boolean;
   /** Whether the previous owner died a short time ago, possibly because of a poison message. */
   readonly followsCrash: boolean;
-  /** It is cleared once the event has been quarantined. */
+  /** The dispatch that hung the previous owner. The runtime clears this field once it has quarantined the event. */
   hungDispatch?: HungDispatch | undefined;
-  /** It is undefined if no other process can take over while this one is alive. */
+  /** The fencing token for outbox events. Undefined if no other process can take over while this process is alive. */
   readonly fence?: FencingToken | undefined;
 }
 
-/** For this long after a crash, the first event of each actor is a suspect. Senders retry sooner than that. */
+/**
+ * For this long after an owner has crashed, each actor's first event is treated as a possible poison message. The
+ * sender of the fatal event retries within this time.
+ */
 export const crashWindowMs = 30_000;
 
 export const dueScanIntervalMs = 30_000;
@@ -81,7 +88,7 @@ export interface RecordChange {
   readonly token: string;
   /** The new record, or undefined to delete it. */
   readonly data: Uint8Array | undefined;
-  /** They are stored atomically with the record. A deleted record has only deleted pages. */
+  /** Changes to the record's pages, stored atomically with the record. Deleting a record can only delete pages. */
   readonly pages?: PageChanges | undefined;
   /** When the actor must be activated, in Unix milliseconds. */
   readonly dueMs: number | undefined;
@@ -103,11 +110,13 @@ export interface Partition extends Ownership {
    * `pageToken`. Releases up to 0.5 would overlook pages, so they must be unable to open storage that has any.
    */
   readonly hasPages?: boolean;
-  /** Whether `dueTimes` has left out distant times, and must be called again after `dueScanIntervalMs`. */
+  /**
+   * Whether `dueTimes` has omitted times far in the future, so that it must be called again after `dueScanIntervalMs`.
+   */
   readonly hasLaterDueTimes?: boolean;
   /**
-   * Returns a promise to wait for before state is served from memory, unless ownership was proven a moment ago. It
-   * rejects if another process owns the records.
+   * Confirms the ownership before state is served from memory. Returns undefined if a recent write has confirmed it,
+   * and otherwise a promise that rejects if another process owns the records.
    */
   confirmed?(): Promise<void> | undefined;
   get(token: string): Promise<StoredRecord | undefined>;
@@ -140,17 +149,21 @@ export interface RecordSource {
 
 export interface PlacementListener {
   acquired(partition: Partition): void;
-  /** The partition is about to move, and still serves requests. Resolves when its running tasks have finished. */
+  /**
+   * Called before a handover, while the partition still serves requests. Resolves when its running tasks have finished.
+   */
   finishTasks?(partition: Partition): Promise<void>;
-  /** The partition is moving to another process. Resolves when this one has committed its last change. */
+  /** Called when the partition is handed over. Resolves when this process has committed its last change. */
   releasing(partition: Partition): Promise<void>;
   lost(partition: Partition): void;
   /** Ownership is in doubt, so no new work may start until `resumed` or `lost`. */
   paused(partition: Partition): void;
   resumed(partition: Partition): void;
-  /** Another process has forwarded a request. An empty response makes it retry. */
+  /** Handles a request that another process has forwarded. An empty response makes the sender retry. */
   requested(owner: PartitionOwner, request: Uint8Array, respond: (response?: Uint8Array) => void): void;
-  /** Returns the response to any request for records that are lost. Without it, the sender retries until it times out. */
+  /**
+   * Encodes the error response to requests for lost records. Without this method, senders retry until they time out.
+   */
   refusal?(reason: string): Uint8Array;
 }
 
@@ -159,7 +172,10 @@ export interface PartitionOwner extends Pick<Liveness, 'processId'> {
   owned(token: string): Partition | undefined;
 }
 
-/** What a watchdog thread needs in order to act for a process whose event loop is blocked. */
+/**
+ * The settings with which a watchdog thread stands in for a process whose event loop is blocked. The thread records a
+ * hung dispatch in `verdictFile` (local store), or connects to NATS to send heartbeats and record it there.
+ */
 export type StandIn =
   | { readonly kind: 'local'; readonly verdictFile: string }
   | {
@@ -175,7 +191,10 @@ export type StandIn =
 
 export type SharedStandIn = Extract<StandIn, { kind: 'shared' }>;
 
-/** Remembers across restarts that no finished actor outlives `JoinOptions.keepMs`, which saves a scan of all records. */
+/**
+ * A stored flag which says that the retention period `JoinOptions.keepMs` has been applied to all finished actors.
+ * While the flag is set, a new owner need not scan all records to shorten their retention.
+ */
 export interface AppliedRetention {
   readonly isApplied: boolean;
   markApplied(): void;
@@ -190,7 +209,7 @@ export interface Placement extends Liveness, PartitionOwner {
   partitionOf(token: string): string;
   /** Sends a request to the owner of a record. @throws if there is no owner, or it does not respond */
   forward(token: string, request: Uint8Array): Promise<Uint8Array>;
-  /** Resolves when the write that an owner named through `CommitWaiter` is durable. */
+  /** Resolves when another process's write is durable. `name` is the name that `CommitWaiter.onSent` received there. */
   committed(name: string): Promise<void>;
   /** Hands each partition to another process as soon as its tasks have finished. Reading and forwarding still work. */
   handOver?(): Promise<void>;
@@ -210,13 +229,13 @@ export interface NewDeadLetter {
 export const deadLetterLimits = {
   count: 10_000,
   bytes: 64_000_000,
-  /** This keeps one faulty sender from displacing the dead letters of all other actors. */
+  /** The limit per actor keeps one faulty sender from displacing the dead letters of all other actors. */
   countPerActor: 1_000,
 } as const;
 
 export interface DeadLetterLog {
   add(token: string, letters: readonly NewDeadLetter[]): Promise<void>;
-  /** Returns the first dead letter after that number. */
+  /** Returns the first dead letter whose number is above `after`, optionally only for one actor's token. */
   next(after: number, token?: string): Promise<{ readonly number: number; readonly data: Uint8Array } | undefined>;
   /** Returns false if the dead letter was already gone. */
   remove(number: number): Promise<boolean>;

@@ -1,7 +1,10 @@
 /**
  * The broker port: the few operations of NATS and JetStream that the protocols in `distributed/` rely on.
- * `jetstream/broker.ts` implements it on a real server and `test/support/broker/broker.ts` in memory with injectable faults, so the
- * same ownership and failover code runs in production and in deterministic simulation.
+ * `jetstream/broker.ts` implements it on a real server and `test/support/broker/broker.ts` in memory with injectable
+ * faults, so the same ownership and failover code runs in production and in deterministic simulation.
+ *
+ * A deposed leader is a stream leader that was replaced during a network partition, but still answers reads with stale
+ * data. A proven read shows that its result is not stale (`distributed/provenRead.ts`).
  */
 import { IsochronError } from '../protocol/errors.ts';
 
@@ -49,11 +52,11 @@ export interface StreamState {
   readonly subjects: Readonly<Record<string, number>>;
 }
 
-/** What one replica held at one moment. */
+/** The result of reading several subjects atomically from one replica of a stream. */
 export interface ReplicaView {
   /** The last message of each requested subject that has one. */
   readonly messages: ReadonlyMap<string, StoredMessage>;
-  /** The replica's position. It is 0 if there are no messages. */
+  /** The last sequence number that the replica had stored, or 0 if none of the subjects has a message. */
   readonly lastSeq: number;
 }
 
@@ -69,18 +72,25 @@ export interface ScanOptions {
  */
 export interface Stream {
   append(message: NewMessage, condition?: AppendCondition): Promise<number>;
-  /** Appends without waiting. The server publishes its verdict on `ackSubject`, and `Broker.readAck` decodes it. */
+  /**
+   * Appends without waiting. The server publishes its acknowledgement or error on `ackSubject`, and `Broker.readAck`
+   * decodes it.
+   */
   appendAndNotify(message: NewMessage, condition: Omit<AppendCondition, 'id'>, ackSubject: string): void;
   get(seq: number): Promise<StoredMessage | undefined>;
   last(subject: string): Promise<StoredMessage | undefined>;
-  /** Reads from any one replica. Returns undefined without `provesReads` or `allowsProvenReads`. */
+  /**
+   * Reads the last message of each subject from any one replica. Returns undefined if the server or the stream does not
+   * support such reads (see `provesReads` and `allowsProvenReads`).
+   */
   lastOfEach(subjects: readonly string[]): Promise<ReplicaView | undefined>;
   /** Returns the first message after a sequence number whose subject matches the filter. */
   next(after: number, filter: string): Promise<StoredMessage | undefined>;
   state(filter?: string): Promise<StreamState>;
   /**
-   * Returns a sequence number that covers every write that was acknowledged before this call. A reply is current if its
-   * replica has reached it. It is 0 on a single server, which needs no proof, and without `provesReads`.
+   * Returns a sequence number that covers every write acknowledged before this call (Raft's ReadIndex). A replica that
+   * has reached this number is current. Returns 0 on a single server, which is never stale, and if `provesReads` is
+   * false.
    */
   readIndex(): Promise<number>;
   /** Visits a prefix of the stored messages. It may visit a message twice. Use `readAll` for a complete read. */
@@ -89,7 +99,10 @@ export interface Stream {
   follow(options: ScanOptions, signal: AbortSignal): AsyncIterable<StoredMessage>;
   /** Returns false if the message was already gone. With `overwrite`, the server also overwrites its bytes on disk. */
   remove(seq: number, overwrite?: boolean): Promise<boolean>;
-  /** Removes the messages that match the filter, up to and including a sequence number. It needs `fencesSubjects`. */
+  /**
+   * Removes the messages that match the filter, up to and including a sequence number. Safe only if
+   * `Broker.fencesSubjects` is true.
+   */
   purge(filter: string, upTo: number): Promise<void>;
   /** Asks the stream's leader to hand over to another replica. A broker whose replicas cannot diverge omits it. */
   stepDown?(): Promise<void>;
@@ -146,9 +159,11 @@ export interface Broker {
   readonly provesReads: boolean;
   /** Whether more than one server may answer a read. */
   readonly mayBeClustered: boolean;
-  /** A simulation chooses the default shard count of all layouts, so that a few actors are enough to share the shards. */
+  /** Overrides the default shard count. Simulations use a low count, so that even a few actors have to share shards. */
   readonly shardCount?: number | undefined;
-  /** A simulated server has smaller files than a real one, so that a compaction needs less filler. */
+  /**
+   * Overrides the assumed size of the server's message files. Simulations use small files to make compactions cheap.
+   */
   readonly fileBytes?: number | undefined;
   /** The connection options, as plain data with which another thread can open a connection of its own. */
   readonly credentials?: object | undefined;
@@ -173,7 +188,10 @@ export interface Broker {
   subscribe(subject: string, receive: (message: IncomingMessage) => void): Subscription;
   /** @throws BrokerError `unavailable` if nothing is subscribed, or `timeout` */
   request(subject: string, data: Uint8Array, timeoutMs: number): Promise<Uint8Array>;
-  /** Returns the sequence number in the server's verdict on `appendAndNotify`. @throws BrokerError as `append` does */
+  /**
+   * Decodes the server's reply to `appendAndNotify`, and returns the sequence number of the stored message.
+   * @throws BrokerError as `append` does
+   */
   readAck(data: Uint8Array): number;
   /** Calls the listener after each reconnect, and returns a function that removes it. */
   onReconnect(listener: () => void): () => void;

@@ -6,6 +6,7 @@
 import { argumentWidth, decodeCborExactly, readArgument, skipItem } from '../bus/codec.ts';
 import { utf8 } from '../protocol/bytes.ts';
 
+// An item's first byte has its major type in the upper three bits, and additional information in the lower five.
 const numberMajor = 0;
 const bytesMajor = 2;
 const textMajor = 3;

@@ -1,6 +1,10 @@
 /**
- * A CBOR encoder (RFC 8949) for plain data, which every commit runs several times. It produces the same bytes as cbor-x,
- * several times as fast. Each `write…` function takes an offset in the shared buffer, and returns the offset after its item.
+ * A CBOR encoder (RFC 8949) for plain data, which every commit runs several times. It produces the same bytes as
+ * cbor-x, several times as fast. Each `write…` function takes an offset in the shared buffer, and returns the offset
+ * after its item.
+ *
+ * An item's head is its first byte with the major type, and the count or length that follows. In strict mode
+ * (`encodeIfPlain`), the encoder also checks that the value is plain data.
  */
 import { encodeCbor } from '../bus/codec.ts';
 import { CborItem } from './cborItem.ts';
@@ -16,25 +20,30 @@ const trueByte = 0xf5;
 const nullByte = 0xf6;
 const undefinedByte = 0xf7;
 const floatByte = 0xfb;
-/** A smaller count is part of an item's first byte. */
+/** A count below this limit fits into an item's first byte. Larger counts follow that byte. */
 const inlineCountLimit = 24;
 const headBytesMax = 9;
 const initialBufferBytes = 16_384;
-/** A larger buffer is released after use. */
+/** If the shared buffer has grown beyond this size, it is replaced by a small buffer after use. */
 const retainedBytesMax = 2_097_152;
-/** Longer strings are encoded faster by native code. */
+/** From this length on, `Buffer.write` encodes a string faster than a JavaScript loop. */
 const shortTextMax = 64;
 const asciiMax = 0x7f;
 const loneSurrogatePattern = /[\ud800-\udfff]/u;
 
-/** Every nesting limit of stored values is higher. This one also ends cycles. */
+/**
+ * Strict mode rejects deeper nesting, which also stops cyclic values. The limit is below those of all stored values.
+ */
 const strictDepthMax = 24;
 /** In strict mode, a `write…` function returns this instead of an offset if its value is not plain. */
 const notPlain = -1;
 
 let buffer = Buffer.allocUnsafeSlow(initialBufferBytes);
 let isStrict = false;
-/** Counts the encodings, which shows whether a getter has started another one and so overwritten the buffer. */
+/**
+ * Incremented by each encoding. If it changes during one, a getter has re-entered the encoder and overwritten the
+ * buffer.
+ */
 let encodingCount = 0;
 
 const grow = (length: number): void => {
@@ -107,7 +116,9 @@ const writeList = (offset: number, list: readonly unknown[], depth: number): num
 
 const { hasOwnProperty: hasOwnField } = Object.prototype;
 
-/** V8 reads the fields of a `for…in` loop without a lookup, and recognises this form of the check for inherited fields. */
+/**
+ * Writes an object's own fields as a map. The loop uses `for…in` with `hasOwnProperty`, a pattern that V8 optimises.
+ */
 const writeFields = (offset: number, fields: Readonly<Record<string, unknown>>, depth: number): number => {
   let end = offset + 1;
   let count = 0;

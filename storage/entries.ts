@@ -122,7 +122,7 @@ export const entryFromCbor = (key: string, body: Uint8Array): Uint8Array => {
   return withChecksum(key, entry);
 };
 
-/** Fills in the first bytes of an entry. */
+/** Writes the checksum into the bytes reserved for it at the start of an entry. */
 const withChecksum = (key: string, entry: Uint8Array): Uint8Array => {
   const crc = checksum(key, entry.subarray(checksumBytes));
   for (let i = 0; i < checksumBytes; i++) entry[i] = crc >>> (8 * (checksumBytes - 1 - i));

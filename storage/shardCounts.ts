@@ -1,7 +1,13 @@
 /** The shard counts that a definition on NATS can have. */
 
-/** They divide the hash slots evenly, and they are even, so that a record stays in its stream when the count changes. */
+/**
+ * The allowed shard counts. Each divides the 32 hash slots evenly. Each is also even, because a shard's parity selects
+ * its stream, and a record must stay in its stream when the count changes.
+ */
 export const shardCounts: readonly number[] = [2, 4, 8, 16, 32];
 
-/** Only the events of one shard can share a write. Four shards need about a quarter of the disk flushes that 32 need. */
+/**
+ * The default is low because only commits to the same shard are batched: 4 shards need about a quarter of the flushes
+ * of 32.
+ */
 export const defaultShardCount = 4;

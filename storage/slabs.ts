@@ -1,4 +1,7 @@
-/** Small byte arrays share slabs, because allocating an `ArrayBuffer` costs as much as encoding a record. */
+/**
+ * A slab allocator: small byte arrays are views of one larger buffer (the slab), because allocating an `ArrayBuffer`
+ * costs as much as encoding a record.
+ */
 
 export class SlabAllocator {
   readonly #slabBytes: number;
@@ -9,7 +12,7 @@ export class SlabAllocator {
     this.#slabBytes = slabBytes;
   }
 
-  /** The caller must overwrite all of the result. */
+  /** Returns an array that may be uninitialised, so the caller must overwrite all of it. */
   allocate(length: number): Uint8Array {
     if (length > this.#slabBytes / 4) return new Uint8Array(Buffer.allocUnsafeSlow(length).buffer, 0, length);
     if (length > this.#freeBytes) {
@@ -22,8 +25,8 @@ export class SlabAllocator {
   }
 }
 
-/** An array retains its whole slab, so these slabs are smaller than Node's own pool. */
+/** The allocator for bytes that stay in memory. Its slabs are small, because one live array retains its whole slab. */
 export const longLived = new SlabAllocator(4_096);
 
-/** For bytes that are needed only until they have been written. */
+/** The allocator for bytes that are needed only until they have been written. */
 export const shortLived = new SlabAllocator(32_768);

@@ -30,7 +30,10 @@ export const duePrefix = 'keyed-due.';
 
 /** Finds due entries by their time. `prefix` is `keyed-due.<actor>.`. */
 export interface DueIndex {
-  /** Without `afterMs`, the result may also include later times. */
+  /**
+   * Returns the keys that are due after `afterMs` and up to `untilMs`. Without `afterMs`, later keys may be included
+   * too.
+   */
   keysBetween(prefix: string, afterMs: number | undefined, untilMs: number): readonly string[];
   hasAfter(prefix: string, afterMs: number): boolean;
 }

@@ -1,6 +1,9 @@
 /**
- * Finds the token in a subject or a store key. A token is one dot-separated part, except that a token that starts with `==`
- * may contain dots, because releases up to 0.5 stored some long keys unescaped.
+ * A token is an actor's key, encoded for storage. This module finds the token in a subject or a store key. A token is
+ * one dot-separated part, except that a token that starts with `==` may contain dots, because releases up to 0.5 stored
+ * some long keys unescaped.
+ *
+ * It also derives the tokens of pages, which hold rarely changing parts of a record and are stored like records.
  */
 import type { Partition, RecordChange } from './actorStorage.ts';
 
@@ -10,7 +13,10 @@ export const splitWithToken = (text: string): string[] => {
   return dotAt < 0 ? text.split('.') : [...text.slice(0, dotAt).split('.'), text.slice(dotAt + 1)];
 };
 
-/** In an actor's token, only `=` or an upper-case hex digit can follow a leading `=`. */
+/**
+ * The prefix of page tokens. It cannot begin an actor's token, where only `=` or an upper-case hex digit follows a
+ * leading `=`.
+ */
 const pageMark = '=p';
 
 /** Returns the token under which one of an actor's pages is stored like a record. The slot is one digit. */

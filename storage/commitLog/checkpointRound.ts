@@ -1,4 +1,7 @@
-/** Divides a checkpoint into rounds. The log is trimmed after each one, so commits never wait for a long checkpoint. */
+/**
+ * Divides a checkpoint, which copies changes from a shard's log to the record stream, into batches called rounds. The
+ * log is trimmed after each round, so commits never wait for the whole of a long checkpoint.
+ */
 import type { StoredEntry } from './logEntry.ts';
 import { type LoggedChange, type LogTail, messageBytes } from './logTail.ts';
 

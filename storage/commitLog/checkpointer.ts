@@ -1,14 +1,19 @@
-/** Decides when a shard's log is checkpointed, and runs one checkpoint at a time. */
+/**
+ * Decides when a shard's log is checkpointed, and runs one checkpoint at a time.
+ *
+ * A checkpoint copies logged changes to the record stream and trims the log. The tail is the part of the log that has
+ * not been checkpointed, and `log.fill` is the tail's size as a fraction of its limit.
+ */
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 
-/** A checkpoint starts at once when the tail has reached this share of its limit. */
+/** A checkpoint starts at once when the tail has reached this fraction of its size limit. */
 const startFill = 1 / 4;
 const retryMs = 500;
 
 /**
- * A busy log saves only its older half. Most changes there have been superseded, so the records that are in constant use
- * stay in the log and are not copied at all.
+ * How much of the log a checkpoint covers. A busy log checkpoints only its older half, where most changes have already
+ * been superseded. Records that change constantly then stay in the log and are not copied at all.
  */
 export type CheckpointExtent = 'all' | 'olderHalf';
 
@@ -38,7 +43,7 @@ export class Checkpointer {
     return this.#state;
   }
 
-  /** Called whenever the log has grown. */
+  /** Starts or schedules a checkpoint, depending on the size of the log. Called after each append. */
   schedule(): void {
     const { log, delayMs } = this.#options;
     if (this.#state !== 'idle' && this.#state !== 'scheduled') return;

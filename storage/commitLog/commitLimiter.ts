@@ -7,7 +7,9 @@ import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 
 const inFlightMax = 2;
-/** With a distant or stalled server, taking turns would only multiply the latency. */
+/**
+ * After this wait, all queued commits start despite the limit, because queuing would multiply a slow server's latency.
+ */
 const waitMaxMs = 25;
 
 export class CommitLimiter {

@@ -1,4 +1,9 @@
-/** Assembles the commit-log layout, in which all definitions of a namespace share a few streams. */
+/**
+ * Assembles the commit-log layout, in which all definitions of a namespace share a few streams.
+ *
+ * Each shard uses one pair of streams: commits are appended to a log stream, and checkpoints copy them to a record
+ * stream. `storage/README.md` describes the design.
+ */
 import { CommitHold } from '../distributed/commitHold.ts';
 import { shardNumbersOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
@@ -45,7 +50,7 @@ export const commitLog = (
 
   return {
     createStreams: async () => {
-      // A loss is reported when a shard is claimed.
+      // A returned data loss can be ignored here, because claiming a shard detects it again and reports it.
       await createStreams(context, shardStreamsOf(address));
     },
     records,

@@ -1,10 +1,12 @@
 /**
- * The due times of a shard's checkpointed records, so that a new owner finds its timers without reading every record.
- * The index is a heap file: a token stays in its page until it has no due time, and each checkpoint rewrites the pages that
- * it has touched, with the same fencing as records. The changes of an interrupted checkpoint are still in the log.
+ * An index of the due times (next activations) of a shard's checkpointed records, so that a new owner finds its timers
+ * without reading every record. The index is a heap file: a token stays in its page until it has no due time, and each
+ * checkpoint rewrites the pages that it has touched, with the same fencing as records. The changes of an interrupted
+ * checkpoint are still in the log.
  *
  * An entry may be too early or superfluous, which only activates an actor in vain. The index is never the only copy: it
- * is rebuilt from the records if a page is damaged, or if the head of the log does not vouch for it with a stamp.
+ * is rebuilt from the records if a page is damaged, or if the newest log entry has no stamp that matches the pages. The
+ * stamp holds the page count and the sum of the pages' versions.
  */
 
 import { z } from 'zod';
@@ -20,7 +22,7 @@ import type { RecordStream, RecordVersion } from './recordStream.ts';
 type Stamp = LogEntry['dueIndex'];
 
 const pageBytesMax = 4_000;
-/** The encoding of an entry adds at most this much to its token. */
+/** Maximum encoded size of an index entry, excluding its token. */
 const entryBytes = 12;
 const concurrentReads = 16;
 
@@ -31,7 +33,10 @@ interface Page {
   readonly number: number;
   readonly dueTimes: Map<string, number>;
   bytes: number;
-  /** It grows with each write. The stamp holds the sum over all pages, which reveals an outdated one. */
+  /**
+   * Incremented by each write of the page. The log stores the sum of all versions, so a stale page makes the sum too
+   * low.
+   */
   version: number;
 }
 
@@ -40,7 +45,10 @@ interface DueIndexOptions {
   readonly subjectPrefix: string;
   readonly time: RecordTime;
   readonly maxPayload: number;
-  /** It changes when a loss is accepted, after which the pages and the records may be from different checkpoints. */
+  /**
+   * The shard's watermark generation, which changes when an operator accepts a data loss. An index from another
+   * generation may not match the records, so it is rebuilt.
+   */
   readonly generation: number;
   readonly stamp: Stamp;
 }
@@ -69,10 +77,14 @@ export class DueIndex {
   readonly #pages: Page[] = [];
   readonly #pageByToken = new Map<string, Page>();
   readonly #dirtyPages = new Set<Page>();
-  /** The changes that were checkpointed while the index was invalid. They are newer than what a scan may return. */
+  /**
+   * Due times that were checkpointed while the index was invalid. `rebuild` applies them over the scan's older results.
+   */
   readonly #changesSinceInvalid = new Map<string, number | undefined>();
   #state: 'unread' | 'invalid' | 'valid' = 'unread';
-  /** New tokens share a page, because actors that start together tend to change together. */
+  /**
+   * The page that receives new tokens. Actors that start together tend to change together, so few pages get rewritten.
+   */
   #openPage: Page | undefined;
 
   constructor(options: DueIndexOptions) {
@@ -103,7 +115,10 @@ export class DueIndex {
     return new Map(this.#pages.flatMap(({ dueTimes }) => [...dueTimes]));
   }
 
-  /** Call it after `load`. Even an unchanged time rewrites its page, which fences a former owner's late write to it. */
+  /**
+   * Sets or clears a token's due time. `load` must have finished. The page is rewritten even if the time is unchanged,
+   * so that a former owner's delayed write to that page fails its compare-and-set.
+   */
   set(token: string, dueMs: number | undefined): void {
     if (this.#state !== 'valid') this.#changesSinceInvalid.set(token, dueMs);
     else if (dueMs === undefined || !Number.isFinite(dueMs)) this.#remove(token);
@@ -115,7 +130,7 @@ export class DueIndex {
   }
 
   /**
-   * Nothing may be set between this call and the update's `onSaved`.
+   * Returns the changed pages and the new stamp. `set` must not be called until the update's `onSaved` has run.
    * @param hasSpace false in a full store, where the stamp is withdrawn until a later checkpoint can store the pages
    */
   prepareUpdate(hasSpace: boolean): IndexUpdate {
@@ -140,7 +155,8 @@ export class DueIndex {
     });
     const pages = results.filter((page) => page !== undefined);
     if (pages.length < stamp.pageCount || sumVersions(pages) < stamp.versionSum) return undefined;
-    // An interrupted checkpoint may have added pages, from which a later deletion has to remove its key.
+    // An interrupted checkpoint may have written pages beyond the stamp's count. Load those too, so that deleting an
+    // actor also removes its key from them.
     for (;;) {
       const page = await this.#readPage(pages.length);
       if (page === undefined || page.dueTimes.length === 0) return pages;
@@ -153,7 +169,8 @@ export class DueIndex {
     const message = await records.get(subjectPrefix + number);
     if (message === undefined) return undefined;
     const page = decodePage(message.data);
-    // The writer's clock may have been right for the older entries, so the correction never makes one later.
+    // Correct for the writer's clock only towards earlier times. Older entries of the page may already be right, and
+    // activating an actor too early is harmless.
     const aheadMs = Math.max(0, time.aheadMsOf(message));
     return page && { ...page, dueTimes: page.dueTimes.map(([token, dueMs]) => [token, dueMs - aheadMs]) };
   }
@@ -162,7 +179,7 @@ export class DueIndex {
     const page = this.#addPage();
     page.version = version;
     for (const [token, dueMs] of dueTimes) {
-      // A former owner's late write can leave a token in two pages. The earlier time is the safe one.
+      // A former owner's late write can leave a token in two pages. Keep the earlier time, so that no timer is missed.
       const duplicateMs = this.#pageByToken.get(token)?.dueTimes.get(token) ?? Number.POSITIVE_INFINITY;
       if (duplicateMs <= dueMs) this.#dirtyPages.add(page);
       else {

@@ -1,7 +1,10 @@
 /**
- * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. The files of a pair of streams
- * also hold the messages of other definitions, so a run moves those too: it has every older log checkpointed, and copies
- * every older record.
+ * Secure erasure in the commit-log layout, by the method of `distributed/space/secureErasure.ts`. The files of a pair
+ * of streams also hold the messages of other definitions, so a run moves those too: it has every older log
+ * checkpointed, and copies every older record.
+ *
+ * A pair is a log stream and its record stream. A marker is a stored message which says that a shard needs an erasure.
+ * Filler is padding that makes the server start a new file.
  *
  * Trade-off: a run writes 18 MB, and half of the namespace's records.
  */
@@ -22,9 +25,11 @@ import { LayoutRegistry } from './registry.ts';
 const idBytes = 12;
 const checkpointTimeoutMs = 5_000;
 const concurrentCopies = 8;
-/** Erasure takes at most a tenth of the time, but starts at least every ten minutes. */
+/**
+ * Returns the interval between erasure runs: ten times the last run's duration, but between 10 seconds and 10 minutes.
+ */
 const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10_000, 10 * durationMs));
-/** A process that stops waits this long for a run, and then leaves it to the next owner. */
+/** A stopping process lets a running erasure continue for this long, and then leaves it to the shard's next owner. */
 const closeMs = 5_000;
 
 /** Erases the deleted records of one pair of streams. */
@@ -35,7 +40,7 @@ export class PairErasure implements ShardErasure {
   readonly #logs: Stream;
   readonly #records: Stream;
   readonly #eraser: Eraser;
-  /** The content of the marker of each shard that the next run covers. */
+  /** The shards that await the next erasure run, each with the random id in its stored marker. */
   readonly #pendingMarkers = new Map<number, string>();
   #abortMs = Number.POSITIVE_INFINITY;
 
@@ -49,7 +54,10 @@ export class PairErasure implements ShardErasure {
     this.tombstones = new TombstoneCounter(broker, this.#records, () => this.#eraser.schedule());
   }
 
-  /** The marker comes first, so that the next owner finishes the erasure if this process dies after the deletion. */
+  /**
+   * Runs a deletion and schedules its erasure. A marker is stored first, so that the next owner finishes the erasure if
+   * this process dies after the deletion.
+   */
   async eraseAfter(shard: number, deletion: () => Promise<unknown>): Promise<void> {
     const data = this.#context.random.bytes(idBytes);
     await this.#records.append({ subject: this.#markerSubject(shard), data }).catch(skipMarkerIfFull);
@@ -90,7 +98,8 @@ export class PairErasure implements ShardErasure {
     await this.#compact();
     for (const [shard, id] of coveredMarkers) {
       const marker = await this.#records.last(this.#markerSubject(shard));
-      // A marker that was set during this run stays, because its record may be in one of the new files.
+      // Keep a marker that was replaced during this run: the newly deleted record may be in a new file, and needs
+      // another run.
       if (marker !== undefined && toHex(marker.data) === id) await this.#records.remove(marker.seq);
       if (this.#pendingMarkers.get(shard) === id) this.#pendingMarkers.delete(shard);
     }
@@ -108,7 +117,8 @@ export class PairErasure implements ShardErasure {
     let previousSeq = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
-      // After a purge, nats-server 2.9 would still count the filler against the account.
+      // Remove each filler message explicitly, because nats-server 2.9 keeps counting purged messages against the
+      // account.
       if (previousSeq > 0) await logs.remove(previousSeq);
       previousSeq = seq;
       return seq;
@@ -129,7 +139,7 @@ export class PairErasure implements ShardErasure {
       this.#checkRunning();
       if (isRedundant(message, filler)) return;
       await records.append(copyOf(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
-        // A checkpoint has replaced the message in the meantime.
+        // A conflict means that a checkpoint has replaced the message, so it no longer needs to be copied.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       });
     };
@@ -159,7 +169,7 @@ export class PairErasure implements ShardErasure {
   async #checkpointUnowned(address: ActorAddress, number: number): Promise<void> {
     const { broker, clock } = this.#context;
     const head = await readHead(this.#logs, shardNames(address, number).log);
-    // The head comes first, because a sealed log has to move too.
+    // Prefer the shard count in the log to the registry's, so that a log which resharding has sealed can be opened too.
     const storedShardCount = showsShardCount(head)
       ? head.shardCount
       : await new LayoutRegistry(broker, address, clock).storedShardCount();

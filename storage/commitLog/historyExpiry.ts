@@ -1,4 +1,7 @@
-/** Deletes expired history segments. The server cannot, because each definition in the stream has its own retention. */
+/**
+ * Periodically deletes the expired segments of actors' histories. The stream's maximum age cannot do that, because the
+ * definitions that share the stream have different retention periods.
+ */
 
 import { Timeout } from '../../timing/timeout.ts';
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
@@ -6,7 +9,7 @@ import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { originalStoredMs } from '../distributed/space/secureErasure.ts';
 import { historyOf } from './names.ts';
 
-/** A segment outlives its retention by at most a tenth, within these limits. */
+/** Expired segments are purged at a tenth of the retention period, clamped to this range. */
 const intervalMs = { min: 1_000, max: 3_600_000 };
 
 const purgeExpired = async ({ broker, address, clock }: LayoutContext, maxAgeMs: number): Promise<void> => {

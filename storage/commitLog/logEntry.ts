@@ -1,4 +1,10 @@
-/** The stored format of an entry of a shard's log. A damaged entry makes only the records in it unreadable. */
+/**
+ * The stored format of an entry of a shard's log. A damaged entry makes only the records in it unreadable.
+ *
+ * An entry holds a batch of record changes, and repeats the shard's metadata. The newest entry, called the head,
+ * therefore tells who owns the shard and how much of the log has been checkpointed, that is, copied to the record
+ * stream.
+ */
 import { z } from 'zod';
 import { decodeCbor } from '../../bus/codec.ts';
 import { BrokerError, type MessageHeaders, type StoredMessage } from '../broker.ts';
@@ -20,7 +26,7 @@ const entrySchema = z.object({
   index: z.number(),
   /** The id of the owning process. It is empty after a graceful release. */
   owner: z.string(),
-  /** The record stream reflects all entries up to this index and this sequence number. */
+  /** The index and the sequence number of the last log entry that has been checkpointed. */
   savedIndex: z.number(),
   savedSeq: z.number(),
   /** The watermark of the last checkpoint in the record stream. Release 0.5 omits it. */
@@ -29,8 +35,8 @@ const entrySchema = z.object({
   changedIndex: z.number(),
   deletedIndex: z.number(),
   /**
-   * The hints below spare a new owner a scan of all records. Release 0.5 maintains none of them, and its first entry drops
-   * them. This one is present while the due index reflects every checkpoint (`dueIndex.ts`).
+   * This field and the next two are hints that save a new owner a scan of all records. Release 0.5 drops them when it
+   * writes. `dueIndex` is present only while the stored due index is up to date (`dueIndex.ts`).
    */
   dueIndex: z.object({ generation: z.number(), pageCount: z.number(), versionSum: z.number() }).optional(),
   /** No finished actor in the shard is retained for longer than this. */
@@ -40,7 +46,7 @@ const entrySchema = z.object({
   /** Each change is the token, the record (null if it is deleted) and its due time. */
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });
-/** The shard count in a log that a change of the count has taken out of use. */
+/** A special shard count that marks a log as sealed: resharding has retired the log, and no process may claim it. */
 export const sealed = 0;
 
 export interface LogEntry extends z.infer<typeof entrySchema> {
@@ -51,8 +57,8 @@ export interface LogEntry extends z.infer<typeof entrySchema> {
 const countedEntrySchema = z.tuple([z.int(), entrySchema]);
 
 /**
- * An entry with a shard count is deliberately invalid for release 0.5. Its secure erasure checkpoints the logs of other
- * definitions without reading the registry, and would store their records under the wrong subjects.
+ * Encodes an entry, as `[count, entry]` if it has a shard count. Release 0.5 deliberately cannot decode that form,
+ * because its secure erasure checkpoints other definitions' logs and would assume the wrong shard count.
  */
 export const encodeEntry = ({ shardCount, ...entry }: LogEntry): Uint8Array =>
   encodePlain(shardCount === undefined ? entry : [shardCount, entry]);
@@ -68,18 +74,18 @@ export interface StoredEntry extends LogEntry {
   readonly seq: number;
   readonly bytes: number;
   readonly timestamp: Timestamp;
-  /** It is set if the entry could not be decoded. */
+  /** The error to report if the entry could not be decoded. */
   readonly damage?: Error;
 }
 
-/** It repeats the entry's index and tokens, which shows what a damaged entry has changed. */
+/** This header repeats the entry's index and tokens, so that the affected records are known if the body is damaged. */
 const summaryHeader = 'Isochron-Entry';
 
 export const summaryHeaders = ({ index, changes }: LogEntry): MessageHeaders => ({
   [summaryHeader]: [index, ...changes.map(([token]) => token)].join(' '),
 });
 
-/** Returns undefined if the message is not a valid entry, in which case `storedEntryOf` applies. */
+/** Decodes a log message, or returns undefined if it is invalid. `storedEntryOf` also handles damaged messages. */
 export const decodeStored = (message: StoredMessage): StoredEntry | undefined => {
   try {
     return { ...decodeEntry(message.data), seq: message.seq, bytes: message.data.length, timestamp: message };
@@ -88,7 +94,10 @@ export const decodeStored = (message: StoredMessage): StoredEntry | undefined =>
   }
 };
 
-/** Returns undefined for a stray message, which another client has published on the log's subject. */
+/**
+ * Decodes a log message. A damaged entry is replaced by one that marks its records as unreadable. Returns undefined for
+ * a stray message, which another client has published on the log's subject.
+ */
 export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): StoredEntry | undefined => {
   const entry = decodeStored(message);
   if (entry !== undefined || message.header(writeIdHeader) === undefined) return entry;
@@ -113,7 +122,7 @@ export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): St
   };
 };
 
-/** The head of an empty log. */
+/** A placeholder for the newest entry of a log that is still empty. */
 export const origin: StoredEntry = {
   index: 0,
   owner: '',
@@ -127,5 +136,5 @@ export const origin: StoredEntry = {
   timestamp: { storedMs: 0, header: () => undefined },
 };
 
-/** Whether the head of a log can tell its shard count, which an empty log and a damaged entry cannot. */
+/** Whether the entry's `shardCount` can be trusted. It cannot for a damaged entry or an empty log's placeholder. */
 export const showsShardCount = ({ index, damage }: StoredEntry): boolean => index > 0 && damage === undefined;

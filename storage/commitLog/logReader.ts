@@ -1,6 +1,10 @@
 /**
  * Reads committed records directly from the broker, so it also works while no process owns them. It reads a shard's log
  * first and its records second: a change that has left the log by then has reached the record stream.
+ *
+ * A log's head is its newest entry, and its tail is the entries that are not checkpointed yet. A proof shows that a
+ * read is not stale (`distributed/provenRead.ts`). Watermarks and their generations detect lost data
+ * (`distributed/watermarks.ts`).
  */
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
@@ -28,14 +32,16 @@ import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
 import { checkShardCount } from './registry.ts';
 import { shardGeneration } from './shardRecords.ts';
 
-/** The replies to a scan's requests may be queued behind many messages. */
+/** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
 
 interface ShardReadState {
   readonly names: ShardNames;
   readonly tail: LogTail;
   readonly refresh: (needsProof: boolean) => Promise<void>;
-  /** The records that scans have reported, and the index of the last log entry that they covered. */
+  /**
+   * The tokens that scans have reported. `scannedIndex` is the index of the last log entry that those scans covered.
+   */
   readonly scanned: Set<string>;
   scannedIndex: number;
   readonly watchers: Map<string, Set<(data: Uint8Array) => void>>;
@@ -101,7 +107,7 @@ export class LogReader implements RecordSource {
     const setOwned = (isOwned: boolean): void => {
       shard.isOwned = isOwned;
       this.#updateSubscription(shard);
-      // Another owner may have committed just before the change.
+      // Reread the watched records, because a commit by the other owner may have been missed during the handover.
       for (const token of shard.watchers.keys()) this.#watchers.refresh(token);
     };
     setOwned(true);
@@ -123,15 +129,16 @@ export class LogReader implements RecordSource {
     await this.#context.watermarks.refresh();
     const scanPair = async (pair: number): Promise<void> => {
       const hasRead = await this.#scanPair(pair, visitor);
-      // A deposed leader may hide a record that a checkpoint replaced during the scan. The next proof covers that checkpoint.
+      // Scan again in a cluster, because a deposed leader may have omitted a record that a concurrent checkpoint
+      // replaced. The second scan fails unless its replica has that checkpoint.
       if (hasRead && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
     };
-    // All streams must have settled before the caller can start another scan.
+    // Wait for all streams even after a failure, so that the caller's next scan cannot overlap with this scan.
     const results = await Promise.allSettled(pairNumbers.map(scanPair));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
 
-  /** It grows with every commit that this reader has seen. */
+  /** A counter that increases whenever this reader sees a new commit. Backups compare it to detect changes. */
   get commitCount(): number {
     return [...this.#shards.values()].reduce((sum, { tail }) => sum + tail.head.changedIndex, 0);
   }
@@ -160,7 +167,8 @@ export class LogReader implements RecordSource {
     const update = coalesced(async () => {
       const needsProof = isProofWanted;
       isProofWanted = false;
-      // After an accepted loss, new entries reuse the numbers of lost ones and would seem to continue them.
+      // After an operator has accepted a data loss, new entries reuse the lost entries' numbers, so discard the cached
+      // tail.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
       if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
       recordsGeneration = shardGeneration(watermarks, names);
@@ -182,7 +190,10 @@ export class LogReader implements RecordSource {
     return shard;
   }
 
-  /** Skips the read if nothing has been checkpointed since the last one, so idle watchers cost one request per shard. */
+  /**
+   * Reads a watched record. Returns undefined without fetching it if the log shows that it cannot have changed, so that
+   * idle watchers cost only one request per shard.
+   */
   async #readWatched(token: string, seenVersion: number, needsProof: boolean): Promise<RecordVersion | undefined> {
     const { broker, address } = this.#context;
     const shard = this.#shard(shardOf(token, address));
@@ -201,7 +212,7 @@ export class LogReader implements RecordSource {
     return record;
   }
 
-  /** The shard's tail must have just been refreshed. */
+  /** Reads a record from the log's tail, or else from the record stream. The caller must refresh the tail first. */
   async #read({ names, tail }: ShardReadState, token: string, seenVersion = 0): Promise<RecordVersion | undefined> {
     const { broker, watermarks } = this.#context;
     const change = tail.changes.get(token);
@@ -234,7 +245,7 @@ export class LogReader implements RecordSource {
     };
   }
 
-  /** The watchers of a shard share one subscription to its log. */
+  /** Subscribes to a shard's log while the shard has watchers and another owner, and unsubscribes otherwise. */
   #updateSubscription(shard: ShardReadState): void {
     const { broker, reporter } = this.#context;
     const { watchers } = shard;
@@ -253,7 +264,7 @@ export class LogReader implements RecordSource {
     });
   }
 
-  /** Returns whether it has read anything from the record stream. */
+  /** Scans the shards of one log stream and record stream. Returns whether the record stream had any new messages. */
   async #scanPair(pair: number, visitor: RecordVisitor): Promise<boolean> {
     const { broker, address, clock, watermarks } = this.#context;
     const { name } = recordsOf(address, pair).config;
@@ -262,7 +273,7 @@ export class LogReader implements RecordSource {
       .filter((number) => pairOf(number) === pair)
       .map((number) => this.#shard(number));
     await Promise.all(shards.map(({ refresh }) => refresh(true)));
-    // Reads of single records may advance the tails during the scan.
+    // Copy the tails, because concurrent reads of single records may advance them during the scan.
     const tails = new Map(
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
     );
@@ -276,7 +287,7 @@ export class LogReader implements RecordSource {
     const sources = shards.flatMap(({ names }) => [names.logSource, names.savedSource]);
     const generations = sources.map((source) => watermarks.generationOf(source)).join();
     const position = this.#positions.get(pair);
-    // After a stream has been recreated or rolled back, its sequence numbers and indexes are being reused.
+    // Scan from the start if a stream was recreated or rolled back, because its sequence numbers are then reused.
     const isIncremental =
       position?.generations === generations &&
       position.lastSeq <= lastSeq &&
@@ -288,7 +299,8 @@ export class LogReader implements RecordSource {
     const from = isIncremental ? position.lastSeq + 1 : 1;
     const filter = recordFilter(address, pair);
     let scannedSeq = lastSeq;
-    // Whatever follows the last checkpoint is still in the tails.
+    // Skip the record stream if no checkpoint has finished since the last scan, because the tails hold all newer
+    // changes.
     const endSeq = isIncremental && savedSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;
@@ -296,8 +308,8 @@ export class LogReader implements RecordSource {
       const shard = this.#shard(shardOf(token, this.#context.address));
       const change = tails.get(shard)?.changes.get(token);
       if (change === undefined) reportRecord(visitor, shard, token, message.data, dueMsOf(message));
-      // A higher index means either a checkpoint during this scan or a record from a log that was lost. The tail is valid
-      // in both cases, and the next scan reads the record again.
+      // The stored record is newer than the logged change, because a checkpoint ran during this scan or a log was lost.
+      // The logged change is valid in both cases, but the next scan must read this record again.
       else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
         scannedSeq = Math.min(scannedSeq, message.seq - 1);
     });
@@ -306,7 +318,8 @@ export class LogReader implements RecordSource {
       throw outdatedError();
     }
     for (const [shard, { head, changes }] of tails) {
-      // A compaction removes tombstones, so a deletion that has already left the log needs a listing.
+      // A checkpointed deletion leaves no trace once its tombstone is compacted, so list the subjects to find such
+      // deletions.
       const mayHaveMissedDeletion = !isIncremental || Math.min(head.deletedIndex, head.savedIndex) > shard.scannedIndex;
       if (mayHaveMissedDeletion && shardsWithRecords.has(shard)) {
         const listings = shard.names.recordFilters.map((slotFilter) =>

@@ -1,6 +1,10 @@
 /**
  * One shard in the commit-log layout. A commit is durable once it is in the shard's log. In the background, checkpoints
  * copy the logged records to the record stream and trim the log, so a new owner replays only a short tail.
+ *
+ * The head is the log's newest entry, and the tail is the entries that are not checkpointed yet. A claim is the write
+ * with which a process takes over the shard. Hints are fields of the head that save the next owner a scan
+ * (`logEntry.ts`).
  */
 
 import { utf8 } from '../../protocol/bytes.ts';
@@ -32,11 +36,14 @@ import type { StreamPair } from './streamPair.ts';
 import { createStreams } from './streams.ts';
 
 /**
- * A short tail is checkpointed between once and twice this long after a change. The shards are staggered, because events
- * and timers would queue up behind the writes of all of them.
+ * Minimum delay from a change to its checkpoint while the log is short. Each shard waits between one and two times this
+ * delay, so that the checkpoints of all shards do not hold up events at the same moment.
  */
 const checkpointDelayMs = 5_000;
-/** An idle shard still logs its ownership probes, which are purged in batches of this size. */
+/**
+ * An idle shard logs empty entries to confirm its ownership. They are purged in batches of this many entries, depending
+ * on whether the stream has a size limit.
+ */
 const purgeEntries = { unlimited: 64, limited: 4 };
 
 /** The secure erasure and compaction of the shard's streams. */
@@ -56,7 +63,7 @@ interface LogShardOptions extends ShardStoreOptions {
   readonly pair: StreamPair;
   /** How long this owner retains finished actors. */
   readonly keepMs: number;
-  /** A claim that commits nothing needs neither of these. */
+  /** A maintenance claim, which only checkpoints the log, omits `erasure` and `onLoaded`. */
   readonly erasure?: ShardErasure;
   readonly onLoaded?: () => LogObserver | undefined;
 }
@@ -65,7 +72,10 @@ type Hints = Pick<LogEntry, 'dueIndex' | 'keepMs'>;
 
 const emptyShardHints: Hints = { dueIndex: { generation: 0, pageCount: 0, versionSum: 0 }, keepMs: 0 };
 
-/** An owner with a longer retention raises the bound with its claim, before any of its actors can finish. */
+/**
+ * Returns the hints for a new owner's first entry. The hint `keepMs` is an upper bound on the retention of finished
+ * actors, so it is raised to the new owner's retention before any actor can finish.
+ */
 const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: Hints, ownKeepMs: number): Hints => {
   const boundMs = Math.max(keepMs, ownKeepMs);
   return { dueIndex, keepMs: Number.isFinite(boundMs) ? boundMs : undefined };
@@ -154,12 +164,12 @@ export class LogShard implements ShardStore {
       (logStreamSeq === undefined || recordStreamSeq === undefined) &&
       (await createStreams(context, [names.logs, names.records]));
     if (loss) throw loss;
-    // The guards against releases up to 0.4 were deleted with their stream.
+    // A recreated first log stream lacks the guard subjects that lock out releases up to 0.4, so add them again.
     if (logStreamSeq === undefined && pairOf(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
     const expectedSeq = watermarks.markOf(names.logSource);
     const head = await readHead(broker.stream(names.logs.name), names.log);
-    // The claim is fenced against this head, so a rollback since the verification would otherwise go unnoticed.
+    // Check the watermark again: after a rollback since the check above, the claim would succeed on the shortened log.
     if (head.seq < expectedSeq) {
       await watermarks.verify(names.logSource);
       throw new BrokerError('unavailable', 'the server returned an outdated commit log');
@@ -168,10 +178,11 @@ export class LogShard implements ShardStore {
     const isEmpty = head.changedIndex === 0 && checkpointSeq === undefined && shardGeneration(watermarks, names) === 0;
     const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
     const shard = new LogShard(context, options, { ...head, ...hints, shardCount: address.storedShardCount });
-    // The previous owner may have died before it saved its marks.
+    // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
     if (head.changedIndex > 0) shard.#noteLogged(head.seq);
     shard.#noteSaved(checkpointSeq ?? 0);
-    // The claim's compare-and-set will prove that this head, and so its checkpoint, is the latest.
+    // This head may be stale, but the claim's compare-and-set then fails, so its checkpoint can be adopted without a
+    // proof.
     await adoptCheckpoint(context, names, head);
     if (watermarks.markOf(names.savedSource) > (checkpointSeq ?? 0)) await shard.verify();
     return shard;
@@ -183,7 +194,7 @@ export class LogShard implements ShardStore {
 
   setOwner(owner: string): Promise<number> {
     return this.#log.update({ owner }).catch(async (error: unknown) => {
-      // Earlier probes may make room for the next attempt.
+      // Purge obsolete entries, such as ownership probes, to free space for the next attempt.
       if (isBrokerFailure(error, 'full')) await this.#purge();
       throw error;
     });
@@ -193,14 +204,16 @@ export class LogShard implements ShardStore {
     const { broker, address, reporter } = this.#context;
     const { number } = this.#options;
     const { head } = this.#log;
-    // Owners do not subscribe to their logs, so a previous owner that is still alive learns of the claim from this.
+    // Announce the claim, because a previous owner that is still alive does not subscribe to the log and would not
+    // notice.
     broker.publish(claimSubject(address, number), utf8(head.owner));
     await Promise.all([this.#tail.load(head), this.#fitLogIntoStream()]);
     if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
     for (const damage of this.#tail.damages) reporter.failed('replay', damage);
     this.#checkpointRequests = broker.subscribe(checkpointSubject(address, number), (request) => {
-      // The requester reads the log to learn the outcome, and `checkpoint` reports a failure.
+      // Respond even after a failure: the requester reads the log to learn the outcome, and the error is already
+      // reported.
       const respond = (): void => request.respond();
       this.checkpoint().then(respond, respond);
     });
@@ -241,7 +254,8 @@ export class LogShard implements ShardStore {
     if (reachedSeq < expectedSeq) throw outdatedError();
     const scan = shard(number);
     const tombstones = { ...(await this.#records.countTombstones(0)), count: scan.tombstoneCount };
-    // Tokens are about to move between pages, so the old stamp must be gone before the first page is written.
+    // The rebuild moves tokens between pages, so mark the stored index as invalid first, in case the rebuild is
+    // interrupted.
     await ballastOf(this.#context).spend(() => this.#log.update({ dueIndex: undefined, tombstones }));
     this.#records.dueIndex.rebuild(scan);
     if (!this.#isStopped) void this.#checkpointer.run('all');
@@ -255,7 +269,10 @@ export class LogShard implements ShardStore {
     if (!this.isRetentionApplied) await this.#log.update({ keepMs: this.#options.keepMs });
   }
 
-  /** Leaves the tail to the next owner, so that a handover does not wait for a checkpoint. */
+  /**
+   * Stops checkpointing before a handover. The next owner checkpoints the remaining entries, so the handover need not
+   * wait.
+   */
   async finish(): Promise<void> {
     this.#checkpointer.stop();
     this.#checkpointRequests?.unsubscribe();
@@ -301,7 +318,7 @@ export class LogShard implements ShardStore {
     this.#log.rejectBlocked(error);
   }
 
-  /** This needs no fence, because the log itself says that nobody needs these entries. */
+  /** Purges the checkpointed entries. Even a former owner may do so, because no later owner reads those entries. */
   #purge(): Promise<void> {
     const { savedIndex, savedSeq } = this.#log.head;
     this.#purgedIndex = savedIndex;

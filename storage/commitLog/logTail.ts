@@ -1,7 +1,13 @@
-/** The entries of a shard's log that no checkpoint covers yet, held in memory. */
+/**
+ * An in-memory copy of a log's tail: the entries that no checkpoint has copied to the record stream yet. The newest
+ * entry is called the head, and its `savedIndex` is the last entry before the tail.
+ */
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
 import { decodeStored, origin, type StoredEntry, storedEntryOf } from './logEntry.ts';
 
+/**
+ * Reads a log's newest entry. If the last message is damaged or stray, the head is reconstructed by replaying the log.
+ */
 export const readHead = async (
   stream: Stream,
   subject: string,
@@ -22,15 +28,15 @@ export const readHead = async (
     last = entry ?? last;
     seq = next.seq;
   }
-  // A damaged head may have been the one that allowed the purge of the earlier entries.
+  // The damaged entry may have recorded a checkpoint, so treat the entries that were already purged as checkpointed.
   if (last.damage !== undefined && first !== undefined && first.index - 1 > last.savedIndex)
     last = { ...last, savedIndex: first.index - 1, savedSeq: first.seq - 1 };
-  // The next compare-and-set must name a stray message.
+  // Use the last message's sequence number even if that message is stray, because the next compare-and-set expects it.
   return { ...last, seq: message.seq };
 };
 
 export interface LoggedChange {
-  /** It is undefined if the record was deleted. */
+  /** The new record, or undefined if the record was deleted. */
   readonly data: Uint8Array | undefined;
   readonly dueMs: number | undefined;
   readonly entry: StoredEntry;
@@ -38,7 +44,7 @@ export interface LoggedChange {
 
 /** Up to this many entries are fetched one by one, which is faster than starting a scan. */
 const singleFetchesMax = 4;
-/** About this much is stored for the subject and the headers of an entry. */
+/** The estimated storage overhead of one message, for its subject and headers. */
 export const messageBytes = 250;
 
 export class LogTail {
@@ -96,7 +102,8 @@ export class LogTail {
     for (let previous = origin; ; ) {
       const head = await readHead(this.#stream, this.#subject, source);
       if (await this.#catchUp(head)) return;
-      // A checkpoint removes entries only after it has logged that they are saved.
+      // A concurrent checkpoint may have purged the missing entries, so retry. If `savedIndex` has not advanced, no
+      // checkpoint explains the gap.
       if (head.savedIndex === previous.savedIndex && previous !== origin) throw this.#incompleteError();
       previous = head;
     }
@@ -111,11 +118,11 @@ export class LogTail {
     return new BrokerError('unavailable', `entries are missing from the commit log ${this.#subject}`);
   }
 
-  /** Returns false, and changes nothing, if an entry is missing. */
+  /** Reads and adds the entries up to `head`. Returns false, and changes nothing, if an entry is missing. */
   async #catchUp(head: StoredEntry): Promise<boolean> {
     const previousHead = this.head;
     if (head.seq === previousHead.seq && head.index === previousHead.index) return true;
-    // The log moves backwards if its stream has been recreated or rolled back.
+    // Keep the cached entries only if the new head continues them. A recreated or rolled-back log moves backwards.
     const isContinuation =
       head.seq > previousHead.seq && head.index > previousHead.index && previousHead.index >= head.savedIndex;
     const start = isContinuation ? previousHead : { ...origin, index: head.savedIndex, seq: head.savedSeq };

@@ -1,6 +1,9 @@
 /**
  * Group commit: all changes that reach a shard while its previous write is in flight are appended to its log as one
  * entry, with a compare-and-set on the log's subject.
+ *
+ * A change writes one actor's record, whereas an update sets the log's own metadata, such as its owner. The head is the
+ * newest entry, and the tail is the entries that are not checkpointed yet.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
@@ -37,17 +40,23 @@ interface Queued<T> {
   readonly reject: (error: unknown) => void;
 }
 
-/** Changes wait while the tail is this long, which bounds the log and the time of a takeover. */
+/**
+ * Once the log's tail reaches either limit, commits wait for a checkpoint. This bounds what a new owner has to replay.
+ */
 export const tailLimits = { bytesPerSlot: 1_000_000, entries: 1_024 } as const;
-/** One entry takes at most this share of the tail's limit, unless it holds a single change. */
+/** Maximum size of an entry with several changes, as a fraction of the tail's size limit. */
 const entryShare = 1 / 4;
-/** A stream with a size limit is assumed to hold this many logs, even before other definitions have added theirs. */
+/**
+ * A stream's size limit is divided among at least this many logs, to leave space for definitions that are added later.
+ */
 const logsMin = 32;
-/** The room for headers, in the log and in the record stream. */
+/** The part of the server's maximum payload that is reserved for message headers. */
 const headerBytes = 1_000;
-/** The encoding of a change adds at most this much to its record and the two copies of its token. */
+/** Maximum encoded size of a change, excluding its record and its token, which is in both the body and a header. */
 const changeBytes = 20;
-/** The server limits the headers of a message to 64 kB, which this many tokens never reach. */
+/**
+ * Maximum number of changes per entry. A header lists their tokens, and must stay below the server's limit of 64 kB.
+ */
 const changesMax = 256;
 
 const encodedBytes = (change: RecordChange): number =>
@@ -73,14 +82,17 @@ export class LogWriter {
     return this.#head;
   }
 
-  /** How much of its limit the tail has reached. From 1 onwards, changes wait for a checkpoint. */
+  /** The tail's size as a fraction of its limit. At 1 or more, commits wait for a checkpoint. */
   get fill(): number {
     const { index, savedIndex, changedIndex } = this.#head;
     if (changedIndex <= savedIndex) return 0;
     return Math.max(this.#tail.bytes / this.#tailBytesMax, (index - savedIndex) / tailLimits.entries);
   }
 
-  /** A checkpoint has to append before it can purge, so the logs must never fill a stream that has a size limit. */
+  /**
+   * Limits the tail so that all logs together use at most half of the stream's size limit. A full stream could not be
+   * trimmed, because a checkpoint appends an entry before it purges.
+   */
   fitInto({ maxBytes = Number.POSITIVE_INFINITY, subjectCount }: StreamState): void {
     const streamShareBytes = maxBytes / 2 / Math.max(logsMin, subjectCount);
     this.#tailBytesMax = Math.min(tailLimits.bytesPerSlot * this.#options.hashSlotCount, streamShareBytes);
@@ -92,7 +104,10 @@ export class LogWriter {
     return Promise.reject(new BrokerError('rejected', "the record exceeds the server's max_payload"));
   }
 
-  /** Appends an entry that is sent after this call, so its success also proves that this writer was not fenced. */
+  /**
+   * Appends an entry that sets the log's metadata. An empty update serves to confirm that this writer still owns the
+   * log.
+   */
   update(update: LogUpdate = {}): Promise<number> {
     return this.#enqueue(this.#updates, update);
   }
@@ -113,7 +128,7 @@ export class LogWriter {
   }
 
   get #isFull(): boolean {
-    // An ended writer rejects every change at once.
+    // An ended writer never counts as full, so that queued changes are rejected instead of waiting for a checkpoint.
     return this.fill >= 1 && !this.#options.writer.hasEnded;
   }
 
@@ -128,7 +143,7 @@ export class LogWriter {
     if (this.#isWriting || this.#updates.length + this.#changes.length === 0) return;
     this.#isWriting = true;
     atEndOfTurn(this.#options.clock, () => {
-      // Claims and checkpoints gain nothing from waiting.
+      // Metadata updates bypass the limiter, which delays commits only so that they form larger batches.
       if (this.#updates.length > 0) void this.#writeNext();
       else this.#options.limiter.run(() => this.#writeNext());
     });
@@ -176,7 +191,7 @@ export class LogWriter {
     const rows = changes.flatMap(withPages);
     const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones } = { ...head, ...update };
     const savedPosition = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
-    // Entries without changes need no checkpoint.
+    // If no logged change awaits a checkpoint, mark all earlier entries as checkpointed, so that they can be purged.
     const isAllSaved = savedPosition.savedIndex >= head.changedIndex;
     const entry: LogEntry = {
       index,

@@ -10,11 +10,14 @@ import { createStreamPair } from './streamPair.ts';
 interface MaintenanceOptions {
   readonly number: number;
   readonly timeoutMs: number;
-  /** Whether the log is taken out of use afterwards. */
+  /** Whether to seal the log after the checkpoint, so that no process can claim it with the current shard count. */
   readonly seals?: boolean;
 }
 
-/** Claims the shard in the name of its previous owner, so that the next owner still learns whether that one crashed. */
+/**
+ * Claims a shard and checkpoints its log. The claim keeps the previous owner's id, so that the next real owner can
+ * still tell whether that process crashed.
+ */
 export const checkpointUnowned = async (
   settings: Omit<LayoutContext, 'watermarks'>,
   { number, timeoutMs, seals }: MaintenanceOptions,
@@ -30,7 +33,7 @@ export const checkpointUnowned = async (
       keepMs: 0,
       claimId: randomId(random),
       mayWrite: () => clock.elapsed() < endMs,
-      // The operation that notices the loss also rejects.
+      // No handler is needed, because losing the shard also rejects one of the calls below.
       onLost: () => {},
     });
     await shard.setOwner(shard.previousOwner);

@@ -1,9 +1,10 @@
 /**
- * Moves a definition from the stream-per-shard layout to the commit log. Every step can be repeated, so a migration that
- * was killed continues when it is run again.
+ * Moves a definition from the stream-per-shard layout to the commit log. Every step can be repeated, so a migration
+ * that was killed continues when it is run again.
  *
  * 1. The registry says `migrating`, so this version refuses to open the definition.
- * 2. The old streams stop listening on their subjects and the guard is added, so no release can write to them.
+ * 2. The old streams stop listening on their subjects and the guard subject (`registry.ts`) is added, so no release can
+ *   write to them.
  * 3. Every message is copied, and then compared with its copy.
  * 4. The registry says `ready`, and the old streams are deleted.
  */
@@ -40,11 +41,11 @@ export interface MigrationOptions {
 /** The numbers of records, history segments and dead letters that were copied and verified. */
 export type MigratedCounts = Record<OldStream['kind'], number>;
 
-/** The sequence number of a copy's original. */
+/** This header of a copied message holds the original's sequence number, so that a repeated migration can skip it. */
 const sourceHeader = 'Isochron-Source';
 const newLocations = { past: historyOf, letter: lettersOf };
 const concurrentCopies = 32;
-/** This outlasts the election of a stream leader. */
+/** How long each step is retried. Electing a stream leader takes less time. */
 const retryMs = 30_000;
 
 export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
@@ -56,13 +57,16 @@ const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly
 /** Returns the qualified names of the definitions that still have to be migrated, or whose migration has not finished. */
 export const findUnmigrated = async (broker: Broker, cluster: string): Promise<readonly string[]> => {
   const [streams, states] = await Promise.all([listOldStreams(broker, cluster), registeredStates(broker, cluster)]);
-  // A singleton has only a dead-letter stream, which stays where it is.
+  // Skip singletons, which have a dead-letter stream but no record streams, and are not migrated.
   const names = streams.filter(({ kind, actor }) => kind === 'record' || states.has(actor)).map(({ actor }) => actor);
   const unfinished = [...states].filter(([, state]) => state === 'migrating').map(([name]) => name);
   return [...new Set([...names, ...unfinished])].sort();
 };
 
-/** No process may be running the definition. @throws StorageLostError, LayoutUnavailableError, BrokerError */
+/**
+ * Migrates one definition, which no process may be running.
+ * @throws StorageLostError, LayoutUnavailableError, BrokerError
+ */
 export const migrate = async (options: MigrationOptions): Promise<MigratedCounts> => {
   const { broker, address, clock } = options;
   const registry = new LayoutRegistry(broker, address, clock);
@@ -82,7 +86,7 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
       await step(() => markShards(options, watermarks));
       await step(() => registry.replaceState('migrating', 'ready'));
     }
-    // This refuses the state of a later release.
+    // Called only for its check: it throws if a later release has written an unknown registry state.
     await step(() => registry.storedShardCount());
     await step(() => registry.restoreGuards());
     await step(() => watermarks.refresh());
@@ -94,7 +98,7 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
   }
 };
 
-/** Does everything that is likely to fail while the definition can still run on its old streams. */
+/** Checks the server and creates the new streams. This runs first, so that a failure leaves the old layout usable. */
 const prepare = async (options: MigrationOptions, streams: readonly OldStream[]): Promise<void> => {
   const { broker, address } = options;
   if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
@@ -141,13 +145,13 @@ const copyStream = async (options: MigrationOptions, oldStream: OldStream): Prom
   const target = broker.stream(name);
   let count = 0;
   for await (const messages of pagesOf(source)) {
-    // Another migration may have finished first, after which the copies are live data.
+    // Stop if a concurrent migration has finished, because further copies could overwrite live data.
     if ((await new LayoutRegistry(broker, address, clock).state()) !== 'migrating') return count;
     const copies = messages.flatMap((message) => {
       const subject = targetSubject(address, oldStream, message);
       return subject === undefined ? [] : [{ subject, message }];
     });
-    // Dead letters and history segments keep their order.
+    // Copy dead letters and history segments one at a time, to preserve their order.
     await inParallel(copies, kind === 'record' ? concurrentCopies : 1, async ({ subject, message }) => {
       const copy = await copyOnce(target, subject, message);
       const isEqual = copy && compareBytes(copy.data, message.data) === 0;
@@ -177,7 +181,7 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
     try {
       return await target.get(await target.append(copy, { lastSubjectSeq: last?.seq ?? 0 }));
     } catch (error) {
-      // The write of an earlier attempt has arrived late.
+      // A conflict means that an earlier attempt's write has arrived late. The next iteration finds that copy.
       if (!isBrokerFailure(error, 'conflict')) throw error;
     }
   }

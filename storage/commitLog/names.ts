@@ -1,4 +1,10 @@
-/** The streams and subjects of the commit-log layout. They are a stored format, which `storage/README.md` describes. */
+/**
+ * The streams and subjects of the commit-log layout. They are a stored format, which `storage/README.md` describes.
+ *
+ * Each shard's log is one subject of a log stream, and checkpoints copy its records to the paired record stream. A
+ * token is an actor's encoded key. A source names the stream or subject that a watermark tracks
+ * (`distributed/watermarks.ts`).
+ */
 import type { StreamConfig } from '../broker.ts';
 import {
   type ActorAddress,
@@ -35,7 +41,10 @@ const describeStream = (
   return { config, root, prefix: `${root}.${name}.` };
 };
 
-/** With these shares, a namespace reserves 35% of an account, which leaves room for another one or a synced folder. */
+/**
+ * The fraction of an account's storage that each stream reserves, if the account requires size limits. The total of 35%
+ * leaves space for a second namespace or a synced folder.
+ */
 const accountShares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
 
 export const logsOf = (address: ActorAddress, pair: number): NamespaceStream =>
@@ -46,7 +55,9 @@ export const recordsOf = (address: ActorAddress, pair: number): NamespaceStream 
     share: accountShares.records,
     allowsProvenReads: true,
   });
-/** All definitions share this stream, so its capacity is ten times the limit for one definition. */
+/**
+ * Describes the dead-letter stream. All definitions of a namespace share it, so it holds ten times the limit of one.
+ */
 export const lettersOf = (address: ActorAddress): NamespaceStream =>
   describeStream(address, 'letters', { maxMessages: 100_000, share: accountShares.letters });
 export const historyOf = (address: ActorAddress): NamespaceStream =>
@@ -63,7 +74,7 @@ export const shardStreamsOf = (address: ActorAddress): readonly StreamConfig[] =
 export const checkpointSubject = (address: ActorAddress, shard: number): string =>
   `${baseSubject(address)}.checkpoint.${shard}`;
 
-/** Matches the records of one definition, and the markers by which a scan proves how far it got. */
+/** Returns a subject filter for one definition's messages in a record stream, including its checkpoint markers. */
 export const recordFilter = (address: ActorAddress, pair: number): string => `${recordsOf(address, pair).prefix}>`;
 export const isRecordSubject = (subject: string): boolean => splitWithToken(subject).at(-2) === 'of';
 export const tokenIn = (subject: string): string => splitWithToken(subject).at(-1) ?? '';
@@ -81,14 +92,17 @@ export const shardNames = (address: ActorAddress, shard: number) => {
     record: (token: string) => `${records.prefix}${hashSlotOf(token)}.of.${token}`,
     recordFilters: hashSlotsOf(address, shard).map((slot) => `${records.prefix}${slot}.of.>`),
     duePagePrefix: `${prefix}due.`,
-    /** Each compaction of the record stream ends its filler with an empty message on this subject. */
+    /** A compaction writes padding to this subject to make the server start a new file, and then an empty message. */
     filler: `${records.root}.filler`,
     hung: `${prefix}hung`,
     /** A message on this subject means that a secure erasure is pending. */
     erasure: `${prefix}forgotten`,
     /** Each checkpoint ends with an empty message on this subject. */
     saved: `${prefix}saved`,
-    /** The watermarks of a shard follow its own subjects, because other shards advance a stream that was rolled back. */
+    /**
+     * The keys of the shard's watermarks. They track subjects, because other shards' writes could hide a stream's
+     * rollback.
+     */
     logSource: `${logs.config.name} ${log}`,
     savedSource: `${records.config.name} ${prefix}saved`,
   };

@@ -1,4 +1,7 @@
-/** The head of a shard's log names its last checkpoint, so a record is current if its replica has that checkpoint. */
+/**
+ * Reads a record from the record stream without accepting stale data. Each checkpoint ends with a marker message, and
+ * the newest log entry holds that marker's sequence number. A replica that has the marker also has the current records.
+ */
 import { type StoredMessage, undefinedIfMissing } from '../broker.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { currentLast, readProven } from '../distributed/provenRead.ts';
@@ -7,7 +10,10 @@ import type { ShardNames } from './names.ts';
 
 type ReadContext = Pick<LayoutContext, 'broker' | 'clock' | 'watermarks'>;
 
-/** Makes later reads require the checkpoint that a head relies on. If release 0.5 wrote the head, the leader has to tell. */
+/**
+ * Raises the shard's checkpoint watermark to the checkpoint named in a log entry, so that later reads reject replicas
+ * without it. Entries of release 0.5 name no checkpoint, so the marker is then read from the stream's leader.
+ */
 export const adoptCheckpoint = async (
   { broker, clock, watermarks }: ReadContext,
   { records, saved, savedSource }: ShardNames,
@@ -19,7 +25,10 @@ export const adoptCheckpoint = async (
   watermarks.adopt(savedSource, [generation, marker?.seq ?? 0]);
 };
 
-/** @param fallback reads the subject from a server that cannot give a proof */
+/**
+ * Reads a subject from a replica that has the shard's last checkpoint.
+ * @param fallback reads the subject from a server that cannot give a proof
+ */
 export const readCheckpointed = async (
   { broker, clock, watermarks }: ReadContext,
   { records, saved, savedSource }: ShardNames,

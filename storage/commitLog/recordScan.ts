@@ -32,6 +32,7 @@ export const scanRecords = async ({ broker, address, clock }: LayoutContext, pai
   const options = { clock, from: 1, filter: recordFilter(address, pair), headersOnly: true };
   const reachedSeq = await readAll(broker.stream(config.name), options, (message) => {
     const [number, kind, tokenOrPage = ''] = splitWithToken(message.subject.slice(prefix.length));
+    // The subject is `<shard>.due.<page>` for a page of the due index, and `<hash slot>.of.<token>` for a record.
     if (kind === 'due') {
       const scan = shard(Number(number));
       scan.pageCount = Math.max(scan.pageCount, Number(tokenOrPage) + 1);

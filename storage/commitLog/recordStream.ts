@@ -21,18 +21,23 @@ export interface RecordVersion {
   readonly headers: () => MessageHeaders;
 }
 
-/** All shards may checkpoint at once, and the commits on the same connection queue up behind them. */
+/** Limits a checkpoint's concurrent writes, because commits share the connection and would queue up behind them. */
 const concurrentWrites = { perSlot: 4, max: 32 };
 /** The number of records whose sequence number is remembered, which saves a read in their next checkpoint. */
 const rememberedPerSlot = 1_024;
-/** A conflict comes from a wrong hint, a late write or a secure erasure, none of which repeats. */
+/**
+ * Maximum attempts of a conflicting write. A few suffice, because each cause is transient: a stale cached sequence
+ * number, a former owner's late write, or a secure erasure.
+ */
 const attemptsMax = 4;
 const empty = new Uint8Array();
 
-/** The log would accept a change to an outdated record, so this read must never return one. */
+/** Reads a record, and must never return a stale version, because a commit based on it would overwrite newer state. */
 type ReadCurrent = (subject: string, knownSeq?: number) => Promise<StoredMessage | undefined>;
 
-/** The requests of a wave share one write to the socket. Replacing each finished request at once would cost one each. */
+/**
+ * Runs the items in consecutive batches. Unlike in a sliding window, the requests of a batch share one socket write.
+ */
 const inWaves = async <T>(items: readonly T[], size: number, run: (item: T) => Promise<unknown>): Promise<void> => {
   for (let offset = 0; offset < items.length; offset += size)
     await inParallel(items.slice(offset, offset + size), size, run);
@@ -43,7 +48,10 @@ export class RecordStream {
   readonly #concurrentWrites: number;
   readonly #rememberedMax: number;
   readonly #readCurrent: ReadCurrent;
-  /** These are only hints: a wrong one makes the compare-and-set fail. */
+  /**
+   * The last known sequence number of each subject. A stale number is harmless: the compare-and-set fails and is
+   * retried.
+   */
   readonly #seqHints = new Map<string, number>();
   readonly #removedDeletions = new WeakSet<LoggedChange>();
 
@@ -60,7 +68,7 @@ export class RecordStream {
     return message?.data.length === 0 ? undefined : message;
   }
 
-  /** Saves the read in the first checkpoint of a record that is known to be new. */
+  /** Caches that a record does not exist, so that its first checkpoint need not read the subject. */
   noteAbsent(subject: string): void {
     this.#remember(subject, 0);
   }

@@ -2,8 +2,9 @@
  * Decides which layout a definition uses. A key in the actors bucket lists the definitions of a namespace that use the
  * commit log. A new definition joins that list, unless its namespace already has data in the stream-per-shard layout.
  *
- * The server is the final arbiter: it refuses the guard subject of a definition that has streams of the old layout, and
- * refuses those streams once the guard exists. No definition can therefore be written in both layouts.
+ * Each listed definition has a guard: an unused subject of the log stream that overlaps the subjects of its old
+ * streams. The server allows no overlap, so it refuses the guard subject of a definition that has streams of the old
+ * layout, and refuses those streams once the guard exists. No definition can therefore be written in both layouts.
  */
 import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
@@ -47,7 +48,7 @@ const laterVersionText = 'it was written by a later version of Isochron';
 
 const unfinishedMigrationText = 'its migration has not finished. Run `isochron migrate` again';
 
-/** Release 0.5 opens only the state `ready`, which implies 32 shards. */
+/** Returns the registry state of a usable definition. Release 0.5 knows only `ready`, which implies 32 shards. */
 export const readyState = (shardCount: number | undefined): string =>
   shardCount === undefined ? 'ready' : `shards-${shardCount}`;
 export const reshardingState = (shardCount: number): string => `resharding-${shardCount}`;
@@ -63,7 +64,10 @@ export const reshardingTarget = (state: string | undefined): number | undefined 
 /** Whether the data is in the commit log, as opposed to the old layout or the middle of its migration. */
 export const usesCommitLog = (state: string | undefined): boolean => state !== undefined && state !== 'migrating';
 
-/** @throws LayoutUnavailableError unless the definition can be opened */
+/**
+ * Returns the shard count in a registry state, or undefined for `ready`.
+ * @throws LayoutUnavailableError unless the definition can be opened
+ */
 const parseReadyState = (name: string, state: string): number | undefined => {
   const shardCount = parseCount('shards-', state);
   if (state === readyState(shardCount)) return shardCount;
@@ -71,7 +75,11 @@ const parseReadyState = (name: string, state: string): number | undefined => {
   throw new LayoutUnavailableError(name, isUnfinished ? unfinishedMigrationText : laterVersionText);
 };
 
-/** A process that outlives a migration would read and write the wrong logs. @throws LayoutUnavailableError */
+/**
+ * Checks that a log has the shard count that this process started with. After resharding, the process would otherwise
+ * use the wrong logs.
+ * @throws LayoutUnavailableError
+ */
 export const checkShardCount = ({ name, storedShardCount }: ActorAddress, head: StoredEntry): void => {
   if (showsShardCount(head) && head.shardCount !== storedShardCount)
     throw new LayoutUnavailableError(name, 'its shard count has changed. Restart this process');
@@ -131,7 +139,7 @@ export class LayoutRegistry {
     if (state === undefined) return { layout: 'stream-per-shard' };
     const storedShardCount = parseReadyState(name, state);
     if (!this.#broker.fencesSubjects) throw new LayoutUnavailableError(name, unsafeServerText);
-    // A missing stream is reported as lost data when a shard is claimed.
+    // A missing stream can be ignored here, because claiming a shard reports it as lost data.
     await this.restoreGuards().catch(undefinedIfMissing);
     return { layout: 'commit-log', storedShardCount };
   }
@@ -163,7 +171,10 @@ export class LayoutRegistry {
     await this.#addGuards([this.#address.name]);
   }
 
-  /** A stream's configuration has no compare-and-set, so a process that adds a guard may drop one that was just added. */
+  /**
+   * Adds the missing guard subjects of all registered definitions. It repeats until none is missing, because updates of
+   * a stream's configuration have no compare-and-set and may overwrite each other.
+   */
   async restoreGuards(): Promise<void> {
     const listGuarded = async () =>
       [...(await this.#read())].flatMap(([name, state]) => (usesCommitLog(state) ? [name] : []));
@@ -181,7 +192,7 @@ export class LayoutRegistry {
     return decodeStates((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
   }
 
-  /** Returns whether a definition that is not registered now has its guard. */
+  /** Creates the streams and the guard subject of a new definition. Returns false if it has to use the old layout. */
   async #tryAddGuard(): Promise<boolean> {
     const broker = this.#broker;
     const address = this.#address;

@@ -1,9 +1,9 @@
 /**
- * Changes the shard count of a definition in the commit log. No record is copied, because its subject depends only on its
- * hash slot. Every step can be repeated, so a change that was killed continues when it is run again.
+ * Changes the shard count of a definition in the commit log. No record is copied, because its subject depends only on
+ * its hash slot. Every step can be repeated, so a change that was killed continues when it is run again.
  *
  * 1. The registry says `resharding-<count>`, so no release opens the definition.
- * 2. Each log is checkpointed and sealed, which also fences a process that was overlooked.
+ * 2. Each log is checkpointed and sealed (marked as retired), which also fences any process that is still running.
  * 3. Each new shard's log gets an entry with the new count, and its first owner will rebuild the due index.
  * 4. The registry says `shards-<count>`.
  */
@@ -37,11 +37,12 @@ interface ReshardOptions extends MigrationOptions {
 const checkpointTimeoutMs = 120_000;
 const concurrentShards = 4;
 const empty = new Uint8Array();
-/** Every failure also rejects its step. */
+/** Discards failure reports, because each failure also rejects the step in which it occurs. */
 const reporter = { failed: () => {}, succeeded: () => {} };
 
 /**
- * No process may be running the definition. An interrupted change to another count is finished first.
+ * Changes the shard count of a definition, which no process may be running. An interrupted change to another count is
+ * finished first.
  * @throws StorageLostError, LayoutUnavailableError, BrokerError
  */
 export const reshard = async (options: ReshardOptions, shardCount: number): Promise<void> => {
@@ -71,7 +72,10 @@ const contextFor = (options: ReshardOptions, storedShardCount: number | undefine
   address: { ...options.address, shardCount: options.broker.shardCount, storedShardCount },
 });
 
-/** A full or damaged store fails here, while the definition can still run with its old count. */
+/**
+ * Checkpoints all logs before the registry changes, so that a full or damaged store fails while the old count still
+ * works.
+ */
 const checkpointAll = (options: ReshardOptions, storedShardCount: number | undefined): Promise<void> => {
   const context = contextFor(options, storedShardCount);
   return forEachShard(options, shardNumbersOf(context.address), (number) =>
@@ -90,9 +94,10 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
   let highestIndex = 0;
   await forEachShard(options, hashSlots, async (number) => {
     const head = await readCurrentHead(options, number);
-    // `checkpointAll` has written to every log that is in use.
+    // Skip logs that are already converted, and empty logs, which are unused because `checkpointAll` wrote to all
+    // others.
     if (head.index === 0 || head.shardCount === shardCount) return;
-    // Another run may have finished this change and a further one, after which the log is live again.
+    // Stop if a concurrent run has finished the resharding, because the log may be in use again.
     if ((await registry.state()) !== reshardingState(shardCount)) return;
     if (head.shardCount !== sealed)
       await checkpointUnowned(contextFor(options, head.shardCount), {
@@ -116,7 +121,7 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
   }
 };
 
-/** Empties the due index, whose pages contain keys, and hands a pending secure erasure to the successor. */
+/** Empties an old shard's due index, which contains actor keys, and moves a pending secure erasure to the new shard. */
 const cleanUpShard = async (
   { broker, address, clock }: ReshardOptions,
   number: number,
@@ -136,7 +141,7 @@ const cleanUpShard = async (
 interface NewLog {
   readonly number: number;
   readonly shardCount: number;
-  /** Records carry the index of their entry as a version, so the new log continues above all old ones. */
+  /** The highest entry index of all old logs. The new log starts above it, because indexes serve as record versions. */
   readonly highestIndex: number;
 }
 
@@ -167,7 +172,8 @@ const startLog = async (
   const logSeq = await broker
     .stream(names.logs.name)
     .append({ subject: names.log, data: encodeEntry(entry) }, { lastSubjectSeq: head.seq })
-    // An earlier attempt has arrived late, or a secure erasure has moved the log.
+    // Make a conflict retryable: it means that an earlier attempt arrived late, or that a secure erasure wrote to the
+    // log.
     .catch((error: unknown) => Promise.reject(isBrokerFailure(error, 'conflict') ? outdatedError() : error));
   for (const source of [names.savedSource, names.records.name]) watermarks.note(source, savedSeq);
   for (const source of [names.logSource, names.logs.name]) watermarks.note(source, logSeq);

@@ -1,4 +1,8 @@
-/** The records of an owned shard. It reads them from the tail or the record stream, and moves them from one to the other. */
+/**
+ * Reads and checkpoints the records of a shard that this process owns. A record's current version is in the tail (the
+ * log entries since the last checkpoint), or else in the record stream. A checkpoint copies the tail to the record
+ * stream in batches called rounds. In a full store, it borrows reserved space from `distributed/space/ballast.ts`.
+ */
 
 import { coalesced } from '../../timing/promises.ts';
 import type { StoredRecord } from '../actorStorage.ts';
@@ -27,7 +31,9 @@ import { RecordStream } from './recordStream.ts';
 import { TokenFilter } from './tokenFilter.ts';
 
 const roundRecordsPerSlot = 64;
-/** The size of a round in a full store, which has to fit into the space that the ballast lends. */
+/**
+ * Size limit of a checkpoint round in a full store, where the round must fit into the space freed by removing ballast.
+ */
 const smallRoundBytes = 16_000;
 
 interface ShardRecordsOptions {
@@ -43,7 +49,7 @@ interface ShardRecordsOptions {
   readonly purgeLog: () => Promise<void>;
 }
 
-/** It changes whenever a loss is accepted for one of the shard's two streams. */
+/** Returns a number that changes whenever an operator accepts a data loss in the shard's log or record stream. */
 export const shardGeneration = (watermarks: Watermarks, { logSource, savedSource }: ShardNames): number =>
   watermarks.generationOf(logSource) + watermarks.generationOf(savedSource);
 
@@ -55,7 +61,7 @@ export class ShardRecords {
   readonly #context: LayoutContext;
   readonly #options: ShardRecordsOptions;
   readonly #records: RecordStream;
-  /** It is set from the time that a checkpoint finds the store full until one succeeds. */
+  /** The error of a checkpoint that found the store full. Until a checkpoint succeeds, later ones use small rounds. */
   #fullError: BrokerError | undefined;
 
   constructor(context: LayoutContext, options: ShardRecordsOptions) {
@@ -81,7 +87,10 @@ export class ShardRecords {
     });
   }
 
-  /** The two streams are flushed independently, so a power cut may roll back the records and leave the log intact. */
+  /**
+   * Checks that the record stream still has the last checkpoint. A power cut may roll back that stream and leave the
+   * log intact, because the server flushes them independently.
+   */
   async verify(): Promise<void> {
     const { watermarks } = this.#context;
     const { saved, savedSource } = this.#options.names;
@@ -104,7 +113,7 @@ export class ShardRecords {
     return message && { data: message.data, aheadMs: time.aheadMsOf(message) };
   }
 
-  /** The due index must be valid. */
+  /** Returns the indexed due times, updated with the changes in the log. The index must have been loaded or rebuilt. */
   dueTimes(): ReadonlyMap<string, number> {
     const dueTimes = this.dueIndex.toMap();
     for (const [token, change] of this.#options.tail.changes) {
@@ -115,7 +124,10 @@ export class ShardRecords {
     return dueTimes;
   }
 
-  /** Returns the log's tombstone count with some added. The count restarts after a compaction by any process. */
+  /**
+   * Returns the tombstone count stored in the log, plus `added`. The stored count is ignored if a compaction has run
+   * since.
+   */
   async countTombstones(added: number): Promise<NonNullable<LogEntry['tombstones']>> {
     const { names, log } = this.#options;
     const compactionSeq = (await this.stream.last(names.filler))?.seq ?? 0;
@@ -142,7 +154,10 @@ export class ShardRecords {
     return nextRound(this.#options.tail, target, roundRecordsPerSlot * slotsPerShard(this.#context.address), bytesMax);
   }
 
-  /** Frees what needs no copying, and then saves a round only if it can finish, because each attempt grows the log. */
+  /**
+   * Runs one checkpoint round in a full store. It first removes deleted records and superseded entries, which needs no
+   * copying. Records are copied only if they fit, because even a failed attempt appends to the log.
+   */
   async #saveInFullStore(target: StoredEntry, fullError: BrokerError): Promise<void> {
     const { names, log, tail } = this.#options;
     const ballast = ballastOf(this.#context);
@@ -172,12 +187,12 @@ export class ShardRecords {
       await this.verify();
       await this.#records.save(versions, () => log.update());
       onTombstones(deletionCount);
-      // The next message would hide a rollback that has happened in the meantime.
+      // Check for a rollback again, because the new checkpoint marker would make the stream look complete.
       await this.verify();
       const savedSeq = await this.stream.append({ subject: names.saved, data: new Uint8Array() });
       onSaved(savedSeq);
       await this.unproven.awaitStepDown(savedSeq, log, () => !isStopped());
-      // The next owner repeats the checkpoint, and waits for the replica in turn.
+      // A stop cuts the wait short, so the log must not be trimmed. The next owner repeats this checkpoint.
       if (isStopped()) return;
     }
     await log.update({
@@ -202,7 +217,7 @@ export class ShardRecords {
     };
   }
 
-  /** The due time 0 means at once, on any clock. */
+  /** Converts a change's due time to this process's clock. The time 0 means "immediately", and is left unchanged. */
   #correctedDueMs(change: LoggedChange): number | undefined {
     return change.dueMs && change.dueMs - this.#aheadMsOf(change);
   }

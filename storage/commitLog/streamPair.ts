@@ -1,4 +1,4 @@
-/** What the shards of one definition share if they are in the same pair of a log stream and a record stream. */
+/** The resources shared by all shards of a definition that use the same log stream and record stream. */
 
 import { coalesced } from '../../timing/promises.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
@@ -8,7 +8,10 @@ import { logsOf } from './names.ts';
 import type { RecordScan } from './recordScan.ts';
 import { scanRecords } from './recordScan.ts';
 
-/** The logs normally take half of their stream at most. Deletions stay in them while the record stream is full. */
+/**
+ * The fraction of a log stream's size limit that is reserved for deletions, which accumulate in the logs while the
+ * record stream is full. Normal commits are unaffected, because the logs usually stay below half of the limit.
+ */
 const reservedShare = 0.15;
 
 export interface StreamPair {
@@ -20,6 +23,6 @@ export interface StreamPair {
 export const createStreamPair = (context: LayoutContext, pair: number): StreamPair => ({
   reserve: new SpaceReserve(context, logsOf(context.address, pair).config.name, reservedShare),
   limiter: new CommitLimiter(context.clock),
-  // The server reads the whole stream for each scan, so the shards that are claimed together share one.
+  // The server reads the whole stream for each scan, so the shards that are claimed together share one scan.
   scanRecords: coalesced(() => scanRecords(context, pair)),
 });

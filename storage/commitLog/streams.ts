@@ -8,7 +8,10 @@ import {
   type WatermarksOptions,
 } from '../distributed/watermarks.ts';
 
-/** A stream that held data of any definition stays missing after a deletion, so that it can be restored. */
+/**
+ * Decides whether a stream may be created. If a watermark shows that the stream once held data, it is not recreated, so
+ * that an operator can restore it. Returns `skip` if the server does not say whether such a stream exists.
+ */
 const planCreation = async (
   options: WatermarksOptions,
   name: string,
@@ -24,7 +27,10 @@ const planCreation = async (
   return 'create';
 };
 
-/** Creates the streams together, so that an account's limits admit all or none, and returns a loss that it found. */
+/**
+ * Creates the streams in one batch, so that the account's limits admit all or none. If a stream with data has been
+ * deleted, it stays missing and the error is returned.
+ */
 export const createStreams = async (
   options: WatermarksOptions,
   configs: readonly StreamConfig[],

@@ -1,6 +1,7 @@
 /**
- * A Bloom filter of a shard's tokens, with which its owner creates a record without first asking the server for it. The
- * filter is built from a listing of subjects, and only once reads of absent records have cost as much as that listing.
+ * A Bloom filter of the tokens (encoded actor keys) in a shard. It lets the shard's owner create a new record without
+ * first asking the server whether the record exists. Building the filter requires a listing of subjects, so it is built
+ * only after misses (reads of absent records) have cost as much as that listing.
  */
 import { crc32 } from 'node:zlib';
 import type { Stream } from '../broker.ts';
@@ -14,9 +15,9 @@ import { pairNumbers, tokenIn } from './names.ts';
 /** A read costs about as much as listing this many subjects. */
 const subjectsPerRead = 32;
 const missesMin = 16;
-/** The server splits a longer listing into pages, between which a subject could be skipped. */
+/** The server's page size for subject listings. Longer listings are not used, because paging could skip a subject. */
 const listingMax = 100_000;
-/** With one hash function, these sizes give between 3% and 12% of false positives. A fuller filter is built again. */
+/** Bits per token in a new filter (3% false positives), and the minimum before the filter is rebuilt (12%). */
 const bitsPerToken = { first: 32, min: 8 };
 const tokensMin = 8_192;
 
@@ -74,7 +75,7 @@ export class TokenFilter {
     );
   }
 
-  /** Returns false if the stream is too large. */
+  /** Fills the filter from a listing of subjects. Returns false if the listing would be too long. */
   async #build(): Promise<boolean> {
     const { stream, names, tail, context, verify } = this.#options;
     const { subjectCount } = await stream.state();
@@ -83,7 +84,7 @@ export class TokenFilter {
     if (tokenCount > this.#misses * subjectsPerRead || tokensPerSlot > listingMax / 2) return false;
     this.#bits = new Uint8Array((Math.max(tokensMin, tokenCount + tail.changes.size) * bitsPerToken.first) / 8);
     this.#setBitCount = 0;
-    // Each record is in the tail, or in a checkpoint up to this one, or will be committed and added later.
+    // No token is missed: each is in the log's tail, or in the listing below, or is added by a later commit.
     for (const token of tail.changes.keys()) this.add(token);
     const checkpointSeq = context.watermarks.markOf(names.savedSource);
     await verify();
@@ -96,7 +97,10 @@ export class TokenFilter {
     return true;
   }
 
-  /** The lowest bits of the checksum choose the shard, so they are the same for many of its tokens. */
+  /**
+   * Hashes a token to a bit index. The checksum's lowest bits are dropped, because they select the shard and vary
+   * little.
+   */
   #bitOf(token: string): number {
     return Math.floor(crc32(token) / hashSlotCount) % (8 * this.#bits.length);
   }

@@ -6,7 +6,7 @@
 import type { Clock } from '../../timing/clock.ts';
 import { type Broker, BrokerError, type IncomingMessage, type Subscription } from '../broker.ts';
 
-/** The number of acknowledgements that are kept if they arrive before anything waits for them. */
+/** Maximum number of buffered acknowledgements that arrived before a caller began to wait for them. */
 const earlyAcksMax = 256;
 
 export class AckReceiver {

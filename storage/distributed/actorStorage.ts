@@ -76,7 +76,7 @@ export const createSharedActorStorage = async ({
   };
 };
 
-/** A singleton shares its dead letters with the keyed actors that have its name, if there are any. */
+/** Opens a singleton's dead-letter log, which it shares with any keyed actors of the same name. */
 export const singletonDeadLetters = async (
   broker: Broker,
   address: ActorAddress,

@@ -5,7 +5,7 @@ import type { Broker, StoredMessage, Stream } from '../broker.ts';
 import { currentLast } from './provenRead.ts';
 
 export interface BucketEntry {
-  /** It is undefined if an operator has deleted the key. */
+  /** The stored bytes, or undefined if an operator has deleted the key. */
   readonly value: Uint8Array | undefined;
   readonly revision: number;
   readonly storedMs: number;
@@ -17,7 +17,7 @@ export const entryOf = (message: StoredMessage): BucketEntry => ({
   storedMs: message.storedMs,
 });
 
-/** Actor names may contain a colon, which NATS clients do not accept in a key. */
+/** Escapes the colons in an actor name, because NATS clients do not accept them in a key. */
 export const escapeKeyPart = (name: string): string => name.replaceAll(':', '=3A');
 
 export class Bucket {
@@ -38,7 +38,9 @@ export class Bucket {
     return message && entryOf(message);
   }
 
-  /** Unlike `get`, this never returns a deposed leader's value, so it suits a read that no compare-and-set follows. */
+  /**
+   * Like `get`, but rejects stale replies from a deposed leader. Use it if no later compare-and-set would detect those.
+   */
   async getCurrent(key: string, clock: Clock): Promise<BucketEntry | undefined> {
     const message = await currentLast(this.stream, clock, this.subjectOf(key));
     return message && entryOf(message);

@@ -1,13 +1,16 @@
 /**
- * Lets a backup pause the commits of a definition for a moment. The backup verifies its own cut, so a lost request or an
- * expired hold only makes it try again.
+ * Lets a backup briefly pause (hold) the commits of a definition, in order to get a consistent snapshot. The backup
+ * checks the snapshot's consistency itself, so a lost request or an expired hold only makes it retry.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import type { Broker, Subscription } from '../broker.ts';
 import { type ActorAddress, baseSubject } from './layout.ts';
 
-/** A hold ends by itself after this time, in case the backup has died. Events are retried for twice as long. */
+/**
+ * Commits resume after this time, in case the backup has died. Senders retry for twice as long, so their events
+ * survive.
+ */
 const holdMaxMs = 10_000;
 
 const holdSubject = (address: ActorAddress): string => `${baseSubject(address)}.hold`;

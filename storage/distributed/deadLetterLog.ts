@@ -17,7 +17,7 @@ import { readMessages } from './readAll.ts';
 /** A server reserves a stream's whole size limit. If it has less space, the limit is divided by this factor. */
 const shrinkFactor = 4;
 const bytesMin = 1_000_000;
-/** Other actors add dead letters at the same time, so eviction begins at this share of the stream's limits. */
+/** Eviction begins at this fraction of the stream's limits, which leaves space for concurrent writers. */
 const usableShare = 0.99;
 
 export const createLetterStream = async (
@@ -65,13 +65,16 @@ export class SharedDeadLetterLog implements DeadLetterLog {
         await this.#stream.append({ subject, data }, { id: `${this.#isShared ? subject : token} ${id}` });
       }
     } catch (error) {
-      // An operator may have deleted the stream.
+      // An operator may have deleted the stream, so let the next call create it again.
       this.#streamCreation = undefined;
       throw error;
     }
   }
 
-  /** The server would evict the oldest dead letters itself, but they could return after a crash (`space/tombstones.ts`). */
+  /**
+   * Removes the oldest dead letters until a new one fits. The server's own eviction is avoided, because messages that
+   * it evicts can reappear after a crash (`space/tombstones.ts`).
+   */
   async #evictOldest(subject: string, addedBytes: number): Promise<void> {
     const { maxMessages = deadLetterLimits.count } = this.#config;
     for (;;) {
@@ -84,7 +87,9 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     }
   }
 
-  /** A deposed leader may deny that a further dead letter exists, so a complete read confirms that. */
+  /**
+   * Reads the next dead letter. If there seems to be none, a full scan confirms that, because the reply may be stale.
+   */
   async #readNext(after: number, filter: string): Promise<StoredMessage | undefined> {
     const stream = this.#stream;
     const clock = this.#clock;

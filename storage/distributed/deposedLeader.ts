@@ -1,7 +1,8 @@
 /**
- * A stream leader that was cut off and replaced answers reads again when it returns, until it receives its successor's
- * first heartbeat. The client takes whichever reply arrives first, so a read may return outdated data during that time.
- * This file is the fallback for servers that cannot give the proofs of `provenRead.ts`, and it depends on timing.
+ * Guards against stale reads from a deposed leader. A stream leader that was partitioned and replaced answers reads
+ * again when it returns, until it receives its successor's first heartbeat. The client takes whichever reply arrives
+ * first, so a read may return outdated data during that time. This file is the fallback for servers that cannot give
+ * the proofs of `provenRead.ts`, and it depends on timing.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -9,12 +10,15 @@ import type { Broker, StoredMessage, Stream } from '../broker.ts';
 import { dueHeader } from './layout.ts';
 import { outdatedError } from './provenRead.ts';
 
-/** The heartbeat interval of a stream leader. */
+/**
+ * A deposed leader steps down within this time after it reconnects, because its successor sends a heartbeat every
+ * second.
+ */
 export const stepDownMs = 1_000;
-/** An isolated leader steps down by itself within 20 seconds. */
+/** Maximum time for which a partitioned leader may still act as leader: the server's 20 seconds, plus a margin. */
 export const deposedMaxMs = 22_000;
 
-/** From this share of its limit onwards, a log is trimmed without waiting for an absent replica. */
+/** Once a log has reached this fraction of its size limit, it is trimmed without waiting for an unreachable replica. */
 const urgentFill = 3 / 4;
 /** The number of recently written records whose sequence numbers are remembered. */
 const recentSeqsMax = 256;
@@ -29,7 +33,7 @@ export const outwaitDeposedLeader = async ({ broker, clock }: ReadContext): Prom
   if (!broker.provesReads) await delay(clock, stepDownMs);
 };
 
-/** Accepts a result that is older than what the caller has already seen only after a deposed leader has stepped down. */
+/** Reads a value. If it looks outdated, waits for any deposed leader to step down and returns a second read. */
 export const rereadIfOutdated = async <T>(
   context: ReadContext,
   read: () => Promise<T>,
@@ -41,7 +45,7 @@ export const rereadIfOutdated = async <T>(
   return read();
 };
 
-/** Protects the checkpointed records of one shard where reads cannot be proven. */
+/** Guards a shard's checkpointed records against stale reads, on servers that cannot prove that a read is current. */
 export class UnprovenRecords {
   readonly #stream: Stream;
   readonly #context: ReadContext;
@@ -66,18 +70,24 @@ export class UnprovenRecords {
       this.#failedChecks++;
       throw error;
     });
-    // The stream may have been restored between the read and its own check.
+    // Reject the read if a concurrent check failed: it may have seen a rolled-back stream that has since been restored.
     if (this.#failedChecks > failedChecks) throw outdatedError();
     return message;
   }
 
-  /** Runs a checkpoint for which another operation is waiting. */
+  /**
+   * Runs a checkpoint during which `awaitStepDown` does not wait, because another operation is blocked on the
+   * checkpoint.
+   */
   withoutWaiting(checkpoint: () => Promise<void>): Promise<void> {
     this.#urgentCount++;
     return checkpoint().finally(() => this.#urgentCount--);
   }
 
-  /** An absent replica may be a deposed leader. Until it has stepped down, changes stay in the log and take precedence. */
+  /**
+   * Delays the trimming of the log while a replica is unreachable. That replica may be a deposed leader with stale
+   * records, which are harmless as long as readers find the newer versions in the log.
+   */
   async awaitStepDown(savedSeq: number, log: { readonly fill: number }, isWanted: () => boolean): Promise<void> {
     const { broker, clock } = this.#context;
     while (!broker.provesReads && isWanted() && this.#urgentCount === 0 && log.fill < urgentFill) {
@@ -94,8 +104,9 @@ export class UnprovenRecords {
 }
 
 /**
- * Protects a shard of the stream-per-shard layout. Its reads are checked where that is free, and for records with a due
- * time, because their outbox events and tasks take effect before any write could reveal that they are outdated.
+ * Guards a shard of the stream-per-shard layout against stale reads. Recently written records are compared with their
+ * cached sequence numbers. Records with a due time are verified with extra reads, because their outbox events and tasks
+ * run before any write could reveal that they are stale.
  */
 export class UnprovenStream {
   readonly #stream: Stream;
@@ -115,7 +126,7 @@ export class UnprovenStream {
     if (this.#recentSeqs.size > recentSeqsMax) this.#recentSeqs.delete(this.#recentSeqs.keys().next().value ?? '');
   }
 
-  /** @param lastSeq the owner's last write */
+  /** @param lastSeq the sequence number of the owner's last write */
   async read(subject: string, lastSeq: number): Promise<StoredMessage | undefined> {
     const stream = this.#stream;
     const writtenSeq = this.#recentSeqs.get(subject);

@@ -1,4 +1,7 @@
-/** The history segments of one definition, with one subject for each actor. */
+/**
+ * Stores the histories of one definition's actors in a stream, with one subject per actor and one message per segment
+ * of steps.
+ */
 import type { Clock } from '../../timing/clock.ts';
 import type { HistoryLog } from '../actorStorage.ts';
 import { type Broker, type StoredMessage, type Stream, type StreamConfig, undefinedIfMissing } from '../broker.ts';
@@ -7,7 +10,7 @@ import { readMessages, removeAll } from './readAll.ts';
 
 export interface Retention {
   readonly maxAgeMs: number;
-  /** Whether an existing stream takes on this limit too. */
+  /** Whether `maxAgeMs` is also applied to a stream that already exists. */
   readonly updates: boolean;
 }
 
@@ -63,7 +66,10 @@ export class SharedHistoryLog implements HistoryLog {
   }
 }
 
-/** Deletes an actor's segments with one request. Only the commit-log layout can rely on a safe and permitted purge. */
+/**
+ * Deletes an actor's segments with one purge request. Only the commit-log layout uses this class, because it already
+ * requires the purge permission and a server on which purging is safe.
+ */
 export class PurgingHistoryLog extends SharedHistoryLog {
   override async removeAll(token: string): Promise<void> {
     const newest = await this.stream.last(this.prefix + token).catch(undefinedIfMissing);

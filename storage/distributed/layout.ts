@@ -1,6 +1,8 @@
 /**
- * The subjects of durable actors, the mapping from a token to its shard, and the streams of the stream-per-shard layout.
- * All of this is a stored format, which `storage/README.md` describes.
+ * The subjects of durable actors, the mapping from a token to its shard, and the streams of the stream-per-shard
+ * layout. All of this is a stored format, which `storage/README.md` describes.
+ *
+ * A definition is one named kind of actor, and a token is an actor's key, encoded for use in subjects.
  */
 import { crc32 } from 'node:zlib';
 import type { StoredMessage, Stream, StreamConfig } from '../broker.ts';
@@ -11,13 +13,13 @@ export interface ActorAddress {
   readonly cluster: string;
   /** The name of the definition, as `<namespace>=<name>` outside the default namespace. */
   readonly name: string;
-  /** The broker's `shardCount`, if it has one. */
+  /** A simulation's override of the default shard count (`Broker.shardCount`). */
   readonly shardCount?: number | undefined;
   /** The shard count in the definition's registry entry. Definitions in the formats of releases up to 0.5 have none. */
   readonly storedShardCount?: number | undefined;
 }
 
-/** No actor name contains an equals sign. */
+/** Joins a namespace and an actor name with an equals sign, which is unambiguous because names cannot contain one. */
 export const qualifiedName = (namespace: string, name: string): string =>
   namespace === '' ? name : `${namespace}=${name}`;
 
@@ -37,7 +39,9 @@ export const shardNumbersOf = (sharding: Sharding): readonly number[] => hashSlo
 export const shardOf = (token: string, sharding?: Sharding): number => hashSlotOf(token) % shardCountOf(sharding);
 export const hashSlotsOf = (sharding: Sharding, shard: number): readonly number[] =>
   hashSlots.filter((slot) => slot % shardCountOf(sharding) === shard);
-/** The limits of a shard grow by this factor, so that those of a definition do not depend on its shard count. */
+/**
+ * Returns the number of hash slots per shard. Per-shard limits scale with it, so their total is the same for any count.
+ */
 export const slotsPerShard = (sharding: Sharding): number => Math.floor(hashSlotCount / shardCountOf(sharding));
 
 export const actorsBucket = (cluster: string): string => `isochron-${cluster}-actors`;
@@ -68,10 +72,14 @@ export const dueMsOf = (message: StoredMessage): number | undefined => {
   return due === undefined ? undefined : Number(due);
 };
 
-/** This is not valid CBOR, so an actor with this record refuses events until it is deleted or restored. */
+/**
+ * A placeholder for a damaged record. It is invalid CBOR, so its actor refuses events until it is deleted or restored.
+ */
 export const unreadableRecord: Uint8Array = Uint8Array.of(0x1c);
 
-/** An empty message is the tombstone of a deleted record. */
+/**
+ * Reads a record. Returns undefined if it is missing or has been replaced by a tombstone, which is an empty message.
+ */
 export const readRecord = async (
   stream: Pick<Stream, 'last'>,
   address: ActorAddress,
@@ -108,7 +116,7 @@ export interface OldStream {
   readonly name: string;
   readonly kind: 'record' | 'past' | 'letter';
   readonly actor: string;
-  /** It is NaN unless the stream holds records. */
+  /** The shard number, or NaN for a stream of dead letters or history. */
   readonly shard: number;
 }
 

@@ -1,4 +1,4 @@
-/** What a stored layout needs from its process. */
+/** The dependencies of a storage layout (commit log or stream per shard) for one actor definition. */
 
 import type { BusRandom } from '../../bus/bus.ts';
 import type { Clock } from '../../timing/clock.ts';
@@ -10,7 +10,7 @@ import type { Watermarks } from './watermarks.ts';
 export interface LayoutContext {
   readonly broker: Broker;
   readonly address: ActorAddress;
-  /** It follows the server's time once a shard has been claimed. */
+  /** A clock that follows the server's time once a shard has been claimed. */
   readonly clock: Clock;
   readonly random: Pick<BusRandom, 'bytes'>;
   readonly reporter: FailureReporter;

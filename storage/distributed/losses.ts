@@ -1,4 +1,7 @@
-/** Finds and accepts the lost data of all definitions on a broker, for commands that run beside the applications. */
+/**
+ * Lets CLI commands find deleted or rolled-back streams (`watermarks.ts`). Accepting such a loss resets the watermarks,
+ * after which the applications continue without the lost data.
+ */
 import type { Broker } from '../broker.ts';
 import { shardStreamsOf } from '../commitLog/names.ts';
 import { loadAllWatermarks, type StorageLostError, type Watermarks, type WatermarksOptions } from './watermarks.ts';
@@ -38,8 +41,9 @@ export const findDataLosses = async ({
 };
 
 /**
- * A deleted stream is not created again while any definition has a mark in it. The other definitions keep the marks of
- * their own subjects, so they refuse events until their losses are accepted too.
+ * Resets every definition's watermark for the lost shared streams, because any such watermark would prevent their
+ * recreation. The watermarks of subjects remain, so other definitions refuse events until their losses are accepted
+ * too.
  */
 const releaseSharedStreams = async (
   cluster: string,

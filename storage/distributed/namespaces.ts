@@ -28,7 +28,7 @@ export interface DefinitionIdentity {
 export interface KeyedIdentity extends DefinitionIdentity {
   /** The name of this process's supervision tree. */
   readonly tree: string;
-  /** Whether this process runs the actors. One that only sends to them joins the service that runs them. */
+  /** Whether this process runs the actors. A process that only sends to them joins the service that runs them. */
   readonly runsActors: boolean;
   /** The state and event names of the machine. */
   readonly words: readonly string[];
@@ -54,7 +54,7 @@ const openRegistry = async ({ broker, cluster }: DefinitionIdentity): Promise<Bu
   return new Bucket(broker, actorsBucket(cluster));
 };
 
-/** Another process may write the same key at the same moment, and after a timeout the next read shows the outcome. */
+/** Retries a registration after a conflicting write or a timeout. This is safe because each attempt rereads the key. */
 const retryRegistration = <T>({ clock }: DefinitionIdentity, attempt: () => Promise<T>): Promise<T> =>
   retry(attempt, {
     clock,
@@ -94,9 +94,11 @@ const registerService = async (registry: Bucket, identity: KeyedIdentity): Promi
   return services;
 };
 
+/** Whether more than half of a machine's state and event names are among those of a registered service. */
 const isSimilar = (words: readonly string[], knownWords: readonly string[]): boolean =>
   words.length === 0 || 2 * words.filter((word) => knownWords.includes(word)).length > words.length;
 
+/** Finds this process's registry entry, preferring entries with its tree name and then those with a similar machine. */
 const findService = (services: readonly Service[], { tree, words, runsActors }: KeyedIdentity): Service | undefined => {
   const servicesOfTree = services.filter(({ trees, owner }) =>
     runsActors && owner ? owner === tree : trees.includes(tree),
@@ -111,6 +113,7 @@ const findService = (services: readonly Service[], { tree, words, runsActors }: 
   );
 };
 
+/** Returns the registry with this process's service added or updated. */
 const withService = (services: readonly Service[], identity: KeyedIdentity): readonly Service[] => {
   const { tree, words, runsActors } = identity;
   const owner = runsActors ? tree : '';

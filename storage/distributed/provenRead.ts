@@ -1,6 +1,7 @@
 /**
- * A read that proves that it is current. A lagging follower and a deposed leader both answer reads, so a reply counts only
- * if the same replica shows that it has applied a write that the reader knows to be recent enough.
+ * Reads that cannot return stale data. A lagging follower or a deposed leader may answer a read, so a reply is accepted
+ * only with a proof: the same replica must show that it has reached a sequence number that the reader knows to be
+ * recent.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -13,7 +14,10 @@ import {
   undefinedIfMissing,
 } from '../broker.ts';
 
-/** A follower is usually behind by less than a round trip. */
+/**
+ * The delays between attempts of a stale read. They start short, because a follower usually lags by less than a round
+ * trip.
+ */
 const retryDelaysMs = [2, 10, 50, 150, 400, 800];
 
 export interface Proof {
@@ -44,7 +48,11 @@ export const readUntilCurrent = async <T>(
   throw outdatedError();
 };
 
-/** Returns undefined if the server cannot give a proof, in which case `deposedLeader.ts` applies. @throws BrokerError */
+/**
+ * Reads the last message of each subject from a replica that is up to date. Returns undefined if the server does not
+ * support such reads, in which case the caller falls back on `deposedLeader.ts`.
+ * @throws BrokerError
+ */
 export const readProven = async (
   stream: Stream,
   clock: Timers,
@@ -56,7 +64,7 @@ export const readProven = async (
 
 /** The reads of a stream that reflect every write that was acknowledged before `currentView` was called. */
 export interface CurrentView extends Pick<Stream, 'last' | 'state'> {
-  /** It is 0 if no proof is needed or possible. */
+  /** The sequence number that a replica must have reached, or 0 if that check is unnecessary or unsupported. */
   readonly readIndex: number;
 }
 

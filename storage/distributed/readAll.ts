@@ -7,7 +7,7 @@ import { currentState, currentView, readUntilCurrent } from './provenRead.ts';
 /** Up to this many missed messages are fetched from the leader one by one. For more, the scan is repeated. */
 const leaderReadsMax = 256;
 const catchUpTimeoutMs = 10_000;
-/** A stream that is written all the time never stops moving, and each pass is much shorter than the one before. */
+/** Maximum number of catch-up passes, because the end of a stream that is written continuously may never be reached. */
 const passesMax = 32;
 const concurrentReads = 16;
 
@@ -60,7 +60,7 @@ export const readAll = async (
   };
   for (let pass = 1; position() < lastSeq; pass++) {
     await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagError });
-    // The position falls short only if the leader has said that no later message exists. A deposed leader says so too.
+    // The leader has reported no further message before `lastSeq`. It may be a deposed leader, so check its position.
     const isShort = position() < lastSeq;
     if (isShort && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
       throw new BrokerError('unavailable', 'the stream ends before a message that it has acknowledged');
@@ -104,7 +104,7 @@ export const readMessages = async (
       unreadCounts.size === 0 ? lastSeq : await readAll(stream, { ...options, from: firstSeq, lastSeq }, collect);
     for (const { subject } of messages.values()) unreadCounts.set(subject, (unreadCounts.get(subject) ?? 0) - 1);
     const incompleteSubjects = reachedSeq >= lastSeq ? [] : [...unreadCounts].filter(([, count]) => count > 0);
-    // Messages may have been deleted during the read.
+    // List the subjects again, because unread messages may simply have been deleted during the read.
     const remaining = incompleteSubjects.length === 0 ? {} : (await list()).subjects;
     const isComplete = incompleteSubjects.every(
       ([subject, count]) => (remaining[subject] ?? 0) <= (subjects[subject] ?? 0) - count,

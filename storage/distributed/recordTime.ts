@@ -1,6 +1,7 @@
 /**
- * Timers in a record are wall-clock times, and the writer's clock may have been hours off. Each write therefore carries
- * the writer's time, the server stores its own time beside it, and the next reader corrects the timers by the difference.
+ * Corrects stored timers for clock skew. Timers in a record are wall-clock times, and the writer's clock may have been
+ * hours off. Each write therefore carries the writer's time, the server stores its own time beside it, and the next
+ * reader corrects the timers by the difference.
  */
 import type { Clock } from '../../timing/clock.ts';
 import type { MessageHeaders, StoredMessage } from '../broker.ts';
@@ -10,15 +11,15 @@ import { originalStoredMs } from './space/secureErasure.ts';
 /** The writer's wall-clock time, in Unix milliseconds. */
 const clockHeader = 'Isochron-Clock';
 /**
- * The id of the writer's claim, and its wall clock minus its monotonic clock. A process that reads its own record
- * corrects it by this alone, whatever the server's clock does.
+ * The id of the writer's claim, and its wall clock minus its monotonic clock. A process that reads its own record uses
+ * only this header, so that a jump of the server's clock cannot shift its timers.
  */
 const ownClockHeader = 'Isochron-Own-Clock';
 
 /** The parts of a message that tell when it was written. */
 export type Timestamp = Pick<StoredMessage, 'header' | 'storedMs'>;
 
-/** Returns a copy that does not retain the message's bytes. */
+/** Copies a message's timestamps, so that its payload can be garbage-collected. */
 export const timestampOf = (message: StoredMessage): Timestamp => {
   const headers: MessageHeaders = Object.fromEntries(
     [clockHeader, ownClockHeader].map((name) => [name, message.header(name) ?? '']),
@@ -48,7 +49,10 @@ export class RecordTime {
     return dueMs === undefined ? undefined : { [dueHeader]: String(Math.ceil(dueMs)), ...this.clockHeaders(aheadMs) };
   }
 
-  /** If a header is missing, as in records of release 0.3, the writer's clock counts as correct. */
+  /**
+   * Returns how far the writer's clock was ahead of this clock. Returns 0 without clock headers, as in records of
+   * release 0.3.
+   */
   aheadMsOf(message: Timestamp): number {
     const [writer, writerOffsetMs] = message.header(ownClockHeader)?.split(' ') ?? [];
     if (writer === this.#claimId) return Number(writerOffsetMs) - (this.#clock.now() - this.#clock.elapsed());

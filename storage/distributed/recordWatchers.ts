@@ -12,7 +12,7 @@ import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { outwaitDeposedLeader } from './deposedLeader.ts';
 
-/** A write that has not appeared after this many reads was refused by the server. */
+/** Maximum number of reads after a write was seen. If the write has not appeared by then, it counts as refused. */
 const pollsMax = 10;
 const pollMs = 50;
 /** Writes on the other side of a network partition are never seen, so every record is also read at this interval. */
@@ -30,7 +30,7 @@ interface Watcher {
 
 export interface RecordVersion {
   readonly data: Uint8Array;
-  /** It grows whenever the record changes. */
+  /** A number that increases whenever the record changes. */
   readonly version: number;
 }
 
@@ -110,12 +110,15 @@ export class RecordWatchers {
     try {
       watcher.onChange(data);
     } catch (error) {
-      // A later release may have written a record that this one cannot decode. The next write is tried again.
+      // Report the error and keep watching: a later release may have written a record that this release cannot decode.
       this.#options.reporter.failed('watch', error);
     }
   }
 
-  /** An outdated read only delays a report, so it needs a proof only if it goes backwards. */
+  /**
+   * Reads a record cheaply, because a stale result only delays a notification. If the version is older than the one
+   * already reported, the read is repeated with a proof that it is current.
+   */
   async #read({ token, reportedVersion = 0 }: Watcher): Promise<RecordVersion | undefined> {
     const { read } = this.#options;
     const stored = await read(token, reportedVersion, false);
@@ -135,7 +138,7 @@ export class RecordWatchers {
         const { expected, reportedVersion } = watcher;
         watcher.pollsLeft--;
         const stored = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
-        // A commit of this process may have overtaken the read.
+        // Discard the result if a local commit has reported a newer version during the read.
         const isOvertaken =
           watcher.reportedVersion !== reportedVersion && (stored?.version ?? 0) < (watcher.reportedVersion ?? 0);
         if (stored !== undefined && !isOvertaken) this.#notify(watcher, stored);

@@ -1,6 +1,7 @@
 /**
- * What a stored layout provides to `Shards`, which decides the ownership of shards in the same way for all layouts.
- * `storage/streamPerShard/streamPerShard.ts` is the layout of versions 0.3 and 0.4, and `../commitLog/` is the current one.
+ * The interfaces between a storage layout, which arranges records in streams, and `Shards`, which decides the ownership
+ * of shards in the same way for all layouts. `storage/streamPerShard/streamPerShard.ts` is the layout of versions 0.3
+ * and 0.4, and `../commitLog/` is the current one.
  */
 
 import type { RecordChange, RecordSource, StoredRecord } from '../actorStorage.ts';
@@ -17,7 +18,10 @@ export interface Layout {
   readonly hungSubjects: readonly string[];
   /** Creates the streams that hold the records, except those that were lost. */
   createStreams(): Promise<void>;
-  /** Reads the position of a shard, and writes nothing. @throws StorageLostError */
+  /**
+   * Opens a shard in preparation for a claim, without writing to it.
+   * @throws StorageLostError
+   */
   openShard(options: ShardStoreOptions): Promise<ShardStore>;
   /** Stops the background work. It resolves when the work in progress has ended. */
   close(): Promise<void>;
@@ -25,7 +29,7 @@ export interface Layout {
 
 export interface ShardStoreOptions extends Pick<FencedWriterOptions, 'mayWrite' | 'sharedAcks'> {
   readonly number: number;
-  /** An id for this claim alone. */
+  /** A unique id, which differs even between two claims by the same process. */
   readonly claimId: string;
   /** Called when the shard has to be claimed again. */
   readonly onLost: () => void;
@@ -37,17 +41,23 @@ export interface ShardStore {
   readonly stream: Stream;
   readonly writer: Pick<FencedWriter, 'hasEnded' | 'checkNotFenced'>;
   readonly reserve: SpaceReserve;
-  /** Fencing tokens with the same name come from the same sequence. */
+  /** The name in this shard's fencing tokens. Only tokens with the same name can be compared. */
   readonly fenceName: string;
   /** The id of the previous owner. It is empty after a graceful release. */
   readonly previousOwner: string;
   /** Returns the last message on the shard's subject in `Layout.hungSubjects`. */
   readHung(): Promise<Uint8Array | undefined>;
-  /** Makes a fenced write, and returns its sequence number. The first one fences all earlier owners. */
+  /**
+   * Stores the owner's id by compare-and-set, and returns the sequence number. The first call fences all earlier
+   * owners.
+   */
   setOwner(processId: string): Promise<number>;
   /** Prepares for reads and commits, after the first `setOwner`. */
   load(): Promise<void>;
-  /** Checks the data that a fenced write does not cover. @throws StorageLostError */
+  /**
+   * Checks for lost data in streams other than `stream`, where a successful `setOwner` would not reveal it.
+   * @throws StorageLostError
+   */
   verify?(): Promise<void>;
   get(token: string): Promise<StoredRecord | undefined>;
   commit(change: RecordChange): Promise<void>;

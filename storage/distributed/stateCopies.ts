@@ -16,7 +16,7 @@ import { readMessages } from './readAll.ts';
 import { decodeSingleton, inboxStream, type SingletonRecord, stateKey } from './singleton/singletonRecord.ts';
 import { Watermarks } from './watermarks.ts';
 
-/** Sets data aside, and returns a function that reads it back. */
+/** Stores data temporarily, for example in a file, and returns a function that reads it back. */
 export type Spool = (data: Uint8Array) => () => Uint8Array;
 
 interface CopyContext {
@@ -29,12 +29,15 @@ export interface StateCopy {
   readonly address: ActorAddress;
   /** Reads what has changed since the last successful call, and returns whether there was anything. */
   update(): Promise<boolean>;
-  /** Reads the queued events. They only accumulate while no state changes, so they need not pause. */
+  /**
+   * Reads a singleton's queued events. Senders need not pause, because no event is removed while the state is
+   * unchanged.
+   */
   readInbox?(): Promise<void>;
   items(): Iterable<StoredItem>;
 }
 
-/** Only watchers report failures, and a scan throws its own. */
+/** Discards failure reports. Readers report only the failures of watchers, which a backup does not use. */
 const reporter = { failed: () => {}, succeeded: () => {} };
 
 export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool): StateCopy => {
@@ -42,14 +45,14 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
   const watermarks = new Watermarks(context);
   const log = layout === 'commit-log' ? new LogReader({ ...context, reporter, watermarks }) : undefined;
   const reader = log ?? new RecordReader(broker, address, clock, reporter, watermarks);
-  // This ends only the reader's watchers.
+  // Closing releases only the resources for watching records. The reader can still scan.
   reader.close();
   const records = new Map<string, { readonly read: () => Uint8Array; readonly dueMs: number | undefined }>();
   let isChanged = true;
   let commitCount: number | undefined;
   const set = (token: string, data: Uint8Array, dueMs?: number): void => {
     const previousCopy = records.get(token);
-    // A checkpoint stores the same version again.
+    // Identical bytes do not count as a change, because a checkpoint stores a logged version a second time.
     if (previousCopy !== undefined && compareBytes(previousCopy.read(), data) === 0) return;
     records.set(token, { read: spool(data), dueMs });
     isChanged = true;
@@ -75,7 +78,9 @@ export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool
   };
 };
 
-/** The bytes of a damaged record take the place of its state, so that only this singleton is unreadable in the copy. */
+/**
+ * Decodes a singleton's record. A damaged record is wrapped as an unreadable state, so that the backup can continue.
+ */
 const decodeOrWrapDamaged = ({ name }: ActorAddress, entry: BucketEntry | undefined): SingletonRecord => {
   try {
     return decodeSingleton(entry) ?? { handled: 0, entries: {} };

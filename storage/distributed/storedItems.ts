@@ -23,19 +23,25 @@ import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCop
 
 export interface ReadItemsOptions {
   /**
-   * Asks for states from one moment, which briefly pauses the commits of a busy application. `onMissed` is called if some
-   * process does not pause. Each state then still includes what was acknowledged before the read began.
+   * Requests a consistent cut, in which all states are from the same moment. This briefly pauses a busy application's
+   * commits. If states keep changing, `onMissed` is called, and each state is only as recent as the start of the read
+   * or later.
    */
   readonly cut?: { readonly onMissed: () => void } | undefined;
-  /** By default, the records are held in memory. */
+  /** Temporary storage for the copied records. Default: memory. */
   readonly spool?: Spool;
 }
 
-/** The second pass catches up with what changed during the long first one. */
+/** The passes before commits are paused: one copies everything, and one catches up with the changes made meanwhile. */
 const passesWithoutHold = 2;
-/** Processes get at least this many passes and this much time to pause. */
+/**
+ * The attempt at a consistent cut is abandoned only after both this many passes and this much time with commits paused.
+ */
 const holdMin = { passes: 8, ms: 3_000 };
-/** On overloaded servers, each pass outlasts its hold, and further holds would only stall the application. */
+/**
+ * Maximum total time of pausing commits. On overloaded servers, the pause expires during each pass, so retrying is
+ * futile.
+ */
 const holdsMaxMs = 60_000;
 /** A read is retried for as long as the election of a stream leader takes. */
 const electionMs = 10_000;
@@ -135,7 +141,7 @@ export async function* readSharedItems(
   }
 }
 
-/** A running process sends two heartbeats or lease renewals within this time. */
+/** How long to listen for running processes. Each sends two heartbeats or lease renewals within this time. */
 const listenMs = 1_300;
 
 /** Returns the names of the keyed actors and singletons that a process is running now. */

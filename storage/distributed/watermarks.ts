@@ -3,11 +3,12 @@
  * acknowledged sequence number of each stream is also kept in two other places: in the memory of the writer, and in the
  * actors bucket. A stream that ends before its mark has lost data, and must not be used.
  *
- * A loss is a condition and not a flag, so it ends by itself when an operator restores the stream. To accept a loss, the
- * operator starts a new generation of the mark, which supersedes the marks that processes hold in memory.
+ * A mark tracks a source, which is a stream or one of its subjects. A loss is not stored but detected by each check, so
+ * it ends when an operator restores the stream. To accept a loss, the operator starts a new generation of the mark,
+ * which supersedes the marks that processes hold in memory.
  *
- * Trade-off: marks are saved at most every five seconds. A rollback goes unnoticed if its writer has died too, and either
- * it covers less than that time or the bucket was rolled back with the stream.
+ * Trade-off: marks are saved at most every five seconds. A rollback goes unnoticed if its writer has died too, and
+ * either it covers less than that time or the bucket was rolled back with the stream.
  */
 import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
@@ -57,7 +58,7 @@ const isAbove = ([generation, seq]: Watermark, [baseGeneration, baseSeq]: Waterm
 const keyPrefix = 'watermarks.';
 const saveIntervalMs = 5_000;
 const saveTimeoutMs = 5_000;
-/** A process that stops does not wait for an unreachable server. */
+/** How long `close` waits for the last save, so that an unreachable server cannot delay a shutdown. */
 const closeTimeoutMs = 500;
 /**
  * In a cluster of nats-server 2.9, a replica can stop storing messages after a failover and still be elected, while the
@@ -65,10 +66,10 @@ const closeTimeoutMs = 500;
  */
 const leaderChangesMax = 8;
 
-/** An election takes less time than this. */
+/** How long the check for a stream's existence is retried. Electing a stream leader takes less time. */
 const existsTimeoutMs = 10_000;
 
-/** Returns undefined if the server does not say. A timeout proves nothing, because the request may have been lost. */
+/** Returns whether a stream exists, or undefined if the server gives no definite answer in time. */
 export const streamExists = ({ broker, clock }: WatermarksOptions, name: string): Promise<boolean | undefined> =>
   retry(() => broker.stream(name).state().catch(undefinedIfMissing), { clock, withinMs: existsTimeoutMs }).then(
     (state) => state !== undefined,
@@ -105,7 +106,10 @@ export class Watermarks {
     return (this.#marks.get(source) ?? noWatermark)[1];
   }
 
-  /** It changes when a loss is accepted, after which sequence numbers may be reused. */
+  /**
+   * Returns the watermark's generation. It increases when an operator accepts a loss, after which sequence numbers may
+   * repeat.
+   */
   generationOf(source: string): number {
     return (this.#marks.get(source) ?? noWatermark)[0];
   }
@@ -115,12 +119,12 @@ export class Watermarks {
     return this.#losses.get(source);
   }
 
-  /** Takes on a mark that was stored elsewhere, if it is higher. */
+  /** Replaces a source's watermark with one that was read from storage, if that one is higher. */
   adopt(source: string, mark: Watermark = noWatermark): void {
     if (isAbove(mark, this.#marks.get(source))) this.#marks.set(source, mark);
   }
 
-  /** Records an acknowledged write. */
+  /** Raises a source's watermark to the sequence number of an acknowledged write, and schedules a save. */
   note(source: string, seq: number): void {
     if (seq <= this.markOf(source)) return;
     this.#marks.set(source, [this.generationOf(source), seq]);
@@ -143,7 +147,8 @@ export class Watermarks {
   }
 
   /**
-   * Returns the last sequence number of a source, or undefined if it does not exist and may be created.
+   * Checks a source against its watermark. Returns its last sequence number, or undefined if it does not exist and may
+   * be created.
    * @throws StorageLostError, BrokerError
    */
   async verify(source: string): Promise<number | undefined> {
@@ -154,11 +159,12 @@ export class Watermarks {
   /** Like `verify`, for a caller that has just called `refresh`. */
   async verifyKnown(source: string): Promise<number | undefined> {
     const { broker, reporter } = this.#options;
-    // The mark is read first, because a write that is acknowledged later may be beyond the position.
+    // Read the watermark before the stream. In the other order, a write in between would look like lost data.
     const [generation, expectedSeq] = this.#marks.get(source) ?? noWatermark;
     let foundSeq = await this.#fetchLastSeq(source);
     if ((foundSeq ?? 0) < expectedSeq && !this.#losses.has(source)) {
-      // This write shows the loss to other processes, and fails on the minority side of a network partition.
+      // Save the watermark so that other processes detect the loss too. On a server without a quorum, the save throws,
+      // which prevents a false report.
       await this.#save();
       await outwaitDeposedLeader(this.#options);
       foundSeq = await this.#readPosition(source, true);
@@ -187,10 +193,10 @@ export class Watermarks {
     return (await Promise.all(this.sources.map(find))).flat();
   }
 
-  /** Declares that the sources are complete as they are now. */
+  /** Accepts any loss in these sources, by starting a new generation of their watermarks at 0. */
   async reset(sources: readonly string[]): Promise<void> {
     await this.refresh();
-    // The clock keeps the generation above those that were lost together with the bucket.
+    // The generation is at least the current time, so that it also exceeds generations that were lost with the bucket.
     const nowMs = Math.floor(this.#options.clock.now());
     for (const source of sources) this.#marks.set(source, [Math.max(this.generationOf(source) + 1, nowMs), 0]);
     await this.#save();
@@ -212,7 +218,8 @@ export class Watermarks {
     const { broker, clock } = this.#options;
     const stream = broker.stream(source.split(' ')[0] ?? '');
     for (let changes = 1; ; changes++) {
-      // If the account may not do this, the same leader answers again and the loss is reported.
+      // If the step-down is denied, the same leader answers again and the loss is reported, so the error can be
+      // ignored.
       await stream.stepDown?.().catch(() => undefined);
       await delay(clock, stepDownMs);
       const foundSeq = await this.#fetchLastSeq(source);
@@ -220,7 +227,9 @@ export class Watermarks {
     }
   }
 
-  /** Calls in the same turn share one read, because the shards of a stream are claimed together. */
+  /**
+   * Reads a source's last sequence number. Concurrent calls share one read, because many shards are claimed at once.
+   */
   #fetchLastSeq(source: string): Promise<number | undefined> {
     const position =
       this.#nextPositions.get(source) ??
@@ -240,7 +249,7 @@ export class Watermarks {
     return (await view?.last(subject).catch(undefinedIfMissing))?.seq;
   }
 
-  /** Takes on the stored marks that are higher, and returns whether this process has any that are higher still. */
+  /** Merges the stored watermarks into this process's own, and returns whether the stored ones need updating. */
   #merge(data: Uint8Array | undefined): boolean {
     const storedMarks = data?.length ? watermarksSchema.parse(JSON.parse(fromUtf8(data))) : {};
     for (const [source, mark] of Object.entries(storedMarks)) this.adopt(source, mark);

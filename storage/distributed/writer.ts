@@ -27,7 +27,7 @@ export interface FencedWriterOptions {
   readonly name: string;
   readonly clock: Clock;
   readonly reporter: FailureReporter;
-  /** It is needed for writes that have a `CommitWaiter`. */
+  /** Lets a second process receive a write's acknowledgement. Without it, a write's `CommitWaiter` is ignored. */
   readonly sharedAcks?: { readonly acks: AckReceiver; readonly processId: string };
   /** Whether this process may still write. A write that is acknowledged after that counts as failed. */
   readonly mayWrite: () => boolean;
@@ -80,7 +80,10 @@ export class FencedWriter {
     });
   }
 
-  /** Looks for another writer's message, for use when there is no space for a write. @throws LeaseLostError */
+  /**
+   * Checks with a read that no other writer has written. It replaces a confirming write when the store is full.
+   * @throws LeaseLostError
+   */
   checkNotFenced(): Promise<void> {
     const { stream, subject, clock } = this.#options;
     return this.#enqueue(async () => {
@@ -107,7 +110,8 @@ export class FencedWriter {
       this.#lastSeq = await this.#send(message, waiter);
       reporter.succeeded('write');
     } catch (error) {
-      // Only the first attempt can be refused for certain. After that, an earlier attempt may have been stored.
+      // A refusal of the first attempt proves that nothing was stored. Other errors leave the outcome open, so look for
+      // the write.
       if (isBrokerFailure(error, 'full', 'overflow', 'rejected')) throw error;
       if (!isBrokerFailure(error, 'conflict')) reporter.failed('write', error);
       const findOrResend = async (): Promise<number> => (await this.#findUnackedWrite(id)) ?? this.#send(message);
@@ -123,7 +127,8 @@ export class FencedWriter {
     const { stream, subject, id, sharedAcks } = this.#options;
     const lastSeq = this.#lastSeq;
     const condition = subject === undefined ? { lastSeq } : { lastSubjectSeq: lastSeq };
-    // A request that was forwarded just before a claim returns to its sender, which cannot wait twice for one reply.
+    // The waiter can be this process, if it claimed the shard just after forwarding the request. Use a plain append
+    // then, because `AckReceiver` supports only one local waiter per write.
     if (sharedAcks === undefined || waiter === undefined || waiter.processId === sharedAcks.processId)
       return stream.append(message, condition);
     const { acks, processId } = sharedAcks;

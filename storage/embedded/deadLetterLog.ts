@@ -7,10 +7,12 @@ export const deadLetterPrefix = 'letter.';
 const radix = 36;
 /** Numbers are padded so that they sort as text. */
 const numberLength = 8;
-/** A dead letter is added again only when its sender retries after a crash, so the newest ids are enough. */
+/**
+ * The number of ids kept for deduplication. Duplicates come only from retries after a crash, so recent ids are enough.
+ */
 const idsMax = 1_000;
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/** The stored summary of the log. It is a type alias, because an interface is not assignable to `StoreValue`. */
 type Totals = {
   /** The number of the newest dead letter, even if it has been removed. */
   readonly last: number;

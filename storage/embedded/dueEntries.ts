@@ -1,10 +1,13 @@
-/** The stored due times of one definition. If the store indexes them, only those in the near future are read. */
+/**
+ * The store entries that hold each actor's due time, at which it must be activated for a timer or a task. If the store
+ * indexes these entries, each scan reads only the times in the near future.
+ */
 import { dueScanIntervalMs } from '../actorStorage.ts';
 import { isStoreError } from '../errors.ts';
 import { duePrefix, type Store, type StoreEntry } from '../store.ts';
 import { getOr, readEntries } from './storeAccess.ts';
 
-/** This leaves time to activate an actor early, even if the next scan is late. */
+/** How far ahead a scan reads. Two scan intervals ensure that no due time is missed if the next scan is late. */
 const lookAheadMs = 2 * dueScanIntervalMs;
 
 export class DueEntries {
@@ -13,7 +16,9 @@ export class DueEntries {
   readonly #store: Store;
   readonly #prefix: string;
   #scannedUntilMs: number | undefined;
-  /** Of the actors that were scanned or loaded, those whose entry may be set. It spares other commits a second row. */
+  /**
+   * The scanned or loaded actors that may have a stored due time. Commits of other actors need not clear that entry.
+   */
   #tokensWithDueTime: Set<string> | undefined;
 
   constructor(store: Store, name: string) {
@@ -45,7 +50,10 @@ export class DueEntries {
     return entries;
   }
 
-  /** A damaged part of the file must not hide the due times of other actors. The activation reports it. */
+  /**
+   * Reads a due time. A damaged entry counts as due now, so that the scan continues and the activation reports the
+   * damage.
+   */
   #read(key: string): StoreEntry[1] {
     try {
       return getOr(this.#store, key, 0);
@@ -55,7 +63,10 @@ export class DueEntries {
     }
   }
 
-  /** Must be called when an actor is loaded, because the scans may not have reached its due time. */
+  /**
+   * Records whether a newly loaded actor has a due time beyond the scanned range, which its next commit may have to
+   * clear.
+   */
   onLoaded(token: string): void {
     if (this.hasLater && typeof this.#read(this.keyOf(token)) === 'number') this.#tokensWithDueTime?.add(token);
   }

@@ -17,11 +17,14 @@ interface Transaction {
   readonly committed: Promise<void>;
   writeRecords?: WriteRecords;
   segments?: Record<string, StoreValue>;
-  /** It is set if the records were stored without the segments. */
+  /** The error that forced the records to be stored without the history segments, if any. */
   segmentFailure?: unknown;
 }
 
-/** A segment may not fit on the disk, belong in a damaged part of the file, or have a key that is too long. */
+/**
+ * The errors that a history segment alone can cause: a full disk, a damaged part of the file, or a key that is too
+ * long.
+ */
 const segmentErrorCodes = ['STORE_FULL', 'STORE_UNREADABLE', 'STORE_INVALID'] as const;
 
 export class GroupCommit {
@@ -74,7 +77,7 @@ export class GroupCommit {
     try {
       writeRecords(changes, segments);
     } catch (error) {
-      // The states take priority over the history, which may even be another actor's.
+      // Retry without the history segments, so that a failing segment cannot block the commit of any actor's state.
       const maySegmentBeCause = segmentErrorCodes.some((code) => isStoreError(error, code));
       if (transaction.segments === undefined || !maySegmentBeCause) throw error;
       transaction.segmentFailure = error;

@@ -1,4 +1,8 @@
-/** The history segments of one definition in a local store. Each key ends with the time at which it was written. */
+/**
+ * The history segments of one definition in a local store. Each key ends with the time at which it was written.
+ *
+ * A segment is a batch of an actor's past steps. An hourly sweep deletes the segments that have expired.
+ */
 
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -32,14 +36,19 @@ export interface LocalHistoryOptions {
 const writtenAtMs = (key: string): number =>
   Number.parseInt(key.slice(key.lastIndexOf('.') + 1).slice(0, timeDigits), radix);
 
-/** A token with dots may begin with another token. */
+/**
+ * Whether a key is one of this actor's segments. The prefix alone would also match a longer token that contains a dot.
+ */
 const belongsTo = (actorPrefix: string, key: string): boolean =>
   key.startsWith(actorPrefix) && !key.includes('.', actorPrefix.length);
 
 export class LocalHistoryLog implements HistoryLog {
   readonly #options: LocalHistoryOptions;
   readonly #prefix: string;
-  /** For each running `removeAll`, the keys added since it began. They belong to the deleted actor's successor. */
+  /**
+   * For each running `removeAll`, the keys added since it began. They are kept, because they belong to a new actor with
+   * the same key.
+   */
   readonly #keysToSpare = new Set<Set<string>>();
   #segmentCount = 0;
   #lastCutoffMs: number | undefined;
@@ -55,7 +64,7 @@ export class LocalHistoryLog implements HistoryLog {
     const time = Math.max(0, Math.round(clock.now())).toString(radix).padStart(timeDigits, '0');
     const key = `${this.#prefix}${token}.${time}${counter}`;
     for (const keys of this.#keysToSpare) keys.add(key);
-    // The sweep does not depend on this write, which may fail for lack of the space that the sweep frees.
+    // Start the sweep first, because the write may fail on a full disk until the sweep has freed space.
     void this.#sweepIfDue();
     await groupCommit.addSegment(key, segment);
   }

@@ -1,7 +1,9 @@
 /**
- * The entry `holder.keyed.<actor>`, which tells the next process whether this one crashed, and which `keepMs` all finished
- * actors comply with. The two share an entry because a restore and releases 0.4 and 0.5 overwrite it. After those, the
- * retention is therefore checked again.
+ * The store entry `holder.keyed.<actor>`, which tells the next process two things. A remaining process id means that
+ * the owner crashed. `keepMs` is the retention period that has been applied to all finished actors, which saves a scan.
+ *
+ * A restore and releases 0.4 and 0.5 overwrite this entry. Storing `keepMs` here therefore discards it whenever they
+ * may have added actors with a longer retention.
  */
 import type { AppliedRetention } from '../actorStorage.ts';
 import type { FailureReporter } from '../retry.ts';
@@ -24,7 +26,9 @@ export interface OwnerOptions {
 export class OwnerEntry implements AppliedRetention {
   readonly hasPreviousOwnerCrashed: boolean;
   isApplied: boolean;
-  /** The entry, if it could not be written. It must be part of the next commit, because the old one may promise too much. */
+  /**
+   * The owner entry, if writing it failed. The next commit must include it, because the stored `keepMs` may be too low.
+   */
   unsavedEntries: Readonly<Record<string, StoreValue>> | undefined;
   readonly #options: OwnerOptions;
   readonly #key: string;
@@ -59,7 +63,7 @@ export class OwnerEntry implements AppliedRetention {
     this.unsavedEntries = isSaved ? undefined : { [this.#key]: owner };
   }
 
-  /** A full disk is no reason not to start or stop. It only makes the crash detection less exact. */
+  /** Reports a failed write instead of throwing, so that a process can start and stop on a full disk. */
   #tryWrite(write: () => void): boolean {
     try {
       write();

@@ -51,7 +51,10 @@ export class LocalPartition implements Partition, Placement {
   readonly #ownerEntry: OwnerEntry;
   readonly #crashSeenMs: number;
   readonly #dueEntries: DueEntries;
-  /** The wall clock minus the monotonic clock, at the time when each record with a due time was written. */
+  /**
+   * The wall clock minus the monotonic clock, at the time when each record with a due time was written. A later
+   * difference shows how far the wall clock has jumped, so that the record's timers can be corrected.
+   */
   readonly #clockOffsetsAtWrite = new Map<string, number>();
 
   constructor(options: LocalPartitionOptions) {
@@ -161,7 +164,7 @@ export class LocalPartition implements Partition, Placement {
   /** A local store keeps no earlier versions of a record, so there is no background erasure to wait for. */
   async erased(): Promise<void> {}
 
-  /** No other process could take over. */
+  /** Does nothing, because a local store has no other process with a newer version that could take over. */
   requireVersion(): void {}
 
   owned(): Partition | undefined {

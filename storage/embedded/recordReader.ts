@@ -8,10 +8,13 @@ import { getOr } from './storeAccess.ts';
 
 /** A long scan yields to the event loop at this interval. */
 const timeSliceMs = 20;
-/** A record has up to a megabyte, so this also bounds the memory of a scan. */
+/** The number of records per read. It bounds a scan's memory use, because a record can be as large as a megabyte. */
 const pageSize = 200;
 
-/** A damaged record must not count as missing, because its actor would then start from scratch. */
+/**
+ * Reads a record. A damaged record is returned as `unreadableRecord`, because a missing one would restart its actor
+ * from scratch.
+ */
 export const readRecord = (store: Store, key: string): Uint8Array | undefined =>
   getOr(store, key, unreadableRecord) as Uint8Array | undefined;
 
@@ -32,7 +35,7 @@ export class LocalRecordReader implements RecordSource {
     this.#prefix = prefix;
   }
 
-  /** The partition calls this after each commit. */
+  /** Notifies the record's watchers of a commit, and marks the record for the next incremental scan. */
   onCommitted(token: string, data: Uint8Array | undefined): void {
     if (this.#cursor !== '') this.#changedTokens.add(token);
     if (data !== undefined) for (const onChange of this.#watchers.get(token) ?? []) onChange(data);
@@ -70,7 +73,7 @@ export class LocalRecordReader implements RecordSource {
   /** Returns the last key of the page, or undefined if there are no more pages. */
   #readPage(after: string, visitor: RecordVisitor): string | undefined {
     const page = this.#store.next?.(this.#prefix, after, pageSize);
-    // A store without paging is read record by record, like changes.
+    // If the store has no paging, mark all records as changed, so that `scan` reads them one by one.
     if (page === undefined)
       for (const key of this.#store.keys(this.#prefix)) this.#changedTokens.add(key.slice(this.#prefix.length));
     for (const [key, data = unreadableRecord] of page ?? []) visit(visitor, key.slice(this.#prefix.length), data);

@@ -7,7 +7,7 @@ import type { Store, StoreValue } from '../store.ts';
 
 type Entries = Readonly<Record<string, Uint8Array>>;
 
-/** A backup from NATS does not know the name of the process, so it is restored under this one. */
+/** A backup from NATS does not know the name of the process, so it is restored under an empty process name. */
 const unknownProcessName = '';
 
 /** @param id `<process>/<name>` */
@@ -21,7 +21,7 @@ export class LocalSingletonStore {
   readonly #store: Store;
   readonly #id: string;
   readonly #name: string;
-  /** The entries as they are stored. An unchanged entry is the same object in the next record. */
+  /** The entries as last stored. `write` compares by identity to skip those that have not changed. */
   #storedEntries: Entries = {};
 
   constructor(store: Store, id: string) {
@@ -64,13 +64,16 @@ export class LocalSingletonStore {
     for (const key of this.#listKeys(id)) {
       const value = this.#store.get(key);
       const portableKey = `actor.${this.#name}${key.slice(`actor.${id}`.length)}`;
-      // A damaged entry stays present but unreadable, so that the actor's `unreadable` option decides.
+      // Keep a damaged entry as invalid bytes instead of dropping it, so that the actor's `unreadable` policy applies.
       entries[portableKey] = value === undefined ? new Uint8Array() : encodeEntry(id, portableKey, value);
     }
     return entries;
   }
 
-  /** A record from NATS may also hold entries whose keys the actor's effects have chosen. */
+  /**
+   * Adds the process name to one of the singleton's keys. Other keys, which an actor's effects may have written, stay
+   * unchanged.
+   */
   #localKey(key: string): string {
     return isOwnKey(this.#name, key) ? `actor.${this.#id}${key.slice(`actor.${this.#name}`.length)}` : key;
   }

@@ -27,7 +27,7 @@ export async function* readLocalItems(store: ReadableStore): AsyncGenerator<Stor
   yield* readLocalStates(store);
 }
 
-/** Omits the dead letters and the history segments. */
+/** Yields the stored states of all actors, without their dead letters and history segments. */
 export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
   for (const key of store.keys(recordPrefix)) {
     const [actor = '', name = ''] = splitWithToken(key.slice(recordPrefix.length));
@@ -43,7 +43,7 @@ export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
 
 const damagedState = { damaged: null };
 
-/** A plain durable actor has the same entries as a singleton, so it is included too. */
+/** Yields the states of singletons, and those of plain durable actors, which are stored under the same kind of key. */
 function* readSingletonItems(store: ReadableStore): Generator<StoredItem> {
   const damagedIds = new Set<string>();
   const entriesById = new Map<string, Record<string, Uint8Array>>();

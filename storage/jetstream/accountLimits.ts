@@ -1,8 +1,11 @@
-/** The JetStream limits of a NATS account: what fits into them, and which ones an old server enforces unsafely. */
+/**
+ * Checks whether new streams fit into a NATS account's JetStream limits, and lists the data risks of old server
+ * versions.
+ */
 import type { JetStreamAccountStats, StreamConfig } from '@nats-io/jetstream';
 import { isAtLeast, limitsVersionMin, replicatedVersionMin } from '../../bus/nats/versions.ts';
 
-/** A limit that the account does not have is infinite. */
+/** An account's JetStream limits. A limit that is not set is `Infinity`. */
 export interface AccountLimits {
   readonly streams: number;
   readonly bytes: number;
@@ -31,7 +34,9 @@ export const limitsOf = (account: JetStreamAccountStats, replicas: number): Acco
 
 /** The storage that is divided among the streams if the account requires sizes but has no total limit. */
 const assumedAccountBytes = 4 * 2 ** 30;
-/** Most streams hold little. This share also fits the 32 shard streams of a definition in the older layout. */
+/**
+ * The default fraction of the account's storage per stream. It is small enough for the 32 streams of the older layout.
+ */
 const defaultShare = 1 / 40;
 
 /**
@@ -56,7 +61,7 @@ export const findExceededLimit = (
 ): ExceededLimit | undefined => {
   const { tier } = limits;
   const streamsInTier = accountStreams.filter(({ num_replicas }) => tier === undefined || num_replicas === tier);
-  // Another process may be creating the same streams.
+  // Do not count a planned stream twice if another process has just created it.
   const newStreams = plannedStreams.filter(({ name }) => !accountStreams.some((stream) => stream.name === name));
   if (newStreams.length === 0) return undefined;
   if (streamsInTier.length + newStreams.length > limits.streams) {

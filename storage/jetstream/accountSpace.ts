@@ -12,9 +12,12 @@ import type { Clock } from '../../timing/clock.ts';
 import { BrokerError, type StorageUsage } from '../broker.ts';
 
 const reserveFraction = 0.1;
-/** Claims, leases and deletions may use the reserve, so that a full account can still be read and cleaned up. */
+/**
+ * Writes up to this size, such as claims, leases and deletions, may use the reserve, so that a full account can still
+ * be read and cleaned up.
+ */
 const reserveWriteBytesMax = 128;
-/** An estimate for the subject, the headers and the server's framing. */
+/** The estimated size per message of the subject, the headers and the server's framing. */
 const overheadBytes = 256;
 /** The usage is measured again after this time, because other processes write too. */
 const usageCacheMs = 1_000;
@@ -53,7 +56,8 @@ export class AccountSpace {
     const isCurrent = this.#clock.elapsed() < this.#measuredMs + usageCacheMs;
     if (isCurrent && this.#tryReserve(bytes)) return undefined;
     this.#measuring ??= this.#measureUsage();
-    // Without a limit, writes do not wait for the measurement that would notice a new one.
+    // If the account had no limit at the last measurement, write at once while the new measurement runs in the
+    // background.
     if (this.#freeBytes === Number.POSITIVE_INFINITY) return undefined;
     return this.#measuring.then(() => {
       if (!this.#tryReserve(bytes))

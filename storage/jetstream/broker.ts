@@ -1,4 +1,8 @@
-/** The broker port on a NATS connection with JetStream: it creates streams, and sends and receives messages. */
+/**
+ * The broker port on a NATS connection with JetStream: it creates streams, and sends and receives messages.
+ *
+ * A proven read is a direct get that also reports how current its replica is (`distributed/provenRead.ts`).
+ */
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection, ServerInfo } from 'nats';
 import { isAtLeast, provenReadsVersionMin } from '../../bus/nats/versions.ts';
@@ -26,7 +30,7 @@ import { openError } from './refusals.ts';
 import { type Clients, JetStreamStream, type StreamHost, type Timers } from './stream.ts';
 
 const nanosPerMs = 1e6;
-/** The server's default. It rejects a stream whose deduplication window is longer than its maximum age. */
+/** The server's default deduplication window. It is shortened to a stream's maximum age, as the server requires. */
 const duplicateWindowMs = 120_000;
 const electionPollMs = 500;
 /** `JSClusterNotAvailErr` in `server/errors.json`: the server knows no metadata leader. */
@@ -48,7 +52,10 @@ export class JetStreamBroker implements Broker, StreamHost {
   readonly #provisioner: Provisioner;
   readonly #clients = new Map<number, Clients>();
   readonly #readIndexes = new Map<string, () => Promise<number>>();
-  /** Streams get their setting for proofs when they are opened, so an upgrade of the servers counts after a restart. */
+  /**
+   * Whether the server supported proven reads when this broker was created. Streams are configured for such reads only
+   * when they are opened, so a server upgrade takes effect after this process restarts.
+   */
   readonly #startedWithProofs: boolean;
   #lastServer: ServerInfo | undefined;
   #areDirectReadsDenied = false;
@@ -67,7 +74,10 @@ export class JetStreamBroker implements Broker, StreamHost {
     this.onReconnect(() => this.quorum.reconnected());
   }
 
-  /** The client has no information while it reconnects, which is when outdated replies are most likely. */
+  /**
+   * The server's `INFO`. The last value is cached, because nats.js clears it during a reconnect, when the checks
+   * against stale reads matter most.
+   */
   get #server(): ServerInfo | undefined {
     this.#lastServer = this.connection.info ?? this.#lastServer;
     return this.#lastServer;
@@ -83,6 +93,7 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   get fencesSubjects(): boolean {
     const { cluster, version = '' } = this.#server ?? {};
+    // The pattern matches the versions 2.0 to 2.9.
     return cluster === undefined || !/^2\.\d\./.test(version);
   }
 
@@ -90,7 +101,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     return this.#startedWithProofs && !this.#areDirectReadsDenied && this.#serverHasProofs;
   }
 
-  /** Concurrent reads of a stream share one confirmation of its leader. */
+  /** Fetches a stream's read index. Concurrent calls for the same stream share one fetch. */
   readIndex(stream: string, fetch: () => Promise<number>): Promise<number> {
     const sharedFetch = this.#readIndexes.get(stream) ?? coalesced(fetch);
     this.#readIndexes.set(stream, sharedFetch);
@@ -157,7 +168,10 @@ export class JetStreamBroker implements Broker, StreamHost {
     await this.#ensureStream({ config, updates, timeoutMs, maxBytes: this.#settings.maxBytes }).catch(throwBrokerError);
   }
 
-  /** A process may start on a server that is cut off. The request is then repeated on the next server. */
+  /**
+   * Creates or updates a stream. It retries during elections and after a reconnect, because the first server may lack a
+   * quorum.
+   */
   async #ensureStream(plan: StreamPlan): Promise<void> {
     if (this.#settings.replicas > 1) this.quorum.add(plan.config.name);
     const endMs = this.clock.elapsed() + (plan.timeoutMs ?? openTimeoutMs);
@@ -199,10 +213,15 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   readonly accountUsage = coalesced(() => this.space.fetchUsage().catch(throwBrokerError));
 
-  /** Dozens of streams may be missing at once, so concurrent calls share a listing. */
+  /**
+   * Lists all streams. Concurrent calls share one request, because dozens of reads may check for a missing stream at
+   * once.
+   */
   readonly streamNames = coalesced(() => this.#listStreams());
 
-  /** Whether JetStream may run on several servers, which a leaf node does not reveal about another domain. */
+  /**
+   * Whether JetStream may run on several servers. This is assumed for a remote domain, whose topology is not visible.
+   */
   get mayBeClustered(): boolean {
     return Boolean(this.#server?.cluster) || this.#settings.domain !== undefined;
   }

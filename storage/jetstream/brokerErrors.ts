@@ -29,7 +29,10 @@ export const throwBrokerError = (error: unknown): never => {
   throw error instanceof BrokerError ? error : new BrokerError(classifyFailure(error), messageWithRemedy(error), error);
 };
 
-/** nats.js reports "jetstream is not enabled" whenever nothing responds, which is normal during an election. */
+/**
+ * Rethrows a failed append as a `BrokerError`. nats.js reports "jetstream is not enabled" whenever nothing responds,
+ * which is normal during an election.
+ */
 export const translateAppend = (error: unknown): never => {
   if (error instanceof Error && error.name === 'JetStreamNotEnabled')
     throw new BrokerError('unavailable', noStreamText, error);
@@ -39,7 +42,7 @@ export const translateAppend = (error: unknown): never => {
 /** `JSAccountResourcesExceededErr` in `server/errors.json`. */
 const accountFullCode = 10_002;
 
-/** Encodes the verdict on a write that was never sent, as the server would. */
+/** Encodes a JetStream error acknowledgement for a write that this process refused to send. */
 export const encodeRejectionAck = (error: unknown): Uint8Array => {
   const kind = error instanceof BrokerError ? error.kind : classifyFailure(error);
   const codes = { code: kind === 'unavailable' ? 503 : 400, err_code: kind === 'full' ? accountFullCode : 0 };

@@ -63,7 +63,7 @@ interface LogMessage extends Pick<StoredMsg, 'seq' | 'data'> {
   readonly header: MsgHdrs | undefined;
 }
 
-/** This leaves space for headers within the server's message limit of 1 MiB. */
+/** Maximum size of one part of an entry. It leaves space for headers within the server's message limit of 1 MiB. */
 const partBytes = 786_432;
 const timeoutMs = 5_000;
 const fetchOptions = { max_messages: 200, expires: timeoutMs };
@@ -116,7 +116,10 @@ export class JetStreamLog {
     return info.state;
   }
 
-  /** A server may fail just after `remove`. The log then continues on a majority until `isReplicated` adds the rest. */
+  /**
+   * Creates the stream. If a server is down, it uses fewer replicas, but at least a majority. `isReplicated` adds the
+   * rest later.
+   */
   async #createStream(replicas: number): Promise<StreamInfo> {
     const config = { name: this.#name, subjects: [`${this.#name}.>`], num_replicas: replicas, allow_direct: false };
     return this.#manager.streams.add(config).catch((error: unknown) => {
@@ -171,7 +174,7 @@ export class JetStreamLog {
     for await (const message of this.#readMessages('log', Math.max(0, Math.floor(after)) + 1)) {
       const { seq, data } = message;
       const flags = data[0] ?? 0;
-      // A writer may have died in the middle of an entry.
+      // Discard the parts of an unfinished entry, whose writer died before it sent the last part.
       if (flags & firstPartFlag) parts = [];
       parts.push(data.subarray(1));
       if (flags & lastPartFlag) yield { at: seq, position: positionOf(message), bytes: concatBytes(...parts) };
@@ -223,6 +226,7 @@ export class JetStreamLog {
       return seq;
     };
     const published = this.#publishing.then(publish);
+    // The caller receives the error, which must not block later appends.
     this.#publishing = published.catch(() => undefined);
     return published;
   }
@@ -283,6 +287,7 @@ export class JetStreamLog {
         }
       }
     } finally {
+      // If the deletion fails, the server removes the idle consumer later.
       await consumer.delete().catch(() => false);
     }
   }

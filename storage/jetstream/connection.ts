@@ -39,7 +39,10 @@ export interface JetStreamSettings extends Pick<StreamOptions, 'domain' | 'maxBy
 export interface JetStreamAccess extends JetStreamSettings {
   /** The server's size limit for one message, in bytes. It is known only after `open` has resolved. */
   readonly maxPayload?: number | undefined;
-  /** With a clock, folder sync keeps trying to add missing replicas, and leaves a server that has no quorum. */
+  /**
+   * If a clock is given, folder sync periodically adds missing replicas, and disconnects from a server without a
+   * quorum.
+   */
   readonly clock?: Clock | undefined;
   /** Waits until a server is reachable. It always resolves with the same connection. */
   readonly open: () => Promise<NatsConnection>;
@@ -100,14 +103,14 @@ export const inboxPrefixOf = (connection: NatsConnection): string =>
 const reconnectMs = 250;
 /** JetStream needs a quorum, so three replicas are the fewest that tolerate the loss of a server. */
 const clusterReplicas = 3;
-/** The limit of nats-server. */
+/** The highest replica count that nats-server supports. */
 const replicasMax = 5;
-/** A smaller stream could not hold one record of the maximum size. */
+/** The lowest allowed `maxBytes`. A smaller stream could not hold one record of the maximum size. */
 const maxBytesMin = 1_000_000;
 
 /**
- * The default replica count. A server names its cluster in `INFO`, however many of its addresses the client knows. The
- * servers of a domain may be a cluster even if the leaf node is not.
+ * Returns the default replica count: three if the server reports a cluster, and otherwise one. A remote JetStream
+ * domain is assumed to be a cluster, because the leaf node does not reveal it.
  */
 export const defaultReplicasFor = ({ info }: Pick<NatsConnection, 'info'>, domain: string | undefined): number =>
   info?.cluster || domain !== undefined ? clusterReplicas : 1;
@@ -123,7 +126,7 @@ export const checkStreamOptions = ({ replicas, maxBytes, domain }: StreamOptions
 };
 
 /**
- * The connection survives restarts of the servers.
+ * Opens a connection that reconnects automatically when servers restart.
  * @throws BusUnavailableError, BusDeniedError, TlsRequiredError, BusOptionError
  */
 export const connectJetStream = async (options: JetStreamOptions): Promise<NatsConnection> => {
@@ -187,6 +190,7 @@ export class SharedJetStream implements JetStreamAccess {
     this.#isClosed = true;
     void this.#connecting?.then(
       (connection) => connection.close(),
+      // If connecting failed, there is nothing to close, and the callers of `open` have the error.
       () => undefined,
     );
   }

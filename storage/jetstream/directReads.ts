@@ -1,4 +1,7 @@
-/** Reads several subjects from one replica with a direct get (`multi_last`, NATS ADR-31), which also reports its position. */
+/**
+ * Reads several subjects from one replica with a direct get (`multi_last`, NATS ADR-31), which also reports the
+ * replica's last sequence number.
+ */
 import type { Msg, NatsConnection } from 'nats';
 import { BrokerError, type ReplicaView, type StoredMessage } from '../broker.ts';
 import { toStoredMessage } from './messages.ts';
@@ -19,7 +22,8 @@ export const readDirect = async (
     if (description === 'No Results') return { messages, lastSeq: 0 };
     if (code !== 0 && code !== endOfBatchStatus)
       throw new BrokerError('unavailable', `a direct read failed: ${code} ${description}`);
-    // Each reply names its predecessor, so a reply that was lost cannot look like an absent record.
+    // Each reply carries its predecessor's sequence number. Fail on a gap, or a lost reply would look like an absent
+    // record.
     if (Number(headerOf(reply, 'Last-Sequence')) !== previousSeq) break;
     if (code === endOfBatchStatus) {
       if (Number(headerOf(reply, 'Num-Pending')) > 0) break;

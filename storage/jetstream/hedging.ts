@@ -11,7 +11,9 @@ type Timers = Clock;
 
 /** The interval between the attempts of a read while its stream is electing a leader. */
 const electionHedgeMs = 400;
-/** A healthy server delivers the first message of a scan much sooner. */
+/**
+ * A scan is hedged if no message has arrived after this time. A healthy server delivers the first message much sooner.
+ */
 const scanHedgeMs = 250;
 /** Reading from the leader takes one round trip for each message, so only short scans are hedged. */
 const hedgedScanMax = { messages: 256, bytes: 4_000_000 };
@@ -58,9 +60,12 @@ export class HedgedReads {
 }
 
 export interface ScanSources {
-  /** The fast way. A consumer needs the metadata leader, and may be placed on a server that is unreachable. */
+  /**
+   * Scans with a consumer. This is fast, but needs the metadata leader, and the consumer may land on an unreachable
+   * server.
+   */
   readonly consume: (visit: (message: StoredMessage) => void, signal: AbortSignal) => Promise<void>;
-  /** The slow way, which needs only the stream's leader. */
+  /** Fetches the messages one by one. This is slow, but needs only the stream's leader. */
   readonly fetch: () => AsyncIterable<StoredMessage>;
 }
 
@@ -89,7 +94,7 @@ export const hedgedScan = async (
     isNeeded = false;
   });
   const hedge = async (): Promise<void> => {
-    // If the leader fails too, the consumer's outcome is the one that counts.
+    // If this fallback fails, ignore its error and return the consumer's result or error.
     const messages = isNeeded ? await fetchAll().catch(() => undefined) : undefined;
     if (messages === undefined || !isNeeded) return consumed;
     consumerAbort.abort();
@@ -97,6 +102,7 @@ export const hedgedScan = async (
   };
   await settlesWithin(clock, scanHedgeMs, consumed);
   const hedged = hedge();
+  // Finish as soon as the consumer succeeds. If it fails or was aborted, the fallback decides the outcome.
   await Promise.race([
     hedged,
     consumed.then(

@@ -39,8 +39,7 @@ export const createWithRetry = async <T>(create: () => Promise<T>): Promise<T> =
 /** A stream that has had no leader for this long is deleted. An election takes less time. */
 const leaderlessTimeoutMs = 20_000;
 /**
- * This timeout applies instead while some replicas are offline, because they bring their data back after a restart, an
- * upgrade or a repair.
+ * The longer timeout for a leaderless stream with offline replicas, which may return with their data after maintenance.
  */
 const offlineReplicaTimeoutMs = 10 * 60_000;
 
@@ -66,6 +65,7 @@ export class LeaderlessStreamReaper {
   /** Deletes the streams that have been leaderless for too long, and returns their names. Call it every few seconds. */
   async look(connection: NatsConnection): Promise<readonly string[]> {
     const { streams } = await jetstreamManager(connection, { checkAPI: false });
+    // A stream that is missing or does not answer is not known to be leaderless, so it is left alone.
     const streamInfos = await Promise.all(this.#names.map((name) => streams.info(name).catch(() => undefined)));
     const leaderless = streamInfos.flatMap((info) => (info?.cluster && !info.cluster.leader ? [info] : []));
     const nowMs = this.#clock.elapsed();

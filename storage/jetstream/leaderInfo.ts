@@ -9,11 +9,16 @@ import { BrokerError } from '../broker.ts';
 
 const nanosPerMs = 1e6;
 
-/** Whether the stream is on a server without a cluster. A leaf node without one gives its own name as the cluster's. */
+/**
+ * Whether the stream is on a server without a cluster. A standalone leaf node reports its own name as the cluster name.
+ */
 export const isStandalone = ({ cluster }: Pick<StreamInfo, 'cluster'>): boolean =>
   cluster?.replicas === undefined && (!cluster?.name || cluster.name === cluster.leader);
 
-/** The responder lists the other replicas, so only the leader's reply omits the leader from them. */
+/**
+ * Whether the leader sent this reply. A server lists all replicas except itself, so the leader must be absent from the
+ * list.
+ */
 const isFromLeader = (info: StreamInfo): boolean => {
   const { config, cluster } = info;
   if (cluster?.replicas === undefined) return config.num_replicas <= 1 || isStandalone(info);
@@ -23,12 +28,12 @@ const isFromLeader = (info: StreamInfo): boolean => {
 /** Returns how long ago the leader last had contact with a majority of the replicas. */
 export const quorumAgeMs = ({ cluster }: StreamInfo): number => {
   const followers = cluster?.replicas ?? [];
-  // The time is 0 for a follower that has never responded.
+  // `active` is the time since the follower's last response, or 0 if it has never responded.
   const ages = followers.map(({ active }) => (active > 0 ? active / nanosPerMs : Number.POSITIVE_INFINITY));
   return ages.sort((a, b) => a - b)[Math.ceil(followers.length / 2) - 1] ?? 0;
 };
 
-/** A follower answers the leader's heartbeat every second. */
+/** A follower counts as absent after this much silence. A healthy follower answers a heartbeat every second. */
 const absentMs = 1_500;
 
 export const hasAbsentReplica = ({ cluster }: StreamInfo): boolean =>
@@ -49,7 +54,7 @@ export const fetchLeaderInfo = async (
   for await (const reply of await connection.requestMany(`${apiPrefix}.STREAM.INFO.${name}`, request, { maxWait })) {
     const info = reply.json<StreamInfo & { readonly error?: object; readonly total?: number }>();
     if (info.error !== undefined || !isFromLeader(info)) continue;
-    // A long list of subjects comes in several pages.
+    // Accept the reply only if it lists all subjects, because the server splits long lists into pages.
     if (Object.keys(info.state.subjects ?? {}).length >= (info.total ?? 0)) return info;
   }
   throw new BrokerError('unavailable', `the stream ${name} has no reachable leader`);

@@ -30,7 +30,7 @@ export const toStoredMessage = (
   headers: () => headersOf(headers),
 });
 
-/** A scan visits up to millions of messages, so everything except the payload is parsed only on demand. */
+/** Wraps a nats.js message and parses its metadata lazily, because a scan may visit millions of messages. */
 export class DeliveredMessage implements StoredMessage, IncomingMessage {
   readonly #message: Msg;
 

@@ -7,7 +7,9 @@ import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import { BrokerError, isBrokerFailure } from '../broker.ts';
 
-/** A stream that another process has just created is also listed, so the read is repeated before it fails. */
+/**
+ * Maximum attempts to read a stream that is listed but not found, as happens just after another process has created it.
+ */
 const attemptsMax = 4;
 const retryMs = 100;
 

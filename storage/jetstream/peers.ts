@@ -29,7 +29,7 @@ interface StreamReplicas {
 export interface Peers {
   /** The names of the servers that responded. */
   readonly answering: ReadonlySet<string>;
-  /** It is undefined while JetStream has no quorum. */
+  /** The ids of all peers, or undefined while JetStream has no quorum. */
   readonly ids: ReadonlySet<string> | undefined;
   readonly streams: ReadonlyMap<string, StreamReplicas>;
 }
@@ -58,7 +58,10 @@ const responseSchema = z.object({
 const stallMs = 500;
 const timeoutMs = 5_000;
 
-/** A server omits itself from the list of replicas, and only the leader knows all members. */
+/**
+ * Returns the peer ids of a Raft group as one server sees it. A server omits itself from `replicas`, so it is added
+ * here.
+ */
 const membersOf = (server: string, { leader, replicas }: RaftGroup): readonly string[] => [
   peerIdOf(server),
   ...(leader === '' ? [] : [peerIdOf(leader)]),

@@ -30,7 +30,7 @@ type Config = Partial<StreamConfig> & Pick<StreamConfig, 'name'>;
 
 export interface StreamPlan {
   readonly config: Config;
-  /** Settings that an existing stream takes on too. */
+  /** Settings that are applied even if the stream already exists. */
   readonly updates?: Partial<StreamUpdateConfig> | undefined;
   /** The size limit that the user has chosen. A lower limit of an existing stream is raised to it. */
   readonly maxBytes?: number | undefined;
@@ -49,7 +49,10 @@ export const bucketConfig = (bucket: string): Config => ({
   allow_rollup_hdrs: true,
 });
 
-/** What a lookup found. There is no reply while a new stream is electing its first leader. */
+/**
+ * A stream's configuration, or `unknown` if the lookup timed out, as it does while a new stream elects its first
+ * leader.
+ */
 type LookupResult = StreamConfig | 'missing' | 'unknown';
 
 interface Batch {
@@ -139,7 +142,7 @@ export class Provisioner {
       num_replicas: limits.tier ?? this.#settings.replicas,
     }));
     const reservesSpace = Number.isFinite(limits.bytes) && plannedStreams.some(({ max_bytes }) => max_bytes > 0);
-    // The server itself refuses a single stream without leaving anything behind.
+    // A single stream needs no advance check, because the server's refusal cannot leave a partial batch behind.
     if (plannedStreams.length === 1 || !(reservesSpace || Number.isFinite(limits.streams))) return limits;
     const existing: StreamSize[] = [];
     for await (const { config } of manager.streams.list()) existing.push(config);
@@ -155,7 +158,8 @@ export class Provisioner {
       const bounds = [config.max_bytes, size, limits?.bytesPerStream].filter((bound) => bound !== undefined);
       return { ...config, max_bytes: Math.min(...bounds) };
     }
-    // By default, a full stream would delete its oldest messages, which are the states of idle actors.
+    // Make a full stream refuse writes. By default, it would delete its oldest messages, which are the states of idle
+    // actors.
     return size === undefined ? config : { ...config, max_bytes: size, discard: DiscardPolicy.New };
   }
 
@@ -167,7 +171,7 @@ export class Provisioner {
     } catch (error) {
       if (error instanceof TimeoutError) throw error;
       if (isConfigMismatch(error)) return (await manager.streams.info(config.name)).config;
-      // A server may check the account's limits before it notices that another process has created the stream.
+      // Another process may have created the stream meanwhile, which the server can report as an exceeded limit.
       const existing = await lookUpStream(await this.#createManager(this.#lookupTimeoutMs), config.name);
       if (typeof existing === 'object') return existing;
       throw error;
@@ -219,7 +223,10 @@ const lookUpStream = ({ streams }: JetStreamManager, name: string): Promise<Look
     },
   );
 
-/** An update rewrites the stream's metadata file, which can fail on a full disk, so it is sent only if necessary. */
+/**
+ * Returns the settings to update, or undefined if none differs. Needless updates are avoided because they can fail on a
+ * full disk.
+ */
 const requiredConfigChanges = (current: StreamConfig, plan: StreamPlan): Partial<StreamUpdateConfig> | undefined => {
   const { config, maxBytes = 0, updates } = plan;
   const size = Math.min(maxBytes, config.max_bytes ?? maxBytes);

@@ -20,23 +20,36 @@ export interface QuorumWatchOptions {
   readonly connection: NatsConnection;
   readonly manager: Promise<JetStreamManager>;
   readonly clock: Clock;
-  /** The unit of all periods, 500 ms by default. A longer one suits a connection whose replies queue behind bulk data. */
+  /**
+   * The duration of a tick, in which all timeouts are counted. Default: 500 ms. Use more if replies queue behind bulk
+   * data.
+   */
   readonly tickMs?: number;
   /** Called once when the quorum is lost, and once when it is reachable again. */
   readonly onChange?: ((hasQuorum: boolean, server: string) => void) | undefined;
 }
 
-/** Silence is counted in ticks rather than in time, which excuses a blocked event loop. */
+/**
+ * Timeouts are counted in timer ticks instead of elapsed time, so that a blocked event loop does not look like a lost
+ * quorum.
+ */
 const defaultTickMs = 500;
-/** Leaders contact their followers once a second, so evidence from a healthy stream can be that old. */
+/**
+ * Probing starts after this many ticks without evidence of a quorum. Even a healthy stream's evidence can be a second
+ * old.
+ */
 const probeTicks = 3;
 const suspectTicks = 5;
-/** The other servers cannot elect a new leader sooner, so until then no read is stale. */
+/**
+ * Reads are rejected after this many ticks without a quorum. Earlier reads are safe, because an election takes longer.
+ */
 const distrustReadsTicks = 7;
 const switchServerTicks = 8;
 /** The time that the next server gets to show a quorum. */
 const newServerGraceTicks = 4;
-/** With this many streams, it is unlikely that one server led them all. */
+/**
+ * The number of streams to probe when a lost quorum is suspected. One failed server is unlikely to have led them all.
+ */
 const probeSampleSize = 12;
 /** A server stops advertising the peers that it cannot reach, so their addresses are remembered for this long. */
 const addressRetentionTicks = 120;
@@ -113,11 +126,12 @@ export class QuorumWatch {
       const info = await fetchLeaderInfo(connection, await manager, stream);
       const ageMs = quorumAgeMs(info);
       this.#streams.delete(stream);
-      // A stream with one replica says nothing about the other servers.
+      // Stop probing a stream with one replica, because it cannot show whether other servers are reachable.
       if (info.config.num_replicas > 1) this.#streams.add(stream);
       this.#recordQuorum(sentTick - Math.floor(ageMs / this.#tickMs));
     } catch (error) {
-      // The metadata leader reports missing streams. Any other failure is the silence that this class counts.
+      // Only a metadata leader reports a missing stream, which proves a quorum. Other errors just leave the timeout
+      // running.
       if (isStreamMissing(error)) this.#recordQuorum(sentTick);
     }
   }
@@ -133,7 +147,7 @@ export class QuorumWatch {
     const { connection, onChange } = this.#options;
     const server = connection.getServer();
     this.#switchServerTick = this.#tick + newServerGraceTicks;
-    // The client is already looking for another server.
+    // An empty address means that the client is already reconnecting.
     if (server === '') return;
     if (!this.#hasSwitchedServer) onChange?.(false, server);
     this.#hasSwitchedServer = true;

@@ -3,10 +3,12 @@
  * position includes every acknowledged write if a majority has responded to that leader since the read began. A deposed
  * leader cannot show that, because the responses make it step down.
  *
- * Unlike a barrier message, this works in a full store, with read-only credentials and in a stream with a fenced writer.
+ * Unlike a barrier message, this works in a full store, with read-only credentials and in a stream with a fenced
+ * writer.
  *
  * Trade-off: the server reports when a response arrived, and not which request it answers. A response that a partition
- * has held back therefore counts until the deposed leader reads the vote request behind it. Owners do not rely on this.
+ * has delayed can therefore confirm a deposed leader for a moment, until that leader learns of the election. Shard
+ * owners are not affected, because they confirm their reads with a compare-and-set.
  */
 import type { StreamInfo } from '@nats-io/jetstream';
 import type { Clock } from '../../timing/clock.ts';
@@ -14,7 +16,10 @@ import { delay } from '../../timing/waiting.ts';
 import { BrokerError } from '../broker.ts';
 import { quorumAgeMs } from './leaderInfo.ts';
 
-/** Together they exceed the interval of the leader's heartbeats, on which a reader without `startRound` depends. */
+/**
+ * The delays add up to more than the leader's heartbeat interval, so a read succeeds even if `startRound` has no
+ * effect.
+ */
 const retryDelaysMs = [0, 5, 50, 200, 400, 400, 400];
 
 export interface LeaderAccess {

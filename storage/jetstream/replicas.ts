@@ -39,7 +39,8 @@ export const createReplicated = async <T>(
     } catch (error) {
       const fallbackCount = access.isReplicasConfigured ? undefined : fallbackReplicaCount(error, replicas);
       if (fallbackCount === undefined) throw error;
-      // A single server behind a leaf node looks like a cluster, but one replica is the right count for it.
+      // Do not report under-replication if the remote domain turns out to be a single server, for which one replica is
+      // right.
       if (!hasCode(error, notClusteredCode)) refusal = error;
       replicas = fallbackCount;
     }
@@ -60,7 +61,8 @@ export const raiseReplicas = async (
     const info = await streams.info(name);
     currentReplicas = info.config.num_replicas;
     if (currentReplicas >= replicas) return true;
-    // A single nats-server 2.9 would accept the update, and then claim replicas that do not exist.
+    // Skip the update on a standalone server, because nats-server 2.9 would accept it and report replicas that do not
+    // exist.
     if (isStandalone(info)) {
       if (isReplicasConfigured) onUnderReplicated?.(currentReplicas, 'the JetStream server is not part of a cluster');
       return false;

@@ -1,4 +1,7 @@
-/** The stream port on JetStream. In a cluster, it hedges reads and rejects replies that may be outdated. */
+/**
+ * Implements `Stream` on JetStream. In a cluster, it repeats slow reads (`hedging.ts`), and rejects replies while the
+ * server has no quorum (`quorumWatch.ts`), because they may be stale.
+ */
 import {
   type Consumer,
   type ConsumerMessages,
@@ -36,14 +39,16 @@ import { fetchConfirmedInfo } from './readIndex.ts';
 import { isConsumerLimit, isDenied } from './refusals.ts';
 import { readStream } from './streamReader.ts';
 
-/** The replies to a scan's requests may be queued behind many messages. */
+/** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
 const followBatchSize = 64;
 /** The server removes the consumer of a dead process after this time, so that it stops counting against limits. */
 const followIdleMs = 30_000;
 const pollMs = 100;
 const unusedSubject = 'isochron.unused';
-/** A consumer lives on one server. After two missed heartbeats, it is replaced. */
+/**
+ * The heartbeat interval of a consumer. After two missed heartbeats, its server counts as failed and it is recreated.
+ */
 const followHeartbeatMs = 1_000;
 
 export interface Clients {
@@ -64,7 +69,7 @@ export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'stream
   readonly provesReads: boolean;
   directReadsDenied(): void;
   readIndex(stream: string, fetch: () => Promise<number>): Promise<number>;
-  /** It becomes false when the server has denied this user a purge. */
+  /** Whether this user may purge streams. It is true until the server denies a purge. */
   mayPurge: boolean;
   clients(timeoutMs: number): Clients;
   routeOf(subject: string): string;
@@ -146,7 +151,8 @@ export class JetStreamStream implements Stream {
     try {
       return await this.#query(read, true);
     } catch (error) {
-      // Nothing responds if the stream is missing, or if only releases up to 0.5 have used it.
+      // Check whether the stream has direct gets disabled, as releases up to 0.5 leave it. No server responds in that
+      // case.
       if (!isBrokerFailure(error, 'unavailable', 'timeout')) throw error;
       const { config } = await this.#query(() => manager.streams.info(this.#name));
       if (config.allow_direct) throw error;
@@ -182,7 +188,10 @@ export class JetStreamStream implements Stream {
     return broker.readIndex(this.#name, async () => (await fetchConfirmedInfo(broker.clock, access)).state.last_seq);
   }
 
-  /** A purge goes through the Raft log even if it matches nothing, and needs no space. */
+  /**
+   * Makes the leader contact its followers, with a purge that matches nothing. The purge is replicated, but needs no
+   * space.
+   */
   async #replicateNoOp(): Promise<void> {
     if (!this.#broker.mayPurge) return;
     await this.#query(() => this.purge(unusedSubject, 1)).catch((error: unknown) => {
@@ -257,8 +266,8 @@ export class JetStreamStream implements Stream {
   }
 
   /**
-   * Ends when the consumer's server falls silent, and after a reconnect. In both cases, nats.js would wait for half a
-   * minute if its first attempt to find the consumer failed.
+   * Yields the messages of one consumer, until its server falls silent or the client reconnects. The caller then
+   * creates a new consumer, because the recovery in nats.js can take half a minute.
    */
   async *#consume({ from, filter }: ScanOptions, signal: AbortSignal): AsyncGenerator<StoredMessage> {
     const options = { opt_start_seq: from, ...(filter !== undefined && { filter_subjects: filter }) };
@@ -308,7 +317,7 @@ export class JetStreamStream implements Stream {
   }
 
   async purge(filter: string, upTo: number): Promise<void> {
-    // The server takes the sequence number 1 to mean that there is no limit.
+    // There is nothing to purge, and the server would interpret the resulting `seq: 1` as "purge everything".
     if (upTo < 1) return;
     const { streams } = await this.#clients.manager;
     await streams.purge(this.#name, { filter, seq: upTo + 1 }).catch(throwBrokerError);

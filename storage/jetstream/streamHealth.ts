@@ -22,7 +22,7 @@ export interface StreamsHealth {
 /** The streams of durable actors, synced folders and deliveries. An account may hold others too. */
 const ownStreamPattern = /^(?:KV_|OBJ_)?(?:isochron-|replication-)|^delivery$|^KV_leases/;
 const nearlyFullFraction = 0.9;
-/** A follower that is further behind than this is catching up, and is not merely a few writes late. */
+/** A follower that lags by more than this many operations is reported as catching up. */
 const lagMax = 1_000;
 
 const replicationProblemOf = (
@@ -47,7 +47,7 @@ export const inspectStreams = async (
 ): Promise<StreamsHealth> => {
   const manager = await jetstreamManager(connection, jetStreamOptions(settings, requestTimeoutMs));
   const names: string[] = [];
-  // A listing with details would silently omit the streams that have no leader.
+  // List only the names, because a listing with details silently omits the streams that have no leader.
   for await (const name of manager.streams.names()) if (ownStreamPattern.test(name)) names.push(name);
   const infos: StreamInfo[] = [];
   const inspect = async (stream: string): Promise<readonly StreamProblem[]> => {

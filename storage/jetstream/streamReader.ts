@@ -10,7 +10,7 @@ import { inboxPrefixOf } from './connection.ts';
 
 export interface ReadStreamOptions {
   readonly connection: NatsConnection;
-  /** It needs a long timeout, because its replies may be queued behind many messages. */
+  /** The manager needs a long timeout, because its replies may be queued behind many messages. */
   readonly manager: JetStreamManager;
   readonly clock: Clock;
   readonly stream: string;
@@ -19,7 +19,7 @@ export interface ReadStreamOptions {
   readonly visit: (message: Msg) => void;
   readonly filter?: string | undefined;
   readonly headersOnly?: boolean | undefined;
-  /** After it has aborted, no further consumer is created. */
+  /** Aborting this signal prevents further attempts of the scan. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -51,6 +51,7 @@ export const readStream = (options: ReadStreamOptions): Promise<void> => {
   scanQueuesByConnection.set(options.connection, queues);
   const queueIndex = queues.count++ % concurrentScansMax;
   const read = Promise.resolve(queues.ends[queueIndex]).then(() => scanUntilComplete(options));
+  // The caller receives the error, which must not block the next scan in this queue.
   queues.ends[queueIndex] = read.catch(() => undefined);
   return read;
 };
@@ -94,13 +95,14 @@ class ScanAttempt {
         headers_only: headersOnly,
         ...(filter !== undefined && { filter_subject: filter }),
       });
-      // The server removes an abandoned consumer once it has been inactive.
+      // Abandon a consumer that is slow to start. The server removes it once it has been inactive.
       if (startMs !== undefined && !(await settlesWithin(clock, startMs, created)) && !this.#hasReceived) return false;
       const { name, delivered, num_pending: pendingCount } = await created;
       this.#hasReceived = true;
-      // Some messages may already be in flight.
+      // The total includes the messages that the server sent before it confirmed the consumer.
       const expectedCount = delivered.consumer_seq + pendingCount;
       const isComplete = this.#receivedCount >= expectedCount || (await this.#awaitRemaining(expectedCount));
+      // If the deletion fails, the server removes the inactive consumer later.
       void manager.consumers.delete(stream, name).catch(() => undefined);
       if (this.#failure !== undefined) throw this.#failure.error;
       return isComplete;
@@ -138,7 +140,10 @@ class ScanAttempt {
     }
   }
 
-  /** An error that escaped from a subscription's callback would stop the reader of the whole connection. */
+  /**
+   * Calls the visitor and saves its error for `run`. Throwing from a subscription callback would stop the whole
+   * connection.
+   */
   #visit(message: Msg): void {
     try {
       if (this.#failure === undefined) this.#options.visit(message);

@@ -124,7 +124,7 @@ class MapStore implements MemoryStore {
     this.#bytesMax = bytesMax;
   }
 
-  /** An undefined entry deletes its key. */
+  /** Applies the changes atomically. A key whose entry is undefined is deleted. */
   #write(changes: ReadonlyMap<string, Uint8Array | undefined>): void {
     const previousEntries = new Map([...changes.keys()].map((key) => [key, this.#entries.get(key)]));
     const bytes = this.#bytes + sizeOf(changes) - sizeOf(previousEntries);

@@ -25,6 +25,7 @@ export interface Commands {
   readonly checks: CommandChecks;
 }
 
+/** A statement with its bound parameters (`cells`). `name` is empty for SQL that is not a named command. */
 export interface SqlCommand {
   readonly name: string;
   readonly sql: string;

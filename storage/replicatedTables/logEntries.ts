@@ -101,8 +101,8 @@ export class LogEntries {
         'the log',
         'an entry contains raw SQL, although all nodes support named commands',
       );
-    // SQL entries come from releases up to 0.3, which validated them before writing. They lack the data for the current
-    // checks.
+    // Clear the command names, which skips the checks. Raw SQL comes from releases up to 0.3, which validated it before
+    // writing and did not log the data that the checks need.
     return changes.map(([sql, cells]) => ({ ...registry.findBySql(sql, cells), name: '' }));
   }
 

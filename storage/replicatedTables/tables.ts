@@ -178,6 +178,7 @@ export class ReplicatedTables implements Tables {
     // The fractional sequence number places the snapshot between the last entry and the next one.
     const restoring = log.putCopy({ at: this.#appliedSeq() + 0.5, position, pieces: copy });
     this.#syncState = 'behind';
+    // Queued writes resume whether or not the restore succeeds. The next line throws its error.
     this.#flushing = restoring.catch(() => undefined).then(() => this.#flushWrites());
     await restoring;
     await this.catchUp();
@@ -306,7 +307,7 @@ export class ReplicatedTables implements Tables {
     const copy = this.copy();
     await log.putCopy({ at: this.#appliedSeq(), position: formatPosition(position), pieces: () => copy });
     if (typeof this.#syncState === 'object' && this.#syncState.lost > 0) onBroughtBack?.(this.#syncState.lost);
-    // The log retains the entries after the snapshot, which the local tables may lack.
+    // The state `behind` must remain, because the log may have entries after the snapshot that the local tables lack.
     if (this.#syncState !== 'behind') this.#syncState = 'inSync';
     this.#bytesSinceSnapshot = 0;
   }
@@ -409,7 +410,8 @@ export class ReplicatedTables implements Tables {
       // Each change was valid by itself, but their combination is not.
       if (rejection !== undefined) throw rejection;
     } catch (error) {
-      // The entry may have been stored anyway, or another node has written.
+      // Catch up before the next write, because the entry may have been stored anyway, or another node may have
+      // written.
       this.#syncState = 'behind';
       throw error;
     }

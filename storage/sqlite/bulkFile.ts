@@ -58,6 +58,7 @@ const openFile = (path: string): number => {
   try {
     return openSync(path, 'r+');
   } catch {
+    // The file is probably missing. If the cause is another one, the exclusive creation throws too.
     return openSync(path, 'wx+', 0o600);
   }
 };

@@ -7,24 +7,31 @@ import type Database from 'libsql';
 
 /** SQLite's default checkpoint threshold. */
 export const checkpointPages = 1_000;
-/** During a pause, the log may grow to this size or to that of the main file. */
+/**
+ * While checkpoints are paused, the write-ahead log may grow to this size or to that of the main file, whichever is
+ * larger.
+ */
 const pausedLogBytes = 256_000_000;
 /** The log shrinks to this size after a pause. */
 const logBytes = 16_000_000;
 
 export const pauseRequestPath = (file: string): string => `${realpathSync(file)}-copying`;
 
-/** A killed backup leaves its request behind. The checkpoint after a pause may need as much space as the log has taken. */
+/**
+ * Whether the write-ahead log has grown so large that the pause must end, for example because the backup was killed.
+ * The next checkpoint may need as much free disk space as the log occupies.
+ */
 const isLogTooLarge = (file: string): boolean => {
   const { bavail, bsize } = statfsSync(file);
   const { size } = statSync(`${file}-wal`);
   return size > Math.max(pausedLogBytes, statSync(file).size) || size > (bavail * bsize) / 2;
 };
 
-/** Returns a function to call before each write. */
+/** Returns a function that pauses or resumes checkpoints according to the request file. Call it before each write. */
 export const followPauseRequests = (path: string, db: Database.Database): (() => void) => {
   if (path === ':memory:') return () => {};
-  // SQLite keeps the log beside the target of a symbolic link, and the working directory may change.
+  // Resolve the path once, because SQLite keeps its log beside a symbolic link's target, and the working directory may
+  // change.
   const file = realpathSync(path);
   const request = pauseRequestPath(file);
   let isPaused = false;

@@ -26,7 +26,10 @@ import { pauseRequestPath } from './checkpointPause.ts';
 import { openStore } from './store.ts';
 
 const attemptsMax = 20;
-/** A migration uses a rollback journal, without which a copy of its half-written file would be damaged. */
+/**
+ * The files that are copied with the store. The rollback journal is needed if a migration has half written the main
+ * file.
+ */
 const journalSuffixes = ['-wal', '-journal'];
 
 /**
@@ -72,7 +75,10 @@ const removeCopy = (directory: string): void => {
 
 const logHeaderBytes = 32;
 
-/** The header changes when SQLite starts to overwrite the log, which happens some time after the checkpoint. */
+/**
+ * Returns the write-ahead log's header, which changes when SQLite starts to overwrite the log and so invalidates a
+ * copy.
+ */
 const readLogHeader = (file: string): string => {
   if (!existsSync(`${file}-wal`)) return '';
   const header = Buffer.alloc(logHeaderBytes);
@@ -85,7 +91,10 @@ const readLogHeader = (file: string): string => {
   }
 };
 
-/** Returns false if the folder is not writable, in which case the copy has to fit between two checkpoints. */
+/**
+ * Asks the store's process to pause its checkpoints. Returns false if the folder is not writable, in which case the
+ * copy has to fit between two checkpoints.
+ */
 const requestPause = (file: string): boolean => {
   try {
     closeSync(openSync(pauseRequestPath(file), 'a'));

@@ -167,7 +167,7 @@ const finishCreating = (file: string, schema: SchemaHooks): void => {
   }
 };
 
-/** File tracers, such as that of Next.js, follow this only in its literal form, which the build preserves. */
+/** Keep this exact expression, by which file tracers such as that of Next.js find the dependency on libsql. */
 const requireModule = createRequire(import.meta.url);
 
 /**

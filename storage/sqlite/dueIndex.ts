@@ -8,9 +8,11 @@ import { checksumBytes } from '../entries.ts';
 import { type DueIndex, duePrefix } from '../store.ts';
 import { queryValues } from './database.ts';
 
+/** Extracts `keyed-due.<actor>.` from a key. */
 const prefixSql = `substr(key, 1, ${duePrefix.length} + instr(substr(key, ${duePrefix.length + 1}), '.'))`;
+/** Extracts the CBOR-encoded time, which follows the entry's checksum. */
 const timeSql = `substr(value, ${checksumBytes + 1})`;
-/** A cleared due time is stored as null, which is 0xf6. */
+/** Selects the due-time entries, except cleared ones, whose value is CBOR null (0xf6). */
 const isDueTimeSql = `key > '${duePrefix}' AND key < '${duePrefix}' || char(127) AND ${timeSql} <> x'f6'`;
 
 export const createDueIndexSql = `CREATE INDEX entry_due ON entry (${prefixSql}, ${timeSql}, key) WHERE ${isDueTimeSql}`;

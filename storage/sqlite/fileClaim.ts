@@ -21,7 +21,10 @@ import { errorText } from '../../protocol/errors.ts';
 import { StoreError } from '../errors.ts';
 
 const claims = new Map<Database.Database, FileClaim>();
-/** Closing or collecting one of these connections would checkpoint its outdated log into another owner's file. */
+/**
+ * Connections that have lost their file. They stay referenced and open, because closing or garbage-collecting one would
+ * checkpoint its stale write-ahead log into the new owner's file.
+ */
 const abandonedConnections: Database.Database[] = [];
 
 const ownerPathOf = (file: string): string => `${file}-owner`;
@@ -44,7 +47,10 @@ export const hasLiveOwner = (file: string): boolean => {
   }
 };
 
-/** A store must open on a full disk, so that it can be emptied. Removing the old owner file fences its process anyway. */
+/**
+ * Replaces the owner file, and returns its descriptor. A full disk is tolerated so that the store can be opened and
+ * emptied. Removing the old file is enough to fence the previous owner.
+ */
 const createOwnerFile = (path: string): number | undefined => {
   let descriptor: number | undefined;
   rmSync(path, { force: true });
@@ -81,7 +87,8 @@ class FileClaim {
       if (path === undefined) return undefined;
       const reason = `${path} was deleted or replaced while the store was open, so nothing more can be stored`;
       const loss = new StoreError('STORE_FAILED', this.file, `${reason}; restart this process`);
-      // An unmounted disk may return. The owner file then shows whether another process has opened the store meanwhile.
+      // Do not make the error permanent, because the disk may only be unmounted. When it returns, the owner file shows
+      // whether another process has opened the store.
       if (readFileIdentity(this.file) === undefined && this.#ownerDescriptor !== undefined) return loss;
       this.#loss = loss;
       // If only the log is gone, its acknowledged writes can still be saved through the open descriptor.
@@ -95,7 +102,7 @@ class FileClaim {
   release(): boolean {
     const ownsFile = this.#ownsFile;
     if (!ownsFile) abandonedConnections.push(this.#db);
-    // SQLite would otherwise checkpoint the deleted log when the process exits.
+    // Empty a deleted write-ahead log, or SQLite would checkpoint it into the new owner's file when this process exits.
     if (!ownsFile && fstatSync(this.#logDescriptor).nlink === 0) ftruncateSync(this.#logDescriptor);
     if (this.#isInPlace(ownerPathOf(this.file))) rmSync(ownerPathOf(this.file), { force: true });
     return ownsFile;
@@ -115,7 +122,10 @@ class FileClaim {
   }
 }
 
-/** Windows needs no claim, because its locks belong to a handle and an open file cannot be deleted. */
+/**
+ * Claims an open file for this process. Windows needs no claim, because its locks belong to a handle and an open file
+ * cannot be deleted.
+ */
 export const claimFile = (file: string, db: Database.Database): void => {
   if (file === ':memory:' || process.platform === 'win32') return;
   // The first read creates the write-ahead log.
@@ -140,7 +150,11 @@ export const releaseFile = (db: Database.Database): boolean => {
 /** Returns why this connection's writes would not survive a restart, if that is so. */
 export const findFileLoss = (db: Database.Database): StoreError | undefined => claims.get(db)?.findLoss();
 
-/** Call it before a write, to protect another owner's data, and again before the acknowledgement. @throws StoreError */
+/**
+ * Checks that this process still owns the file. Call it before a write, to protect another owner's data, and again
+ * before acknowledging the write.
+ * @throws StoreError
+ */
 export const checkFileClaim = (db: Database.Database): void => {
   const loss = findFileLoss(db);
   if (loss !== undefined) throw loss;

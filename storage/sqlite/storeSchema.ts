@@ -10,13 +10,16 @@ import type { StoreError } from '../errors.ts';
 import { queryValues, type SchemaHooks, throwUnusableFile, toStoreError } from './database.ts';
 import { createDueIndexSql } from './dueIndex.ts';
 
-/** Releases up to 0.5 refuse any other version than the first. */
+/** The schema version is raised when the first record page is stored, which locks out releases up to 0.5. */
 export const schemaVersions = { first: '1', withPages: '2' } as const;
 
-/** A transaction that outgrows SQLite's default cache of 2 MB writes some of its pages twice. */
+/** The page cache size. With SQLite's default of 2 MB, a large transaction would write some pages twice. */
 const applicationCacheKib = 16_384;
 const entryColumns = '(key TEXT PRIMARY KEY NOT NULL, value BLOB NOT NULL)';
-/** This row of `meta` exists from the copy of the table until the space of the old one has been released. */
+/**
+ * This row of `meta` marks a migration that has copied the table, but has not yet run `VACUUM` to free the old table's
+ * space.
+ */
 const vacuumMarker = 'needs_vacuum';
 
 export const inTransaction = <T>(db: Database.Database, work: () => T): T => {
@@ -60,7 +63,10 @@ const checkIntegrity = (file: string, db: Database.Database): void => {
 const hasNodeLayout = (db: Database.Database): boolean =>
   String(queryValues(db, "SELECT sql FROM sqlite_schema WHERE name = 'entry'")[0]).includes('WITHOUT ROWID');
 
-/** Releases up to 0.5 gave applications the layout of nodes. Both steps are atomic, so a kill only repeats one of them. */
+/**
+ * Converts the WITHOUT ROWID table of releases up to 0.5 to an ordinary table. The copy and the vacuum are each atomic,
+ * so an interrupted migration resumes at the next start.
+ */
 const migrateLayout = (db: Database.Database): void => {
   const copySql = `
     ALTER TABLE entry RENAME TO old_entry;
@@ -70,15 +76,19 @@ const migrateLayout = (db: Database.Database): void => {
     ${createDueIndexSql};
     INSERT INTO meta VALUES ('${vacuumMarker}', '')`;
   if (hasNodeLayout(db)) inTransaction(db, () => db.exec(copySql));
-  // By default, libsql builds the compacted copy in memory.
+  // Use a temporary file for the vacuum, because libsql would otherwise build the whole copy in memory.
   db.exec(`PRAGMA temp_store = FILE; VACUUM; DELETE FROM meta WHERE name = '${vacuumMarker}'`);
 };
 
-/** A store must open on a full disk, so that it can be emptied. Either layout works, and the next start tries again. */
+/**
+ * Migrates the layout, or postpones that until the next start if it fails, so that a store can still be opened on a
+ * full disk.
+ */
 const migrateIfPossible = (file: string, db: Database.Database, onPostponed: (error: StoreError) => void): void => {
   if (!hasNodeLayout(db) && readMeta(db, vacuumMarker) === undefined) return;
   try {
-    // With a write-ahead log, the copy could commit although the main file has no room for it, and fill the disk.
+    // Use a rollback journal. With a write-ahead log, the copy could commit although the main file has no room for it,
+    // and fill the disk.
     db.pragma('journal_mode = TRUNCATE');
     migrateLayout(db);
   } catch (cause) {
@@ -104,7 +114,7 @@ export const checkedSchema = (file: string): SchemaHooks => ({
 export const applicationSchema = (file: string, onPostponed: (error: StoreError) => void): SchemaHooks => ({
   check: (db) => {
     checkVersion(file, db);
-    // The copy of a damaged table could lack rows, and would look intact.
+    // Check before migrating, because the copy of a damaged table could lack rows and still look intact.
     if (hasNodeLayout(db)) checkIntegrity(file, db);
   },
   complete: (db, isNew) => {

@@ -65,7 +65,7 @@ class SqliteTables implements Tables {
   /** Whether the write-ahead log has changes that may not be on disk yet. */
   #isDirty = false;
   #phase: TablesPhase = 'healthy';
-  /** The latest snapshot, until it has been read. */
+  /** The snapshot that `copy` last returned. It is cleared once that snapshot has been streamed. */
   #latestSnapshot: { isRead: boolean } | undefined;
   #isTruncationScheduled = false;
   readonly #tempCopies: TempCopies;
@@ -138,6 +138,7 @@ class SqliteTables implements Tables {
     this.#withDatabase(({ db }) => truncateWal(this.#file, db));
     this.#closeFile();
     replaceFile(tempFile, this.#file);
+    // Reopen the file now, so that the caller learns of a failure.
     this.#withDatabase(() => undefined);
   }
 

@@ -91,6 +91,7 @@ export class TempCopies {
    */
   use(parts: Readonly<Record<string, AsyncIterable<Uint8Array>>>, consume: (tempFile: string) => void): Promise<void> {
     const operation = this.#lastOperation.then(() => this.#write(parts, consume));
+    // The caller receives the error, which must not block the next operation.
     this.#lastOperation = operation.catch(() => undefined);
     return operation;
   }

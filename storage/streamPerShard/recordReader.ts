@@ -1,9 +1,9 @@
 /**
- * Reads the records of all shards directly from the broker, so it also works while no process owns them. After the first
- * scan, it reads only what has changed.
+ * Reads the records of all shards directly from the broker, so it also works while no process owns them. After the
+ * first scan, it reads only what has changed.
  *
- * A compaction removes the tombstones. The reader notices that the stream has fewer subjects than it knows, and
- * then lists the subjects to find out which ones are gone.
+ * A compaction removes tombstones, so a scan can miss a deletion. If the stream has fewer subjects than the reader has
+ * seen, the reader lists the subjects to find the deleted records.
  */
 import type { Clock } from '../../timing/clock.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
@@ -26,7 +26,7 @@ import { copyHeader } from '../distributed/space/secureErasure.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
 import type { FailureReporter } from '../retry.ts';
 
-/** The replies to a scan's requests may be queued behind many messages. */
+/** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
 
 interface ScannedShard {
@@ -91,7 +91,7 @@ export class RecordReader implements RecordSource {
       generation: 0,
     }));
     await this.#watermarks.refresh();
-    // All shards must have settled before the caller can start another scan.
+    // Wait for all shards even after a failure, so that the caller's next scan cannot overlap with this scan.
     const results = await Promise.allSettled(this.#shards.map((shard) => this.#scanShard(shard, visitor)));
     for (const result of results) if (result.status === 'rejected') throw result.reason;
   }
@@ -100,7 +100,10 @@ export class RecordReader implements RecordSource {
     this.#watchers.close();
   }
 
-  /** The watermark is checked only if there is a sign of lost data, because the check takes two more reads. */
+  /**
+   * Reads a record. The check for lost data takes two more reads, so it runs only if the stream is missing or has gone
+   * back.
+   */
   async #read(token: string, seenSeq = 0, needsProof = true): Promise<StoredMessage | undefined> {
     const name = shardStream(this.#address, shardOf(token, this.#address));
     const stream = this.#broker.stream(name);
@@ -124,7 +127,7 @@ export class RecordReader implements RecordSource {
       await this.#watermarks.verify(name);
       throw new BrokerError('unavailable', `the stream ${name} changed while it was read`);
     }
-    // The stream has been recreated or rolled back, so its sequence numbers are being reused.
+    // Scan from the start if the stream was recreated or rolled back, because its sequence numbers are then reused.
     if (lastSeq < shard.lastSeq || generation !== shard.generation) shard.lastSeq = 0;
     shard.generation = generation;
     const prefix = recordPrefix(this.#address, number);
@@ -137,7 +140,8 @@ export class RecordReader implements RecordSource {
     };
     const reachedSeq = await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, visit);
     const listSubjects = () => currentState(stream, this.#clock, `${shardSubject(this.#address, number)}.>`);
-    // Either the last messages were removed, or a deposed leader has denied that they exist.
+    // The scan ended early, possibly on a stale replica, so read each subject from a replica that is known to be
+    // current.
     if (view !== undefined && reachedSeq < view.readIndex)
       await visitLastOfEach(view, Object.keys((await listSubjects()).subjects), reachedSeq, visit);
     shard.lastSeq = lastSeq;

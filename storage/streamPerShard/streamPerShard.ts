@@ -1,6 +1,9 @@
 /**
  * The layout of versions 0.3 and 0.4: each shard is one stream, which holds one message for each record and has one
  * fenced writer. Namespaces keep this layout until they are migrated.
+ *
+ * `distributed/space/secureErasure.ts` explains erasure and its filler, and `distributed/space/tombstones.ts`
+ * compaction.
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
@@ -36,7 +39,10 @@ import { FencedWriter } from '../distributed/writer.ts';
 import { RecordReader } from './recordReader.ts';
 
 const erasureIntervalMs = 600_000;
-/** A tombstone and a claim each replace a message, so they need very little room. */
+/**
+ * The fraction of a stream's size limit reserved for deletions and claims. It is small, because each replaces a
+ * message.
+ */
 const reservedShare = 0.01;
 
 export const streamPerShard = (context: LayoutContext): Layout => {
@@ -138,7 +144,10 @@ class StreamShard implements ShardStore {
     return provenMessages === undefined ? this.#unproven.read(subject, expectedSeq) : provenMessages.get(subject);
   }
 
-  /** If the stream was rolled back, this write is fenced, and the next claim reports the loss. */
+  /**
+   * Rewrites the claim. After a rollback its compare-and-set fails, so the shard is claimed again and the loss is
+   * reported.
+   */
   #checkForRollback(): Promise<unknown> {
     return this.setOwner(this.#owner);
   }
@@ -157,7 +166,7 @@ class StreamShard implements ShardStore {
     if (erases) this.#eraser.schedule();
   }
 
-  /** Only records raise the mark, because a stream that has lost nothing but claims is complete. */
+  /** Raises the watermark after a record was written. Claims do not raise it, because losing a claim loses no data. */
   #noteStored(seq: number): void {
     const { watermarks, address } = this.#context;
     if (!this.writer.hasEnded) watermarks.note(shardStream(address, this.#number), seq);
@@ -181,7 +190,8 @@ class StreamShard implements ShardStore {
       await this.#checkForRollback();
       throw outdatedError();
     }
-    // The previous owner may have died before it saved its mark, and releases up to 0.4 saved none.
+    // Raise the watermark, because the previous owner may have died before saving it, and releases up to 0.4 saved
+    // none.
     this.#noteStored(lastRecordSeq);
     return dueTimes;
   }
@@ -202,10 +212,12 @@ class StreamShard implements ShardStore {
   async #erase(): Promise<void> {
     const erasureCount = this.#erasureCount;
     const copiedTombstoneCount = await this.#compact();
-    // Copied tombstones have put the keys of erased actors into the new files.
+    // Compact again if tombstones were copied, because their subjects have put the erased actors' keys into the new
+    // files.
     if (copiedTombstoneCount > 0 && (await this.stream.last(this.#erasureSubject)) !== undefined) await this.#compact();
     const marker = await this.stream.last(this.#erasureSubject);
-    // A marker that was set during this run stays, because its record may be in one of the new files.
+    // Keep the marker if another erasure was requested during this run, because that record may be in one of the new
+    // files.
     if (marker !== undefined && erasureCount === this.#erasureCount) await this.stream.remove(marker.seq);
   }
 

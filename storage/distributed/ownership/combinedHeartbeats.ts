@@ -1,6 +1,7 @@
 /**
- * Sends the periodic heartbeats of all of a process's definitions in one namespace as one message. Each line is the name
- * of a definition, a tab and its heartbeat. Definitions that release 0.5 can run keep sending their own.
+ * Sends the periodic heartbeats of all of a process's definitions in one namespace as one message. Each line is the
+ * name of a definition, a tab and its heartbeat. Definitions that release 0.5 can also run send separate heartbeats,
+ * because that release does not read combined ones.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';
@@ -75,7 +76,7 @@ class CombinedHeartbeats {
 
 const sendersByBroker = new WeakMap<Broker, Map<string, CombinedHeartbeats>>();
 
-/** Returns a function that removes the definition again. */
+/** Adds a definition to this process's combined heartbeats, and returns a function that removes it. */
 export const joinCombinedHeartbeats = (
   broker: Broker,
   address: ActorAddress,

@@ -1,17 +1,19 @@
 /**
- * A heartbeat failure detector, which tells `ownership/shardAssignment.ts` the live processes of one definition.
- * Two processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
+ * A heartbeat failure detector, which tells `ownership/shardAssignment.ts` the live processes of one definition. Two
+ * processes may briefly both believe that a shard is theirs; the fenced writer lets only one of them write.
  *
  * During a rolling upgrade, an older version of a definition may be unable to read what a newer one has stored. Each
  * heartbeat therefore carries the sender's version and the version that each shard requires, and a shard goes to a
  * process that can read it.
  *
- * A process holds a shard that it should hand over until its running tasks have finished, and peers do not claim it before
- * then. A process that `retires` is assigned no shards. Releases up to 0.4 ignore holds, and take `retires` for `lives`.
- * A process that is blocked by a slow handler cannot announce holds, so peers also leave its shards alone until it responds.
+ * A process receives its own heartbeats through the server, and these echoes show that it is still connected. Before it
+ * hands over a shard, it announces a hold, which keeps peers from claiming the shard until its running tasks have
+ * finished. A process that `retires` is assigned no shards. Releases up to 0.4 ignore holds, and take `retires` for
+ * `lives`. A process that is blocked by a slow handler cannot announce holds, so peers also leave its shards alone
+ * until it responds.
  *
- * A heartbeat is the text
- * `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,… <held shard>,…`.
+ * A heartbeat is the text `<joins|lives|retires|leaves|dies> <process id> <monotonic ms> <version> <shard>:<version>,…
+ * <held shard>,…`.
  */
 
 import { utf8 } from '../../../protocol/bytes.ts';
@@ -24,13 +26,15 @@ import { hashSlotCount, heartbeatSubject, shardNumbersOf } from '../layout.ts';
 import { heartbeatMs, joinCombinedHeartbeats } from './combinedHeartbeats.ts';
 import { assignByHash, assignEvenly } from './shardAssignment.ts';
 
-/** A process may act for this long after it sent the last heartbeat that the server echoed. */
+/** A process may serve its shards for this long after it sent the last heartbeat that the server echoed. */
 const heartbeatValidMs = 2_000;
-/** Peers take over after this much silence, which is later than the owner stops. */
+/**
+ * Peers take over after this much silence. It exceeds `heartbeatValidMs`, so the owner has paused its shards by then.
+ */
 const takeoverMs = 2_500;
 /**
- * How long a process keeps its shards, paused, while the server is unreachable. If a peer takes them in the meantime,
- * actors whose tasks may still be running here wait for just as long.
+ * How long a process keeps its shards paused while the server is unreachable, before it drops them. A peer that takes
+ * over waits equally long before it restarts tasks that may still be running in that process.
  */
 export const silenceMaxMs = 15_000;
 /** The time that peers get to answer a process that joins. */
@@ -40,7 +44,10 @@ const handoverNoticeMs = 3 * heartbeatMs;
 
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
 
-/** A watchdog thread sends this heartbeat for its blocked process. The time 0 does not extend that process's validity. */
+/**
+ * A watchdog thread sends this heartbeat for its blocked process. Its timestamp is 0, so that peers see the process as
+ * alive, but the process does not count it as its own echo.
+ */
 export const watchdogHeartbeat = (processId: string, version: number): Uint8Array =>
   utf8(`lives ${processId} 0 ${version} `);
 
@@ -49,14 +56,14 @@ export const deathNotice = (processId: string, version: number): Uint8Array => u
 
 interface Peer {
   readonly seenMs: number;
-  /** It is undefined for release 0.3, which announces no version. */
+  /** The peer's version of the definition. Undefined for release 0.3, which announces none. */
   readonly version: number | undefined;
   readonly isRetiring: boolean;
-  /** The numbers of the shards that it holds, separated by commas. */
+  /** The shards that the peer is still draining and that must not be claimed yet, as comma-separated numbers. */
   readonly held: string;
-  /** For how long its event loop has been seen running since the assignment last changed. */
+  /** For how long the peer's event loop has been seen running since the assignment last changed. */
   responsiveMs: number;
-  /** When its event loop, as opposed to its watchdog thread, last sent a heartbeat. */
+  /** When the peer's event loop, as opposed to its watchdog thread, last sent a heartbeat. */
   readonly respondedMs: number;
 }
 
@@ -84,12 +91,15 @@ export class Heartbeats {
   readonly #heldShards = new Set<number>();
   #isRetiring = false;
   #isAnnouncing = false;
-  /** It exists from `join` until `leave`. */
+  /** The subscription to the definition's heartbeats. It is defined only between `join` and `leave`. */
   #subscription: Subscription | undefined;
   readonly #timeout: Timeout;
   #leaveCombined: (() => void) | undefined;
   #validUntilMs = 0;
-  /** Heartbeats since the last echo. Counting them, rather than time, excuses a blocked event loop. */
+  /**
+   * The number of heartbeats sent since the last echo. Unlike elapsed time, it does not grow while the event loop is
+   * blocked.
+   */
   #heartbeatsSinceEcho = 0;
   #joinedMs = 0;
   #claimFromMs = 0;
@@ -117,7 +127,10 @@ export class Heartbeats {
       });
   }
 
-  /** The server reports at once that a request has no subscriber. It must be sent before this process subscribes. */
+  /**
+   * Lets the only process claim shards without waiting for peers. A request on the heartbeat subject fails at once if
+   * no peer is subscribed, so this method must run before this process subscribes.
+   */
   async #skipWaitIfAlone(): Promise<void> {
     const { broker, address, onChange } = this.#options;
     const claimFromMs = this.#claimFromMs;
@@ -185,7 +198,8 @@ export class Heartbeats {
   mayTakeFrom(ownerId: string, isConnected: boolean): boolean {
     const peer = this.#peers.get(ownerId);
     if (peer !== undefined) return peer.responsiveMs >= handoverNoticeMs;
-    // A process that has just joined may not have received a heartbeat from the owner's watchdog yet.
+    // An unknown but connected owner may be blocked, so give its watchdog time to send a heartbeat after this process
+    // joins.
     return !isConnected || this.#options.clock.elapsed() >= this.#joinedMs + takeoverMs;
   }
 
@@ -237,7 +251,8 @@ export class Heartbeats {
 
   #onTick(): void {
     this.#heartbeatsSinceEcho++;
-    // After a pause of this process, its actors must be suspended before it announces that it is alive.
+    // Notify the listener before sending, so that a process that was frozen pauses its shards before it announces
+    // itself.
     this.#options.onChange();
   }
 
@@ -289,7 +304,7 @@ export class Heartbeats {
           knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),
         respondedMs: nowMs,
       });
-    // Peers exist, and they need time to release the shards that this process should own.
+    // A peer exists, so delay the first claims to give it time to release the shards that now belong to this process.
     if (nowMs < this.#claimFromMs) this.#claimFromMs = this.#joinedMs + heartbeatMs;
     const newRequirements = required.split(',').filter((entry) => {
       const [shard = Number.NaN, requiredVersion = 0] = entry.split(':').map(Number);

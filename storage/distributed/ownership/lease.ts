@@ -38,16 +38,19 @@ export interface LeaseOptions {
   /** The interval between renewals, 500 ms by default. The other periods are multiples of it. */
   readonly renewalMs?: number;
   readonly reporter?: FailureReporter;
-  /** With it, the lease can be taken and renewed in a full store. */
+  /** Reserved space that lets the lease be acquired and renewed even in a full store. */
   readonly ballast?: Ballast;
   readonly onHeld?: (fence: number) => void;
   readonly onLost?: () => void;
 }
 
 const claimSchema = z.object({
-  /** It is empty after a graceful release. */
+  /** The name of the holding process, or an empty string after a graceful release. */
   holder: z.string(),
-  /** It identifies one `Lease` object, so that a restarted process does not mistake its old claim for a current one. */
+  /**
+   * The random id of the holder's `Lease` object, so that a restarted process does not mistake its old claim for a
+   * current one.
+   */
   id: z.string(),
   fence: z.int(),
   /** When the claim was sent, on the holder's monotonic clock. */
@@ -58,7 +61,7 @@ type Claim = z.infer<typeof claimSchema>;
 interface Observation {
   readonly claim: Claim;
   readonly revision: number;
-  /** This process may take the lease if the key has not changed by then. */
+  /** The monotonic time from which this process may take the lease, unless the key changes first. */
   readonly freeAtMs: number;
 }
 
@@ -68,10 +71,10 @@ interface Term {
 }
 
 const defaultRenewalMs = 500;
-/** For how many renewal intervals the holder may act, and for how many the other processes wait. */
+/** A lease is valid for this many renewal intervals. Other processes wait one interval longer before they take over. */
 const validIntervals = 4;
 const takeoverIntervals = 5;
-/** After this time, no process can still be competing for the same term. */
+/** How long successor keys are retained. After a day, no process can still be competing for the same term. */
 const successorRetentionMs = 86_400_000;
 
 export class Lease {
@@ -114,7 +117,7 @@ export class Lease {
 
   /** The fencing token of the current term, or undefined if this process does not hold the lease. */
   get fence(): number | undefined {
-    // After a pause of the process, this may be read before the expiry timer has fired.
+    // Check the time too, because a process that was frozen may get here before its expiry timer fires.
     return this.#term !== undefined && this.#options.clock.elapsed() < this.#term.untilMs
       ? this.#term.fence
       : undefined;
@@ -125,12 +128,18 @@ export class Lease {
     return this.#lastObservation?.claim.holder || undefined;
   }
 
-  /** Whether a term has not been ended yet. After a blocked event loop, it may already have expired. */
+  /**
+   * Whether `fence` belongs to this process's current term. Unlike the `fence` getter, this ignores an expiry whose
+   * timer has not fired yet.
+   */
   isInTerm(fence: number | undefined): boolean {
     return fence !== undefined && this.#term?.fence === fence;
   }
 
-  /** Reports that a lease object is alive but cannot renew. If it is the holder, this one waits as after a renewal. */
+  /**
+   * Reports that the process with this lease id is alive but blocked. If it is the holder, the takeover timeout
+   * restarts.
+   */
   noteAlive(id: string): void {
     const { claim, revision = 0 } = this.#lastObservation ?? {};
     if (claim?.id === id && claim.holder !== '') this.#observe(claim, revision);
@@ -157,7 +166,10 @@ export class Lease {
     });
   }
 
-  /** Returns the delay until the next tick, which retries whatever has failed. A term that is not renewed expires. */
+  /**
+   * Acquires or renews the lease, and returns the delay until the next tick. Errors are reported, and that tick
+   * retries.
+   */
   async #tick(): Promise<number> {
     const { broker, bucket, clock, reporter } = this.#options;
     const nextMs = clock.elapsed() + this.#renewalMs;
@@ -170,7 +182,7 @@ export class Lease {
       reporter?.succeeded('lease');
     } catch (error) {
       if (!isBrokerFailure(error, 'conflict')) reporter?.failed('lease', error);
-      // The server may have lost the buckets.
+      // The server may have lost the buckets, so let the next tick create them again.
       if (this.#term === undefined) this.#hasBuckets = false;
     }
     return waitMs ?? Math.max(0, nextMs - clock.elapsed());
@@ -186,24 +198,29 @@ export class Lease {
       // A renewal of this term was stored, and only its acknowledgement was lost.
       if (storedClaim.id === this.id && storedClaim.fence === fence) this.#extend(storedClaim);
       else if (storedClaim.fence >= fence) this.#endTerm();
-      // An older claim reappears after a power cut, and the next renewal replaces it.
+      // A power cut has rolled the key back to an older claim. Keep the term, because the next renewal overwrites that
+      // claim.
       else throw error;
     }
   }
 
-  /** An acknowledgement that arrives after the expiry is too late, because another process may hold the lease by now. */
+  /**
+   * Extends the term after a renewal. If the term expired first, it ends, because another process may hold the lease by
+   * now.
+   */
   #extend(claim: Claim): void {
     if (this.fence === claim.fence) this.#holdTerm(claim);
     else this.#endTerm();
   }
 
-  /** Returns how long to wait before reading the key again. */
+  /** Acquires the lease if it is free, and returns how long to wait before the next tick. */
   async #tryAcquire(): Promise<number> {
     const { clock } = this.#options;
     const readMs = clock.elapsed();
     const { claim, freeAtMs } = await this.#read();
     if (readMs < freeAtMs) return Math.min(freeAtMs - readMs, this.#renewalMs);
-    // The clock keeps the fence above the numbers that the servers may have lost in a power cut.
+    // The fencing token is at least the current time, so that it also exceeds tokens that the servers lost in a power
+    // cut.
     const ownClaim = this.#newClaim(Math.max(claim.fence + 1, Math.floor(clock.now())));
     if (await this.#registerAsSuccessor(claim, ownClaim)) {
       this.followsCrash = claim.holder !== '' && claim.id !== this.id;
@@ -240,7 +257,8 @@ export class Lease {
     const previousObservation = this.#lastObservation;
     if (previousObservation?.revision === revision) return previousObservation;
     const claim = parseClaim(entry) ?? { holder: '', id: '', fence: revision, sentMs: 0 };
-    // If the key was deleted, damaged or rolled back, a process may still hold the lease.
+    // Only an explicit, newer release frees the lease at once. A deleted, damaged or rolled-back key may still have a
+    // holder.
     const isReleased = claim.holder === '' && claim.id !== '' && revision > (previousObservation?.revision ?? 0);
     return this.#observe(claim, revision, isReleased || (entry === undefined && previousObservation === undefined));
   }

@@ -16,7 +16,7 @@ export class ServerClock implements Clock {
   }
 
   /**
-   * Changes the estimate only as far as a measurement contradicts it.
+   * Adjusts the estimated offset by the smallest amount that makes it consistent with a new measurement.
    * @param storedMs the timestamp of a message that was sent after `sentMs` and acknowledged before `ackedMs`
    */
   measure(storedMs: number, sentMs: number, ackedMs: number): void {

@@ -1,4 +1,8 @@
-/** The partition port on one claimed shard. It handles the claim, and leaves the records to the layout's store. */
+/**
+ * Implements `Partition` for one shard that this process has claimed. A claim is a compare-and-set write of the owner's
+ * id, which fences all earlier owners. Repeating that write confirms the ownership. Reads and commits of records are
+ * delegated to the layout's `ShardStore`.
+ */
 import { LeaseLostError } from '../../../bus/errors.ts';
 import {
   crashWindowMs,
@@ -21,24 +25,27 @@ import type { ServerClock } from './serverClock.ts';
 
 /** The time that the server gets to report that a subject has no subscriber. */
 const noRespondersMs = 500;
-/** For this long after an acknowledged write was sent, no peer can have taken this process for dead. */
+/**
+ * State may be served from memory for this long after an acknowledged write was sent, because peers take over only
+ * later.
+ */
 const readLeaseMs = 1_500;
 
 export interface ClaimOptions extends Liveness {
   readonly broker: Broker;
   readonly address: ActorAddress;
   readonly number: number;
-  /** An id for this claim alone. */
+  /** A unique id, which differs even between two claims by the same process. */
   readonly claimId: string;
   readonly clock: ServerClock;
   readonly acks: AckReceiver;
   readonly layout: Layout;
   readonly reporter: FailureReporter;
-  /** It returns false while a peer may have taken the shard unnoticed. */
+  /** Returns false while a peer may have taken the shard unnoticed. */
   readonly isConfirmed: () => boolean;
   /** Whether the shard may be taken from an owner that has not released it. */
   readonly mayTakeFrom: (ownerId: string, isConnected: boolean) => boolean;
-  /** Whether an unacknowledged write is retried. */
+  /** Whether writes may still be sent or retried. */
   readonly mayWrite: () => boolean;
   /** Called when the shard has to be claimed again. */
   readonly onLost: () => void;
@@ -60,7 +67,10 @@ export class Shard implements Partition {
   readonly #store: ShardStore;
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
-  /** It is empty after a release, which a write that has waited for space must not undo. */
+  /**
+   * The owner id that confirmations write. A release empties it, so that a delayed confirmation cannot reclaim the
+   * shard.
+   */
   #owner: string;
   #isPreviousOwnerConnected = false;
   #confirming: Promise<void> | undefined;
@@ -68,7 +78,8 @@ export class Shard implements Partition {
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
     this.number = number;
-    // Release 0.5 would not read the pages, and it refuses a definition with a stored shard count.
+    // Only definitions with a stored shard count use pages, because release 0.5, which ignores pages, cannot open
+    // those.
     this.hasPages = claim.address.storedShardCount !== undefined;
     this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;
@@ -185,7 +196,10 @@ export class Shard implements Partition {
     return seq;
   }
 
-  /** After a power cut, the server may hand out lower sequence numbers than a receiver has already seen. */
+  /**
+   * Raises the fencing token beyond one that a receiver has seen, which is needed if a power cut reset sequence
+   * numbers.
+   */
   async #renewFence(above: number): Promise<void> {
     try {
       this.fence.number = Math.max(await this.confirm(), above + 1);
@@ -246,7 +260,10 @@ export class Shard implements Partition {
     });
   }
 
-  /** Waits for a fenced write that has just been started. */
+  /**
+   * Awaits a write that has just started. Success confirms the ownership, and a fenced writer reports the shard as
+   * lost.
+   */
   async #write<T>(write: Promise<T>): Promise<T> {
     const sentMs = this.clock.elapsed();
     try {

@@ -31,11 +31,14 @@ const rankCandidates = (shard: number, { versions, requiredVersions }: Assignmen
   return capable.length > 0 ? capable : candidates;
 };
 
-/** Gives each shard to its highest hash, as releases up to 0.5 do. */
+/** Gives each shard to the process with the highest hash, as releases up to 0.5 do. */
 export const assignByHash = (inputs: AssignmentInputs): ReadonlyMap<number, string | undefined> =>
   new Map(inputs.shards.map((shard) => [shard, rankCandidates(shard, inputs)[0]?.processId]));
 
-/** Hashing with bounded loads. With as few shards as processes, plain hashing would leave a third of the processes idle. */
+/**
+ * Assigns shards by rendezvous hashing with a cap on each process's load. Without the cap, about a third of the
+ * processes would be idle if there are as many processes as shards.
+ */
 export const assignEvenly = (inputs: AssignmentInputs): ReadonlyMap<number, string> => {
   const { shards, versions } = inputs;
   const candidates = shards.flatMap((shard) => rankCandidates(shard, inputs)).sort(highestHashFirst);

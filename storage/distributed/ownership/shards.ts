@@ -44,10 +44,10 @@ export interface ShardsOptions extends JoinOptions {
 }
 
 const requestTimeoutMs = 2_000;
-/** At this interval, a process checks with a write that it still owns the shard that it has not written for longest. */
+/** At this interval, a process probes its least recently written shard with a write, to check that it still owns it. */
 const probeIntervalMs = 2_000;
 const probeTimeoutMs = 2_000;
-/** The server's clock may be wrong after a boot, until it reaches a time service. */
+/** The server's clock is measured again at this interval, because it may jump when the server synchronises its time. */
 const clockMeasureIntervalMs = 300_000;
 
 /** During a rolling deployment, processes may outnumber shards for this long without a warning. */
@@ -109,7 +109,8 @@ export class Shards implements Placement {
     if (!options.ownsPartitions) return;
     this.#claimSubscription = broker.subscribe(`${baseSubject(address)}.*.claim`, (claim) => this.#onPeerClaim(claim));
     this.#heartbeats.join();
-    // The previous server may have been cut off, so that this process has missed heartbeats and claims.
+    // Pause and rejoin after a reconnect, because this process may have missed heartbeats and claims on the previous
+    // server.
     this.#unsubscribeReconnect = broker.onReconnect(() => {
       this.#pauseAll();
       this.#heartbeats.rejoin();
@@ -239,21 +240,22 @@ export class Shards implements Placement {
   }
 
   /**
-   * A peer that briefly took this process for dead may claim some shards, and release them again. Subscribers see a claim
-   * whether or not the stream accepts it, so a write has to decide who owns the shard.
+   * Checks the ownership of a shard after a peer has tried to claim it, for example because this process seemed dead.
+   * Subscribers also see claims that the stream rejects, so only a write can tell who owns the shard.
    */
   #onPeerClaim({ subject, data }: IncomingMessage): void {
     const owned = this.#ownedShards.get(Number(subject.split('.').at(-2)));
     if (owned?.phase !== 'active' || Buffer.from(data).toString() === this.processId) return;
-    // A fenced write reports the loss of its shard.
+    // A `LeaseLostError` needs no handling here, because the shard has already reported it through `onLost`.
     owned.shard.confirm().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) this.#options.observer.failed('claim', error);
     });
   }
 
   /**
-   * A server on the minority side still echoes heartbeats, so only a write shows whether this process can commit. The
-   * probes also visit idle shards in turn, in case a peer's claim went unnoticed while other shards stay busy.
+   * Writes to the least recently confirmed shard, and pauses all shards if that write is fenced or times out.
+   * Heartbeats are not enough, because a server without a quorum still echoes them, and a peer's claim of an idle shard
+   * can go unnoticed.
    */
   async #probe(): Promise<void> {
     const { clock, observer } = this.#options;
@@ -303,15 +305,15 @@ export class Shards implements Placement {
     if (this.#ownedShards.get(shard.number) !== owned) return;
     owned.phase = this.#heartbeats.isValid ? 'active' : 'paused';
     if (owned.phase !== 'active') return;
-    // This may be another server, with another clock.
+    // Measure the server's clock again, because the connection may have moved to another server.
     this.#measureAtMs = this.#options.clock.elapsed();
     this.#reportOwnership('resumed', owned);
     this.#options.listener.resumed(shard);
-    // Another slow handler could pause the shard again before the next heartbeat starts its handover.
+    // Start a due handover now, because a slow handler could pause the shard again before the next heartbeat.
     if (!this.#heartbeats.assignedShards().has(shard.number)) void this.#drain(owned);
   }
 
-  /** A failed claim is repeated with the next heartbeat. */
+  /** Claims a shard and starts serving its requests. After a failure, the next heartbeat triggers another attempt. */
   async #claim(number: number): Promise<void> {
     if (this.#claimStartTimes.has(number)) return;
     const { broker, address, clock, random, observer, listener, version } = this.#options;
@@ -383,7 +385,8 @@ export class Shards implements Placement {
   #mayWrite(number: number, owned: OwnedShard | undefined): boolean {
     const { isValid, isCutOff } = this.#heartbeats;
     const isWithin = (sinceMs = 0): boolean => this.#options.clock.elapsed() < sinceMs + silenceMaxMs;
-    // A claim that began on the minority side must not take the shard from its owner once it gets through.
+    // Retry a claim only while the shard is assigned here, or a claim delayed by a partition would displace the
+    // rightful owner.
     const isAssigned = (): boolean => this.#heartbeats.mayClaim && this.#heartbeats.assignedShards().has(number);
     if (owned === undefined)
       return isValid && !this.#isClosed && isWithin(this.#claimStartTimes.get(number)) && isAssigned();

@@ -4,7 +4,10 @@ import { type RetryOptions, retry } from '../../retry.ts';
 import { removeAll } from '../readAll.ts';
 
 export const trimBatchSize = 64;
-/** A few large events could fill the store before they made up a batch. */
+/**
+ * Trimming also starts after this many bytes, because a few large events could fill the store before a batch is
+ * complete.
+ */
 const trimBatchBytes = 16_000;
 
 export class InboxTrimmer {
@@ -21,7 +24,10 @@ export class InboxTrimmer {
     this.#retryOptions = retryOptions;
   }
 
-  /** Called for a new claim, which does not know what earlier owners have left. */
+  /**
+   * Resets the counters after a takeover. All stored bytes count as untrimmed, because earlier owners may have left
+   * events.
+   */
   reset(storedBytes: number): void {
     this.#handledSeq = 0;
     this.#trimmedSeq = 0;

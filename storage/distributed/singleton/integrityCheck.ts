@@ -1,4 +1,7 @@
-/** Tracks whether stored data is complete. It checks periodically, and before the next write whenever there is a doubt. */
+/**
+ * Tracks whether a singleton's stored data has been deleted or rolled back. The check runs periodically. After a
+ * reconnect or a failed write, the state is `unverified`, which tells the caller to check before its next write.
+ */
 import type { Clock } from '../../../timing/clock.ts';
 import { Timeout } from '../../../timing/timeout.ts';
 import type { FailureReporter } from '../../retry.ts';

@@ -27,6 +27,7 @@ export const isDecodable = (entry: BucketEntry): boolean => {
   try {
     return decodeSingleton(entry) !== undefined;
   } catch {
+    // A decoding error is the answer that the caller has asked for.
     return false;
   }
 };

@@ -1,8 +1,10 @@
 /**
- * While a slow handler blocks a singleton's process, its watchdog thread sends heartbeats (jetstream/standIn.ts). The other
- * processes then leave the lease alone. Otherwise each of them would take over in turn, and run the same event again.
+ * Prevents the takeover of a singleton whose process is alive but blocked. While a slow handler blocks a singleton's
+ * process, its watchdog thread sends heartbeats (jetstream/standIn.ts). The other processes then leave the lease alone.
+ * Otherwise each of them would take over in turn, and run the same event again.
  *
- * Format: the key `<name>.hung` of the actors bucket holds `<lease id> <token> <event id>` of the last handler that hung.
+ * Format: the key `<name>.hung` of the actors bucket holds `<lease id> <token> <event id>` of the last handler that
+ * hung.
  */
 import { fromUtf8 } from '../../../protocol/bytes.ts';
 import type { HungDispatch, StandIn } from '../../actorStorage.ts';
@@ -12,7 +14,7 @@ import { type ActorAddress, actorsBucket, hashSlots, heartbeatSubject } from '..
 import type { Lease } from '../ownership/lease.ts';
 
 export class SingletonStandIn {
-  /** It is undefined if the broker cannot be reached from another thread. */
+  /** The settings for the watchdog thread, or undefined if another thread cannot connect to the broker. */
   readonly settings: StandIn | undefined;
   readonly #bucket: Bucket;
   readonly #hungKey: string;
@@ -20,7 +22,7 @@ export class SingletonStandIn {
 
   constructor(broker: Broker, { cluster, name }: ActorAddress, lease: Lease) {
     const { credentials } = broker;
-    // Keyed actors with the same name must not receive these heartbeats.
+    // The suffix gives these heartbeats their own subject, apart from those of keyed actors with the same name.
     const address = { cluster, name: `${name}.lease` };
     this.#bucket = new Bucket(broker, actorsBucket(cluster));
     this.#hungKey = `${escapeKeyPart(name)}.hung`;
@@ -39,7 +41,7 @@ export class SingletonStandIn {
     });
   }
 
-  /** Returns the last dispatch that hung. Event ids are unique, so an old one matches no event. */
+  /** Returns the last dispatch that hung. Event ids are unique, so an outdated report cannot affect a later event. */
   async readHung(): Promise<HungDispatch | undefined> {
     const { value } = (await this.#bucket.get(this.#hungKey)) ?? {};
     const [, token = '', eventId = ''] = value === undefined ? [] : fromUtf8(value).split(' ');

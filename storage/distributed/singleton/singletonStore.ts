@@ -1,4 +1,11 @@
-/** The storage of a singleton on a broker: an inbox to which any process appends, and a record that the lease holder writes. */
+/**
+ * The storage of a singleton on a broker: an inbox to which any process appends, and a record that the lease holder
+ * writes.
+ *
+ * The record holds the actor's state and `handled`, the sequence number of the last inbox event that the state
+ * reflects. Watermarks detect a deleted or rolled-back inbox or record (`distributed/watermarks.ts`). The singleton
+ * then stops until an operator restores the data or accepts the loss.
+ */
 import type { BusRandom } from '../../../bus/bus.ts';
 import { encodeCbor } from '../../../bus/codec.ts';
 import { LeaseLostError } from '../../../bus/errors.ts';
@@ -75,7 +82,7 @@ export interface SingletonClaim extends Ownership {
 }
 
 const settledHeader = 'Isochron-Settled';
-/** This outlasts the election of a new stream leader. */
+/** How long an append to the inbox is retried. Electing a new stream leader takes less time. */
 const enqueueTimeoutMs = 8_000;
 const openTimeoutMs = 20_000;
 
@@ -94,7 +101,7 @@ export class SingletonStore {
   readonly #hold: CommitHold;
   readonly #processId: string;
   readonly #watermarks: Watermarks;
-  /** The names of the inbox and the record among the watermarks. */
+  /** The keys under which the watermarks of the inbox and the record are stored. */
   readonly #watermarkSources: { readonly inbox: string; readonly record: string };
   readonly #unsubscribeReconnect: () => void;
   readonly #watcher: SingletonWatcher;
@@ -149,7 +156,7 @@ export class SingletonStore {
         if (this.#lease.fence !== undefined) options.onLost();
       },
       onRecovered: () => {
-        // The consumer's position may be beyond the end of a recreated bucket.
+        // Restart the watcher, because its position may be beyond the end of a recreated bucket.
         this.#watcher.start();
         if (this.#lease.fence !== undefined) options.onAcquired();
       },
@@ -185,15 +192,15 @@ export class SingletonStore {
       ...(settled && { [settledHeader]: settled.join(' ') || '-' }),
     };
     const message = { data, headers };
-    // An outbox sends its events one at a time, and a resent dead letter has no order to keep.
+    // Events with an id bypass the queue: an outbox already sends one at a time, and resent dead letters are unordered.
     if (id !== undefined) return this.#append(message, id, true);
     const { clock, random } = this.#options;
     const queuedMs = clock.elapsed();
-    // If several appends were in flight, the later ones would overtake one that has to be retried.
+    // Send one append at a time, because later appends could otherwise overtake one that has to be retried.
     this.#lastSend = this.#lastSend.then(async (previousOutcome) => {
       // During an outage, the time in the queue counts towards the timeout, so that timeouts do not add up.
       const withinMs = previousOutcome === 'unknown' ? queuedMs + enqueueTimeoutMs - clock.elapsed() : enqueueTimeoutMs;
-      // An append that has timed out may still arrive after later ones. The actor then drops it because of its number.
+      // Number the events, so that the actor can drop an append that timed out and then arrived after later events.
       this.#senderId ??= randomId(random);
       const eventId = `${this.#senderId}.${++this.#sendCount}`;
       return withinMs > 0 ? await this.#append(message, eventId, false, withinMs) : 'unknown';
@@ -218,14 +225,15 @@ export class SingletonStore {
         const write = () => this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
         const seq = await ballastOf(this.#options).admit(message.data.length, write);
         const isReused = seq <= mark && generation === this.#watermarks.generationOf(inbox);
-        // The actor would skip an event with a reused number, unless this is an old event that was deduplicated. The
-        // mark is raised so that this append does not make the inbox look complete.
+        // A new event with a sequence number at or below the watermark means that the inbox was rolled back, and the
+        // actor would skip the event. Raise the watermark beyond it, so that the check below reports the loss. A resent
+        // event may have an old number simply because it was deduplicated.
         this.#watermarks.note(inbox, isReused && !mayBeStored ? mark + 1 : seq);
         if (isReused) await this.#integrity.verify();
         return this.#integrity.isLost ? 'unknown' : seq;
       } catch (error) {
         if (isBrokerFailure(error, 'overflow')) return 'overflow';
-        // This is also how an append to a deleted stream fails.
+        // An append to a deleted stream also fails as `unavailable`, so check for lost data before the next attempt.
         if (isBrokerFailure(error, 'unavailable')) this.#integrity.markUnverified();
         throw error;
       }
@@ -239,7 +247,7 @@ export class SingletonStore {
     try {
       const [lastSeq] = await Promise.all([this.#watermarks.verify(inbox), this.#watermarks.verify(record)]);
       const generations = String([inbox, record].map((source) => this.#watermarks.generationOf(source)));
-      // A loss may be accepted before this process has noticed it.
+      // A new generation means that an operator has accepted a loss, possibly one that this process never noticed.
       if (generations !== (this.#generations ?? generations)) this.#integrity.markLost();
       this.#generations = generations;
       if (lastSeq === undefined) await createInbox(this.#options);
@@ -252,13 +260,13 @@ export class SingletonStore {
   }
 
   /**
-   * After an accepted loss, new events reuse the sequence numbers of old ones. Before any is appended, the record must
-   * stop claiming that those numbers are handled.
+   * Lowers the record's `handled` number after an accepted loss of the inbox. New events reuse the lost sequence
+   * numbers, and would otherwise be skipped as already handled.
    */
   async #rewind(): Promise<void> {
     const key = stateKey(this.#options.address);
     const entry = await this.#bucket.get(key);
-    // The claim reports a damaged record. Only a restore can replace it, and that sets `handled` itself.
+    // Leave a damaged record alone: `claim` reports it, and the restore that replaces it also sets `handled`.
     if (entry === undefined || !isDecodable(entry)) return;
     const record = decodeSingleton(entry) as SingletonRecord;
     const handled = await this.#resolveLastHandled(record.handled, entry);
@@ -289,7 +297,8 @@ export class SingletonStore {
     const { address, clock, random, observer } = this.#options;
     const { fence, followsCrash } = this.#lease;
     const isHeld = (): boolean => fence !== undefined && this.#lease.fence === fence && !this.#integrity.isLost;
-    // A handler that has outlasted the lease may still send its commit, which is fenced, and so does not run again.
+    // Allow a commit even if a slow handler has outlasted the lease, so that the event need not run again. The
+    // compare-and-set rejects the commit if another process has taken over.
     const mayWrite = (): boolean => this.#lease.isInTerm(fence) && !this.#integrity.isLost;
     await this.#integrity.verify();
     const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
@@ -307,14 +316,16 @@ export class SingletonStore {
     const commit = async (next: SingletonRecord): Promise<void> => {
       if (!mayWrite()) throw new LeaseLostError(address.name);
       const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
-      // The commit may use the ballast, because only handled events can be removed from a full inbox.
+      // Commits may use the reserved space, because a full inbox can be trimmed only after its events are committed as
+      // handled.
       const seq = await ballastOf(this.#options).spend(() => writer.write({ subject, data }));
       this.#watermarks.note(this.#watermarkSources.record, seq);
       this.#trimmer.noteCommitted(next.handled);
       this.#watermarks.note(this.#watermarkSources.inbox, next.handled);
     };
     this.#trimmer.reset((await this.#inbox.state()).bytes);
-    // The stored record must survive a restore that is interrupted, so a replacement fences with its own commit.
+    // Rewrite the record to fence earlier holders. A restore skips this, because its empty record would erase the
+    // stored state.
     if (purpose === 'resume') await commit(record);
     const claimedMs = clock.elapsed();
     return {
@@ -323,7 +334,8 @@ export class SingletonStore {
       hungDispatch,
       clock,
       processId: this.#processId,
-      // A process that stops gracefully removes its marks, so every other id in a record belongs to a dead process.
+      // A graceful stop removes the process's crash marks from the record, so any other id found there belongs to a
+      // dead process.
       hasDied: (processId) => processId !== this.#processId,
       get isHeld() {
         return isHeld();
@@ -331,14 +343,16 @@ export class SingletonStore {
       get followsCrash() {
         return followsCrash && clock.elapsed() < claimedMs + crashWindowMs;
       },
-      // The lease number is at least the time of the claim, so it also grows after the server has lost data.
+      // The token never needs renewal: it is at least the time of the claim, so it increases even after the server
+      // loses data.
       fence: { of: address.name, number: fence ?? 0, renew: async () => {} },
     };
   }
 
   /**
-   * Only handled events are removed from the inbox, so a record from before their removal has been rolled back. This
-   * reveals the loss of the bucket, which takes the saved watermarks with it.
+   * Reports a record that is older than the start of the inbox as lost, unless an operator has accepted the loss. Only
+   * handled events are trimmed, so such a record was rolled back. This check works even if the watermarks were lost
+   * too.
    */
   #checkRollback(entry: BucketEntry | undefined): void {
     const { record } = this.#watermarkSources;
@@ -349,8 +363,8 @@ export class SingletonStore {
   }
 
   /**
-   * After a power cut, or after the inbox was deleted, new events reuse the sequence numbers of old ones. The time of the
-   * record then tells which events it reflects.
+   * Returns the sequence number of the last inbox event that the record reflects. If the inbox was rolled back or
+   * recreated, the stored number is too high, so the events' timestamps are compared with the record's instead.
    */
   async #resolveLastHandled(handled: number, entry: BucketEntry | undefined): Promise<number> {
     const read = () => currentState(this.#inbox, this.#options.clock);

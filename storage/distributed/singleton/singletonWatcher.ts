@@ -36,7 +36,8 @@ export class SingletonWatcher {
         try {
           this.report(entryOf(message));
         } catch (error) {
-          // A later version may have written a record that this one cannot decode.
+          // Report the error and keep watching: a later release may have written a record that this release cannot
+          // decode.
           observer.failed('watch', error);
         }
       }

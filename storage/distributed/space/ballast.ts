@@ -1,9 +1,10 @@
 /**
- * Ballast: a few messages that only occupy space, so that a full account or server can still be emptied. Deletions, claims
- * and checkpoints all append before they free anything, and remove ballast when the server refuses them. Other writes then
- * wait until the ballast is complete again.
+ * Ballast: a few messages, called pieces, that only occupy space, so that a full account or server can still be
+ * emptied. Deletions, claims and checkpoints all append before they free anything, and remove ballast when the server
+ * refuses them. Other writes then wait until the ballast is complete again.
  *
- * Measuring would not be enough, because a client cannot see the server's limit, and other applications share the account.
+ * Measuring the free space would not be enough, because a client cannot see the server's limit, and other applications
+ * share the account.
  */
 import type { Clock } from '../../../timing/clock.ts';
 import { coalesced } from '../../../timing/promises.ts';
@@ -19,13 +20,13 @@ export interface BallastContext {
   readonly clock: Clock;
 }
 
-/** The ballast is this share of the account's limit, or else of its usage, within the bounds of `pieceCount`. */
+/** The ballast's size as a fraction of the account's storage limit, or of its usage if there is no limit. */
 const accountShare = 1 / 64;
 const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
-/** In a tiny account, the pieces shrink to this share of the limit. */
+/** Maximum size of one ballast message as a fraction of the storage limit, which matters only in tiny accounts. */
 const pieceShareMax = 1 / 256;
-/** A process completes the ballast after it has written this much, so a nearly empty store has none. */
+/** A process refills the ballast each time it has written this many bytes, so a nearly empty store has no ballast. */
 const checkAfterBytes = { first: 16_000, later: 1_000_000 };
 /** Writes wait this long for the first ballast, because a burst could otherwise fill the store first. */
 const firstCheckWaitMs = 250;
@@ -37,7 +38,7 @@ const probeBytes = 1_000;
 export class Ballast {
   readonly #context: BallastContext;
   readonly #bucket: Bucket;
-  /** The server's last refusal. It is cleared when the ballast is complete again. */
+  /** The server's last "store full" error. Ordinary writes fail with it until the ballast has been refilled. */
   #fullError: BrokerError | undefined;
   #refillAtMs = 0;
   #bytesUntilCheck = checkAfterBytes.first;
@@ -57,7 +58,11 @@ export class Ballast {
     return this.#releaseCount > 0;
   }
 
-  /** Runs a write that must leave the ballast's space alone. @throws BrokerError `full` */
+  /**
+   * Runs an ordinary write, which may not use the reserved space. After the store was full, the ballast is refilled
+   * first.
+   * @throws BrokerError `full`
+   */
   async admit<T>(bytes: number, write: () => Promise<T>): Promise<T> {
     if (this.#fullError !== undefined) await this.#recover();
     this.#bytesUntilCheck -= bytes;
@@ -71,7 +76,7 @@ export class Ballast {
     }
   }
 
-  /** Runs a small write on which freeing space depends, and removes as much ballast as it needs. */
+  /** Runs a small write that is needed to free space, such as a deletion. Removes ballast until the write succeeds. */
   async spend<T>(write: () => Promise<T>): Promise<T> {
     for (let attempt = 0; ; attempt++) {
       const releaseCount = this.#releaseCount;
@@ -80,13 +85,16 @@ export class Ballast {
       } catch (error) {
         if (!isBrokerFailure(error, 'full') || attempt === pieceCount.max) throw error;
         this.#fullError = error;
-        // If the bucket is unreachable, the refusal is still the write's outcome.
+        // Retry after this or a concurrent write has removed a piece. If none can be removed, throw the original error.
         if (releaseCount === this.#releaseCount && !(await this.#releasePiece().catch(() => false))) throw error;
       }
     }
   }
 
-  /** Lends half of the space to one piece of work at a time, which may not give it back. @throws BrokerError `full` */
+  /**
+   * Halves the ballast, and runs one task at a time in the freed space. The other half stays reserved for deletions.
+   * @throws BrokerError `full`
+   */
   lend(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
     return this.#runExclusively(async () => {
       this.#fullError = fullError;
@@ -111,7 +119,7 @@ export class Ballast {
   #check(): void {
     this.#bytesUntilCheck = checkAfterBytes.later;
     const checked = this.#runExclusively(() => this.#resize(1)).catch(() => {
-      // The writes themselves report a server that is full or unreachable.
+      // Retry soon. The error needs no report, because ordinary writes fail too if the server is full or unreachable.
       this.#bytesUntilCheck = checkAfterBytes.first;
     });
     if (this.#hasChecked) return;
@@ -151,7 +159,8 @@ export class Ballast {
     const list = () => stream.state(this.#subjectOf('*'));
     const create = () => broker.createBucket(actorsBucket(address.cluster)).then(list);
     const state = (await list().catch(undefinedIfMissing)) ?? (await create());
-    // The server reserves the space of streams that have a size limit, and `space/spaceReserve.ts` applies to those.
+    // A stream with a size limit needs no ballast: the server reserves its space, and `space/spaceReserve.ts` manages
+    // it.
     if (state.maxBytes !== undefined) return;
     const { bytes, maxBytes } = await broker.accountUsage();
     // A piece must fit into one message together with its headers.
@@ -174,7 +183,7 @@ export class Ballast {
     );
   }
 
-  /** Writes that are refused together share one piece. Resolves with false if none is left. */
+  /** Removes one ballast message, or resolves with false if none is left. Concurrent calls share one removal. */
   #releasePiece(): Promise<boolean> {
     const release = async (): Promise<boolean> => {
       const piece = await this.#bucket.stream.next(0, this.#subjectOf('*'));
@@ -189,7 +198,7 @@ export class Ballast {
     return this.#releasing;
   }
 
-  /** No actor's name begins with an equals sign. */
+  /** Returns the subject of a ballast message. The leading equals sign avoids collisions with actors' keys. */
   #subjectOf(piece: string): string {
     return this.#bucket.subjectOf(`=ballast.${piece}`);
   }

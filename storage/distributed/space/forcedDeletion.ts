@@ -1,7 +1,8 @@
 /**
- * The last resort for a store that is full and has no ballast, as release 0.5 or another application can leave it.
- * No shard can be claimed there, and only removing a message needs no space. A record that is being deleted is therefore
- * removed at once. A tiny, unreadable record takes its place, so that the deletion then follows its usual path.
+ * The last resort for deleting an actor from a store that is full and has no reserved space (`ballast.ts`), for example
+ * because release 0.5 or another application filled it. A normal deletion has to write first, and so fails. This module
+ * removes the record's message directly, which needs no space, and stores a one-byte placeholder. The next attempt then
+ * deletes the placeholder in the normal way.
  */
 import type { ActorStorage } from '../../actorStorage.ts';
 import { isBrokerFailure } from '../../broker.ts';
@@ -23,6 +24,7 @@ export const forcedDeletion = (
     const { stream, subject } = locate(token);
     const write = () => broker.stream(stream).append({ subject, data: unreadableRecord }, { lastSubjectSeq: 0 });
     await ballast.spend(write).catch((error: unknown) => {
+      // A conflict means that the subject has a message again, so no placeholder is needed.
       if (!isBrokerFailure(error, 'conflict')) throw error;
     });
     removedTokens.delete(token);
@@ -31,7 +33,7 @@ export const forcedDeletion = (
     if (!(await ballast.isExhausted())) return;
     const { stream, subject } = locate(token);
     const record = await broker.stream(stream).last(subject);
-    // A record that is due at once has unsent outbox events, which a deletion must preserve.
+    // Skip a record that would free nothing, or whose due time of 0 shows that it has unsent outbox events.
     if (record === undefined || record.data.length <= unreadableRecord.length || dueMsOf(record) === 0) return;
     removedTokens.add(token);
     await broker.stream(stream).remove(record.seq);

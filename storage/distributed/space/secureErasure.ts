@@ -30,7 +30,10 @@ const originalTimeHeader = 'Isochron-Stored';
 
 const fillerBytes = 9_000_000;
 const messageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
-/** One message of filler takes at most this share of a size limit, so that a nearly full store can be compacted. */
+/**
+ * Maximum size of a filler message as a fraction of the storage limit, so that even a nearly full store can be
+ * compacted.
+ */
 const fillerShare = 1 / 50;
 const headerBytes = 1_000;
 /** How long a deletion waits for its erasure. Its reply must arrive before a forwarded request times out. */
@@ -45,7 +48,10 @@ export const copyOf = (message: StoredMessage): NewMessage => {
   return { subject: message.subject, data: message.data, headers: { ...headers, ...copyHeaders } };
 };
 
-/** A rejection handler for the marker of a pending erasure. The deletion frees space, and this process still erases it. */
+/**
+ * Ignores that a full store has refused the marker of a pending erasure. The deletion must proceed because it frees
+ * space, and the marker matters only if this process dies before the erasure.
+ */
 export const skipMarkerIfFull = (error: unknown): void => {
   if (!isBrokerFailure(error, 'full')) throw error;
 };
@@ -59,11 +65,14 @@ export const capacityOf = async (broker: Broker, stream: Stream): Promise<number
 export interface Filler {
   readonly subject: string;
   readonly firstSeq: number;
-  /** The filler ends with an empty message, which is in a new file. */
+  /** The sequence number of the empty message that ends the filler, and that is certain to be in a new file. */
   readonly endSeq: number;
 }
 
-/** @param replace stores a message in place of the previous one */
+/**
+ * Writes enough padding to make the server start a new message file. In a full store, it retries with smaller messages.
+ * @param replace stores a message in place of the previous one
+ */
 export const writeFiller = async (
   context: BallastContext,
   stream: Stream,
@@ -71,7 +80,8 @@ export const writeFiller = async (
   replace: (message: NewMessage) => Promise<number>,
 ): Promise<Filler> => {
   const { broker } = context;
-  // The server accepts one message beyond its own limit, and the ballast must be able to make up for that.
+  // Use small messages if the store has been full: the server lets one message exceed its limit, and removing ballast
+  // must be enough to get below the limit again.
   const bytesMax = ballastOf(context).hasBeenSpent ? messageBytes.nearLimit : messageBytes.max;
   const fittingBytes = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
   let data = new Uint8Array(
@@ -86,7 +96,7 @@ export const writeFiller = async (
       bytesLeft -= data.length;
     } catch (error) {
       if (!isBrokerFailure(error, 'full')) throw error;
-      // Filler must not keep a store full, even if a process that died has written it.
+      // Remove all filler, including that of crashed processes, so that it does not keep the store full.
       for (
         let leftover = await stream.next(0, subject);
         leftover !== undefined;
@@ -100,8 +110,8 @@ export const writeFiller = async (
 };
 
 /**
- * Visits the messages that precede the end of the filler. A deposed leader may deny that further messages exist, but it
- * skips none, so the walk is complete once it has found a later one.
+ * Visits all messages before the end of the filler. A stale replica may end early but never skips a message, so the
+ * walk throws unless it reaches that end.
  */
 export const visitBefore = async (
   stream: Stream,

@@ -8,9 +8,12 @@ import { BrokerError } from '../../broker.ts';
 import type { LayoutContext } from '../layoutContext.ts';
 import { ballastOf } from './ballast.ts';
 
-/** Other definitions and processes write too, so each takes only this share of the free space between two measurements. */
+/**
+ * Between two measurements, a writer may use only this fraction of the free space, because others write to the stream
+ * too.
+ */
 const allowanceShare = 1 / 8;
-/** An estimate for the subject, the headers and the server's framing. */
+/** The estimated size per message of the subject, the headers and the server's framing. */
 const overheadBytes = 250;
 const measureIntervalMs = { limited: 1_000, unlimited: 30_000 };
 const busyMs = 10;
@@ -26,7 +29,7 @@ export class SpaceReserve {
   readonly #stream: string;
   readonly #reservedShare: number;
   #freeBytes: number | undefined;
-  /** The bytes that the last measurement may not include. */
+  /** The size of the admitted writes that the last measurement of the stream may not include. */
   #admittedBytes = 0;
   #inFlightBytes = 0;
   #measureAtMs = 0;
@@ -37,7 +40,10 @@ export class SpaceReserve {
     this.#reservedShare = reservedShare;
   }
 
-  /** @throws BrokerError `full` */
+  /**
+   * Runs a write if it leaves the reserved space free.
+   * @throws BrokerError `full`
+   */
   async admit<T>(dataBytes: number, write: () => Promise<T>): Promise<T> {
     const { clock } = this.#context;
     const bytes = dataBytes + overheadBytes;
@@ -69,7 +75,8 @@ export class SpaceReserve {
       const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await broker.stream(this.#stream).state();
       this.#freeBytes = maxBytes * (1 - this.#reservedShare) - bytes;
     } catch {
-      // The write reports an unreachable stream itself.
+      // Keep the last measurement, or admit all writes if there is none. The write itself fails if the stream is
+      // unreachable.
       this.#freeBytes ??= Number.POSITIVE_INFINITY;
     }
     this.#admittedBytes -= storedBytes;

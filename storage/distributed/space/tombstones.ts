@@ -11,17 +11,20 @@ import { splitWithToken } from '../../tokens.ts';
 import { removeAll } from '../readAll.ts';
 import { capacityOf, type Filler, visitBefore } from './secureErasure.ts';
 
-/** It lets a scan of headers count the tombstones. */
+/** This header marks a tombstone, so that a scan can count tombstones without reading message bodies. */
 export const tombstoneHeader = 'Isochron-Deleted';
 export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
 
-/** Whether a message is a tombstone or a placeholder whose earlier versions are all in files that precede the filler's end. */
+/**
+ * Whether a compaction may drop a message: an empty record (a tombstone or placeholder) from before the compaction
+ * began.
+ */
 export const isRedundant = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
   data.length === 0 && splitWithToken(subject).at(-2) === 'of' && seq < firstSeq;
 
 /**
- * Ends a compaction, after checking that it has moved every live message.
- * @param copies where a purge is not safe, the tombstones were moved too, and these copies hide nothing
+ * Ends a compaction by deleting the tombstones, after checking that every live message has been copied to a new file.
+ * @param copies the sequence numbers of tombstones that were copied too, on servers where a purge is unsafe
  */
 export const dropTombstones = async (
   { fencesSubjects }: Broker,
@@ -37,10 +40,12 @@ export const dropTombstones = async (
   await removeAll(stream, copies);
 };
 
-/** Fewer tombstones are not worth the filler of a compaction, unless space is limited. */
+/**
+ * Minimum number of tombstones for a compaction, which writes megabytes of padding. A low storage limit overrides it.
+ */
 const tombstonesMin = 5_000;
 const tombstoneBytes = 250;
-/** Tombstones take at most about this share of a size limit. */
+/** A compaction starts at the latest when tombstones occupy this fraction of the storage limit. */
 const limitShare = 1 / 20;
 
 /** Requests a compaction once a stream has as many new tombstones as it had messages, so its cost per deletion is constant. */
@@ -72,7 +77,7 @@ export class TombstoneCounter {
     );
   }
 
-  /** Called after a compaction, when the stream holds only live records. */
+  /** Discards the cached threshold, so that the next deletion computes it from the stream's current size. */
   remeasure(): void {
     this.#threshold = undefined;
   }
