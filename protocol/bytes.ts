@@ -24,7 +24,8 @@ export const toHex = (bytes: Uint8Array): string => {
 /** Returns an id of 96 random bits in hex, which is unique without coordination. */
 export const randomId = (random: { bytes(length: number): Uint8Array }): string => toHex(random.bytes(12));
 
-const nibbleOf = (code: number): number => {
+/** Returns the value of a character code in `0`–`9` (48–57) or `a`–`f` (97–102), and −1 for any other. */
+const hexDigitValue = (code: number): number => {
   if (code >= 48 && code <= 57) return code - 48;
   return code >= 97 && code <= 102 ? code - 87 : -1;
 };
@@ -38,8 +39,8 @@ export const fromHex = (text: string, length = text.length >> 1, field = 'hex'):
   if (text.length !== 2 * length) throw new BytesTextError(field, expected, Math.min(text.length, 2 * length));
   const bytes = new Uint8Array(length);
   for (let i = 0; i < length; i++) {
-    const high = nibbleOf(text.charCodeAt(2 * i));
-    const low = nibbleOf(text.charCodeAt(2 * i + 1));
+    const high = hexDigitValue(text.charCodeAt(2 * i));
+    const low = hexDigitValue(text.charCodeAt(2 * i + 1));
     if (high < 0 || low < 0) throw new BytesTextError(field, expected, high < 0 ? 2 * i : 2 * i + 1);
     bytes[i] = (high << 4) | low;
   }
@@ -49,7 +50,7 @@ export const fromHex = (text: string, length = text.length >> 1, field = 'hex'):
 const base64Alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/';
 const base64Values = new Int8Array(128).fill(-1);
 for (let i = 0; i < 64; i++) base64Values[base64Alphabet.charCodeAt(i)] = i;
-/** Returns −1 for a character outside the alphabet, including codes above 127. */
+/** Returns a base64 character's 6-bit value, or −1 if the character is not in the alphabet. */
 const base64Value = (code: number): number => base64Values[code] ?? -1;
 
 /** Encodes bytes as padded base64. */
@@ -87,14 +88,14 @@ const countPadding = (base64: string): number => {
   return base64.endsWith('=') ? 1 : 0;
 };
 
-const base64Expected = 'base64 with padding and without spaces';
+const base64Description = 'base64 with padding and without spaces';
 
 /**
  * Decodes canonical base64: padded, without whitespace, and with all unused bits zero.
  * @throws BytesTextError
  */
 export const fromBase64 = (text: string, field = 'base64'): Uint8Array => {
-  if (text.length % 4 !== 0) throw new BytesTextError(field, base64Expected, text.length);
+  if (text.length % 4 !== 0) throw new BytesTextError(field, base64Description, text.length);
   const padding = countPadding(text);
   const digits = text.length - padding;
   const bytes = new Uint8Array((text.length / 4) * 3 - padding);
@@ -104,7 +105,7 @@ export const fromBase64 = (text: string, field = 'base64'): Uint8Array => {
   let offset = (decodedChars / 4) * 3;
   for (let i = decodedChars; i < digits; i++) {
     const value = base64Value(text.charCodeAt(i));
-    if (value < 0) throw new BytesTextError(field, base64Expected, i);
+    if (value < 0) throw new BytesTextError(field, base64Description, i);
     accumulator = ((accumulator << 6) | value) & 0xffff;
     bits += 6;
     if (bits >= 8) {
@@ -112,7 +113,7 @@ export const fromBase64 = (text: string, field = 'base64'): Uint8Array => {
       bytes[offset++] = (accumulator >> bits) & 0xff;
     }
   }
-  if ((accumulator & ((1 << bits) - 1)) !== 0) throw new BytesTextError(field, base64Expected, digits - 1);
+  if ((accumulator & ((1 << bits) - 1)) !== 0) throw new BytesTextError(field, base64Description, digits - 1);
   return bytes;
 };
 

@@ -40,7 +40,9 @@ const pkcs8Prefixes = { Ed25519: pkcs8Prefix('70'), X25519: pkcs8Prefix('6e') } 
  * Capacity of the parsed-key cache, enough for four clusters of 1,000 members. Parsing takes 15 µs, verifying 60 µs.
  */
 const publicKeyCacheMax = 4096;
-/** An `undefined` value marks an unsafe key, for which every signature is rejected. */
+/**
+ * Parsed public keys, by their raw bytes. An unsafe key maps to `undefined`, so that all its signatures are rejected.
+ */
 const publicKeyCache = new Map<string, KeyObject | undefined>();
 
 const toUint8Array = (bytes: Buffer): Uint8Array => new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -49,14 +51,14 @@ const base64Url = ({ buffer, byteOffset, length }: Uint8Array): string =>
   Buffer.from(buffer, byteOffset, length).toString('base64url');
 
 /** Imports a JWK (RFC 8037), because importing DER takes ten times as long. */
-const publicKeyObject = (crv: NodeCurve, key: Uint8Array): KeyObject =>
-  createPublicKey({ key: { kty: 'OKP', crv, x: base64Url(key) }, format: 'jwk' });
+const publicKeyObject = (curve: NodeCurve, key: Uint8Array): KeyObject =>
+  createPublicKey({ key: { kty: 'OKP', crv: curve, x: base64Url(key) }, format: 'jwk' });
 
-const privateKeyFromJwk = (crv: NodeCurve, key: Uint8Array): KeyObject =>
-  createPrivateKey({ key: { kty: 'OKP', crv, x: '', d: base64Url(key) }, format: 'jwk' });
+const privateKeyFromJwk = (curve: NodeCurve, key: Uint8Array): KeyObject =>
+  createPrivateKey({ key: { kty: 'OKP', crv: curve, x: '', d: base64Url(key) }, format: 'jwk' });
 
-const privateKeyFromDer = (crv: NodeCurve, key: Uint8Array): KeyObject => {
-  const der = Buffer.concat([pkcs8Prefixes[crv], key]);
+const privateKeyFromDer = (curve: NodeCurve, key: Uint8Array): KeyObject => {
+  const der = Buffer.concat([pkcs8Prefixes[curve], key]);
   const keyObject = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' });
   der.fill(0);
   return keyObject;
@@ -86,8 +88,8 @@ const messageScratch = new Uint8Array(blockBytes + shortMessageBytesMax);
 const outerHashScratch = new Uint8Array(blockBytes + digestBytes);
 
 /** Concatenates the parts into `messageScratch` and returns the end offset. */
-const concatIntoScratch = (parts: readonly Uint8Array[], begin: number): number => {
-  let end = begin;
+const concatIntoScratch = (parts: readonly Uint8Array[], startOffset: number): number => {
+  let end = startOffset;
   for (const part of parts) {
     messageScratch.set(part, end);
     end += part.length;
@@ -134,6 +136,7 @@ export const sha256 = (...parts: readonly Uint8Array[]): Uint8Array => {
 const shortHmac = (key: Uint8Array, parts: readonly Uint8Array[]): Uint8Array => {
   for (let i = 0; i < blockBytes; i++) {
     const byte = key[i] ?? 0;
+    // 0x36 and 0x5c are the inner and outer pads of RFC 2104.
     messageScratch[i] = byte ^ 0x36;
     outerHashScratch[i] = byte ^ 0x5c;
   }
@@ -237,7 +240,7 @@ export const createSigner = (seed: Uint8Array): KeySigner => {
 /** Signs one message. Use `createSigner` to sign several. */
 export const ed25519Sign = (seed: Uint8Array, message: Uint8Array): Uint8Array => createSigner(seed).sign(message);
 
-const verifyingKey = (publicKey: Uint8Array): KeyObject | undefined => {
+const getVerifyingKey = (publicKey: Uint8Array): KeyObject | undefined => {
   const text = Buffer.from(publicKey.buffer, publicKey.byteOffset, publicKey.length).toString('latin1');
   const cached = publicKeyCache.get(text);
   if (cached !== undefined || publicKeyCache.has(text)) return cached;
@@ -250,7 +253,7 @@ const verifyingKey = (publicKey: Uint8Array): KeyObject | undefined => {
 /** Verifies a signature. Returns false for a malformed key or signature instead of throwing. */
 export const ed25519Verify = (publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean => {
   if (publicKey.length !== 32 || signature.length !== 64) return false;
-  const key = verifyingKey(publicKey);
+  const key = getVerifyingKey(publicKey);
   return key !== undefined && verify(null, message, key, signature);
 };
 

@@ -40,10 +40,10 @@ export const scrypt = (secret: Uint8Array, salt: Uint8Array, cost: number, lengt
   nobleScrypt(secret, salt, { N: cost, r: 8, p: 1, dkLen: length });
 
 export const aesGcmSeal = (key: Uint8Array, nonce: Uint8Array, text: Uint8Array, aad: Uint8Array): Uint8Array =>
-  gcm(gcmKey(key), assertBytes(nonce, 12, 'nonce'), aad).encrypt(text);
+  gcm(checkGcmKey(key), assertBytes(nonce, 12, 'nonce'), aad).encrypt(text);
 
 export const aesGcmOpen = (key: Uint8Array, nonce: Uint8Array, sealed: Uint8Array, aad: Uint8Array): Uint8Array => {
-  const cipher = gcm(gcmKey(key), assertBytes(nonce, 12, 'nonce'), aad);
+  const cipher = gcm(checkGcmKey(key), assertBytes(nonce, 12, 'nonce'), aad);
   try {
     return cipher.decrypt(sealed);
   } catch (cause) {
@@ -51,7 +51,7 @@ export const aesGcmOpen = (key: Uint8Array, nonce: Uint8Array, sealed: Uint8Arra
   }
 };
 
-const gcmKey = (key: Uint8Array): Uint8Array => (key.length === 16 ? key : assertBytes(key, 32, 'key'));
+const checkGcmKey = (key: Uint8Array): Uint8Array => (key.length === 16 ? key : assertBytes(key, 32, 'key'));
 
 export const ed25519Public = (seed: Uint8Array): Uint8Array => ed25519.getPublicKey(assertBytes(seed, 32, 'seed'));
 
@@ -66,7 +66,8 @@ export const ed25519Sign = (seed: Uint8Array, message: Uint8Array): Uint8Array =
 export const ed25519Verify = (publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean => {
   if (signature.length !== 64 || !isSafeEd25519Key(publicKey)) return false;
   return (
-    ed25519.verify(signature, message, publicKey, { zip215: false }) && isCofactorless(publicKey, message, signature)
+    ed25519.verify(signature, message, publicKey, { zip215: false }) &&
+    satisfiesCofactorlessEquation(publicKey, message, signature)
   );
 };
 
@@ -74,17 +75,17 @@ export const ed25519Verify = (publicKey: Uint8Array, message: Uint8Array, signat
  * noble checks [8][S]B = [8]R + [8][k]A, whereas OpenSSL compares R with [S]B − [k]A byte for byte. RFC 8032 §5.1.7
  * allows both. A signer can craft signatures that only the first check accepts, so the second is applied as well.
  */
-const isCofactorless = (publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean => {
+const satisfiesCofactorlessEquation = (publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean => {
   const { Point } = ed25519;
   const order = Point.Fn.ORDER;
   const r = signature.subarray(0, 32);
-  const k = littleEndian(sha512(concatBytes(r, publicKey, message))) % order;
-  const s = littleEndian(signature.subarray(32)) % order;
+  const k = decodeLittleEndian(sha512(concatBytes(r, publicKey, message))) % order;
+  const s = decodeLittleEndian(signature.subarray(32)) % order;
   const expected = Point.BASE.multiplyUnsafe(s).subtract(Point.fromBytes(publicKey).multiplyUnsafe(k));
   return equalBytes(expected.toBytes(), r);
 };
 
-const littleEndian = (bytes: Uint8Array): bigint =>
+const decodeLittleEndian = (bytes: Uint8Array): bigint =>
   bytes.reduceRight((value, byte) => (value << 8n) | BigInt(byte), 0n);
 
 export const x25519Public = (secret: Uint8Array): Uint8Array => x25519.getPublicKey(assertBytes(secret, 32, 'secret'));

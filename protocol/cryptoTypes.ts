@@ -13,7 +13,7 @@ export interface Signer {
 
 /** A signer that holds its private key in memory. */
 export interface KeySigner extends Signer {
-  /** Like `sign`, but does not block the calling thread. */
+  /** Signs asynchronously, without blocking the calling thread. */
   signAside(message: Uint8Array): Promise<Uint8Array>;
 }
 
@@ -91,7 +91,7 @@ const isCanonicalY = (y: Uint8Array): boolean => {
  */
 export const isSafeEd25519Key = (key: Uint8Array): boolean => {
   if (key.length !== 32) return false;
-  // `slice` would not copy a `Buffer`, so clearing the sign bit would change the key itself.
+  // Copy the key before clearing its sign bit. `slice` is unsuitable, because on a `Buffer` it does not copy.
   const y = Uint8Array.from(key);
   y[31] = (y[31] ?? 0) & 0x7f;
   return isCanonicalY(y) && !smallOrderY.has(toHex(y));

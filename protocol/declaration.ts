@@ -59,6 +59,7 @@ export const allRoles: readonly Role[] = ['validator', 'device', 'client', 'host
 export const observerRoles: readonly Role[] = ['host', 'operator', 'viewer'];
 export const operatorRoles: readonly Role[] = ['host', 'operator'];
 export const nodeRoles: readonly Role[] = ['validator', 'device'];
+/** The roles whose processes run a supervision tree. */
 export const supervisingRoles: readonly Role[] = ['validator', 'device', 'host'];
 /** Settings for a read-only method that any role may call on any member. */
 export const publicQuery = { askedBy: allRoles, answeredBy: nodeRoles, any: true, reads: true } as const;

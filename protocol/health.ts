@@ -3,7 +3,7 @@ import { z } from 'zod';
 
 /** The components that every cluster has. */
 export const coreComponentNames = ['nodes', 'time', 'routes', 'tokens', 'ledger', 'deliveries', 'clocks'] as const;
-/** The other components are listed only if a node reports them. */
+/** All components. Those beyond the core components appear in a report only if a node has them. */
 export const componentNames = [...coreComponentNames, 'radios'] as const;
 export type ComponentName = (typeof componentNames)[number];
 
@@ -72,7 +72,10 @@ const coreComponentSchema = componentSchema.extend({ name: z.enum(coreComponentN
 export const isCoreComponent = (component: ComponentHealth): component is z.infer<typeof coreComponentSchema> =>
   coreComponentNames.some((name) => name === component.name);
 
-/** The report in the local API. Clients of version 0.5 reject any other name in `components`. */
+/**
+ * The health report of a node's local API. Optional components have their own field, because clients of version 0.5
+ * reject unknown names in `components`.
+ */
 export const localHealthReportSchema = healthReportSchema.extend({
   components: z.array(coreComponentSchema),
   optionalComponents: z

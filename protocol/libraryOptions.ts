@@ -1,6 +1,8 @@
 /**
- * The option names of the public functions that cannot load `runtime/options/table.ts`, because they run in a browser or
- * without the runtime. Each list is a separate export, so that a bundle contains only its own.
+ * The known option names of public functions, from which `optionNames.ts` warns about unknown options. These functions
+ * run in a browser or without the runtime, so they cannot use `runtime/options/table.ts`. Each list is a separate
+ * export, so that bundlers can drop unused ones. `synonyms` are likely wrong names, for which the warning suggests that
+ * option.
  */
 
 export const deadlineOptions = { what: {}, signal: {} };

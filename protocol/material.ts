@@ -39,7 +39,7 @@ export interface NodeMaterial {
   readonly member: Nkey;
   readonly nats: Nkey;
   readonly kex: KexKey;
-  /** Validators only; see `dealGroupKey`. */
+  /** A validator's share of the key that signs admission tokens (`dealGroupKey`). Undefined for other roles. */
   readonly groupShare: Uint8Array | undefined;
 }
 
@@ -55,7 +55,7 @@ const nsPerMs = 1_000_000n;
 const adminProofLifetimeMs = 365 * 24 * 3_600_000;
 /** The prefix of locally administered addresses, which no real radio uses. */
 const macPrefix = 0x02;
-const macKind: Record<MemberRole, number> = { validator: 0xff, device: 0x01, client: 0x02 };
+const macByteByRole: Record<MemberRole, number> = { validator: 0xff, device: 0x01, client: 0x02 };
 
 /**
  * Generates a MAC address. Addresses ascend with the index, so the last validator has the highest election priority.
@@ -65,10 +65,10 @@ export const generateLocalMac = (
   role: MemberRole,
   index: number,
   takenMacs: ReadonlySet<string>,
-  spare = 0,
+  collisionCount = 0,
 ): Uint8Array => {
-  const mac = Uint8Array.of(macPrefix, macKind[role], spare, 0, index >> 8, index & 0xff);
-  return takenMacs.has(toHex(mac)) ? generateLocalMac(role, index, takenMacs, spare + 1) : mac;
+  const mac = Uint8Array.of(macPrefix, macByteByRole[role], collisionCount, 0, index >> 8, index & 0xff);
+  return takenMacs.has(toHex(mac)) ? generateLocalMac(role, index, takenMacs, collisionCount + 1) : mac;
 };
 
 /** Generates the keys for a node. */
@@ -120,12 +120,13 @@ export const generateClusterMaterial = async (plan: ClusterPlan): Promise<Cluste
   const system = generateNkey(random);
   const admin = generateNkey(random);
   const { validators, threshold } = plan;
-  const group = await dealGroupKey({ validators, random, ...(threshold === undefined ? {} : { threshold }) });
+  const groupKeyDealing = await dealGroupKey({ validators, random, ...(threshold === undefined ? {} : { threshold }) });
   const takenMacs = new Set([...(plan.macs?.values() ?? [])].map(toHex));
   const node = (role: MemberRole, index: number): NodeMaterial => {
     const name = `${role}-${index}`;
     const mac = plan.macs?.get(name) ?? generateLocalMac(role, index, takenMacs);
-    const roleFields = role === 'validator' ? { rank: index, groupShare: group.shares[index - 1] } : nonValidatorFields;
+    const roleFields =
+      role === 'validator' ? { rank: index, groupShare: groupKeyDealing.shares[index - 1] } : nonValidatorFields;
     return generateNodeMaterial({ name, role, mac, ...roleFields }, random);
   };
   const indexesUpTo = (count: number) => Array.from({ length: count }, (_, i) => i + 1);
@@ -142,7 +143,7 @@ export const generateClusterMaterial = async (plan: ClusterPlan): Promise<Cluste
       seq: 1,
       genesisMs,
       deltaTMs,
-      groupKey: group.groupKey,
+      groupKey: groupKeyDealing.groupKey,
       settings: plan.settings,
       members: nodes.map((node, index) => ({ ...toPublicMember(node), addresses: plan.addresses?.[index] ?? [] })),
     },

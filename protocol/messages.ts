@@ -1,6 +1,9 @@
 /**
  * The types, limits and field layouts of the binary messages (docs/wire.md). Byte fields of a decoded message are views
  * of the input, so the caller must not modify that buffer afterwards.
+ *
+ * Each message is a type-length-value (TLV) record. A layout lists its fields in wire order, and drives both encoding
+ * and decoding. In this file, `macField` is a MAC address and `mat` is an admission token.
  */
 import { fromUtf8, isAfter, utf8 } from './bytes.ts';
 import { IsochronError } from './errors.ts';
@@ -41,13 +44,13 @@ export const missingMembersMax = 32;
 
 // ── Field types ──
 
-/** One shared buffer saves allocations. This is safe because encoding is synchronous and never nested. */
+/** The writer for all messages. Sharing its buffer saves allocations, and is safe because encoding is synchronous. */
 export const writer = new WireWriter();
 
-/** Reads and writes one field. `name` is its name in docs/wire.md, and `owner` is the object that contains it. */
+/** Reads and writes one field. `name` is its name in docs/wire.md, and `parent` is the object that contains it. */
 interface Field<T> {
-  read(reader: WireReader, name: string, owner: object): T;
-  write(value: T, name: string, owner: object): void;
+  read(reader: WireReader, name: string, parent: object): T;
+  write(value: T, name: string, parent: object): void;
 }
 
 const numberField = (kind: 'u8' | 'u16' | 'u32' | 'u64' | 'f64'): Field<number> => ({
@@ -64,77 +67,77 @@ const bytesField = (size: number): Field<Uint8Array> => ({
   read: (reader, name) => reader.bytes(size, name),
   write: (value, name) => writer.bytes(value, size, name),
 });
-const mac = bytesField(6);
+const macField = bytesField(6);
 
 /** A count of the items or bytes that follow, up to `max`. */
 const countField = (kind: Field<number>, max: number): Field<number> => ({
-  read: (reader, name, owner) => {
+  read: (reader, name, parent) => {
     const position = reader.offset;
-    const count = kind.read(reader, name, owner);
+    const count = kind.read(reader, name, parent);
     if (count > max) throw reader.error('WIRE_FIELD', name, position, `${count}, more than ${max}`);
     return count;
   },
-  write: (value, name, owner) => {
+  write: (value, name, parent) => {
     writer.require(value <= max, name, `${value}, more than ${max}`);
-    kind.write(value, name, owner);
+    kind.write(value, name, parent);
   },
 });
 
 /** Length-prefixed bytes. `countName` is the name of the length field. */
 const sizedBytes = (size: Field<number>, countName: string): Field<Uint8Array> => ({
-  read: (reader, name, owner) => reader.bytes(size.read(reader, countName, owner), name),
-  write: (value, name, owner) => {
-    size.write(value.length, countName, owner);
+  read: (reader, name, parent) => reader.bytes(size.read(reader, countName, parent), name),
+  write: (value, name, parent) => {
+    size.write(value.length, countName, parent);
     writer.bytes(value, value.length, name);
   },
 });
 
 const regionBytes = sizedBytes(countField(u8, regionNameBytesMax), 'r');
-const region: Field<string> = {
-  read: (reader, name, owner) => {
-    const text = regionBytes.read(reader, name, owner);
+const regionField: Field<string> = {
+  read: (reader, name, parent) => {
+    const text = regionBytes.read(reader, name, parent);
     try {
       return fromUtf8(text);
     } catch {
       throw reader.error('WIRE_FIELD', name, reader.offset - text.length, 'not UTF-8');
     }
   },
-  write: (value, name, owner) => regionBytes.write(utf8(value), name, owner),
+  write: (value, name, parent) => regionBytes.write(utf8(value), name, parent),
 };
 
 /** A count-prefixed list. `validateItem` validates each item against the previous one. */
 const listField = <T>(
   length: Field<number>,
   item: Field<T>,
-  validateItem: (element: T, previous: T | undefined, owner: object) => string | undefined = () => undefined,
+  validateItem: (element: T, previous: T | undefined, parent: object) => string | undefined = () => undefined,
 ): Field<readonly T[]> => ({
-  read: (reader, name, owner) => {
+  read: (reader, name, parent) => {
     const items: T[] = [];
-    for (let remaining = length.read(reader, 'n', owner); remaining > 0; remaining--) {
+    for (let remaining = length.read(reader, 'n', parent); remaining > 0; remaining--) {
       const position = reader.offset;
-      const element = item.read(reader, name, owner);
-      const fault = validateItem(element, items.at(-1), owner);
+      const element = item.read(reader, name, parent);
+      const fault = validateItem(element, items.at(-1), parent);
       if (fault !== undefined) throw reader.error('WIRE_FIELD', name, position, fault);
       items.push(element);
     }
     return items;
   },
-  write: (items, name, owner) => {
-    length.write(items.length, 'n', owner);
+  write: (items, name, parent) => {
+    length.write(items.length, 'n', parent);
     items.forEach((element, position) => {
-      const fault = validateItem(element, items[position - 1], owner);
+      const fault = validateItem(element, items[position - 1], parent);
       writer.require(fault === undefined, name, fault ?? '');
-      item.write(element, name, owner);
+      item.write(element, name, parent);
     });
   },
 });
 
 const macListField = (max: number): Field<readonly Uint8Array[]> =>
-  listField(countField(u8, max), mac, (element, previous) =>
+  listField(countField(u8, max), macField, (element, previous) =>
     isAfter(element, previous) ? undefined : 'not ascending',
   );
 
-const slots = listField(countField(u16, pilotSlotsMax), u16, (slot, previous = -1, plan) => {
+const pilotSlotsField = listField(countField(u16, pilotSlotsMax), u16, (slot, previous = -1, plan) => {
   const { slotsPerFrame } = plan as { readonly slotsPerFrame: number };
   if (slot <= previous) return `slot ${slot} follows slot ${previous}: not ascending`;
   return slot < slotsPerFrame ? undefined : `slot ${slot} is out of range for a ${slotsPerFrame}-slot frame`;
@@ -181,7 +184,7 @@ const pilotPlan = nestedField(nestedTypes.pilotPlan, {
   frameDurationMs: ['frame_duration_ms', u32],
   slotsPerFrame: ['slots_per_frame', u16],
   /** The slots are strictly ascending and less than `slotsPerFrame`. */
-  pilotSlots: ['slot', slots],
+  pilotSlots: ['slot', pilotSlotsField],
   trainingPattern: ['training_pattern', sizedBytes(countField(u16, trainingPatternBytesMax), 'm')],
 });
 export type PilotPlan = ReturnType<typeof pilotPlan.read>;
@@ -200,7 +203,7 @@ export const digestedFields = {
 export const featureConfigFieldName = 'feature_config';
 export const featureConfig = nestedField(nestedTypes.featureConfig, {
   ...digestedFields,
-  /** See `featureConfigDigest`. */
+  /** The SHA-256 of the fields above (`featureConfigDigest`). */
   digest: ['digest', bytesField(32)],
 });
 export type FeatureConfig = ReturnType<typeof featureConfig.read>;
@@ -211,7 +214,7 @@ const beaconBody = {
   timestampMs: ['timestamp', u64],
   deltaTMs: ['delta_t', u32],
   /** The MAC address of the leader, which signs the beacon. */
-  clusterHead: ['cluster_head_id', mac],
+  clusterHead: ['cluster_head_id', macField],
   beaconSeq: ['beacon_seq', u32],
   featureConfig: [featureConfigFieldName, featureConfig],
 } as const satisfies Layout;
@@ -247,16 +250,16 @@ const embeddedBeacon: Field<Beacon> = {
 };
 
 /** A revoked token. The entry is deleted once no verifier accepts its epoch. */
-const revocation = { matId: ['mat_id', bytesField(16)], epoch: ['mat_epoch', u32] } as const satisfies Layout;
-export type Revocation = FieldsOf<typeof revocation>;
-const revocations = listField<Revocation>(countField(u16, gossipEntriesMax), {
-  read: (reader) => readFields(reader, revocation),
-  write: (value) => writeFields(value, revocation),
+const revocationLayout = { matId: ['mat_id', bytesField(16)], epoch: ['mat_epoch', u32] } as const satisfies Layout;
+export type Revocation = FieldsOf<typeof revocationLayout>;
+const revocationsField = listField<Revocation>(countField(u16, gossipEntriesMax), {
+  read: (reader) => readFields(reader, revocationLayout),
+  write: (value) => writeFields(value, revocationLayout),
 });
 
 /** `from` is the MAC address of the sender, which signs the message. */
 const candidateFields = {
-  from: ['from', mac],
+  from: ['from', macField],
   term: ['term', u32],
   uptimeS: ['uptime_s', u32],
   rttMs: ['rtt_ms', u16],
@@ -266,35 +269,35 @@ const bodyLayouts = {
   beacon: beaconBody,
   election: candidateFields,
   answer: candidateFields,
-  coordinator: { clusterHead: ['cluster_head', mac], term: ['term', u32] },
-  heartbeat: { from: ['from', mac], term: ['term', u32], seq: ['seq', u32], timestampMs: ['timestamp', u64] },
+  coordinator: { clusterHead: ['cluster_head', macField], term: ['term', u32] },
+  heartbeat: { from: ['from', macField], term: ['term', u32], seq: ['seq', u32], timestampMs: ['timestamp', u64] },
   gossip: {
-    from: ['from', mac],
+    from: ['from', macField],
     /** Increases with every revocation that the sender learns. */
     version: ['version', u32],
-    revocations: ['revocations', revocations],
+    revocations: ['revocations', revocationsField],
     epoch: ['epoch', u32],
     /** Number of valid tokens that the sender has issued. */
     matCount: ['mat_count', u32],
   },
   /** A hash of the revocations that the sender knows. A receiver with the same hash needs no entries. */
   gossip_digest: {
-    from: ['from', mac],
+    from: ['from', macField],
     version: ['version', u32],
     count: ['count', u32],
-    /** See `revocationsHash`. */
+    /** The SHA-256 of the sender's revocations (`revocationsHash`). */
     setHash: ['set_hash', bytesField(32)],
     epoch: ['epoch', u32],
   },
   sync_request: {
-    from: ['from', mac],
+    from: ['from', macField],
     epoch: ['epoch', u32],
     nonce: ['nonce', bytesField(16)],
     /** The sender's local time when it sent the request. */
     timestampMs: ['timestamp', u64],
   },
   sync_reply: {
-    from: ['from', mac],
+    from: ['from', macField],
     nonce: ['nonce', bytesField(16)],
     requestTimestampMs: ['request_timestamp', u64],
     /** The cluster time at which the request arrived. The beacon's timestamp is the time of the reply. */
@@ -308,7 +311,7 @@ const bodyLayouts = {
     devicePseudonym: ['device_pseudonym', bytesField(12)],
     epoch: ['epoch', u32],
     ttlMs: ['ttl_ms', u32],
-    region: ['region', region],
+    region: ['region', regionField],
     matId: ['mat_id', bytesField(16)],
     issuedAtMs: ['issued_at', u64],
   },
@@ -317,7 +320,7 @@ const bodyLayouts = {
    * missing.
    */
   presence: {
-    from: ['from', mac],
+    from: ['from', macField],
     /** Increases with each message from a sender, even across restarts. */
     count: ['count', u64],
     timestampMs: ['timestamp', u64],
@@ -386,14 +389,23 @@ const requireInRange = (field: 'round' | 'rank' | 'term', value: number, max: nu
   return value;
 };
 
-/** @throws TermError */
+/**
+ * Encodes an election round and a validator's rank as a term.
+ * @throws TermError
+ */
 export const termOf = (round: number, rank: number): number =>
   requireInRange('round', round, roundMax) * 256 + requireInRange('rank', rank, rankMax);
 
-/** @throws TermError */
+/**
+ * Extracts the election round from a term.
+ * @throws TermError
+ */
 export const roundOf = (term: number): number => Math.floor(requireInRange('term', term, 0xffff_ffff) / 256);
 
-/** @throws TermError */
+/**
+ * Extracts the candidate's rank from a term.
+ * @throws TermError
+ */
 export const rankOf = (term: number): number => requireInRange('term', term, 0xffff_ffff) % 256;
 
 /** Returns this validator's term for the next round. */

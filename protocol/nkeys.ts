@@ -14,14 +14,18 @@ export class NkeyError extends IsochronError {
   }
 }
 
+const keyBytes = 32;
+const crcBytes = 2;
 const alphabet = 'ABCDEFGHIJKLMNOPQRSTUVWXYZ234567';
+/** A prefix's upper five bits become the first base32 character: 20 is `U`, and 18 is `S`. */
 const userPrefix = 20 << 3;
 const seedPrefix = 18 << 3;
 /** The two prefix bytes of a seed: 5 bits for `S`, 8 for the kind, 3 unused. */
 const userSeedPrefix = [seedPrefix | (userPrefix >> 5), (userPrefix & 31) << 3] as const;
 
 /**
- * A lookup table for CRC-16/XMODEM (polynomial 0x1021, initial value 0), because a membership has thousands of keys.
+ * A lookup table for CRC-16/XMODEM (polynomial 0x1021, initial value 0). Speed matters, because a membership has
+ * thousands of keys.
  */
 const crcTable = Uint16Array.from({ length: 256 }, (_, byte) => {
   let crc = byte << 8;
@@ -72,25 +76,25 @@ export const fromBase32 = (text: string): Uint8Array | undefined => {
 };
 
 const encode = (prefix: readonly number[], key: Uint8Array): string => {
-  const bytes = new Uint8Array(prefix.length + 34);
+  const bytes = new Uint8Array(prefix.length + keyBytes + crcBytes);
   bytes.set(prefix);
   bytes.set(key, prefix.length);
-  const crc = crc16(bytes.subarray(0, -2));
-  bytes.set([crc & 0xff, crc >> 8], bytes.length - 2);
+  const crc = crc16(bytes.subarray(0, -crcBytes));
+  bytes.set([crc & 0xff, crc >> 8], bytes.length - crcBytes);
   return toBase32(bytes);
 };
 
 const decode = (text: string, prefix: readonly number[]): Uint8Array | undefined => {
-  const length = Math.ceil(((prefix.length + 34) * 8) / 5);
+  const length = Math.ceil(((prefix.length + keyBytes + crcBytes) * 8) / 5);
   const bytes = text.length === length ? fromBase32(text) : undefined;
   if (bytes === undefined || !prefix.every((byte, i) => bytes[i] === byte)) return undefined;
-  const crc = crc16(bytes.subarray(0, -2));
+  const crc = crc16(bytes.subarray(0, -crcBytes));
   if (bytes.at(-2) !== (crc & 0xff) || bytes.at(-1) !== crc >> 8) return undefined;
-  return bytes.slice(prefix.length, -2);
+  return bytes.slice(prefix.length, -crcBytes);
 };
 
 const requireKeyLength = (key: Uint8Array, field: string): Uint8Array => {
-  if (key.length !== 32) throw new NkeyError(field, '32 bytes');
+  if (key.length !== keyBytes) throw new NkeyError(field, '32 bytes');
   return key;
 };
 

@@ -4,7 +4,10 @@ import { editDistance } from './text.ts';
 /** The options of a function. `synonyms` are the names that other libraries use, for suggestions. */
 type KnownOptions = Readonly<Record<string, { readonly synonyms?: readonly string[] }>>;
 
-/** The names in a warning may be computed, so the memory for suppressing repeats is limited. */
+/**
+ * Maximum number of remembered warnings. Callers may generate option names, so the set could otherwise grow without
+ * limit.
+ */
 const emittedWarningsMax = 1_000;
 const emittedWarnings = new Set<string>();
 
@@ -36,11 +39,12 @@ const nearestName = (unknownName: string, knownOptions: KnownOptions): string | 
 };
 
 /**
- * The compiler rejects a call whose options have a field that is missing from `knownOptions`.
+ * Warns once about each unknown option, and suggests the nearest known name. The parameter types make the compiler
+ * check that `knownOptions` lists every declared option.
  * @param prefix the path of nested options, with its final dot
  */
 export const warnAboutUnknownOptions = <Options extends object>(
-  owner: string,
+  functionName: string,
   options: Options | undefined,
   knownOptions: KnownOptions & Readonly<Record<keyof NoInfer<Options> & string, unknown>>,
   prefix = '',
@@ -48,6 +52,6 @@ export const warnAboutUnknownOptions = <Options extends object>(
   for (const name of Object.keys(options ?? {})) {
     if (Object.hasOwn(knownOptions, name)) continue;
     const problem = `is not an option and is ignored; the nearest option is ${prefix}${nearestName(name, knownOptions)}`;
-    emitWarningOnce('ISOCHRON_UNKNOWN_OPTION', `${owner}: ${prefix}${name}`, problem);
+    emitWarningOnce('ISOCHRON_UNKNOWN_OPTION', `${functionName}: ${prefix}${name}`, problem);
   }
 };

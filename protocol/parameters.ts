@@ -145,7 +145,7 @@ export const parametersSchema = z.strictObject({
   ),
 });
 
-/** All members of a cluster must use the same values. */
+/** The cluster's parameters. All members must use the same values. */
 export type Parameters = z.infer<typeof parametersSchema>;
 
 export const fieldParameters: Parameters = fieldPreset;
@@ -221,11 +221,11 @@ const constraints: readonly Constraint[] = [
 ];
 
 /** Applies changes to a preset. Unless `matTtlMs` is given, tokens live as long as keys do. */
-const applyOverrides = (preset: Preset, diff: object): Parameters => {
-  const overrides = Object.fromEntries(Object.entries(diff).filter(([name]) => !obsoleteParameters.has(name)));
-  const merged: Parameters = { ...presets[preset], ...overrides };
-  const matTtlMs = Math.min(durationMsMax, merged.epochDurationMs * keyRetentionEpochs(merged));
-  return { ...merged, matTtlMs, ...overrides };
+const applyOverrides = (preset: Preset, changes: object): Parameters => {
+  const overrides = Object.fromEntries(Object.entries(changes).filter(([name]) => !obsoleteParameters.has(name)));
+  const mergedParameters: Parameters = { ...presets[preset], ...overrides };
+  const matTtlMs = Math.min(durationMsMax, mergedParameters.epochDurationMs * keyRetentionEpochs(mergedParameters));
+  return { ...mergedParameters, matTtlMs, ...overrides };
 };
 
 /** Appends the current value to each parameter name in the text. */
@@ -233,19 +233,19 @@ const annotateWithValues = (text: string, parameters: Parameters): string =>
   text.replace(/\w+Ms\b/g, (name) => `${name} (${parameters[name as keyof Parameters]})`);
 
 /**
- * Applies `diff` to a preset and validates all values and their constraints.
+ * Applies `changes` to a preset and validates all values and their constraints.
  * @throws ParameterError for the first invalid field
  */
-export const parseParameters = (preset: Preset, diff: object = {}): Parameters => {
-  const merged = applyOverrides(preset, diff);
-  const parsed = parametersSchema.safeParse(merged);
+export const parseParameters = (preset: Preset, changes: object = {}): Parameters => {
+  const mergedParameters = applyOverrides(preset, changes);
+  const parsed = parametersSchema.safeParse(mergedParameters);
   if (!parsed.success) {
     const issue = parsed.error.issues[0];
     const unknownName = issue?.code === 'unrecognized_keys' && issue.path.length === 0 ? issue.keys[0] : undefined;
     if (unknownName !== undefined) throw new ParameterError(unknownName, 'unknown parameter');
     const field = issue?.path.join('.') ?? '(root)';
     const bounds = describeRange(parametersSchema.shape[field as keyof Parameters]);
-    const expected = bounds && `expected ${bounds}, got ${JSON.stringify(merged[field as keyof Parameters])}`;
+    const expected = bounds && `expected ${bounds}, got ${JSON.stringify(mergedParameters[field as keyof Parameters])}`;
     throw new ParameterError(field, expected ?? issue?.message ?? 'invalid');
   }
   for (const { field, isSatisfied, expected } of constraints) {

@@ -13,9 +13,9 @@ const headerBytes = 2 + saltBytes;
 const keyBytes = 32;
 const nonceBytes = 12;
 /** The default scrypt cost (log2). Each guess then takes 128 MiB and a third of a second. */
-const logCostDefault = 17;
+const log2CostDefault = 17;
 /** The maximum scrypt cost (log2). A higher cost would let a forged file exhaust memory. */
-const logCostMax = 20;
+const log2CostMax = 20;
 
 /** The passphrase is wrong or the data was modified. The two cases cannot be distinguished. */
 export class PassphraseError extends IsochronError {
@@ -43,17 +43,17 @@ export const encryptWithPassphrase = (
   passphrase: string,
   bytes: Uint8Array,
   random: (length: number) => Uint8Array,
-  logCost: number = logCostDefault,
+  log2Cost: number = log2CostDefault,
 ): Uint8Array => {
-  const header = concatBytes(Uint8Array.of(version, logCost), random(saltBytes));
+  const header = concatBytes(Uint8Array.of(version, log2Cost), random(saltBytes));
   const { key, nonce } = deriveKeyAndNonce(passphrase, header);
   return concatBytes(header, aesGcmSeal(key, nonce, bytes, header));
 };
 
 /** @throws PassphraseError */
 export const decryptWithPassphrase = (passphrase: string, encrypted: Uint8Array): Uint8Array => {
-  const [formatVersion, logCost = 0] = encrypted;
-  if (formatVersion !== version || logCost < 1 || logCost > logCostMax || encrypted.length < headerBytes)
+  const [formatVersion, log2Cost = 0] = encrypted;
+  if (formatVersion !== version || log2Cost < 1 || log2Cost > log2CostMax || encrypted.length < headerBytes)
     throw new PassphraseError();
   const header = encrypted.subarray(0, headerBytes);
   const { key, nonce } = deriveKeyAndNonce(passphrase, header);

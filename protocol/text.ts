@@ -14,10 +14,10 @@ import { fromUtf8 } from './bytes.ts';
 export const encodingSniffBytes = 8;
 
 const tab = 0x09;
-const lf = 0x0a;
-const cr = 0x0d;
+const lineFeed = 0x0a;
+const carriageReturn = 0x0d;
 const isAsciiText = (byte: number | undefined): boolean =>
-  byte !== undefined && ((byte >= 0x20 && byte < 0x7f) || byte === tab || byte === lf || byte === cr);
+  byte !== undefined && ((byte >= 0x20 && byte < 0x7f) || byte === tab || byte === lineFeed || byte === carriageReturn);
 
 /** Checks whether the bytes start with ASCII characters in UTF-16, with the zero byte at offset `zeroOffset`. */
 const startsWithUtf16Ascii = (prefix: Uint8Array, zeroOffset: 0 | 1): boolean =>
@@ -57,8 +57,11 @@ export const decodeTextFile = (bytes: Uint8Array): string => {
 // ── JSON ────────────────────────────────────────────────────────────────────
 
 const jsonString = /"[^"\\]*(?:\\.[^"\\]*)*"/.source;
-const stringOrSpaces = new RegExp(`${jsonString}|[\\u00a0\\u2000-\\u200b\\u202f\\u205f\\u2060\\u3000\\ufeff]+`, 'gs');
-const nameOrBrace = new RegExp(`(${jsonString})\\s*:|${jsonString}|[{}]`, 'gs');
+const stringOrUnicodeSpacePattern = new RegExp(
+  `${jsonString}|[\\u00a0\\u2000-\\u200b\\u202f\\u205f\\u2060\\u3000\\ufeff]+`,
+  'gs',
+);
+const keyOrBracePattern = new RegExp(`(${jsonString})\\s*:|${jsonString}|[{}]`, 'gs');
 
 /**
  * Parses hand-written JSON. Unicode spaces copied from web pages are treated as whitespace. A duplicate key is an error
@@ -80,7 +83,7 @@ export const parseJson = (text: string, onDuplicate?: (description: string) => v
 
 const parseWithPlainSpaces = (text: string, cause: unknown): unknown => {
   try {
-    return JSON.parse(text.replace(stringOrSpaces, (part) => (part.startsWith('"') ? part : ' ')));
+    return JSON.parse(text.replace(stringOrUnicodeSpacePattern, (part) => (part.startsWith('"') ? part : ' ')));
   } catch {
     const reason = cause instanceof Error ? cause.message.split('\n')[0] : 'not JSON';
     throw new SyntaxError(`expected JSON (${reason})`, { cause });
@@ -91,7 +94,7 @@ const parseWithPlainSpaces = (text: string, cause: unknown): unknown => {
 const findDuplicateKey = (json: string): string | undefined => {
   const lineAt = (index: number): number => json.slice(0, index).split('\n').length;
   const openObjects: Map<string, number>[] = [];
-  for (const { 0: token, 1: name, index } of json.matchAll(nameOrBrace)) {
+  for (const { 0: token, 1: name, index } of json.matchAll(keyOrBracePattern)) {
     if (token === '{') openObjects.push(new Map());
     else if (token === '}') openObjects.pop();
     if (name === undefined) continue;
@@ -147,7 +150,7 @@ export const padBase64 = (base64: string): string => base64.padEnd(4 * Math.ceil
  * Matches an IPv4 address. The lookahead for `@` skips the credentials of a URL, which must not appear in an error
  * message.
  */
-const dottedQuad = /(?<![\w.-])\d{1,4}(?:\.\d{1,4}){3}(?![\w-]|\.\w|[^,]*@)/g;
+const ipv4Pattern = /(?<![\w.-])\d{1,4}(?:\.\d{1,4}){3}(?![\w-]|\.\w|[^,]*@)/g;
 
 /**
  * Describes the expected form if `text` contains an IPv4 address that differs in octal and decimal, and otherwise
@@ -155,7 +158,7 @@ const dottedQuad = /(?<![\w.-])\d{1,4}(?:\.\d{1,4}){3}(?![\w-]|\.\w|[^,]*@)/g;
  */
 export const octalAddressProblem = (text: string): string | undefined => {
   const isAmbiguous = (part: string): boolean => part.startsWith('0') && Number(part) > 7;
-  const address = text.match(dottedQuad)?.find((candidate) => candidate.split('.').some(isAmbiguous));
+  const address = text.match(ipv4Pattern)?.find((candidate) => candidate.split('.').some(isAmbiguous));
   if (address === undefined) return undefined;
   return `an IPv4 address without leading zeros (${address} is ambiguous, because some programs read 010 as octal 8)`;
 };

@@ -188,10 +188,10 @@ export class WireReader {
 const hexByte = (byte: number): string => `0x${byte.toString(16).padStart(2, '0')}`;
 
 /** The buffer size, enough for the longest message: a full GOSSIP of 5,207 bytes. */
-const capacity = 8192;
+const writerBufferBytes = 8192;
 
 export class WireWriter {
-  readonly #bytes = new Uint8Array(capacity);
+  readonly #bytes = new Uint8Array(writerBufferBytes);
   readonly #view = new DataView(this.#bytes.buffer);
   /** Names of the open nested values. They are joined only when an error occurs. */
   readonly #path: string[] = [];
@@ -209,18 +209,18 @@ export class WireWriter {
 
   /** Writes the header of the message; `closeMessage` fills in the length. */
   openMessage(type: number): void {
-    this.#header(type);
+    this.#writeHeader(type);
   }
 
-  /** Fills in the length of the message, including `following` bytes that are still to be written. */
-  closeMessage(following: number): void {
-    this.#fillLength(0, following);
+  /** Fills in the length of the message, including `pendingBytes` bytes that are still to be written. */
+  closeMessage(pendingBytes: number): void {
+    this.#fillLength(0, pendingBytes);
   }
 
   /** Writes the header of a nested value and returns its start; `close` fills in the length. */
   open(type: number, field: string): number {
     this.#path.push(field);
-    return this.#header(type);
+    return this.#writeHeader(type);
   }
 
   /** Fills in the length of the value opened at `start`. */
@@ -280,14 +280,14 @@ export class WireWriter {
     return new WireError('WIRE_FIELD', names.join('.') || 'message', this.#offset, message);
   }
 
-  #header(type: number): number {
+  #writeHeader(type: number): number {
     const start = this.#advance(tlvHeaderBytes);
     this.#view.setUint8(start, type);
     return start;
   }
 
-  #fillLength(start: number, following: number): void {
-    this.#view.setUint16(start + 1, this.#offset - start - tlvHeaderBytes + following);
+  #fillLength(start: number, pendingBytes: number): void {
+    this.#view.setUint16(start + 1, this.#offset - start - tlvHeaderBytes + pendingBytes);
   }
 
   #advance(size: number): number {

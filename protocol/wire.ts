@@ -135,8 +135,8 @@ export const signMessage = (
   clusterId: string,
   sign: (bytes: Uint8Array) => Uint8Array,
 ): Uint8Array => {
-  const { signed, withSignature } = encodeUnsigned(message, clusterId);
-  return withSignature(sign(signed));
+  const { signed: signedData, withSignature } = encodeUnsigned(message, clusterId);
+  return withSignature(sign(signedData));
 };
 
 /**
@@ -162,18 +162,18 @@ let verificationCache: Map<string, { readonly signed: Uint8Array; readonly isVal
 
 const verificationCacheKey = (...parts: readonly Uint8Array[]): string => Buffer.concat(parts).toString('latin1');
 
-const cacheVerification = (key: string, signed: Uint8Array, isValid: boolean): boolean => {
+const cacheVerification = (key: string, signedData: Uint8Array, isValid: boolean): boolean => {
   if ((verificationCache?.size ?? 0) >= verificationCacheMax) verificationCache?.clear();
-  verificationCache?.set(key, { signed, isValid });
+  verificationCache?.set(key, { signed: signedData, isValid });
   return isValid;
 };
 
-const isSignedBy = (publicKey: Uint8Array, signed: Uint8Array, signature: Uint8Array): boolean => {
-  if (verificationCache === undefined) return ed25519Verify(publicKey, signed, signature);
+const isSignedBy = (publicKey: Uint8Array, signedData: Uint8Array, signature: Uint8Array): boolean => {
+  if (verificationCache === undefined) return ed25519Verify(publicKey, signedData, signature);
   const key = verificationCacheKey(publicKey, signature);
   const cached = verificationCache.get(key);
-  if (cached !== undefined && equalBytes(cached.signed, signed)) return cached.isValid;
-  return cacheVerification(key, signed, ed25519Verify(publicKey, signed, signature));
+  if (cached !== undefined && equalBytes(cached.signed, signedData)) return cached.isValid;
+  return cacheVerification(key, signedData, ed25519Verify(publicKey, signedData, signature));
 };
 
 /**
@@ -186,9 +186,9 @@ export const enableVerificationCache = (): void => {
 
 /** For simulations: wraps a signer so that this process accepts its signatures without verifying them. */
 export const withTrustedSignatures = (publicKey: Uint8Array, sign: (bytes: Uint8Array) => Uint8Array) => {
-  return (signed: Uint8Array): Uint8Array => {
-    const signature = sign(signed);
-    cacheVerification(verificationCacheKey(publicKey, signature), signed.slice(), true);
+  return (signedData: Uint8Array): Uint8Array => {
+    const signature = sign(signedData);
+    cacheVerification(verificationCacheKey(publicKey, signature), signedData.slice(), true);
     return signature;
   };
 };

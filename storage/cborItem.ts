@@ -12,15 +12,17 @@ const bytesMajor = 2;
 const textMajor = 3;
 const mapMajor = 5;
 const listMajor = 4;
-const infoMask = 0x1f;
+const additionalInfoMask = 0x1f;
+/** A number or length below this limit is stored in the item's first byte. */
+const inlineValueLimit = 24;
 const floatByte = 0xfb;
 const floatBytes = 8;
 /** Maximum length of a string that is decoded here. The full decoder is faster for longer strings. */
 const shortStringBytesMax = 24;
 const asciiMax = 0x7f;
 
-const scratch = new Uint8Array(floatBytes);
-const scratchView = new DataView(scratch.buffer);
+const floatBuffer = new Uint8Array(floatBytes);
+const floatView = new DataView(floatBuffer.buffer);
 
 export class CborItem {
   readonly #bytes: Uint8Array;
@@ -109,10 +111,10 @@ export class CborItem {
   decode(): unknown {
     const bytes = this.#bytes;
     const offset = this.#offset;
-    if (this.#hasMajorType(numberMajor) && readLength(bytes, offset) < 24) return bytes[offset];
+    if (this.#hasMajorType(numberMajor) && readLength(bytes, offset) < inlineValueLimit) return bytes[offset];
     if (bytes[offset] === floatByte) {
-      for (let i = 0; i < floatBytes; i++) scratch[i] = bytes[offset + 1 + i] ?? 0;
-      return scratchView.getFloat64(0);
+      for (let i = 0; i < floatBytes; i++) floatBuffer[i] = bytes[offset + 1 + i] ?? 0;
+      return floatView.getFloat64(0);
     }
     return this.#decodeShortText() ?? decodeCborExactly(this.encoded);
   }
@@ -123,7 +125,8 @@ export class CborItem {
 
   #decodeShortText(): string | undefined {
     const bytes = this.#bytes;
-    const length = this.#hasMajorType(textMajor) ? readLength(bytes, this.#offset) : shortStringBytesMax + 1;
+    if (!this.#hasMajorType(textMajor)) return undefined;
+    const length = readLength(bytes, this.#offset);
     if (length > shortStringBytesMax) return undefined;
     const start = contentOffset(bytes, this.#offset);
     const codes = new Array<number>(length);
@@ -141,12 +144,12 @@ export const toByteString = (name: string): string => String.fromCharCode(...utf
 
 /** Returns the number of entries in a map, or the length of a text or byte string. */
 const readLength = (bytes: Uint8Array, offset: number): number => {
-  const info = (bytes[offset] ?? 0) & infoMask;
-  return info < 24 ? info : readArgument(bytes, offset + 1, info, argumentWidth(info, offset));
+  const info = (bytes[offset] ?? 0) & additionalInfoMask;
+  return info < inlineValueLimit ? info : readArgument(bytes, offset + 1, info, argumentWidth(info, offset));
 };
 
 const contentOffset = (bytes: Uint8Array, offset: number): number =>
-  offset + 1 + argumentWidth((bytes[offset] ?? 0) & infoMask, offset);
+  offset + 1 + argumentWidth((bytes[offset] ?? 0) & additionalInfoMask, offset);
 
 const matchesAt = (bytes: Uint8Array, offset: number, text: string): boolean => {
   for (let i = 0; i < text.length; i++) if (bytes[offset + i] !== text.charCodeAt(i)) return false;

@@ -85,8 +85,8 @@ export const encodeEntry = (
   slabs: SlabAllocator = longLived,
 ): Uint8Array => {
   checkKey(file, key);
-  const unstorable = findUnstorable(value, 0);
-  if (unstorable) throw new StoreError('STORE_INVALID', file, `${key}: value${unstorable}`);
+  const problem = findUnstorable(value, 0);
+  if (problem) throw new StoreError('STORE_INVALID', file, `${key}: value${problem}`);
   return encodeValidEntry(file, key, value, bytesMax, slabs);
 };
 
@@ -150,6 +150,6 @@ export const decodeEntryInPlace = (
 
 const findCorruption = (key: string, entry: Uint8Array): string | undefined => {
   if (entry.length <= checksumBytes) return `only ${entry.length} bytes`;
-  const stored = new DataView(entry.buffer, entry.byteOffset).getUint32(0);
-  return stored === checksum(key, entry.subarray(checksumBytes)) ? undefined : 'the checksum does not match';
+  const storedChecksum = new DataView(entry.buffer, entry.byteOffset).getUint32(0);
+  return storedChecksum === checksum(key, entry.subarray(checksumBytes)) ? undefined : 'the checksum does not match';
 };

@@ -9,27 +9,30 @@ import type { Partition, RecordChange } from './actorStorage.ts';
 
 /** Splits text that ends with a token at its dots, but not at those within the token. */
 export const splitWithToken = (text: string): string[] => {
-  const dotAt = text.indexOf('.==');
-  return dotAt < 0 ? text.split('.') : [...text.slice(0, dotAt).split('.'), text.slice(dotAt + 1)];
+  const separatorIndex = text.indexOf('.==');
+  return separatorIndex < 0
+    ? text.split('.')
+    : [...text.slice(0, separatorIndex).split('.'), text.slice(separatorIndex + 1)];
 };
 
 /**
  * The prefix of page tokens. It cannot begin an actor's token, where only `=` or an upper-case hex digit follows a
  * leading `=`.
  */
-const pageMark = '=p';
+const pageTokenPrefix = '=p';
 
 /** Returns the token under which one of an actor's pages is stored like a record. The slot is one digit. */
-export const pageToken = (token: string, slot: number): string => `${pageMark}${slot}${token}`;
+export const pageToken = (token: string, slot: number): string => `${pageTokenPrefix}${slot}${token}`;
 
 /** A token with dots gets no pages, because `splitWithToken` would split their tokens at those dots. */
 export const canHavePages = ({ hasPages }: Partition, token: string): boolean =>
   hasPages === true && !token.includes('.');
 
-export const isPageToken = (token: string): boolean => token.startsWith(pageMark);
+export const isPageToken = (token: string): boolean => token.startsWith(pageTokenPrefix);
 
 /** Returns the token of the actor that a page belongs to. Any other token is returned unchanged. */
-export const recordTokenOf = (token: string): string => (isPageToken(token) ? token.slice(pageMark.length + 1) : token);
+export const recordTokenOf = (token: string): string =>
+  isPageToken(token) ? token.slice(pageTokenPrefix.length + 1) : token;
 
 /** Returns a change for each page, followed by the change of the record. */
 export const withPages = (change: RecordChange): readonly RecordChange[] => {

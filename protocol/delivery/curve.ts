@@ -24,7 +24,7 @@ export interface Curve {
   agree(secret: Uint8Array, publicKey: Uint8Array): Uint8Array;
   /** Returns a 64-byte ECDSA signature over SHA-256, normalised to low S. */
   sign(secret: Uint8Array, message: Uint8Array): Uint8Array;
-  /** Rejects high-S signatures to prevent signature malleability. */
+  /** Verifies an ECDSA signature. High-S signatures are rejected, to prevent signature malleability. */
   verify(publicKey: Uint8Array, message: Uint8Array, signature: Uint8Array): boolean;
 }
 
@@ -75,10 +75,10 @@ const xCoordinateOnly = { hashfn: (x: Uint8Array): Uint8Array => x };
  * slow.
  */
 export const openNativeCurve = (): Curve | undefined => {
-  const load = createRequire(import.meta.url);
+  const requireModule = createRequire(import.meta.url);
   let binding: Secp256k1Binding;
   try {
-    binding = load('secp256k1/bindings.js') as Secp256k1Binding;
+    binding = requireModule('secp256k1/bindings.js') as Secp256k1Binding;
   } catch {
     return undefined;
   }
@@ -103,6 +103,7 @@ export const openNativeCurve = (): Curve | undefined => {
       try {
         return binding.ecdsaVerify(signature, sha256(message), checkPublicKey(publicKey));
       } catch {
+        // A malformed key or signature is simply invalid.
         return false;
       }
     },
@@ -142,11 +143,11 @@ const decompressPoint = (publicKey: Uint8Array): { readonly x: string; readonly 
   }
 };
 
-const jwk = (publicKey: Uint8Array) => ({ kty: 'EC', crv: curveName, ...decompressPoint(publicKey) });
+const toJwk = (publicKey: Uint8Array) => ({ kty: 'EC', crv: curveName, ...decompressPoint(publicKey) });
 
-const secretKey = (secret: Uint8Array): KeyObject => {
+const toPrivateKeyObject = (secret: Uint8Array): KeyObject => {
   const publicKey = toUint8Array(createEcdh(secret).getPublicKey(null, 'compressed'));
-  return createPrivateKey({ key: { ...jwk(publicKey), d: base64Url(secret) }, format: 'jwk' });
+  return createPrivateKey({ key: { ...toJwk(publicKey), d: base64Url(secret) }, format: 'jwk' });
 };
 
 const signatureEncoding = { dsaEncoding: 'ieee-p1363' } as const;
@@ -164,13 +165,14 @@ export const nodeCurve: Curve = {
     }
   },
   sign: (secret, message) =>
-    withLowS(toUint8Array(sign('sha256', message, { key: secretKey(secret), ...signatureEncoding }))),
+    withLowS(toUint8Array(sign('sha256', message, { key: toPrivateKeyObject(secret), ...signatureEncoding }))),
   verify: (publicKey, message, signature) => {
     if (signature.length !== curveSignatureBytes || !hasLowS(signature)) return false;
     try {
-      const key = createPublicKey({ key: jwk(publicKey), format: 'jwk' });
+      const key = createPublicKey({ key: toJwk(publicKey), format: 'jwk' });
       return verify('sha256', message, { key, ...signatureEncoding }, signature);
     } catch {
+      // A malformed key or signature is simply invalid.
       return false;
     }
   },

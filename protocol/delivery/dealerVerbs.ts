@@ -1,6 +1,6 @@
 /**
- * RPC methods for the dealer, who shares secrets: reading holders' keys, depositing sealed shares and upgrading shares
- * stored by older versions.
+ * RPC methods for the dealer, who splits a secret into shares for its holders: reading holders' keys, depositing sealed
+ * shares and upgrading shares stored by older versions.
  */
 import { z } from 'zod';
 import { base64, callerSchema, hex, operatorRoles, type Verbs } from '../declaration.ts';

@@ -1,6 +1,7 @@
 /**
- * Deals a secret to its holders. The dealer's machine splits the secret, seals each share for its holder's key and
- * signs a manifest. Only the holders can decrypt what leaves that machine (docs/wire.md).
+ * Distributes (deals) the shares of a secret to their holders. The dealer's machine splits the secret, encrypts (seals)
+ * each share for its holder's key and signs a manifest. Only the holders can decrypt what leaves that machine
+ * (docs/wire.md).
  */
 import { fromBase64, toBase64, toHex, utf8 } from '../bytes.ts';
 import { equalBytes, hmacSha256, sha256 } from '../crypto.ts';
@@ -24,13 +25,14 @@ export interface SealedShare extends ShareRecipient {
   readonly encryptedShare: Uint8Array;
   /** SHA-256 of the holder's confirmation proof. Validators store only the digest, so they cannot forge the proof. */
   readonly digest: Uint8Array;
+  /** The HMAC that authenticates the cluster's system key to the holder. */
   readonly origin: Uint8Array;
 }
 
 /**
- * Computes an HMAC, keyed by the share, that tells a holder the cluster's system key. The server does not know the
- * share, so it cannot substitute another key. `request` learns the system key together with the share, and `contribute`
- * trusts only administrators authorised by that key.
+ * Computes an HMAC of the cluster's system key (its root of trust), keyed by the share. The server does not know the
+ * share, so it cannot substitute another key. The holder later accepts only resharings that an administrator authorised
+ * by this key has signed.
  */
 export const originTagOf = (share: Uint8Array, deliveryId: string, systemKey: string): Uint8Array =>
   hmacSha256(sha256(share), utf8('isochron/delivery.system/v1'), utf8(deliveryId), utf8(systemKey));
@@ -42,19 +44,28 @@ interface SealOptions {
   readonly random: RandomBytes;
 }
 
-/** @param deliveryId a new ID for a new delivery, or the existing ID when resealing for a holder's new key */
+/**
+ * Encrypts a share for its holder, and computes the values that let validators verify its delivery.
+ * @param deliveryId a new ID for a new delivery, or the existing ID when resealing for a holder's new key
+ */
 export const sealForHolder = (
   share: Pick<Share, 'backupId' | 'bytes' | 'index'>,
   { clientId, publicKey }: ShareRecipient,
   deliveryId: string,
-  { now, random, systemKey }: SealOptions,
+  { now: nowMs, random, systemKey }: SealOptions,
 ): SealedShare => {
-  const context: ShareContext = { deliveryId, clientId, backupId: share.backupId, share: share.index, timestamp: now };
+  const context: ShareContext = {
+    deliveryId,
+    clientId,
+    backupId: share.backupId,
+    share: share.index,
+    timestamp: nowMs,
+  };
   return {
     clientId,
     publicKey,
     deliveryId,
-    sealedAt: now,
+    sealedAt: nowMs,
     encryptedShare: sealShare(openCurve(), publicKey, share.bytes, context, random),
     digest: sha256(confirmationProof(share.bytes, deliveryId)),
     origin: originTagOf(share.bytes, deliveryId, systemKey),
@@ -67,6 +78,7 @@ export const isValidProof = (digest: Uint8Array, proof: Uint8Array): boolean => 
 export interface Dealt {
   readonly backupId: string;
   readonly threshold: number;
+  /** The Feldman commitments, against which resharing verifies each share. */
   readonly points: Uint8Array;
   /** The secret, encrypted with a key that only the holders can reconstruct together. */
   readonly sealed: Uint8Array;
@@ -78,15 +90,15 @@ export interface Dealt {
 export const dealSecret = async (
   secret: Uint8Array,
   threshold: number,
-  to: readonly ShareRecipient[],
+  recipients: readonly ShareRecipient[],
   options: SealOptions,
 ): Promise<Dealt> => {
   const { random } = options;
-  const { points, sealed, values } = sealSecret(secret, to.length, threshold, random);
-  const shares = await splitSecret(secret, to.length, threshold, random, values);
+  const { points, sealed, values } = sealSecret(secret, recipients.length, threshold, random);
+  const shares = await splitSecret(secret, recipients.length, threshold, random, values);
   const deliveries: SealedShare[] = [];
   for (const [index, share] of shares.entries()) {
-    const recipient = to[index];
+    const recipient = recipients[index];
     if (recipient !== undefined) deliveries.push(sealForHolder(share, recipient, toHex(random(16)), options));
   }
   return { backupId: shares[0]?.backupId ?? '', threshold, points, sealed, shares, deliveries };

@@ -1,7 +1,10 @@
 /**
- * Verifies the holder set (`HolderSet`) for resharing: the names and keys of the new holders, signed by an administrator.
- * Old holders verify it before they contribute. New holders use it to check that their shares belong to the same secret
- * (docs/wire.md).
+ * Verifies the holder set (`HolderSet`) for resharing: the names and keys of the new holders, signed by an
+ * administrator. Old holders verify it before they contribute. New holders use it to check that their shares belong to
+ * the same secret (docs/wire.md).
+ *
+ * Resharing gives new holders their own shares of a secret without reconstructing it (`reshare.ts`). A share's value is
+ * its Shamir share of the secret's encryption key, and a point is the public commitment to such a value.
  */
 import { decode, encode } from 'cbor-x';
 import { z } from 'zod';
@@ -16,7 +19,9 @@ import { fingerprintOf, type SignedHolderSet, verifyDocument } from './signed.ts
 
 const bytesSchema = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
 
-/** The server's invitation to a holder. Clients up to version 0.3 trust all of it, later ones only the signed part. */
+/**
+ * The server's request that a holder take part in a resharing. Clients after version 0.3 trust only its `signed` field.
+ */
 const invitationSchema = z.object({
   reshare_id: z.string(),
   backup_id: z.string(),
@@ -41,12 +46,14 @@ export interface HolderSet {
   readonly to: readonly {
     readonly client_id: string;
     readonly public_key: Uint8Array;
-    /** Compare this, for example by phone, with what `isochron delivery key` shows the new holder. */
+    /**
+     * The key's fingerprint. Compare it, for example by phone, with what `isochron delivery key` shows the new holder.
+     */
     readonly fingerprint: string;
   }[];
   /** When an administrator signed the holder set, in Unix milliseconds. */
   readonly signed_at: number;
-  /** That administrator's public key (`U…`). */
+  /** The signing administrator's public key (`U…`). */
   readonly signer: string;
 }
 
@@ -58,8 +65,8 @@ const macBytes = 32;
  * verify it.
  */
 export const encodeInvitation = (invitation: ReshareInvitation, point: Uint8Array): Uint8Array => {
-  const text = encode(invitation);
-  return concatBytes(Uint8Array.of(invitationVersion), hmacSha256(point, text), text);
+  const payload = encode(invitation);
+  return concatBytes(Uint8Array.of(invitationVersion), hmacSha256(point, payload), payload);
 };
 
 export interface TrustAnchor {
@@ -72,20 +79,23 @@ export interface TrustAnchor {
 /** Maximum age of the signature. An older holder set may include people who have since left. */
 const signatureAgeMsMax = 30 * 86_400_000;
 
-/** @throws ShareError if the invitation is not for this share; DeliveryError if no administrator signed it */
+/**
+ * Verifies an invitation to a resharing, and returns the new holders.
+ * @throws ShareError if the invitation is not for this share; DeliveryError if no administrator signed it
+ */
 export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: TrustAnchor): HolderSet => {
-  const text = bytes.subarray(1 + macBytes);
-  const expected = hmacSha256(openCurve().publicKey(keyValueOf(share)), text);
+  const payload = bytes.subarray(1 + macBytes);
+  const expected = hmacSha256(openCurve().publicKey(keyValueOf(share)), payload);
   if (bytes[0] !== invitationVersion || !equalBytes(expected, bytes.subarray(1, 1 + macBytes)))
     throw new ShareError(
       'share',
       'the server requested a part of this share but could not prove that it knows the share',
     );
-  const { place, reshare_id, signed } = invitationSchema.parse(decode(text));
-  if (signed === undefined) throw unsignedError();
-  const { admin, document, signer } = verifyDocument('circle', JSON.parse(signed), trust);
+  const { place: shareIndex, reshare_id, signed: signedHolderSet } = invitationSchema.parse(decode(payload));
+  if (signedHolderSet === undefined) throw unsignedError();
+  const { admin, document, signer } = verifyDocument('circle', JSON.parse(signedHolderSet), trust);
   if (admin === undefined) throw unsignedError();
-  const { backup_id, signed_at, threshold, to } = document;
+  const { backup_id, signed_at, threshold, to: recipients } = document;
   const invalidHolderSet = (reason: string): DeliveryError =>
     new DeliveryError('SIGNATURE_INVALID', `the list of new holders cannot be used: ${reason}`);
   if (reshare_id !== document.reshare_id || backup_id !== share.backupId)
@@ -100,13 +110,13 @@ export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: Tr
     );
   }
   if (!matchesSecret(document, share)) throw invalidHolderSet('it belongs to a different secret than this share');
-  const holders = to.map(({ client_id, public_key }) => {
+  const holders = recipients.map(({ client_id, public_key }) => {
     const key = fromBase64(public_key);
     return { client_id, public_key: key, fingerprint: fingerprintOf(key) };
   });
-  if (new Set(holders.map(({ fingerprint }) => fingerprint)).size < to.length)
+  if (new Set(holders.map(({ fingerprint }) => fingerprint)).size < recipients.length)
     throw invalidHolderSet('the same key is listed under two names');
-  return { reshare_id, backup_id, threshold, place, to: holders, signed_at, signer };
+  return { reshare_id, backup_id, threshold, place: shareIndex, to: holders, signed_at, signer };
 };
 
 const unsignedError = (): DeliveryError =>
@@ -131,12 +141,12 @@ const matchesSecret = ({ points, sealed }: SignedHolderSet, share: Share): boole
  * @throws DeliveryError
  */
 export const verifyResharedShare = (
-  signed: unknown,
+  signedHolderSet: unknown,
   share: Share,
   publicKey: Uint8Array,
   trust: Omit<TrustAnchor, 'nowMs'>,
 ): void => {
-  const { admin, document } = verifyDocument('circle', signed, trust);
+  const { admin, document } = verifyDocument('circle', signedHolderSet, trust);
   const ownEntry = document.to[share.index - 1];
   const isValid =
     admin !== undefined &&
@@ -144,14 +154,14 @@ export const verifyResharedShare = (
     document.to.length === share.total &&
     ownEntry !== undefined &&
     equalBytes(fromBase64(ownEntry.public_key), publicKey) &&
-    equalBytes(fromBase64(document.points).subarray(0, publicKeyBytes), firstCommitmentOf(share)) &&
+    equalBytes(fromBase64(document.points).subarray(0, publicKeyBytes), readFirstCommitment(share)) &&
     equalBytes(fromBase64(document.sealed), sha256(share.value.subarray(keyBytes)));
   if (!isValid) throw new DeliveryError('SIGNATURE_INVALID', 'this share is not part of the secret being reshared');
 };
 
 const headerBytes = 4;
 
-const firstCommitmentOf = ({ bytes }: Share): Uint8Array => bytes.subarray(headerBytes, headerBytes + publicKeyBytes);
+const readFirstCommitment = ({ bytes }: Share): Uint8Array => bytes.subarray(headerBytes, headerBytes + publicKeyBytes);
 
 // ── MACs from old holders to new holders ──
 
@@ -172,6 +182,9 @@ const evidenceMessage = (deliveryId: string): Uint8Array => utf8(`isochron/deliv
 export const signShareEvidence = (share: Share, deliveryId: string): Uint8Array =>
   openCurve().sign(keyValueOf(share), evidenceMessage(deliveryId));
 
-/** @param point the commitment to the share's value (`commitmentAt`) */
+/**
+ * Verifies the result of `signShareEvidence`.
+ * @param point the commitment to the share's value (`commitmentAt`)
+ */
 export const verifyShareEvidence = (point: Uint8Array, deliveryId: string, evidence: Uint8Array): boolean =>
   openCurve().verify(point, evidenceMessage(deliveryId), evidence);

@@ -15,7 +15,7 @@ export interface Share {
   readonly total: number;
   /** Index of this share, starting at 1. */
   readonly index: number;
-  /** The share's value, without its commitments. */
+  /** The Shamir share itself, without the header and the commitments that `bytes` also contains. */
   readonly value: Uint8Array;
   /** The complete encoded share, as it is sealed and stored. Empty if the share was read from words. */
   readonly bytes: Uint8Array;
@@ -35,7 +35,7 @@ export const curveSignatureBytes = 64;
 export const secretBytesMax = 65_536;
 export const sharesMin = 2;
 export const sharesMax = 255;
-/** Length of one part of a new share, sealed for its holder. */
+/** Length of one encrypted sub-share, which an old holder sends to a new holder during a resharing. */
 export const resharePartBytes = 114;
 /** Maximum length of a failure reason, in characters. */
 export const reasonCharsMax = 200;

@@ -28,6 +28,7 @@ const fromBase64Part = (text: string): string => {
   try {
     return new TextDecoder('latin1').decode(fromBase64(text.replace(/\s/g, '')));
   } catch {
+    // A part with invalid base64 is skipped, so that a share in another part can still be found.
     return '';
   }
 };

@@ -17,7 +17,10 @@ export const restPaths = {
   health: '/health',
 } as const;
 
-/** Maximum message size, enough for parts for 255 new holders. Larger messages are rejected before validation. */
+/**
+ * Maximum message size, enough for a resharing contribution with sub-shares for 255 new holders. Larger messages are
+ * rejected before validation.
+ */
 export const deliveryMessageBytesMax = 65_536;
 
 // ── gRPC ────────────────────────────────────────────────────────────────────
@@ -129,7 +132,7 @@ export const grpcErrorDetails = 'isochron-details';
 /** Loader options that represent bytes and numbers in the same way as the messages in `verbs.ts`. */
 export const grpcOptions = { keepCase: true, longs: Number, bytes: String, defaults: true, arrays: true } as const;
 
-const baseTypeOf = (field: ProtoField): string => field.replace(/[?*]$/, '');
+const stripFieldModifier = (field: ProtoField): string => field.replace(/[?*]$/, '');
 
 const isRepeated = (field: ProtoField): boolean => field.endsWith('*');
 
@@ -139,7 +142,7 @@ const isOptional = (field: ProtoField): boolean => field.endsWith('?');
 export const grpcDescriptor = () => ({
   options: { syntax: 'proto3' },
   nested: {
-    ...Object.fromEntries(Object.entries(messages).map(([name, fields]) => [name, descriptorOf(fields)])),
+    ...Object.fromEntries(Object.entries(messages).map(([name, fields]) => [name, toMessageDescriptor(fields)])),
     [grpcService]: {
       methods: Object.fromEntries(
         Object.entries(grpcMethods).map(([name, { request, reply }]) => [
@@ -171,16 +174,16 @@ export const grpcHealthDescriptor = () => {
   };
 };
 
-const descriptorOf = (message: Message) => {
+const toMessageDescriptor = (message: Message) => {
   const entries = Object.entries(message);
-  const optional = entries.filter(([, field]) => isOptional(field));
+  const optionalFields = entries.filter(([, field]) => isOptional(field));
   return {
-    oneofs: Object.fromEntries(optional.map(([name]) => [`_${name}`, { oneof: [name] }])),
+    oneofs: Object.fromEntries(optionalFields.map(([name]) => [`_${name}`, { oneof: [name] }])),
     fields: Object.fromEntries(
       entries.map(([name, field], index) => [
         name,
         {
-          type: baseTypeOf(field),
+          type: stripFieldModifier(field),
           id: index + 1,
           ...(isOptional(field) ? { options: { proto3_optional: true } } : {}),
           ...(isRepeated(field) ? { rule: 'repeated' } : {}),
@@ -200,18 +203,18 @@ export const generateProtoFile = (): string => {
   const methods = Object.entries(grpcMethods).map(
     ([name, { request, reply }]) => `  rpc ${name}(${request}) returns (${reply});`,
   );
-  const texts = Object.entries(messages).map(([name, fields]) => {
+  const messageDefinitions = Object.entries(messages).map(([name, fields]) => {
     const lines = Object.entries(fields).map(([field, kind], index) => {
-      return `  ${fieldLabel(kind)}${baseTypeOf(kind)} ${field} = ${index + 1};`;
+      return `  ${fieldLabel(kind)}${stripFieldModifier(kind)} ${field} = ${index + 1};`;
     });
     return [`message ${name} {`, ...lines, '}'].join('\n');
   });
   return [
     '// Generated from protocol/delivery/proto.ts by `npm run docs`. The fields are described in docs/delivery.md and docs/wire.md.',
-    '// If your compiler rejects `optional` (as the Python tools in Debian 12 do), use the output of:',
+    '// If your compiler rejects `optionalFields` (as the Python tools in Debian 12 do), use the output of:',
     "//   sed -E 's/^  optional (\\w+) (\\w+) = (.*)/  oneof _\\2 { \\1 \\2 = \\3 }/' delivery.proto",
     'syntax = "proto3";\n',
     [`service ${grpcService} {`, ...methods, '}\n'].join('\n'),
-    `${texts.join('\n\n')}\n`,
+    `${messageDefinitions.join('\n\n')}\n`,
   ].join('\n');
 };

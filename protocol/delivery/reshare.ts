@@ -40,10 +40,10 @@ export const feldmanSplit = (key: Uint8Array, total: number, threshold: number, 
   const coefficients = [key, ...Array.from({ length: threshold - 1 }, () => randomScalar(random))].map((item) =>
     Fn.fromBytes(item),
   );
-  const valueAt = (place: number): bigint =>
-    coefficients.reduceRight((sum, number) => Fn.add(Fn.mul(sum, BigInt(place)), number), Fn.ZERO);
+  const valueAt = (shareIndex: number): bigint =>
+    coefficients.reduceRight((sum, coefficient) => Fn.add(Fn.mul(sum, BigInt(shareIndex)), coefficient), Fn.ZERO);
   return {
-    points: concatBytes(...coefficients.map((number) => openCurve().publicKey(Fn.toBytes(number)))),
+    points: concatBytes(...coefficients.map((coefficient) => openCurve().publicKey(Fn.toBytes(coefficient)))),
     values: Array.from({ length: total }, (_, position) => Fn.toBytes(valueAt(position + 1))),
   };
 };
@@ -54,18 +54,18 @@ const decodePoints = (points: Uint8Array) =>
   );
 
 /** Checks that `points` holds `count` valid points and that the first one commits to the value being split. */
-export const areValidCommitments = (points: Uint8Array, count: number, first: Uint8Array): boolean => {
+export const areValidCommitments = (points: Uint8Array, count: number, expectedFirstPoint: Uint8Array): boolean => {
   try {
-    return decodePoints(points).length === count && equalBytes(points.subarray(0, publicKeyBytes), first);
+    return decodePoints(points).length === count && equalBytes(points.subarray(0, publicKeyBytes), expectedFirstPoint);
   } catch {
     return false;
   }
 };
 
 /** Verifies the value at an index against the commitments. Returns false if the points are malformed. */
-export const verifyShareValue = (points: Uint8Array, place: number, value: Uint8Array): boolean => {
+export const verifyShareValue = (points: Uint8Array, shareIndex: number, value: Uint8Array): boolean => {
   try {
-    return equalBytes(openCurve().publicKey(value), commitmentAt(points, place));
+    return equalBytes(openCurve().publicKey(value), commitmentAt(points, shareIndex));
   } catch {
     return false;
   }
@@ -75,18 +75,18 @@ export const verifyShareValue = (points: Uint8Array, place: number, value: Uint8
  * Computes the commitment to the value at an index (the value times G).
  * @throws if the points are malformed
  */
-export const commitmentAt = (points: Uint8Array, place: number): Uint8Array =>
+export const commitmentAt = (points: Uint8Array, shareIndex: number): Uint8Array =>
   decodePoints(points)
-    .reduceRight((sum, point) => sum.multiplyUnsafe(BigInt(place)).add(point), Point.ZERO)
+    .reduceRight((sum, point) => sum.multiplyUnsafe(BigInt(shareIndex)).add(point), Point.ZERO)
     .toBytes();
 
 /** Computes the Lagrange coefficients for interpolation at zero. */
 const lagrangeWeights = (indexes: readonly number[]): readonly bigint[] =>
-  indexes.map((place) => {
-    const otherIndexes = indexes.filter((otherIndex) => otherIndex !== place);
+  indexes.map((shareIndex) => {
+    const otherIndexes = indexes.filter((otherIndex) => otherIndex !== shareIndex);
     const product = (factors: readonly number[]): bigint =>
       factors.reduce((sum, factor) => Fn.mul(sum, Fn.create(BigInt(factor))), Fn.ONE);
-    return Fn.div(product(otherIndexes), product(otherIndexes.map((otherIndex) => otherIndex - place)));
+    return Fn.div(product(otherIndexes), product(otherIndexes.map((otherIndex) => otherIndex - shareIndex)));
   });
 
 const interpolate = (indexes: readonly number[], values: readonly Uint8Array[]): Uint8Array => {
@@ -103,7 +103,7 @@ export const combineCommitments = (
   parts: readonly Pick<SubShare, 'place' | 'points'>[],
   position: number,
 ): Uint8Array => {
-  const weights = lagrangeWeights(parts.map(({ place }) => place));
+  const weights = lagrangeWeights(parts.map(({ place: shareIndex }) => shareIndex));
   const offset = position * publicKeyBytes;
   const terms = parts.map(({ points }, part) =>
     Point.fromBytes(points.subarray(offset, offset + publicKeyBytes)).multiplyUnsafe(weights[part] ?? Fn.ZERO),
@@ -180,13 +180,16 @@ export const readResharedShare = (bytes: Uint8Array): Share => {
  * Recovers the secret from enough shares of one backup.
  * @throws ShareError that identifies a forged share; DecryptionError
  */
-export const combineResharedShares = (shares: readonly Share[], nameOf: (position: number) => string): Uint8Array => {
+export const combineResharedShares = (
+  shares: readonly Share[],
+  describeShare: (position: number) => string,
+): Uint8Array => {
   const values = shares.map(keyValueOf);
   for (const [position, { bytes, index, threshold }] of shares.entries()) {
     const points = bytes.subarray(headerBytes, headerBytes + threshold * publicKeyBytes);
-    // A share entered as words has no commitments.
+    // A share that was typed in as mnemonic words has no commitments, so it cannot be verified here.
     if (points.length > 0 && !verifyShareValue(points, index, values[position] ?? emptyBytes))
-      throw new ShareError('shares', `${nameOf(position)} was forged: it fails verification against its backup`);
+      throw new ShareError('shares', `${describeShare(position)} was forged: it fails verification against its backup`);
   }
   const key = interpolate(
     shares.map(({ index }) => index),
@@ -195,7 +198,9 @@ export const combineResharedShares = (shares: readonly Share[], nameOf: (positio
   return aesGcmOpen(key, zeroNonce, shares[0]?.value.subarray(keyBytes) ?? emptyBytes, emptyBytes);
 };
 
-/** Extracts the key value from a share. Shares created before resharing existed have a random salt in that position. */
+/**
+ * Extracts the holder's Shamir share of the encryption key. Backups that predate resharing have a random salt there.
+ */
 export const keyValueOf = ({ bytes, isReshared, value }: Share): Uint8Array =>
   isReshared ? value.subarray(0, keyBytes) : bytes.subarray(headerBytes, headerBytes + keyBytes);
 
@@ -203,7 +208,7 @@ export const keyValueOf = ({ bytes, isReshared, value }: Share): Uint8Array =>
 
 const bytesSchema = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
 
-/** The recipients of the parts. */
+/** The new holders in a resharing, each of which receives one sub-share from every contributing old holder. */
 interface ReshareRecipients {
   readonly reshare_id: string;
   /** The backup whose shares are reshared. */
@@ -225,7 +230,7 @@ const subShareSchema = z.object({
 });
 export type SubShare = z.infer<typeof subShareSchema>;
 
-/** The parts from which a new holder assembles its share. */
+/** The sub-shares from which a new holder assembles its share. */
 const subShareBundleSchema = z.object({
   reshare_id: z.string(),
   backup_id: z.string(),
@@ -239,7 +244,7 @@ const subShareBundleSchema = z.object({
 });
 export type SubShareBundle = z.infer<typeof subShareBundleSchema>;
 
-/** The version byte that marks a delivery as parts rather than a share. */
+/** The first byte of a delivery that contains sub-shares instead of a complete share. */
 const subShareBundleVersion = 4;
 
 export const encodeSubShareBundle = (bundle: SubShareBundle): Uint8Array =>
@@ -247,17 +252,17 @@ export const encodeSubShareBundle = (bundle: SubShareBundle): Uint8Array =>
 
 export const isSubShareBundle = (bytes: Uint8Array): boolean => bytes[0] === subShareBundleVersion;
 
-const shareContextOf = (
+const subShareSealContext = (
   { reshare_id, backup_id }: Pick<SubShareBundle, 'reshare_id' | 'backup_id'>,
   clientId: string,
-  place: number,
-): ShareContext => ({ deliveryId: reshare_id, clientId, backupId: backup_id, share: place, timestamp: 0 });
+  shareIndex: number,
+): ShareContext => ({ deliveryId: reshare_id, clientId, backupId: backup_id, share: shareIndex, timestamp: 0 });
 
 /** Splits a holder's share and seals one part for each new holder. */
 export const splitShare = (share: Share, recipients: ReshareRecipients, random: RandomBytes) => {
   const { points, values } = feldmanSplit(keyValueOf(share), recipients.to.length, recipients.threshold, random);
   const sealed = recipients.to.map(({ client_id, public_key }, position) => {
-    const context = shareContextOf(recipients, client_id, share.index);
+    const context = subShareSealContext(recipients, client_id, share.index);
     return sealShare(openCurve(), public_key, values[position] ?? emptyBytes, context, random);
   });
   return { points, parts: sealed, values };
@@ -280,9 +285,10 @@ export const assembleShare = (bundle: SubShareBundle, clientId: string, secret: 
   const { index, sealed, total } = bundle;
   const values = bundle.parts.map((item) => {
     try {
-      const value = openShare(openCurve(), secret, item.sealed, shareContextOf(bundle, clientId, item.place));
+      const value = openShare(openCurve(), secret, item.sealed, subShareSealContext(bundle, clientId, item.place));
       return verifyShareValue(item.points, index, value) ? value : undefined;
     } catch {
+      // The error below names the senders of all parts that cannot be decrypted.
       return undefined;
     }
   });
@@ -299,7 +305,7 @@ export const assembleShare = (bundle: SubShareBundle, clientId: string, secret: 
     ...Array.from({ length: threshold }, (_, position) => combineCommitments(bundle.parts, position)),
   );
   const validValues = values.filter((item) => item !== undefined);
-  const indexes = bundle.parts.map(({ place }) => place);
+  const indexes = bundle.parts.map(({ place: shareIndex }) => shareIndex);
   const share = buildResharedShare(threshold, total, index, interpolate(indexes, validValues), { points, sealed });
   return { share, values: validValues };
 };

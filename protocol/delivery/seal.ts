@@ -23,7 +23,7 @@ export interface ShareContext {
   readonly timestamp: number;
 }
 
-const version = 1;
+const formatVersion = 1;
 const macBytes = 32;
 const tagBytes = 16;
 const nonceBytes = 12;
@@ -33,8 +33,8 @@ const emptyBytes = new Uint8Array();
 /** Number of bytes that sealing adds to a share. */
 const sealOverheadBytes: number = 1 + publicKeyBytes + tagBytes + macBytes;
 
-const hkdfInfo = (ephemeral: Uint8Array, recipient: Uint8Array, context: ShareContext): Uint8Array =>
-  lengthPrefixed([utf8('isochron/delivery/v1'), ephemeral, recipient, ...encodeContextFields(context)]);
+const hkdfInfo = (ephemeralKey: Uint8Array, recipientKey: Uint8Array, context: ShareContext): Uint8Array =>
+  lengthPrefixed([utf8('isochron/delivery/v1'), ephemeralKey, recipientKey, ...encodeContextFields(context)]);
 
 const encodeContextFields = ({
   deliveryId,
@@ -58,28 +58,29 @@ const deriveKeys = (sharedSecret: Uint8Array, info: Uint8Array) => {
 };
 
 /**
- * Seals `text` for the owner of a key. The result is the version, ephemeral key, ciphertext with tag, and HMAC.
+ * Seals `plaintext` for the owner of a key. The result is the version, ephemeral key, ciphertext with tag, and HMAC.
  * @throws CurveKeyError
  */
 export const sealShare = (
   curve: Curve,
-  recipient: Uint8Array,
-  text: Uint8Array,
+  recipientKey: Uint8Array,
+  plaintext: Uint8Array,
   context: ShareContext,
   random: RandomBytes,
 ): Uint8Array => {
-  // The random bytes are an invalid key with probability 2^-128.
+  // The random bytes are used without a range check, because they are an invalid key only with probability 2^-128.
   const secret = random(keyBytes);
-  const ephemeral = curve.publicKey(secret);
-  const info = hkdfInfo(ephemeral, recipient, context);
-  const { key, nonce, macKey } = deriveKeys(curve.agree(secret, recipient), info);
+  const ephemeralKey = curve.publicKey(secret);
+  const info = hkdfInfo(ephemeralKey, recipientKey, context);
+  const { key, nonce, macKey } = deriveKeys(curve.agree(secret, recipientKey), info);
   secret.fill(0);
-  const body = concatBytes(Uint8Array.of(version), ephemeral, aesGcmSeal(key, nonce, text, info));
+  const body = concatBytes(Uint8Array.of(formatVersion), ephemeralKey, aesGcmSeal(key, nonce, plaintext, info));
   return concatBytes(body, hmacSha256(macKey, info, body));
 };
 
 /**
- * @param recipient the public key for `secret`, if already known
+ * Decrypts a share that `sealShare` has encrypted.
+ * @param recipientKey the public key for `secret`, if already known
  * @throws DecryptionError if the key or context is wrong or the share was modified; CurveKeyError for an invalid secret
  */
 export const openShare = (
@@ -87,21 +88,21 @@ export const openShare = (
   secret: Uint8Array,
   sealed: Uint8Array,
   context: ShareContext,
-  recipient: Uint8Array = curve.publicKey(secret),
+  recipientKey: Uint8Array = curve.publicKey(secret),
 ): Uint8Array => {
-  if (sealed.length < sealOverheadBytes || sealed[0] !== version) throw new DecryptionError();
-  const ephemeral = sealed.subarray(1, 1 + publicKeyBytes);
-  const info = hkdfInfo(ephemeral, recipient, context);
-  const { key, nonce, macKey } = deriveKeys(agreeWith(curve, secret, ephemeral), info);
+  if (sealed.length < sealOverheadBytes || sealed[0] !== formatVersion) throw new DecryptionError();
+  const ephemeralKey = sealed.subarray(1, 1 + publicKeyBytes);
+  const info = hkdfInfo(ephemeralKey, recipientKey, context);
+  const { key, nonce, macKey } = deriveKeys(agreeWith(curve, secret, ephemeralKey), info);
   const body = sealed.subarray(0, -macBytes);
   if (!equalBytes(hmacSha256(macKey, info, body), sealed.subarray(-macBytes))) throw new DecryptionError();
   return aesGcmOpen(key, nonce, body.subarray(1 + publicKeyBytes), info);
 };
 
 /** Performs the key agreement. An invalid ephemeral key causes a `DecryptionError`, like any other forgery. */
-const agreeWith = (curve: Curve, secret: Uint8Array, ephemeral: Uint8Array): Uint8Array => {
+const agreeWith = (curve: Curve, secret: Uint8Array, ephemeralKey: Uint8Array): Uint8Array => {
   try {
-    return curve.agree(secret, ephemeral);
+    return curve.agree(secret, ephemeralKey);
   } catch (cause) {
     throw new DecryptionError({ cause });
   }
@@ -146,17 +147,17 @@ export const requestBytes = (
 
 /**
  * Returns the bytes that an administrator signs to approve a client's new key.
- * @param replaced the current key, or empty for a new client
+ * @param replacedKey the current key, or empty for a new client
  * @param challenge a single-use value issued by the server
  */
 export const approvalBytes = (
   cluster: string,
   clientId: string,
   publicKey: Uint8Array,
-  replaced: Uint8Array,
+  replacedKey: Uint8Array,
   challenge: Uint8Array,
 ): Uint8Array =>
-  lengthPrefixed([domainSeparator('approval'), utf8(cluster), utf8(clientId), publicKey, replaced, challenge]);
+  lengthPrefixed([domainSeparator('approval'), utf8(cluster), utf8(clientId), publicKey, replacedKey, challenge]);
 
 /** Returns the bytes that the server signs for a sealed share. They include the request nonce to prevent replay. */
 export const replyBytes = (cluster: string, context: ShareContext, nonce: string, sealed: Uint8Array): Uint8Array =>

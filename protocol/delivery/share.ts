@@ -2,6 +2,8 @@
  * Shamir's secret sharing over GF(256): any `threshold` shares recover the secret, and fewer reveal nothing. Combining
  * the wrong shares would silently give a wrong secret. To detect that, each share includes commitments to all shares of
  * its backup, and the backup ID is their digest (docs/wire.md).
+ *
+ * A backup is one secret with its set of shares. A holder stores its share as a line of base64 or as mnemonic words.
  */
 import { combine, split } from 'shamir-secret-sharing';
 import { concatBytes, fromBase64, fromHex, toBase64, toHex, utf8 } from '../bytes.ts';
@@ -15,7 +17,7 @@ import { combineResharedShares, isResharedVersion, readResharedShare } from './r
 import { fromWords, toWords } from './words.ts';
 
 /** Version 1 splits the secret itself. Version 2 splits a key that encrypts it. */
-type Version = 1 | 2;
+type ShareVersion = 1 | 2;
 /**
  * Maximum size of a secret that is split directly. Longer secrets are encrypted and their key is split, because
  * splitting 64 KiB among 255 clients would take half a minute.
@@ -23,7 +25,7 @@ type Version = 1 | 2;
 const directSplitBytesMax = 1_024;
 const keyBytes = 32;
 /** Length of the key share that precedes the encrypted secret: one byte per key byte, plus the x coordinate. */
-const keyValueBytes = keyBytes + 1;
+const keyShareBytes = keyBytes + 1;
 /** A zero nonce is safe because each key encrypts only one secret. */
 const zeroNonce = new Uint8Array(12);
 const saltBytes = 32;
@@ -32,13 +34,14 @@ const headerBytes = 4 + saltBytes;
 const idBytes = 16;
 
 /** Computes the commitment to a share. The salt prevents holders of other shares from testing guesses of the secret. */
-const commitmentOf = (version: Version, index: number, salt: Uint8Array, value: Uint8Array): Uint8Array =>
+const computeCommitment = (version: ShareVersion, index: number, salt: Uint8Array, value: Uint8Array): Uint8Array =>
   sha256(utf8(`isochron/share/v${version}`), Uint8Array.of(index), salt, value);
 
-const backupIdOf = (threshold: number, total: number, commitments: Uint8Array): string =>
+const computeBackupId = (threshold: number, total: number, commitments: Uint8Array): string =>
   toHex(sha256(utf8('isochron/backup/v1'), Uint8Array.of(threshold, total), commitments).subarray(0, idBytes));
 
 /**
+ * Splits a secret into `total` shares, any `threshold` of which recover it.
  * @param salts the salt for each share; random by default
  * @throws ShareError if the secret or the threshold is out of range
  */
@@ -55,14 +58,14 @@ export const splitSecret = async (
     throw new ShareError('to', `expected ${sharesMin} to ${sharesMax} clients, got ${total}`);
   if (threshold < sharesMin || threshold > total)
     throw new ShareError('threshold', `expected ${sharesMin} to ${total} (the number of shares), got ${threshold}`);
-  const version: Version = secret.length > directSplitBytesMax ? 2 : 1;
+  const version: ShareVersion = secret.length > directSplitBytesMax ? 2 : 1;
   const values =
-    // The library rejects a Node.js Buffer.
+    // The secret is copied into a plain `Uint8Array`, because the Shamir library rejects a Node.js `Buffer`.
     version === 1
       ? await split(new Uint8Array(secret), total, threshold)
       : await splitKey(secret, total, threshold, random);
   const commitments = concatBytes(
-    ...values.map((value, i) => commitmentOf(version, i + 1, salts[i] ?? emptyBytes, value)),
+    ...values.map((value, i) => computeCommitment(version, i + 1, salts[i] ?? emptyBytes, value)),
   );
   return values.map((value, i) =>
     readShare(concatBytes(Uint8Array.of(version, threshold, total, i + 1), salts[i] ?? emptyBytes, commitments, value)),
@@ -98,9 +101,9 @@ export const readShare = (bytes: Uint8Array): Share => {
   const commitments = bytes.subarray(headerBytes, valueOffset);
   const value = bytes.subarray(valueOffset);
   const expected = commitments.subarray((index - 1) * digestBytes, index * digestBytes);
-  if (!equalBytes(commitmentOf(version, index, bytes.subarray(4, headerBytes), value), expected))
+  if (!equalBytes(computeCommitment(version, index, bytes.subarray(4, headerBytes), value), expected))
     throw new ShareError('share', 'the share was changed');
-  return { backupId: backupIdOf(threshold, total, commitments), threshold, total, index, value, bytes };
+  return { backupId: computeBackupId(threshold, total, commitments), threshold, total, index, value, bytes };
 };
 
 /**
@@ -112,25 +115,25 @@ export const combineShares = async (
   shares: readonly Share[],
   nameOf: (position: number) => string = (position) => `share ${position + 1}`,
 ): Promise<Uint8Array> => {
-  const [first] = shares;
-  if (first === undefined) throw new ShareError('shares', 'expected shares, got none');
+  const [firstShare] = shares;
+  if (firstShare === undefined) throw new ShareError('shares', 'expected shares, got none');
   for (const [position, { backupId, index }] of shares.entries()) {
-    if (backupId !== first.backupId)
+    if (backupId !== firstShare.backupId)
       throw new ShareError(
         'shares',
-        `${nameOf(position)} belongs to backup ${backupId}, but ${nameOf(0)} belongs to ${first.backupId}`,
+        `${nameOf(position)} belongs to backup ${backupId}, but ${nameOf(0)} belongs to ${firstShare.backupId}`,
       );
     const firstIndex = shares.findIndex((candidate) => candidate.index === index);
     if (firstIndex < position)
       throw new ShareError('shares', `${nameOf(position)} is the same share as ${nameOf(firstIndex)}`);
   }
-  if (shares.length < first.threshold)
-    throw new ShareError('shares', `expected ${first.threshold} shares of this backup, got ${shares.length}`);
-  if (first.isReshared) return combineResharedShares(shares.slice(0, first.threshold), nameOf);
-  const values = shares.slice(0, first.threshold).map(({ value }) => value);
+  if (shares.length < firstShare.threshold)
+    throw new ShareError('shares', `expected ${firstShare.threshold} shares of this backup, got ${shares.length}`);
+  if (firstShare.isReshared) return combineResharedShares(shares.slice(0, firstShare.threshold), nameOf);
+  const values = shares.slice(0, firstShare.threshold).map(({ value }) => value);
   if (shares.every(({ bytes }) => bytes[0] !== 2)) return combine(values);
-  const key = await combine(values.map((value) => value.subarray(0, keyValueBytes)));
-  return aesGcmOpen(key, zeroNonce, first.value.subarray(keyValueBytes), emptyBytes);
+  const key = await combine(values.map((value) => value.subarray(0, keyShareBytes)));
+  return aesGcmOpen(key, zeroNonce, firstShare.value.subarray(keyShareBytes), emptyBytes);
 };
 
 /** Describes a share in one human-readable line. */
@@ -141,7 +144,10 @@ export const shareSummary = ({ backupId, index, threshold, total }: Share): stri
 
 const sharePrefix = 'isochron-share-1:';
 
-/** Matches the label, even if an email client has inserted a line break into it or capitalised its first letter. */
+/**
+ * Matches the prefix of a share, even if an email client has inserted a line break into it or capitalised its first
+ * letter.
+ */
 const sharePrefixPattern = new RegExp([...sharePrefix].join('[\\s>]*'), 'i');
 
 /** Maximum length of a share and the text after it, in characters, well above the longest share. */
@@ -159,12 +165,15 @@ export const shareToText = (share: Share): string =>
 export const shareFromText = (text: string): Share =>
   firstShareIn(text, (problem) => emitWarningOnce('ISOCHRON_SEVERAL_SHARES', 'shareFromText: the text', problem));
 
-/** @throws ShareError */
+/**
+ * Returns the first share in a text, and calls `warn` if there are others.
+ * @throws ShareError
+ */
 export const firstShareIn = (text: string, warn: (problem: string) => void): Share => {
-  const [first, ...otherShares] = sharesFromText(text);
-  if (!isIntact(first)) throw first;
+  const [firstShare, ...otherShares] = sharesFromText(text);
+  if (!isIntact(firstShare)) throw firstShare;
   if (otherShares.length > 0) warn(`contains ${otherShares.length + 1} shares, and only the first is used`);
-  return first;
+  return firstShare;
 };
 
 /** A share, or the reason why it cannot be read. */
@@ -176,20 +185,20 @@ export const isIntact = (parsed: ParsedShare | undefined): parsed is Share =>
 /** Parses every share in a text. A share that appears repeatedly, as in a quoted reply, is returned once. */
 export const sharesFromText = (text: string): readonly [ParsedShare, ...ParsedShare[]] => {
   const mailParts = decodeMailParts(text).filter((part) => sharePrefixPattern.test(part));
-  const labelled = parseLabelledShares(mailParts.length === 0 ? [text] : mailParts);
-  // An email may also have parts without a transfer encoding.
-  const unencoded = mailParts.length === 0 ? [] : parseLabelledShares([text]).filter(isIntact);
-  const distinct = new Map<unknown, ParsedShare>();
-  for (const parsed of [...labelled, ...unencoded, ...parseWordShares(text, labelled.length > 0)]) {
+  const prefixedShares = parsePrefixedShares(mailParts.length === 0 ? [text] : mailParts);
+  // Also search the raw email, because parts without a transfer encoding were not returned above.
+  const rawTextShares = mailParts.length === 0 ? [] : parsePrefixedShares([text]).filter(isIntact);
+  const distinctShares = new Map<unknown, ParsedShare>();
+  for (const parsed of [...prefixedShares, ...rawTextShares, ...parseWordShares(text, prefixedShares.length > 0)]) {
     const key = isIntact(parsed) ? shareSummary(parsed) : parsed;
-    if (!distinct.has(key)) distinct.set(key, parsed);
+    if (!distinctShares.has(key)) distinctShares.set(key, parsed);
   }
-  const [first, ...otherShares] = distinct.values();
+  const [firstShare, ...otherShares] = distinctShares.values();
   const expected =
     text.length > inputCharsMax
       ? tooLongText
       : `expected a line that begins with ${sharePrefix}, or the words of a printed share`;
-  return [first ?? new ShareError('share', expected), ...otherShares];
+  return [firstShare ?? new ShareError('share', expected), ...otherShares];
 };
 
 const tooLongText = `expected at most ${inputCharsMax} characters`;
@@ -206,27 +215,30 @@ const catchShareError = <T>(parse: () => T): T | ShareError => {
 /** This many leading characters identify a share, because they include its index and random bytes. */
 const identifyingChars = 24;
 
-const parseLabelledShares = (texts: readonly string[]): readonly ParsedShare[] => {
-  const namedIds = texts.flatMap(findBackupIds);
+const parsePrefixedShares = (texts: readonly string[]): readonly ParsedShare[] => {
+  const mentionedBackupIds = texts.flatMap(findBackupIds);
   const sections = texts
     .flatMap((text) => text.split(sharePrefixPattern).slice(1))
     .map((section) => ({
       start: unwrapPastedText(section).slice(0, identifyingChars),
-      parsed: catchShareError(() => shareFromLines(section, namedIds)),
+      parsed: catchShareError(() => shareFromLines(section, mentionedBackupIds)),
     }));
-  // A mangled copy of an intact share is not damage. The HTML part of an email often contains one.
+  // Ignore a garbled share if it also appears intact, because the HTML part of an email often contains such a copy.
   const intactStarts = new Set(sections.filter(({ parsed }) => isIntact(parsed)).map(({ start }) => start));
   return sections
     .filter(({ parsed, start }) => isIntact(parsed) || !intactStarts.has(start))
     .map(({ parsed }) => parsed);
 };
 
-/** The shortest share has this many words. */
+/** The length of the shortest mnemonic share. Text with fewer words is not parsed. */
 const shareWordsMin = 20;
 
-/** Parses word lists: the whole text, or else each paragraph, or else each line. */
-const parseWordShares = (text: string, hasLabel: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
-  const bytes = hasLabel ? undefined : catchShareError(() => fromWords(text));
+/**
+ * Parses shares written as mnemonic words. It tries the whole text as one share, then each paragraph, and then each
+ * line.
+ */
+const parseWordShares = (text: string, hasPrefix: boolean, separators = [/\n\s*\n/, /\n/]): readonly ParsedShare[] => {
+  const bytes = hasPrefix ? undefined : catchShareError(() => fromWords(text));
   if (bytes instanceof Uint8Array) return [shareFromWords(bytes)];
   const [separator, ...finerSeparators] = separators;
   const parts = (separator === undefined ? [] : text.split(separator))
@@ -247,15 +259,15 @@ const findBackupIds = (text: string): readonly string[] =>
 /**
  * Parses a share from wrapped lines. Text below the share can look like base64, so trailing lines are dropped until the
  * share verifies.
- * @param namedIds the backup IDs in the whole input, because a summary below this share may be the next one's heading
+ * @param mentionedBackupIds the backup IDs in the whole input, because a summary below this share may be the next one's heading
  */
-const shareFromLines = (text: string, namedIds: readonly string[]): Share => {
+const shareFromLines = (text: string, mentionedBackupIds: readonly string[]): Share => {
   if (text.length > inputCharsMax) throw new ShareError('share', tooLongText);
   const lines = text.split(/\r\n?|\n/).map(unwrapPastedText);
   const hasSummary = findBackupIds(text).length > 0;
-  const last = lines.findIndex((line) => !/^[\w+/]*$/.test(line));
-  // The last line may end with a quotation mark or a full stop.
-  const base64Lines = lines.slice(0, last + 1 || lines.length).map((line) => /^[\w+/]*/.exec(line)?.[0] ?? '');
+  const lastLineIndex = lines.findIndex((line) => !/^[\w+/]*$/.test(line));
+  // Keep only the base64 at the start of each line, because the last line may end with a quotation mark or a full stop.
+  const base64Lines = lines.slice(0, lastLineIndex + 1 || lines.length).map((line) => /^[\w+/]*/.exec(line)?.[0] ?? '');
   for (
     let lineCount = base64Lines.length;
     lineCount > 0 && lineCount >= base64Lines.length - trailingLinesMax;
@@ -263,7 +275,7 @@ const shareFromLines = (text: string, namedIds: readonly string[]): Share => {
   ) {
     try {
       const share = readShare(fromBase64(padBase64(base64Lines.slice(0, lineCount).join('')), 'share'));
-      if (hasSummary && !namedIds.includes(share.backupId)) break;
+      if (hasSummary && !mentionedBackupIds.includes(share.backupId)) break;
       return share;
     } catch {
       // This is not a valid share, so retry with one line fewer.

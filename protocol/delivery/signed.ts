@@ -23,17 +23,17 @@ export const fingerprintOf = (publicKey: Uint8Array): string =>
     .replace(/.{4}(?!$)/g, '$&-');
 
 const recipientSchema = z.object({ client_id: clientName, public_key: base64 });
-const threshold = z.int().min(sharesMin).max(sharesMax);
-const unixMs = z.int().min(0);
+const thresholdSchema = z.int().min(sharesMin).max(sharesMax);
+const unixMsSchema = z.int().min(0);
 
 /** The recipients of a new secret and the data needed to verify it later. Shares are listed in index order. */
 const manifestSchema = z.object({
   cluster: z.string(),
   backup_id: hex(16),
-  threshold,
+  threshold: thresholdSchema,
   /** When the shares were sealed. */
-  sealed_at: unixMs,
-  /** The Feldman commitments, and the secret encrypted with the key that the holders share. */
+  sealed_at: unixMsSchema,
+  /** The Feldman commitments. The next field, `sealed`, is the secret encrypted with the key that the holders share. */
   points: base64,
   sealed: base64,
   shares: z
@@ -61,13 +61,13 @@ const holderSetSchema = z.object({
   /** The backup whose shares are reshared. */
   backup_id: hex(16),
   /** Number of new shares needed to recover the secret. */
-  threshold,
+  threshold: thresholdSchema,
   to: z.array(recipientSchema).min(sharesMin).max(sharesMax),
-  /** The current commitments. The new shares must have the same first point. */
+  /** The current Feldman commitments. The first one commits to the shared key, so the new shares must preserve it. */
   points: base64,
   /** SHA-256 of the encrypted secret. */
   sealed: base64,
-  signed_at: unixMs,
+  signed_at: unixMsSchema,
   admin_proof: envelopeSchema.optional(),
 });
 export type SignedHolderSet = z.infer<typeof holderSetSchema>;
@@ -124,21 +124,22 @@ export const verifyDocument = <K extends DocumentKind>(
 
 /**
  * Returns the authorisation of the administrator who approved this holder's key, or undefined if none did.
- * @param known authorisations that the caller already has, because clients up to version 0.2 did not send theirs
+ * Clients up to version 0.2 did not send the authorisation, so those in `known` are then tried instead.
  */
 export const findApprovingAdmin = (
-  { cluster, systemKey, known = [] }: KeyTrust,
+  { cluster, systemKey, known: knownAdmins = [] }: KeyTrust,
   { clientId, publicKey }: { readonly clientId: string; readonly publicKey: Uint8Array },
-  { admin_proof, challenge, replaced, signature }: SignedKey,
+  { admin_proof, challenge, replaced: replacedKey, signature }: SignedKey,
 ): AdminProof | undefined => {
   try {
-    const signed = approvalBytes(cluster, clientId, publicKey, fromBase64(replaced), fromBase64(challenge));
-    const candidates = admin_proof === undefined ? known : [verifyAdminProof(admin_proof, { systemKey })];
+    const signedBytes = approvalBytes(cluster, clientId, publicKey, fromBase64(replacedKey), fromBase64(challenge));
+    const candidates = admin_proof === undefined ? knownAdmins : [verifyAdminProof(admin_proof, { systemKey })];
     return candidates.find(
       ({ clusterId, peerId }) =>
-        clusterId === cluster && ed25519Verify(decodeNkeyPublic(peerId), signed, fromBase64(signature)),
+        clusterId === cluster && ed25519Verify(decodeNkeyPublic(peerId), signedBytes, fromBase64(signature)),
     );
   } catch {
+    // A malformed or untrusted approval counts as no approval.
     return undefined;
   }
 };

@@ -1,6 +1,10 @@
 /**
  * The RPC methods of share delivery (docs/delivery.md). REST and gRPC clients use the same messages, so fields are in
  * snake_case. Bytes are base64, and times are Unix milliseconds.
+ *
+ * A backup is a secret that has been split into shares. A client, or holder, stores one share, and a delivery is the
+ * transfer of that share. Sealed means encrypted for one recipient. Resharing gives new holders their own shares
+ * without reconstructing the secret.
  */
 import { z } from 'zod';
 import { allRoles, base64, callerSchema, hex, observerRoles, type Verbs } from '../declaration.ts';
@@ -29,8 +33,8 @@ import {
 } from './limits.ts';
 
 const statuses = ['PENDING', 'DELIVERED', 'CONFIRMED', 'FAILED'] as const;
-const status = z.enum(statuses, `expected one of ${statuses.join(', ')}`);
-const reason = z.string().max(reasonCharsMax);
+const statusSchema = z.enum(statuses, `expected one of ${statuses.join(', ')}`);
+const reasonSchema = z.string().max(reasonCharsMax);
 
 const signatureFields = {
   nonce: base64Bytes(16).describe('A random value that is unique to this request.'),
@@ -40,7 +44,7 @@ const signatureFields = {
   ),
 };
 
-const algorithm = z
+const algorithmSchema = z
   .literal(sealAlgorithm, `expected ${sealAlgorithm}, the only supported algorithm`)
   .optional()
   .describe('The algorithm that seals the share.');
@@ -50,7 +54,7 @@ const shareRequest = z.object({
   backup_id: backupId,
   client_public_key: base64Bytes(publicKeyBytes).describe('Must match the registered key.'),
   ...signatureFields,
-  algorithm,
+  algorithm: algorithmSchema,
 });
 export type ShareRequest = z.infer<typeof shareRequest>;
 
@@ -63,7 +67,7 @@ const shareReply = z.object({
   server_key: base64Bytes(32),
   server_key_until: timestampSchema,
   server_key_proof: base64Bytes(64).describe("Signature by the validator's member key that certifies `server_key`."),
-  algorithm,
+  algorithm: algorithmSchema,
   system_key: z.string().max(64).optional().describe("The cluster's public system key (`U…`)."),
   system_key_proof: base64Bytes(32)
     .optional()
@@ -76,7 +80,7 @@ const batchRequest = z.object({
   backup_ids: z.array(backupId).min(1).max(batchMax),
   client_public_key: base64Bytes(publicKeyBytes).describe('Must match the registered key.'),
   ...signatureFields,
-  algorithm,
+  algorithm: algorithmSchema,
 });
 export type BatchRequest = z.infer<typeof batchRequest>;
 
@@ -91,20 +95,20 @@ const batchReply = z.object({
 });
 export type BatchReply = z.infer<typeof batchReply>;
 
-const confirmation = z.object({
+const confirmationSchema = z.object({
   delivery_id: deliveryId,
   client_id: clientName,
   received_successfully: z.boolean(),
   proof: base64Bytes(32)
     .optional()
     .describe('Proof that the client has read the share. Required if `received_successfully` is true.'),
-  reason: reason.optional().describe('Why the share was not received.'),
+  reason: reasonSchema.optional().describe('Why the share was not received.'),
   ...signatureFields,
   evidence: base64Bytes(curveSignatureBytes)
     .optional()
     .describe("For a share created by resharing, a signature made with the share's value."),
 });
-export type Confirmation = z.infer<typeof confirmation>;
+export type Confirmation = z.infer<typeof confirmationSchema>;
 const confirmationReply = z.object({ confirmed: z.boolean(), message: z.string() });
 export type ConfirmationReply = z.infer<typeof confirmationReply>;
 
@@ -115,7 +119,7 @@ const deliveryRecordSchema = z.object({
   delivery_id: deliveryId,
   client_id: clientName,
   backup_id: backupId,
-  status,
+  status: statusSchema,
   created_at: timestampSchema,
   delivered_at: timestampSchema.optional(),
   confirmed_at: timestampSchema.optional(),
@@ -131,7 +135,7 @@ const deliveryRecordSchema = z.object({
 });
 export type DeliveryRecord = z.infer<typeof deliveryRecordSchema>;
 
-const contribution = z.object({
+const contributionSchema = z.object({
   client_id: clientName,
   reshare_id: hex(16),
   points: base64.describe('Commitments that the parts are verified against, 33 bytes each.'),
@@ -143,7 +147,7 @@ const contribution = z.object({
   ...signatureFields,
   marks: base64.optional().describe('A 16-byte MAC for each new client that authenticates the system key.'),
 });
-export type Contribution = z.infer<typeof contribution>;
+export type Contribution = z.infer<typeof contributionSchema>;
 const contributionReply = z.object({
   taken: z.int().min(0).max(sharesMax).describe('Number of clients that have contributed.'),
   needed: z.int().min(0).max(sharesMax),
@@ -170,7 +174,12 @@ const holderSchema = z.object({
 });
 export type Holder = z.infer<typeof holderSchema>;
 
-const deliveryStepSchema = z.object({ at: timestampSchema, status, retry_count: z.int().min(0), error: z.string() });
+const deliveryStepSchema = z.object({
+  at: timestampSchema,
+  status: statusSchema,
+  retry_count: z.int().min(0),
+  error: z.string(),
+});
 export type DeliveryStep = z.infer<typeof deliveryStepSchema>;
 
 const deliveryEventSchema = z.object({
@@ -203,7 +212,7 @@ const deliveryCountsSchema = z.object({
 });
 export type DeliveryCounts = z.infer<typeof deliveryCountsSchema>;
 
-const seconds = z.number().min(0);
+const secondsSchema = z.number().min(0);
 
 const approvalSchema = z.object({
   signature: base64Bytes(64).describe('Signature over the fields listed in docs/wire.md.'),
@@ -272,7 +281,7 @@ export const deliveryVerbs = {
   },
   'delivery.confirm': {
     summary: 'Reports whether a client could read its share, with a proof.',
-    request: confirmation,
+    request: confirmationSchema,
     reply: confirmationReply,
     ...clientMethod,
   },
@@ -284,7 +293,7 @@ export const deliveryVerbs = {
   },
   'delivery.contribute': {
     summary: "Submits a holder's contribution to a resharing.",
-    request: contribution,
+    request: contributionSchema,
     reply: contributionReply,
     ...clientMethod,
   },
@@ -371,7 +380,7 @@ export const deliveryVerbs = {
     request: z.object({
       id: hex(16).optional().describe('A delivery ID or backup ID.'),
       client_id: clientName.optional(),
-      status: status.optional(),
+      status: statusSchema.optional(),
       overdue: z.boolean().optional().describe('Lists only deliveries with an outstanding proof request.'),
       before: z.int().min(0).optional().describe('The `next` value from the previous reply.'),
       limit: z.int().min(1).max(deliveriesListedMax).optional(),
@@ -495,7 +504,7 @@ export const deliveryVerbs = {
         .optional()
         .describe('Current secrets that were exposed to a validator because an older client shared them.'),
       kept: z.int().min(0).optional().describe('Number of shares and resharing parts that validators can read.'),
-      steps: z.array(z.object({ step: z.string(), count: z.int().min(0), mean: seconds, p99: seconds })),
+      steps: z.array(z.object({ step: z.string(), count: z.int().min(0), mean: secondsSchema, p99: secondsSchema })),
     }),
     ...observerMethod,
   },

@@ -15,10 +15,10 @@ const wordsMin = 4;
 /** Maximum number of words in the input. */
 const wordsMax = 250;
 
-const checksumOf = (bytes: Uint8Array): Uint8Array => sha256(bytes).subarray(0, checksumBytes);
+const computeChecksum = (bytes: Uint8Array): Uint8Array => sha256(bytes).subarray(0, checksumBytes);
 
 export const toWords = (bytes: Uint8Array): readonly string[] => {
-  const checksummedBytes = concatBytes(bytes, checksumOf(bytes));
+  const checksummedBytes = concatBytes(bytes, computeChecksum(bytes));
   const mnemonic: string[] = [];
   for (let bit = 0; bit < checksummedBytes.length * 8; bit += bitsPerWord) {
     const index = bit >> 3;
@@ -59,28 +59,33 @@ const isNumber = (token = ''): boolean => /^\d/.test(token);
 const sortNumberedWords = (tokens: readonly string[]): readonly string[] | undefined => {
   const numbersFollowWords = !isNumber(tokens[0]) && isNumber(tokens.at(-1));
   const numberedWords: { readonly place: number; readonly word: string }[] = [];
-  let next: number | undefined;
+  let nextWordNumber: number | undefined;
   for (const token of numbersFollowWords ? tokens.toReversed() : tokens) {
-    if (isNumber(token)) next = Number(token);
-    else if (next !== undefined) numberedWords.push({ place: next++, word: token });
+    if (isNumber(token)) nextWordNumber = Number(token);
+    else if (nextWordNumber !== undefined) numberedWords.push({ place: nextWordNumber++, word: token });
   }
   numberedWords.sort((a, b) => a.place - b.place);
-  const first = numberedWords[0]?.place === 0 ? 0 : 1;
-  const index = numberedWords.findIndex(({ place }, i) => place !== first + i);
+  const firstWordNumber = numberedWords[0]?.place === 0 ? 0 : 1;
+  const index = numberedWords.findIndex(({ place: wordNumber }, i) => wordNumber !== firstWordNumber + i);
   if (index < 0) return numberedWords.length < wordsMin ? undefined : numberedWords.map(({ word }) => word);
-  // If there are only a few numbers, they may be line numbers.
+  // If at most half of the words have a number, those are probably line numbers, so treat the words as unnumbered.
   if (2 * tokens.filter(isNumber).length <= numberedWords.length) return undefined;
-  const place = numberedWords[index]?.place ?? 0;
+  const wordNumber = numberedWords[index]?.place ?? 0;
   const problem =
-    place < first + index ? `word number ${place} appears twice` : `word number ${first + index} is missing`;
+    wordNumber < firstWordNumber + index
+      ? `word number ${wordNumber} appears twice`
+      : `word number ${firstWordNumber + index} is missing`;
   throw new ShareError('share', problem);
 };
 
-/** @throws ShareError that identifies the wrong word, if there is only one */
+/**
+ * Decodes words in the given order.
+ * @throws ShareError that identifies the wrong word, if there is only one
+ */
 const decode = (inputWords: readonly string[]): Uint8Array => {
-  const numbers = inputWords.map(indexOfWord);
-  const unknownIndexes = [...numbers.keys()].filter((index) => numbers[index] === undefined);
-  const wordValues = numbers.map((number) => number ?? 0);
+  const wordIndexes = inputWords.map(indexOfWord);
+  const unknownIndexes = [...wordIndexes.keys()].filter((index) => wordIndexes[index] === undefined);
+  const wordValues = wordIndexes.map((number) => number ?? 0);
   const bytes = unknownIndexes.length === 0 ? decodeIfChecksumValid(wordValues) : undefined;
   if (bytes !== undefined) return bytes;
   const suggestion =
@@ -100,30 +105,30 @@ const decode = (inputWords: readonly string[]): Uint8Array => {
 };
 
 /** Returns the decoded bytes, or undefined if the checksum does not match. */
-const decodeIfChecksumValid = (numbers: readonly number[]): Uint8Array | undefined => {
-  const checksummedBytes = new Uint8Array((numbers.length * bitsPerWord) >> 3);
+const decodeIfChecksumValid = (wordIndexes: readonly number[]): Uint8Array | undefined => {
+  const checksummedBytes = new Uint8Array((wordIndexes.length * bitsPerWord) >> 3);
   let accumulator = 0;
   let bits = 0;
   let index = 0;
-  for (const number of numbers) {
+  for (const number of wordIndexes) {
     accumulator = ((accumulator << bitsPerWord) | number) & 0xfffff;
     for (bits += bitsPerWord; bits >= 8; bits -= 8) checksummedBytes[index++] = accumulator >> (bits - 8);
   }
   // The padding of the last word may be as long as a byte, so two lengths are possible.
-  const ends = [checksummedBytes.length, checksummedBytes.length - 1]
+  const candidateLengths = [checksummedBytes.length, checksummedBytes.length - 1]
     .map((end) => end - checksumBytes)
     .filter((end) => end > 0);
-  const end = ends.find((end) =>
-    equalBytes(checksumOf(checksummedBytes.subarray(0, end)), checksummedBytes.subarray(end, end + checksumBytes)),
+  const end = candidateLengths.find((end) =>
+    equalBytes(computeChecksum(checksummedBytes.subarray(0, end)), checksummedBytes.subarray(end, end + checksumBytes)),
   );
   return end === undefined ? undefined : checksummedBytes.subarray(0, end);
 };
 
 /** Searches the given positions for a single-word substitution that makes the checksum match. */
-const findCorrection = (numbers: readonly number[], positions: readonly number[]) => {
+const findCorrection = (wordIndexes: readonly number[], positions: readonly number[]) => {
   for (const index of positions)
     for (const [number, word] of words.entries())
-      if (decodeIfChecksumValid(numbers.with(index, number)) !== undefined) return { at: index, word };
+      if (decodeIfChecksumValid(wordIndexes.with(index, number)) !== undefined) return { at: index, word };
   return undefined;
 };
 

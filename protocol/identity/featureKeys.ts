@@ -2,6 +2,9 @@
  * Derives feature keys. A device and a validator each derive them for one epoch from their link secret and their radio
  * channel bits. The channel is only a second factor: in captures from real devices it yields 0.5 to 3.2 bits of entropy
  * per window.
+ *
+ * The link secret is the X25519 shared secret of the two ends. Features are the bits that both ends extract from their
+ * measurements of the radio channel. The symbols S, L, K, Ks and Ci are those of docs/wire.md.
  */
 import { BytesTextError, concatBytes, fromBase64, lengthPrefixed, u32Bytes, utf8 } from '../bytes.ts';
 import { hmacSha256, sha256 } from '../crypto.ts';
@@ -34,9 +37,10 @@ export interface FeatureBits {
  */
 export const parseFeatureBits = (count: number, base64: string): FeatureBits => {
   const packed = fromBase64(base64, 'features.bits');
-  const unused = 8 * packed.length - count;
-  const isExact = unused >= 0 && unused < 8 && ((packed.at(-1) ?? 0) & ((1 << unused) - 1)) === 0;
-  if (!isExact) throw new BytesTextError('features.bits', `${count} bits, padded with zeros to whole bytes`, 0);
+  const paddingBits = 8 * packed.length - count;
+  const hasValidPadding =
+    paddingBits >= 0 && paddingBits < 8 && ((packed.at(-1) ?? 0) & ((1 << paddingBits) - 1)) === 0;
+  if (!hasValidPadding) throw new BytesTextError('features.bits', `${count} bits, padded with zeros to whole bytes`, 0);
   return { count, packed };
 };
 
@@ -44,13 +48,13 @@ export const parseFeatureBits = (count: number, base64: string): FeatureBits => 
 export interface FeatureKeys {
   /** S: a hash of the channel bits. */
   readonly features: Uint8Array;
-  /** L: binds S to this context. */
+  /** L: a salt derived from the hash of the channel bits and from the derivation context. */
   readonly salt: Uint8Array;
   /** K: the feature key. */
   readonly featureKey: Uint8Array;
   /** Ks: the session key. */
   readonly sessionKey: Uint8Array;
-  /** Proves knowledge of K without revealing it. */
+  /** A check value that proves knowledge of the feature key without revealing it. */
   readonly digest: Uint8Array;
 }
 
@@ -79,8 +83,8 @@ const firstBlockCounter = Uint8Array.of(1);
  * half the time of OpenSSL's HKDF. That matters when the keys of a whole fleet are derived at once.
  */
 const hkdfExtract = (ikm: Uint8Array, salt: Uint8Array): Uint8Array => hmacSha256(salt, ikm);
-const hkdfExpand = (key: Uint8Array, label: Uint8Array, ctx: Uint8Array): Uint8Array =>
-  hmacSha256(key, label, ctx, firstBlockCounter);
+const hkdfExpand = (key: Uint8Array, label: Uint8Array, encodedContext: Uint8Array): Uint8Array =>
+  hmacSha256(key, label, encodedContext, firstBlockCounter);
 
 const contextBytes = (context: KeyContext): Uint8Array =>
   lengthPrefixed([
@@ -96,14 +100,14 @@ const contextBytes = (context: KeyContext): Uint8Array =>
 
 /** The default key derivation (docs/wire.md). Nodes use it unless a key engine is configured. */
 export const deriveFeatureKeys: DeriveKeys = (linkSecret, bits, context) => {
-  const ctx = contextBytes(context);
+  const encodedContext = contextBytes(context);
   const count = Uint8Array.of(bits.count >> 8, bits.count & 0xff);
   const features = sha256(labels.features, count, bits.packed);
-  const salt = hkdfExpand(hkdfExtract(features, context.nonce), labels.salt, ctx);
+  const salt = hkdfExpand(hkdfExtract(features, context.nonce), labels.salt, encodedContext);
   const secret = hkdfExtract(concatBytes(linkSecret, features), salt);
-  const featureKey = hkdfExpand(secret, labels.featureKey, ctx);
-  const sessionKey = hkdfExpand(secret, labels.sessionKey, ctx);
-  return { features, salt, featureKey, sessionKey, digest: hmacSha256(featureKey, labels.digest, ctx) };
+  const featureKey = hkdfExpand(secret, labels.featureKey, encodedContext);
+  const sessionKey = hkdfExpand(secret, labels.sessionKey, encodedContext);
+  return { features, salt, featureKey, sessionKey, digest: hmacSha256(featureKey, labels.digest, encodedContext) };
 };
 
 /** Computes a device's pseudonym for an epoch: the first 12 bytes of HMAC(K, "psn" ‖ epoch ‖ Ci). */

@@ -6,7 +6,7 @@ const cofactor = 8n;
 const scalarMin = 2n ** 254n;
 
 /** Decodes and clamps a secret as in RFC 7748 §5. */
-const scalarOf = (secret: Uint8Array): bigint => {
+const decodeScalar = (secret: Uint8Array): bigint => {
   const number = BigInt(`0x${Buffer.from(secret).reverse().toString('hex')}`);
   return ((number % scalarMin) - (number % cofactor)) | scalarMin;
 };
@@ -28,7 +28,7 @@ const invert = (number: bigint): bigint => {
  * 2²⁵⁴. A point and its negation have the same X25519 encoding, and one of these two candidates always qualifies.
  */
 export const inverseSecret = (secret: Uint8Array): Uint8Array => {
-  const inverse = cofactor * invert(cofactor * scalarOf(secret));
+  const inverse = cofactor * invert(cofactor * decodeScalar(secret));
   const clamped = inverse >= scalarMin ? inverse : cofactor * subgroupOrder - inverse;
   return new Uint8Array(Buffer.from(clamped.toString(16).padStart(64, '0'), 'hex').reverse());
 };

@@ -11,7 +11,7 @@ import { type DeriveKeys, derivationVersion } from './featureKeys.ts';
 export interface EngineKeys {
   /** A stable, high-entropy string derived from the features. */
   readonly S: Uint8Array;
-  /** A single-use value. */
+  /** A salt that is unique to this derivation. */
   readonly L: Uint8Array;
   /** The feature key, from which the device's pseudonym is derived. */
   readonly K: Uint8Array;
@@ -24,7 +24,7 @@ export interface EngineKeys {
   readonly digest: Uint8Array;
 }
 
-/** The values that both ends share in addition to the channel. */
+/** Further inputs of the derivation, which are the same at both ends of the radio link. */
 export interface EngineLink {
   /** 32 bytes that only the two ends know. The channel alone is easy to guess, so K and Ks should depend on them. */
   readonly secret: Uint8Array;
@@ -69,6 +69,7 @@ const keyNames = ['S', 'L', 'K', 'Ks', 'digest'] as const;
 /** @throws KeyEngineError */
 const validateKeys = (keys: unknown): EngineKeys => {
   if (keys instanceof Promise) {
+    // The error below reports the mistake, so the promise must not also cause an unhandled rejection.
     keys.catch(() => undefined);
     throw new KeyEngineError('returned a promise, but must return the keys synchronously');
   }

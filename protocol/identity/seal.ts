@@ -8,12 +8,12 @@ import { DecryptionError } from '../cryptoTypes.ts';
 import type { FeatureKeys } from './featureKeys.ts';
 import type { RandomBytes } from './identity.ts';
 
-/** Sender and receiver must use the same context. */
+/** The HPKE parameters, which must be the same for sender and receiver. */
 export interface SealContext {
   /** Identifies the kind of data, such as `isochron/keys/v1`. */
   readonly info: Uint8Array;
   readonly aad?: Uint8Array;
-  /** RFC 9180 §7.3. AES-128-GCM is only for the test vectors of Appendix A.1. */
+  /** The cipher (RFC 9180 §7.3). Default: AES-256-GCM. AES-128-GCM exists only for the test vectors of Appendix A.1. */
   readonly aead?: 'aes-256-gcm' | 'aes-128-gcm';
 }
 
@@ -22,7 +22,7 @@ const publicKeyBytes = 32;
 const nonceBytes = 12;
 const kemId = [0x00, 0x20] as const;
 const kdfId = [0x00, 0x01] as const;
-const aeads = {
+const cipherSuites = {
   'aes-128-gcm': { id: [0x00, 0x01], keyBytes: 16 },
   'aes-256-gcm': { id: [0x00, 0x02], keyBytes: 32 },
 } as const;
@@ -40,37 +40,37 @@ const labeledKdf = (suite: Uint8Array) => {
 const kemKdf = labeledKdf(concatBytes(utf8('KEM'), Uint8Array.of(...kemId)));
 
 /** The last step of Encap and Decap (RFC 9180 §4.1). */
-const sharedSecret = (dhSecret: Uint8Array, ephemeral: Uint8Array, recipient: Uint8Array): Uint8Array => {
+const sharedSecret = (dhSecret: Uint8Array, ephemeralKey: Uint8Array, recipient: Uint8Array): Uint8Array => {
   const key = kemKdf.extract(emptyBytes, 'eae_prk', dhSecret);
-  return kemKdf.expand(key, 'shared_secret', concatBytes(ephemeral, recipient), 32);
+  return kemKdf.expand(key, 'shared_secret', concatBytes(ephemeralKey, recipient), 32);
 };
 
 /** The base-mode key schedule (RFC 9180 §5.1). Returns the key and nonce for the first message. */
-const keySchedule = (shared: Uint8Array, { info, aead = 'aes-256-gcm' }: SealContext) => {
-  const { id, keyBytes } = aeads[aead];
+const keySchedule = (kemSecret: Uint8Array, { info, aead = 'aes-256-gcm' }: SealContext) => {
+  const { id, keyBytes } = cipherSuites[aead];
   const { extract, expand } = labeledKdf(concatBytes(utf8('HPKE'), Uint8Array.of(...kemId, ...kdfId, ...id)));
   const context = concatBytes(
     Uint8Array.of(0),
     extract(emptyBytes, 'psk_id_hash', emptyBytes),
     extract(emptyBytes, 'info_hash', info),
   );
-  const secret = extract(shared, 'secret', emptyBytes);
+  const secret = extract(kemSecret, 'secret', emptyBytes);
   return { key: expand(secret, 'key', context, keyBytes), nonce: expand(secret, 'base_nonce', context, nonceBytes) };
 };
 
 /**
- * Seals `text` for the owner of an X25519 key. Returns the ephemeral key (32 bytes), then the ciphertext with its tag.
+ * Seals `plaintext` for the owner of an X25519 key. Returns the ephemeral key (32 bytes), then the ciphertext with its tag.
  * @throws KeyAgreementError, KeyLengthError
  */
 export const sealFor = (
   publicKey: Uint8Array,
-  text: Uint8Array,
+  plaintext: Uint8Array,
   context: SealContext,
   random: RandomBytes,
 ): Uint8Array => {
-  const { publicKey: ephemeral, agree } = createAgreer(random(32));
-  const { key, nonce } = keySchedule(sharedSecret(agree(publicKey), ephemeral, publicKey), context);
-  return concatBytes(ephemeral, aesGcmSeal(key, nonce, text, context.aad ?? emptyBytes));
+  const { publicKey: ephemeralKey, agree } = createAgreer(random(32));
+  const { key, nonce } = keySchedule(sharedSecret(agree(publicKey), ephemeralKey, publicKey), context);
+  return concatBytes(ephemeralKey, aesGcmSeal(key, nonce, plaintext, context.aad ?? emptyBytes));
 };
 
 /** The recipient. `agree` computes X25519 with the private key that belongs to `publicKey`. */
@@ -89,15 +89,15 @@ export const openSealed = (
   context: SealContext,
 ): Uint8Array => {
   if (sealed.length < publicKeyBytes) throw new DecryptionError();
-  const ephemeral = sealed.slice(0, publicKeyBytes);
-  const { key, nonce } = keySchedule(sharedSecret(agreeWith(agree, ephemeral), ephemeral, publicKey), context);
+  const ephemeralKey = sealed.slice(0, publicKeyBytes);
+  const { key, nonce } = keySchedule(sharedSecret(agreeWith(agree, ephemeralKey), ephemeralKey, publicKey), context);
   return aesGcmOpen(key, nonce, sealed.subarray(publicKeyBytes), context.aad ?? emptyBytes);
 };
 
 /** Performs the key agreement. A small-order ephemeral key causes a `DecryptionError`, like any other forgery. */
-const agreeWith = (agree: SealRecipient['agree'], ephemeral: Uint8Array): Uint8Array => {
+const agreeWith = (agree: SealRecipient['agree'], ephemeralKey: Uint8Array): Uint8Array => {
   try {
-    return agree(ephemeral);
+    return agree(ephemeralKey);
   } catch (cause) {
     throw new DecryptionError({ cause });
   }
@@ -111,7 +111,10 @@ export type TransferredKeys = Pick<FeatureKeys, 'featureKey' | 'sessionKey'>;
 const context = { info: utf8('isochron/keys/v1') };
 const keyBytes = 32;
 
-/** @param publicKey the recipient's X25519 key, from the membership */
+/**
+ * Encrypts a device's feature key and session key for one member.
+ * @param publicKey the recipient's X25519 key, from the membership
+ */
 export const sealKeys = (
   publicKey: Uint8Array,
   { featureKey, sessionKey }: TransferredKeys,
@@ -119,8 +122,8 @@ export const sealKeys = (
 ): Uint8Array => sealFor(publicKey, concatBytes(featureKey, sessionKey), context, random);
 
 /** @throws DecryptionError if the keys were sealed for another member or were modified */
-export const openKeys = (sealed: Uint8Array, opener: SealRecipient): TransferredKeys => {
-  const keys = openSealed(sealed, opener, context);
+export const openKeys = (sealed: Uint8Array, recipient: SealRecipient): TransferredKeys => {
+  const keys = openSealed(sealed, recipient, context);
   if (keys.length !== 2 * keyBytes) throw new DecryptionError();
   return { featureKey: keys.slice(0, keyBytes), sessionKey: keys.slice(keyBytes) };
 };

@@ -10,10 +10,10 @@ import { openSealed, type SealContext, sealFor } from './seal.ts';
 /** @param publicKey a 32-byte Ed25519 key */
 export const sealToSigner = (
   publicKey: Uint8Array,
-  text: Uint8Array,
+  plaintext: Uint8Array,
   context: SealContext,
   random: RandomBytes,
-): Uint8Array => sealFor(ed25519.utils.toMontgomery(publicKey), text, context, random);
+): Uint8Array => sealFor(ed25519.utils.toMontgomery(publicKey), plaintext, context, random);
 
 /** @throws DecryptionError if the key or context is wrong, or if the data was modified */
 export const openAsSigner = (seed: Uint8Array, sealed: Uint8Array, context: SealContext): Uint8Array =>

@@ -1,4 +1,10 @@
-/** The RPC methods that derive and fetch a device's keys for an epoch (docs/identity.md). */
+/**
+ * The RPC methods that derive and fetch a device's keys for an epoch (docs/identity.md).
+ *
+ * Keys are derived from a link secret, which the device and a validator share, and from channel bits, which both
+ * extract from radio measurements (`featureKeys.ts`). A pseudonym identifies a device's keys without revealing the
+ * device.
+ */
 import { z } from 'zod';
 import {
   base64,
@@ -33,9 +39,9 @@ export const requireKeySelector = (
   request: Readonly<Partial<Record<'deviceMac' | 'epoch' | 'pseudonym', unknown>>>,
   context: z.RefinementCtx,
 ): void => {
-  const missing = (['deviceMac', 'epoch'] as const).find((field) => request[field] === undefined);
-  if (request.pseudonym === undefined && missing !== undefined)
-    context.addIssue({ code: 'custom', path: [missing], message: 'expected deviceMac and epoch, or a pseudonym' });
+  const missingField = (['deviceMac', 'epoch'] as const).find((field) => request[field] === undefined);
+  if (request.pseudonym === undefined && missingField !== undefined)
+    context.addIssue({ code: 'custom', path: [missingField], message: 'expected deviceMac and epoch, or a pseudonym' });
 };
 
 const getRequestSchema = keyRequestSchema
@@ -50,7 +56,7 @@ const getRequestSchema = keyRequestSchema
   .superRefine(requireKeySelector);
 export type GetRequest = z.infer<typeof getRequestSchema>;
 
-const prefetch = z
+const prefetchSchema = z
   .literal(true)
   .optional()
   .describe(
@@ -58,7 +64,7 @@ const prefetch = z
   );
 
 const deriveRequestSchema = keyRequestSchema.extend({
-  prefetch,
+  prefetch: prefetchSchema,
   nonce: hex(16).optional().describe('Must be unique for each derivation. Default: the validator generates one.'),
   features: z
     .object({
@@ -127,7 +133,10 @@ type Measurement = Pick<DeriveRequest, 'features' | 'featureVector'>;
 export const hasMeasurement = ({ features, featureVector }: Measurement): boolean =>
   features !== undefined || featureVector !== undefined;
 
-/** Returns the `measurement` field of a reply. Cached keys and replies from versions up to 0.5 have only a channel. */
+/**
+ * Returns a reply's `measurement` field, which tells whether the keys used the request's measurement. If the field is
+ * missing, as in cached keys and replies from versions up to 0.5, it is inferred from `channel`.
+ */
 export const measurementField = (
   request: Measurement,
   { channel, measurement }: Pick<KeyMaterialReply, 'channel' | 'measurement'>,
@@ -210,13 +219,13 @@ export const identityVerbs = {
   },
   'keys.agree': {
     summary: 'Determines which measured windows and channel positions a device and a validator have in common.',
-    request: agreeRequestSchema.extend({ prefetch }),
+    request: agreeRequestSchema.extend({ prefetch: prefetchSchema }),
     reply: agreeReplySchema,
     ...homeValidatorMethodOptions,
   },
   'keys.confirm': {
     summary: 'Derives new keys for a device from the radio channel bits shared by the device and this validator.',
-    request: confirmRequestSchema.extend({ prefetch }),
+    request: confirmRequestSchema.extend({ prefetch: prefetchSchema }),
     reply: keyMaterialReplySchema,
     ...homeValidatorMethodOptions,
   },

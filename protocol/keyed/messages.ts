@@ -51,7 +51,8 @@ export const subscribeSchema = z.object({
     .array(z.unknown())
     .min(1)
     .max(subscriptionsPerStreamMax)
-    // The length comes first, because an issue for each item of a huge list would be expensive.
+    // Check the length before the items, because reporting a validation issue for each item of a huge list is
+    // expensive.
     .pipe(z.array(z.object({ actor: z.string(), key: z.string(), lastId: z.string().optional() }))),
 });
 

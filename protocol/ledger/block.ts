@@ -1,6 +1,9 @@
 /**
  * Encodes and validates blocks in a fixed binary layout (docs/wire.md, section 8). Headers have a fixed length, so a
  * range of headers is a plain concatenation that can be read in place.
+ *
+ * A view is a numbered consensus round, and a set is a numbered group of validators that vote on blocks. Each
+ * `find…Fault` function returns the first violated rule, or undefined if its input is valid.
  */
 import { concatBytes, u32Bytes, utf8 } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
@@ -11,7 +14,10 @@ export const blockHeaderBytes = 164;
 /** Maximum payload size. A block and its proof must fit in one 1 MiB message. */
 export const payloadBytesMax = 524_288;
 
-/** The proposer index for a validator that joined after the last block. */
+/**
+ * The `proposer` of a block whose proposer joined after the previous block, and so has no index in the validator set
+ * yet.
+ */
 export const unlistedProposerIndex = 0xffff;
 
 const layoutVersion = 1;
@@ -172,7 +178,7 @@ const headerOffsets = {
 export class HeaderBatch {
   readonly bytes: Uint8Array;
   readonly count: number;
-  readonly #view: DataView;
+  readonly #dataView: DataView;
 
   /** @throws WireError if the length is not a multiple of the header size */
   constructor(bytes: Uint8Array) {
@@ -181,39 +187,39 @@ export class HeaderBatch {
     }
     this.bytes = bytes;
     this.count = bytes.length / blockHeaderBytes;
-    this.#view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    this.#dataView = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   }
 
   version(index: number): number {
-    return this.#view.getUint16(index * blockHeaderBytes);
+    return this.#dataView.getUint16(index * blockHeaderBytes);
   }
 
   height(index: number): number {
-    return this.#u64(index * blockHeaderBytes + headerOffsets.height);
+    return this.#readU64(index * blockHeaderBytes + headerOffsets.height);
   }
 
   view(index: number): number {
-    return this.#u64(index * blockHeaderBytes + headerOffsets.view);
+    return this.#readU64(index * blockHeaderBytes + headerOffsets.view);
   }
 
   set(index: number): number {
-    return this.#view.getUint32(index * blockHeaderBytes + headerOffsets.set);
+    return this.#dataView.getUint32(index * blockHeaderBytes + headerOffsets.set);
   }
 
   payloadBytes(index: number): number {
-    return this.#view.getUint32(index * blockHeaderBytes + headerOffsets.payloadBytes);
+    return this.#dataView.getUint32(index * blockHeaderBytes + headerOffsets.payloadBytes);
   }
 
   parent(index: number): Uint8Array {
-    return this.#hash(index * blockHeaderBytes + headerOffsets.parent);
+    return this.#readHash(index * blockHeaderBytes + headerOffsets.parent);
   }
 
   payloadRoot(index: number): Uint8Array {
-    return this.#hash(index * blockHeaderBytes + headerOffsets.payloadRoot);
+    return this.#readHash(index * blockHeaderBytes + headerOffsets.payloadRoot);
   }
 
   nextSet(index: number): Uint8Array {
-    return this.#hash(index * blockHeaderBytes + headerOffsets.nextSet);
+    return this.#readHash(index * blockHeaderBytes + headerOffsets.nextSet);
   }
 
   /** Checks that all headers use the current layout and declare payloads within the limit. */
@@ -224,11 +230,11 @@ export class HeaderBatch {
     return true;
   }
 
-  #u64(offset: number): number {
-    return this.#view.getUint32(offset) * 0x1_0000_0000 + this.#view.getUint32(offset + 4);
+  #readU64(offset: number): number {
+    return this.#dataView.getUint32(offset) * 0x1_0000_0000 + this.#dataView.getUint32(offset + 4);
   }
 
-  #hash(offset: number): Uint8Array {
+  #readHash(offset: number): Uint8Array {
     return this.bytes.subarray(offset, offset + hashBytes);
   }
 }
@@ -269,30 +275,30 @@ type SetHashLookup = (number: number) => { readonly hash: Uint8Array } | undefin
 export const findHeaderChainFault = (
   headers: HeaderBatch,
   last: { height: number; hash: Uint8Array },
-  sets: SetHashLookup,
+  lookUpSet: SetHashLookup,
 ) => {
   let expectedHash = last.hash;
   let { height } = last;
   for (let i = headers.count - 1; i >= 0; i--, height--) {
-    if (!isSameHash(blockHash(headerBytesAt(headers.bytes, i)), expectedHash)) return fault('wrong_hash', height);
-    if (headers.height(i) !== height) return fault('wrong_height', height);
-    // Both headers of this pair are now known to be authentic.
-    const stepFault = i + 1 < headers.count ? findSuccessorFault(headers, i + 1, sets) : undefined;
-    if (stepFault !== undefined) return fault(stepFault, height + 1);
+    if (!isSameHash(blockHash(headerBytesAt(headers.bytes, i)), expectedHash)) return createFault('wrong_hash', height);
+    if (headers.height(i) !== height) return createFault('wrong_height', height);
+    // The hashes of this header and the next have been verified, so the rules between them can be checked.
+    const successorFault = i + 1 < headers.count ? findSuccessorFault(headers, i + 1, lookUpSet) : undefined;
+    if (successorFault !== undefined) return createFault(successorFault, height + 1);
     expectedHash = headers.parent(i);
   }
-  return headers.isWellFormed() ? undefined : fault('malformed', height);
+  return headers.isWellFormed() ? undefined : createFault('malformed', height);
 };
 
-const fault = (reason: ChainFault, height: number): HeaderFault => ({ reason, height });
+const createFault = (reason: ChainFault, height: number): HeaderFault => ({ reason, height });
 
 /** Checks the rules that link a header to its predecessor. */
-const findSuccessorFault = (headers: HeaderBatch, i: number, sets: SetHashLookup): ChainFault | undefined => {
+const findSuccessorFault = (headers: HeaderBatch, i: number, lookUpSet: SetHashLookup): ChainFault | undefined => {
   if (headers.view(i) <= headers.view(i - 1)) return 'wrong_view';
   const set = headers.set(i);
   const previousSet = headers.set(i - 1);
   if (set !== previousSet && set !== previousSet + 1) return 'wrong_set';
-  const knownSet = sets(set);
+  const knownSet = lookUpSet(set);
   if (knownSet === undefined) return 'unknown_set';
   return isSameHash(knownSet.hash, headers.nextSet(i - 1)) ? undefined : 'wrong_set';
 };
@@ -301,9 +307,9 @@ const findSuccessorFault = (headers: HeaderBatch, i: number, sets: SetHashLookup
 export const findLinkFault = (headers: HeaderBatch, previousBlock: BlockLink): HeaderFault | undefined => {
   if (headers.count === 0) return undefined;
   const height = previousBlock.height + 1;
-  if (headers.height(0) !== height) return fault('wrong_height', height);
-  if (!isSameHash(headers.parent(0), previousBlock.hash)) return fault('wrong_parent', height);
-  return headers.view(0) > previousBlock.view ? undefined : fault('wrong_view', height);
+  if (headers.height(0) !== height) return createFault('wrong_height', height);
+  if (!isSameHash(headers.parent(0), previousBlock.hash)) return createFault('wrong_parent', height);
+  return headers.view(0) > previousBlock.view ? undefined : createFault('wrong_view', height);
 };
 
 /**
@@ -314,10 +320,10 @@ export const findPayloadFault = (headers: HeaderBatch, payloads: Uint8Array): He
   let offset = 0;
   for (let i = 0; i < headers.count; i++) {
     const end = offset + headers.payloadBytes(i);
-    if (end > payloads.length) return fault('wrong_length', headers.height(i));
+    if (end > payloads.length) return createFault('wrong_length', headers.height(i));
     if (!isSameHash(sha256(payloads.subarray(offset, end)), headers.payloadRoot(i)))
-      return fault('wrong_payload', headers.height(i));
+      return createFault('wrong_payload', headers.height(i));
     offset = end;
   }
-  return offset === payloads.length ? undefined : fault('wrong_length', headers.height(headers.count - 1));
+  return offset === payloads.length ? undefined : createFault('wrong_length', headers.height(headers.count - 1));
 };

@@ -2,6 +2,9 @@
  * Validator sets, votes, quorum certificates and commit proofs (HotStuff-2). A certificate is a quorum of votes for one
  * block in one view. A single certificate commits nothing, because two blocks at the same height can each be certified
  * in different views.
+ *
+ * A view is a numbered consensus round. A ballot is what a vote signs: a phase, a view and a block. Each `find…Fault`
+ * function returns the first violated rule, or undefined if its input is valid.
  */
 import { concatBytes, u32Bytes, u64Bytes } from '../bytes.ts';
 import { ed25519Verify, equalBytes, sha256 } from '../crypto.ts';
@@ -28,7 +31,7 @@ export class ValidatorSet {
   readonly number: number;
   readonly validators: readonly LedgerValidator[];
   readonly hash: Uint8Array;
-  readonly #power: number;
+  readonly #totalPower: number;
 
   /** @throws WireError if the set is empty, too large or contains a duplicate key */
   constructor(number: number, validators: readonly LedgerValidator[]) {
@@ -36,12 +39,12 @@ export class ValidatorSet {
     this.number = number;
     this.validators = validators;
     this.hash = sha256(encodeValidators(validators));
-    this.#power = validators.reduce((sum, { power }) => sum + power, 0);
+    this.#totalPower = validators.reduce((sum, { power }) => sum + power, 0);
   }
 
   /** Checks whether `power` is more than two thirds of the total voting power. */
   isQuorum(power: number): boolean {
-    return power * 3 > this.#power * 2;
+    return power * 3 > this.#totalPower * 2;
   }
 
   /** Returns the index of a key, or −1 if it is not in the set. */
@@ -141,7 +144,10 @@ export type ProofFault =
 
 export type SetLookup = (number: number) => ValidatorSet | undefined;
 
-/** Returns the voters that an authorisation puts in place of a set at this height, or undefined if it is invalid. */
+/**
+ * Verifies a recovery authorisation, and returns the voters that replace the set at this height, or undefined if it is
+ * invalid.
+ */
 export type RecoveryLookup = (recovery: Uint8Array, set: ValidatorSet, height: number) => ValidatorSet | undefined;
 
 // ── Encoding ──
@@ -230,9 +236,9 @@ export const encodeProven = ({ header, proof }: ProvenHeader): Uint8Array =>
 /** @throws WireError */
 export const decodeProven = (bytes: Uint8Array): ProvenHeader => {
   const reader = new WireReader(bytes);
-  const proven = { header: readHeader(reader), proof: readProof(reader) };
+  const provenHeader = { header: readHeader(reader), proof: readProof(reader) };
   reader.requireNothingAfter();
-  return proven;
+  return provenHeader;
 };
 
 // ── Collecting votes ──────────────────────────────────────────────────────────
@@ -240,8 +246,8 @@ export const decodeProven = (bytes: Uint8Array): ProvenHeader => {
 /** Builds a certificate from votes that the caller has verified. Duplicate votes from one voter count once. */
 export const certify = (ballot: Ballot, votes: readonly Vote[], set: ValidatorSet): Certificate => {
   const signers = new Uint8Array(Math.ceil(set.validators.length / bitsPerByte));
-  const byVoter = new Map(votes.map(({ voter, signature }) => [voter, signature]));
-  const sortedVotes = [...byVoter].sort(([a], [b]) => a - b);
+  const signaturesByVoter = new Map(votes.map(({ voter, signature }) => [voter, signature]));
+  const sortedVotes = [...signaturesByVoter].sort(([a], [b]) => a - b);
   for (const [voter] of sortedVotes) {
     const byte = Math.floor(voter / bitsPerByte);
     signers[byte] = (signers[byte] ?? 0) | (1 << (voter % bitsPerByte));
@@ -256,46 +262,48 @@ export const isVoteValid = (chain: string, { ballot, voter, signature }: Vote, s
 
 // ── Verifying proofs ──
 
-/** Returns undefined if a quorum of the certificate's set has signed it, or all voters of its recovery. */
+/**
+ * Verifies that a quorum of the validator set has signed a certificate. With a recovery authorisation, all of the
+ * voters that it lists must have signed. Returns the fault, if any.
+ */
 export const findCertificateFault = (
   chain: string,
   certificate: Certificate,
-  sets: SetLookup,
-  recoveries?: RecoveryLookup,
+  lookUpSet: SetLookup,
+  lookUpRecovery?: RecoveryLookup,
 ): ProofFault | undefined => {
   const { recovery, height } = certificate;
-  const regularSet = sets(certificate.set);
-  const set = regularSet && recovery ? recoveries?.(recovery, regularSet, height) : regularSet;
+  const regularSet = lookUpSet(certificate.set);
+  const set = regularSet && recovery ? lookUpRecovery?.(recovery, regularSet, height) : regularSet;
   if (set === undefined) return 'unknown_set';
   const voters = signerIndexes(certificate.signers);
   if (voters.some((voter) => set.validators[voter] === undefined)) return 'bad_signer';
   // Check the quorum first, so that a certificate with too few votes costs no signature verification.
   if (!set.isQuorum(voters.reduce((sum, voter) => sum + (set.validators[voter]?.power ?? 0), 0))) return 'no_quorum';
   const signedMessage = votedBytes(chain, certificate);
-  const isSigned = (voter: number, i: number): boolean =>
-    ed25519Verify(
-      set.validators[voter]?.key ?? signedMessage,
-      signedMessage,
-      certificate.signatures[i] ?? signedMessage,
-    );
+  const isSigned = (voter: number, i: number): boolean => {
+    const key = set.validators[voter]?.key;
+    const signature = certificate.signatures[i];
+    return key !== undefined && signature !== undefined && ed25519Verify(key, signedMessage, signature);
+  };
   return voters.every(isSigned) ? undefined : 'bad_signature';
 };
 
 const findBallotFault = (certificate: Certificate, header: BlockHeader, phase: Phase, view: number) => {
   if (certificate.phase !== phase) return 'wrong_phase';
   if (certificate.height !== header.height) return 'wrong_height';
-  // A block that was not committed in its own view may be proposed again in a later one.
+  // The certificate's view may be later than the header's, because an uncommitted block can be proposed again.
   if (certificate.view !== view || view < header.view) return 'wrong_view';
   if (certificate.set !== header.set) return 'unknown_set';
   return equalBytes(certificate.block, blockHash(header)) ? undefined : 'wrong_block';
 };
 
-/** Returns undefined if the proof shows that the header's block is final. */
+/** Verifies that a commit proof makes the header's block final. Returns the fault, if any. */
 export const findProofFault = (
   chain: string,
   { header, proof }: ProvenHeader,
-  sets: SetLookup,
-  recoveries?: RecoveryLookup,
+  lookUpSet: SetLookup,
+  lookUpRecovery?: RecoveryLookup,
 ): ProofFault | undefined => {
   const { prepared } = proof;
   const { view } = prepared;
@@ -306,8 +314,8 @@ export const findProofFault = (
       ? findBallotFault(proof.committed, header, 'commit', view)
       : (findChildFault(header, proof.child, view) ??
         findBallotFault(proof.childPrepared, proof.child, 'prepare', view + 1))) ??
-    findCertificateFault(chain, prepared, sets, recoveries) ??
-    findCertificateFault(chain, secondCertificate, sets, recoveries)
+    findCertificateFault(chain, prepared, lookUpSet, lookUpRecovery) ??
+    findCertificateFault(chain, secondCertificate, lookUpSet, lookUpRecovery)
   );
 };
 
@@ -323,8 +331,8 @@ const findChildFault = (header: BlockHeader, child: BlockHeader, view: number): 
 // ── Validator set changes ──
 
 /**
- * Each block commits to the set that votes on the next block. A node that trusts one set can therefore follow the
- * changes to the newest set without reading the blocks in between.
+ * A change of the validator set. Each block commits to the set that votes on the next block. A node that trusts one set
+ * can therefore follow the changes to the newest set without reading the blocks in between.
  */
 export interface SetChange {
   /** The last block of the old set, which commits to the new set. */
@@ -335,8 +343,8 @@ export interface SetChange {
 /** Encodes each change as `length u32, header and proof`, followed by the validators. */
 export const encodeSetChanges = (changes: readonly SetChange[]): Uint8Array =>
   concatBytes(
-    ...changes.flatMap(({ proven, set }) => {
-      const encoded = encodeProven(proven);
+    ...changes.flatMap(({ proven: provenHeader, set }) => {
+      const encoded = encodeProven(provenHeader);
       return [u32Bytes(encoded.length), encoded, encodeValidators(set.validators)];
     }),
   );
@@ -346,19 +354,22 @@ export const decodeSetChanges = (bytes: Uint8Array): readonly SetChange[] => {
   const reader = new WireReader(bytes);
   const changes: SetChange[] = [];
   while (reader.offset < bytes.length) {
-    const proven = decodeProven(reader.bytes(reader.u32('length'), 'proven'));
-    changes.push({ proven, set: new ValidatorSet(proven.header.set + 1, readValidators(reader)) });
+    const provenHeader = decodeProven(reader.bytes(reader.u32('length'), 'proven'));
+    changes.push({ proven: provenHeader, set: new ValidatorSet(provenHeader.header.set + 1, readValidators(reader)) });
   }
   return changes;
 };
 
-/** Returns undefined if the old set, which must be known, has committed to the new set. */
+/**
+ * Verifies that the old validator set, which must be known, has committed to the new set. Returns the fault, if any.
+ */
 export const findSetChangeFault = (
   chain: string,
-  { proven, set }: SetChange,
-  sets: SetLookup,
-  recoveries?: RecoveryLookup,
+  { proven: provenHeader, set }: SetChange,
+  lookUpSet: SetLookup,
+  lookUpRecovery?: RecoveryLookup,
 ): ProofFault | undefined => {
-  if (set.number !== proven.header.set + 1 || !equalBytes(set.hash, proven.header.nextSet)) return 'unknown_set';
-  return findProofFault(chain, proven, sets, recoveries);
+  if (set.number !== provenHeader.header.set + 1 || !equalBytes(set.hash, provenHeader.header.nextSet))
+    return 'unknown_set';
+  return findProofFault(chain, provenHeader, lookUpSet, lookUpRecovery);
 };

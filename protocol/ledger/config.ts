@@ -5,11 +5,11 @@ import { IsochronError } from '../errors.ts';
 export const strategies = ['fast', 'incremental', 'parallel'] as const;
 export type StrategyName = (typeof strategies)[number];
 
-const integerSetting = (value: number, min: number, max: number, description: string) =>
-  z.int().min(min).max(max).default(value).describe(description);
+const integerSetting = (defaultValue: number, min: number, max: number, description: string) =>
+  z.int().min(min).max(max).default(defaultValue).describe(description);
 const byteRateSetting = (description: string) => integerSetting(0, 0, Number.MAX_SAFE_INTEGER, description);
-const blockCountSetting = (value: number, description: string) =>
-  integerSetting(value, 0, Number.MAX_SAFE_INTEGER, description);
+const blockCountSetting = (defaultValue: number, description: string) =>
+  integerSetting(defaultValue, 0, Number.MAX_SAFE_INTEGER, description);
 const dayMs = 86_400_000;
 const requestTimeoutMsMax = 55_000;
 

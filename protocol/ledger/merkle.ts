@@ -14,12 +14,12 @@ export class MerkleTree {
   readonly #nodes: Uint8Array[];
   readonly leaves: number;
 
-  /** Fills all leaves with `empty`, or copies another tree. `leaves` must be a power of two. */
-  constructor(leaves: number, empty: Uint8Array, source?: MerkleTree) {
+  /** Fills all leaves with `emptyLeafHash`, or copies another tree. `leaves` must be a power of two. */
+  constructor(leaves: number, emptyLeafHash: Uint8Array, source?: MerkleTree) {
     this.leaves = leaves;
     this.#nodes = source === undefined ? new Array<Uint8Array>(2 * leaves) : [...source.#nodes];
     if (source !== undefined) return;
-    let hash = empty;
+    let hash = emptyLeafHash;
     for (let first = leaves; first >= 1; first >>= 1) {
       this.#nodes.fill(hash, first, 2 * first);
       hash = nodeHash(hash, hash);

@@ -46,10 +46,13 @@ const votingPower = (set: ValidatorSet, validators: readonly LedgerValidator[]):
   validators.reduce((sum, { key }) => sum + (set.validators[set.indexOf(key)]?.power ?? 0), 0);
 
 /** Checks whether the current validators hold too few of a set's keys to commit a block. */
-export const needsRecovery = (set: ValidatorSet, current: readonly LedgerValidator[]): boolean =>
-  !set.isQuorum(votingPower(set, current));
+export const needsRecovery = (set: ValidatorSet, currentValidators: readonly LedgerValidator[]): boolean =>
+  !set.isQuorum(votingPower(set, currentValidators));
 
-/** Checks whether a set could have committed a block without any of these voters. */
+/**
+ * Whether the system key must co-sign a recovery. It must if the lost validators form a quorum by themselves, because
+ * they could have committed a block that none of the remaining voters has seen.
+ */
 export const needsSystemKey = (set: ValidatorSet, voters: readonly LedgerValidator[]): boolean =>
   set.isQuorum(votingPower(set, set.validators) - votingPower(set, voters));
 
@@ -64,7 +67,10 @@ export interface RecoveryFields {
   readonly adminProof: Envelope;
 }
 
-/** @param signers the administrator, and also the system key if `needsSystemKey` is true */
+/**
+ * Signs a recovery authorisation.
+ * @param signers the administrator, and also the system key if `needsSystemKey` is true
+ */
 export const signRecovery = (fields: RecoveryFields, signers: readonly [Signer, ...Signer[]]): Envelope => {
   const json: RecoveryJson = {
     cluster_id: fields.chain,

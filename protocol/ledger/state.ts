@@ -1,6 +1,9 @@
 /**
  * The ledger state: a key-value store whose entries are hashed by key into 1,024 buckets. The buckets are the leaves of
  * a Merkle tree, so each snapshot chunk can be verified independently. Each block applies a delta to the state.
+ *
+ * Each bucket is stored in pieces, which are sorted runs of entries, so that a change rewrites only one piece. A chunk
+ * is a range of buckets that is transferred with its Merkle proof, in several parts if it is too large for one message.
  */
 import { concatBytes, fromUtf8, u32Bytes, utf8 } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
@@ -28,7 +31,7 @@ export interface StateChunk {
   readonly entries: StateDelta;
 }
 
-/** Returns the first ten bits of the key's hash. */
+/** Returns a key's bucket, which is given by the first ten bits of its hash. */
 const bucketIndex = (key: string): number => {
   const hash = sha256(utf8(key));
   return ((hash[0] ?? 0) << 2) | ((hash[1] ?? 0) >> 6);
@@ -46,12 +49,12 @@ const checkKey = (key: string): void => {
     throw new WireError('WIRE_FIELD', 'key', 0, 'expected 1 to 200 printable ASCII characters');
 };
 
-const byKey = ([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number => (a < b ? -1 : 1);
+const compareByKey = ([a]: readonly [string, unknown], [b]: readonly [string, unknown]): number => (a < b ? -1 : 1);
 
 /** Encodes entries in key order, each as `n u8, key n, length u32, value length`. Length 2³² − 1 marks a deletion. */
 export const encodeDelta = (delta: StateDelta): Uint8Array => {
   for (const key of delta.keys()) checkKey(key);
-  return concatBytes(...[...delta].sort(byKey).flatMap(encodeEntry));
+  return concatBytes(...[...delta].sort(compareByKey).flatMap(encodeEntry));
 };
 
 const readEntries = (reader: WireReader, end: number): StateDelta => {
@@ -147,8 +150,8 @@ export const verifyChunk = (root: Uint8Array, chunk: StateChunk): readonly Uint8
   const { firstBucket, bucketCount, siblings, entries } = chunk;
   const isSubtree = bucketCount * 2 ** siblings.length === totalBuckets && firstBucket % bucketCount === 0;
   if (!isSubtree || firstBucket >= totalBuckets || [...entries.values()].includes(null)) return undefined;
-  const isInside = (index: number): boolean => index >= firstBucket && index < firstBucket + bucketCount;
-  if (![...groupByBucket(entries).keys()].every(isInside)) return undefined;
+  const isInChunk = (index: number): boolean => index >= firstBucket && index < firstBucket + bucketCount;
+  if (![...groupByBucket(entries).keys()].every(isInChunk)) return undefined;
   const leaves = hashBuckets(chunk);
   const proof = { subtree: subtreeRoot(leaves), index: firstBucket / bucketCount, siblings };
   return isInTree(root, proof) ? leaves : undefined;
@@ -170,7 +173,7 @@ export interface Piece {
   /** The lowest key in the piece. */
   readonly first: string;
   readonly length: number;
-  /** Undefined while the piece is only on disk. */
+  /** The encoded entries, or undefined if they have not been loaded from disk. */
   bytes: Uint8Array | undefined;
   /** The piece's ID on disk, if it is stored as its own record. */
   id: number | undefined;
@@ -243,7 +246,7 @@ const throwUnavailable: LoadPiece = ({ first }) => {
 export class KeyValueState {
   readonly #buckets: (readonly Piece[])[];
   readonly #tree: MerkleTree;
-  readonly #load: LoadPiece;
+  readonly #loadPiece: LoadPiece;
   #changedBuckets = new Set<number>();
   #bytes = 0;
 
@@ -251,7 +254,7 @@ export class KeyValueState {
   constructor(source?: KeyValueState, load: LoadPiece = throwUnavailable) {
     this.#buckets = source === undefined ? new Array<readonly Piece[]>(totalBuckets).fill([]) : [...source.#buckets];
     this.#tree = new MerkleTree(totalBuckets, emptyLeaf, source === undefined ? undefined : source.#tree);
-    this.#load = source === undefined ? load : source.#load;
+    this.#loadPiece = source === undefined ? load : source.#loadPiece;
     this.#bytes = source === undefined ? 0 : source.#bytes;
   }
 
@@ -271,7 +274,7 @@ export class KeyValueState {
   get(key: string): Uint8Array | undefined {
     const piece = this.#buckets[bucketIndex(key)]?.findLast(({ first }) => first <= key);
     if (piece === undefined) return undefined;
-    const bytes = this.#read(piece);
+    const bytes = this.#readPiece(piece);
     const { start, end } = findEntry(bytes, key);
     return start === end ? undefined : bytes.subarray(start + key.length + entryOverheadBytes, end);
   }
@@ -279,7 +282,7 @@ export class KeyValueState {
   keys(prefix = ''): readonly string[] {
     const keys: string[] = [];
     for (const piece of this.#buckets.flat()) {
-      const bytes = this.#read(piece);
+      const bytes = this.#readPiece(piece);
       for (let offset = 0; offset < bytes.length; offset = entryEnd(bytes, offset)) keys.push(keyAt(bytes, offset));
     }
     return keys.filter((key) => key.startsWith(prefix)).sort();
@@ -299,21 +302,21 @@ export class KeyValueState {
   change(delta: StateDelta): () => void {
     for (const key of delta.keys()) checkKey(key);
     const newBuckets = [...groupByBucket(delta)].map(([index, changes]) => {
-      const pieces = this.#applyChanges(this.piecesOf(index), [...changes].sort(byKey));
-      return { index, pieces, leaf: leafHash(...pieces.map((piece) => this.#read(piece))) };
+      const pieces = this.#applyChanges(this.piecesOf(index), [...changes].sort(compareByKey));
+      return { index, pieces, leaf: leafHash(...pieces.map((piece) => this.#readPiece(piece))) };
     });
     const oldBuckets = newBuckets.map(({ index }) => ({
       index,
       pieces: this.piecesOf(index),
       leaf: this.#tree.leaf(index),
     }));
-    this.#replace(newBuckets);
-    return () => this.#replace(oldBuckets);
+    this.#replaceBuckets(newBuckets);
+    return () => this.#replaceBuckets(oldBuckets);
   }
 
   /** Sets a bucket whose hash is already known, without reading its pieces. */
   adopt(index: number, pieces: readonly Piece[], leaf: Uint8Array): void {
-    this.#replace([{ index, pieces, leaf }]);
+    this.#replaceBuckets([{ index, pieces, leaf }]);
   }
 
   piecesOf(index: number): readonly Piece[] {
@@ -334,7 +337,7 @@ export class KeyValueState {
 
   /** Encodes a bucket's entries as a delta. */
   encoded(index: number): Uint8Array {
-    return concatBytes(...this.piecesOf(index).map((piece) => this.#read(piece)));
+    return concatBytes(...this.piecesOf(index).map((piece) => this.#readPiece(piece)));
   }
 
   leafOf(index: number): Uint8Array {
@@ -357,8 +360,8 @@ export class KeyValueState {
     return { firstBucket, bucketCount, siblings: this.#tree.proof(firstBucket, bucketCount), entries };
   }
 
-  #read(piece: Piece): Uint8Array {
-    return piece.bytes ?? this.#load(piece);
+  #readPiece(piece: Piece): Uint8Array {
+    return piece.bytes ?? this.#loadPiece(piece);
   }
 
   #applyChanges(pieces: readonly Piece[], changes: readonly StateEntry[]): readonly Piece[] {
@@ -376,10 +379,10 @@ export class KeyValueState {
     const piece = pieces[pieceIndex];
     if (piece === undefined)
       return pieces.toSpliced(precedingIndex + 1, 0, ...splitIntoPieces(applyChanges(new Uint8Array(), [change])));
-    return pieces.toSpliced(pieceIndex, 1, ...splitIntoPieces(applyChanges(this.#read(piece), [change])));
+    return pieces.toSpliced(pieceIndex, 1, ...splitIntoPieces(applyChanges(this.#readPiece(piece), [change])));
   }
 
-  #replace(changes: readonly Bucket[]): void {
+  #replaceBuckets(changes: readonly Bucket[]): void {
     for (const { index, pieces } of changes) {
       this.#bytes += totalLength(pieces) - totalLength(this.piecesOf(index));
       this.#buckets[index] = pieces;

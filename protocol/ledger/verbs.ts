@@ -1,10 +1,15 @@
-/** The ledger's RPC methods (docs/ledger.md). The byte layouts are described in docs/wire.md, section 8. */
+/**
+ * The ledger's RPC methods (docs/ledger.md). The byte layouts are described in docs/wire.md, section 8.
+ *
+ * Consensus follows HotStuff-2, in numbered rounds called views. Snapshots of the state are fetched in chunks, each of
+ * which is a range of hash buckets (`state.ts`).
+ */
 import { z } from 'zod';
 import { allRoles, callerSchema, emptySchema, hex, nodeName, operatorRoles, type Verbs } from '../declaration.ts';
 import { envelopeSchema } from '../membership/envelope.ts';
 import { strategies } from './config.ts';
 
-const height = z.int().min(0);
+const heightSchema = z.int().min(0);
 /** Declares a byte field. Its content is validated when it is decoded. */
 const bytesField = (description: string) =>
   z
@@ -20,31 +25,33 @@ const deflateField = z.boolean().optional().describe('Whether the bytes may be c
 export const questionSchema = z.discriminatedUnion('want', [
   z.object({ want: z.literal('head') }).describe("Requests the peer's last block with its commit proof."),
   z
-    .object({ want: z.literal('headers'), from: height, to: height, deflate: deflateField })
+    .object({ want: z.literal('headers'), from: heightSchema, to: heightSchema, deflate: deflateField })
     .describe('Requests headers in ascending order.'),
   z
-    .object({ want: z.literal('payloads'), from: height, to: height, deflate: deflateField })
+    .object({ want: z.literal('payloads'), from: heightSchema, to: heightSchema, deflate: deflateField })
     .describe('Requests as many payloads as fit in a reply, in ascending order.'),
   z
-    .object({ want: z.literal('blocks'), from: height, to: height, deflate: deflateField })
+    .object({ want: z.literal('blocks'), from: heightSchema, to: heightSchema, deflate: deflateField })
     .describe('Requests as many blocks as fit in a reply, in ascending order. Each block carries its own signatures.'),
   z
-    .object({ want: z.literal('sets'), after: height })
+    .object({ want: z.literal('sets'), after: heightSchema })
     .describe('Requests the validator set changes that follow the given set number.'),
   z
-    .object({ want: z.literal('snapshot'), height: height.optional() })
+    .object({ want: z.literal('snapshot'), height: heightSchema.optional() })
     .describe('Requests the block and proof for the newest snapshot, or for the snapshot at the given height.'),
   z
     .object({
       want: z.literal('chunk'),
-      height,
+      height: heightSchema,
       bucket: z.int().min(0).max(1_023),
       buckets: z.int().min(1).max(1_024).optional().describe('Maximum number of buckets. Default: as many as fit.'),
-      at: height.optional().describe('Byte offset within the chunk. Set it to receive an oversized chunk in parts.'),
+      at: heightSchema
+        .optional()
+        .describe('Byte offset within the chunk. Set it to receive an oversized chunk in parts.'),
       deflate: deflateField,
     })
     .describe('Requests one chunk of a snapshot.'),
-  z.object({ want: z.literal('leaves'), height }).describe("Requests all of a snapshot's bucket hashes."),
+  z.object({ want: z.literal('leaves'), height: heightSchema }).describe("Requests all of a snapshot's bucket hashes."),
 ]);
 export type SyncPeerRequest = z.infer<typeof questionSchema>;
 
@@ -55,7 +62,7 @@ const refusalReasons = ['busy', 'pruned', 'unknown'] as const;
 export const replySchema = z.object({
   bytes: bytesField('The requested data').optional(),
   refused: z.enum(refusalReasons).optional(),
-  first: height.optional().describe('The lowest block height stored on this node.'),
+  first: heightSchema.optional().describe('The lowest block height stored on this node.'),
   afterMs: z.int().optional().describe('How long to wait before retrying after `busy`.'),
   deflated: z.boolean().optional().describe('Whether `bytes` are compressed (raw deflate, RFC 1951).'),
 });
@@ -70,12 +77,12 @@ export const headersMax = 3_900;
 /** The consensus messages that the leader sends to the other validators. */
 export const roundSchema = z.discriminatedUnion('step', [
   z
-    .object({ step: z.literal('lock'), view: height })
+    .object({ step: z.literal('lock'), view: heightSchema })
     .describe("Requests the validator's locked block and a promise not to vote in an earlier view."),
   z
     .object({
       step: z.literal('prepare'),
-      view: height,
+      view: heightSchema,
       block: bytesField('The block'),
       justify: bytesField("The block's certificate").optional(),
     })
@@ -91,7 +98,7 @@ export const roundSchema = z.discriminatedUnion('step', [
 ]);
 
 export const roundReplySchema = z.object({
-  height,
+  height: heightSchema,
   refused: z.string().optional().describe('Why the validator did not vote.'),
   signature: bytesField('The vote').optional(),
   certificate: bytesField('The certificate that the validator is locked on').optional(),
@@ -109,10 +116,10 @@ export const termOfView = (view: number): number => Math.floor(view / viewsPerTe
 // ── Status ──────────────────────────────────────────────────────────────────
 
 const syncProgressSchema = z.object({
-  currentHeight: height,
-  targetHeight: height,
-  syncedBlocks: height,
-  remainingBlocks: height,
+  currentHeight: heightSchema,
+  targetHeight: heightSchema,
+  syncedBlocks: heightSchema,
+  remainingBlocks: heightSchema,
   syncPercentage: z.number(),
   estimatedCompletionMs: z.number().nullable(),
   downloadRate: z.number().describe('Blocks per second.'),
@@ -122,8 +129,8 @@ const syncProgressSchema = z.object({
 
 export const ledgerStatusSchema = z.object({
   state: z.enum(['looking', 'syncing', 'inStep', 'waiting', 'stopped', 'halted']),
-  height,
-  targetHeight: height.describe('The highest block that another validator has proved to be final.'),
+  height: heightSchema,
+  targetHeight: heightSchema.describe('The highest block that another validator has proved to be final.'),
   strategy: z.enum(strategies).nullable(),
   peers: z.int(),
   reason: z.string().nullable().describe('Error code of the failure that caused the current backoff.'),
@@ -132,7 +139,7 @@ export const ledgerStatusSchema = z.object({
   progress: syncProgressSchema,
   nextSet: z
     .object({
-      number: height,
+      number: heightSchema,
       keys: z.array(hex(32)),
       needsRecovery: z.boolean().describe('Whether the membership has too few of these keys for a quorum.'),
     })
@@ -142,7 +149,7 @@ export const ledgerStatusSchema = z.object({
 export type LedgerStatus = z.infer<typeof ledgerStatusSchema>;
 
 export const blockSummarySchema = z.object({
-  height,
+  height: heightSchema,
   hash: hex(32),
   parent: hex(32),
   view: z.int(),
@@ -168,7 +175,7 @@ export const ledgerVerbs = {
   },
   'ledger.show': {
     summary: 'Returns one block of the ledger.',
-    request: z.object({ height: height.optional().describe('Default: the last block.') }),
+    request: z.object({ height: heightSchema.optional().describe('Default: the last block.') }),
     reply: blockSummarySchema,
     askedBy: allRoles,
     answeredBy: ['validator'],
@@ -177,7 +184,7 @@ export const ledgerVerbs = {
   },
   'ledger.start': {
     summary: 'Starts syncing now, even after a stop or a halt.',
-    request: z.object({ to: height.optional(), strategy: z.enum(strategies).optional(), by: callerSchema }),
+    request: z.object({ to: heightSchema.optional(), strategy: z.enum(strategies).optional(), by: callerSchema }),
     reply: emptySchema,
     askedBy: operatorRoles,
     answeredBy: ['validator'],

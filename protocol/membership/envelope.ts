@@ -10,7 +10,7 @@ import { IsochronError } from '../errors.ts';
 import { decodeNkeyPublic, encodeNkeyPublic, isNkeyPublic } from '../nkeys.ts';
 
 /** Maximum payload length in base64. 1,000 members take about 0.5 MB, and a NATS message is limited to 1 MiB. */
-const payloadTextMax = 1_048_576;
+const payloadCharsMax = 1_048_576;
 /**
  * Maximum number of signatures, which bounds verification time. An envelope may have several, for example from an old
  * and a new key.
@@ -19,7 +19,7 @@ const signaturesMax = 8;
 
 export const envelopeSchema = z.object({
   payloadType: z.string().max(256),
-  payload: z.string().max(payloadTextMax),
+  payload: z.string().max(payloadCharsMax),
   signatures: z
     .array(
       z.object({ keyid: z.string().refine(isNkeyPublic, 'expected a public user nkey'), sig: z.string().max(128) }),
@@ -92,7 +92,10 @@ export const parseRfc3339Nano = (text: string, field = 'time'): bigint => {
   return BigInt(date.getTime()) * 1_000_000n + BigInt(fraction.padEnd(9, '0'));
 };
 
-/** Formats like Go, without trailing zeros in the fraction. @throws TimeTextError outside the years 0–9999. */
+/**
+ * Formats nanoseconds since 1970 as an RFC 3339 timestamp. As in Go, there are no trailing zeros in the fraction.
+ * @throws TimeTextError outside the years 0–9999.
+ */
 export const formatRfc3339Nano = (timeNs: bigint): string => {
   const fraction = ((timeNs % 1_000_000_000n) + 1_000_000_000n) % 1_000_000_000n;
   const date = new Date(Number((timeNs - fraction) / 1_000_000n));

@@ -13,14 +13,14 @@ import { unwrapPastedText } from '../text.ts';
 import { preAuthEncoding } from './envelope.ts';
 import { type Member, snapshotSchema } from './types.ts';
 
-const prefix = 'isochron-join://';
+const joinPrefix = 'isochron-join://';
 const payloadType = 'application/vnd.isochron.join-request+json';
 /** Maximum line length, enough for sixteen addresses of 256 characters. */
 const lineLengthMax = 8_192;
 
 /** A request has the same fields as a member, except for the rank, which the administrator chooses. */
-const { members: memberList, cluster_id } = snapshotSchema.shape;
-const joinRequestSchema = memberList.element
+const { members: memberListSchema, cluster_id } = snapshotSchema.shape;
+const joinRequestSchema = memberListSchema.element
   .omit({ rank: true })
   .extend({ cluster_id, system_key: z.string().max(64) });
 
@@ -56,14 +56,14 @@ export const encodeJoinRequest = ({ clusterId, systemKey, member }: JoinRequest,
     addresses: [...member.addresses],
   };
   const payload = utf8(JSON.stringify(fields));
-  return `${prefix}${toBase64(payload)}.${toBase64(signer.sign(preAuthEncoding(payloadType, payload)))}`;
+  return `${joinPrefix}${toBase64(payload)}.${toBase64(signer.sign(preAuthEncoding(payloadType, payload)))}`;
 };
 
 /** Checks whether the text looks like a join request. `decodeJoinRequest` validates it. */
-export const isJoinRequest = (text: string): boolean => unwrapPastedText(text).includes(prefix);
+export const isJoinRequest = (text: string): boolean => unwrapPastedText(text).includes(joinPrefix);
 
 /** Matches a join request. The signature has a fixed length of 64 bytes, so any text that follows it is ignored. */
-const linePattern = new RegExp(`${prefix}([\\w+/=]*)(?:\\.([\\w+/]{0,86}))?`);
+const linePattern = new RegExp(`${joinPrefix}([\\w+/=]*)(?:\\.([\\w+/]{0,86}))?`);
 
 /**
  * Parses a pasted join request and verifies its signature. Line breaks, email quote marks and surrounding text are
@@ -73,7 +73,7 @@ const linePattern = new RegExp(`${prefix}([\\w+/=]*)(?:\\.([\\w+/]{0,86}))?`);
 export const decodeJoinRequest = (text: string): JoinRequest => {
   const [, payloadText = '', signatureText = ''] = linePattern.exec(unwrapPastedText(text)) ?? [];
   if (payloadText === '' || payloadText.length > lineLengthMax)
-    throw new JoinRequestError('join request', `expected ${prefix}…, as printed by isochron join`);
+    throw new JoinRequestError('join request', `expected ${joinPrefix}…, as printed by isochron join`);
   const payload = decodePart(payloadText);
   const signature = decodePart(`${signatureText}==`);
   const fields = parseFields(payload);

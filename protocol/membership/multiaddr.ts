@@ -43,7 +43,13 @@ const hostKindByProtocol: Readonly<Record<string, keyof typeof hostPatterns>> = 
 };
 const portMax = 65_535;
 /** Maps the segments after the port to a URL scheme. For '', the scheme depends on the host. */
-const schemes: Readonly<Record<string, string>> = { '': '', tls: 'tls', ws: 'ws', 'tls/ws': 'wss', wss: 'wss' };
+const schemeByProtocols: Readonly<Record<string, string>> = {
+  '': '',
+  tls: 'tls',
+  ws: 'ws',
+  'tls/ws': 'wss',
+  wss: 'wss',
+};
 
 /**
  * Parses one multiaddr. A remote address becomes `tls://` even without `/tls`, because Isochron always uses TLS between
@@ -93,16 +99,16 @@ const buildServerUrl = (
   [transport, port = '', ...upperProtocols]: readonly string[],
 ): string => {
   const scheme =
-    schemes[upperProtocols.filter((part, i) => part !== 'sni' && upperProtocols[i - 1] !== 'sni').join('/')];
+    schemeByProtocols[upperProtocols.filter((part, i) => part !== 'sni' && upperProtocols[i - 1] !== 'sni').join('/')];
   const isPort = /^\d{1,5}$/.test(port) && Number(port) >= 1 && Number(port) <= portMax;
   if (transport !== 'tcp')
     throw new AddressError(text, `/tcp/ after the host, because NATS supports no other transport`);
   if (!isPort || scheme === undefined) throw new AddressError(text, expectedFormat);
-  // `127.example.com` is a host name, not a loopback address.
+  // Require a valid IPv4 address, because a host name such as `127.example.com` is not a loopback address.
   const isLoopback =
     host === 'localhost' || host === '[::1]' || (host.startsWith('127.') && hostPatterns.ip4?.test(host));
   const url = `${scheme || (isLoopback ? 'nats' : 'tls')}://${host}:${Number(port)}`;
-  // The IPv6 pattern accepts some invalid addresses, such as `::::`.
+  // Let the URL parser reject the invalid addresses that the IPv6 pattern accepts, such as `::::`.
   if (!URL.canParse(url)) throw new AddressError(text, expectedFormat);
   return url;
 };
@@ -119,17 +125,17 @@ export interface TxtAddresses {
  * typed into a DNS provider's form are ignored. Unrelated records yield no addresses.
  */
 export const parseTxtRecord = (record: string): TxtAddresses => {
-  const found: (ServerAddress | DnsaddrReferral)[] = [];
-  const wrong: AddressError[] = [];
+  const addresses: (ServerAddress | DnsaddrReferral)[] = [];
+  const errors: AddressError[] = [];
   for (const word of record.replace(/dnsaddr\s*=\s*/gi, ' dnsaddr=').split(/[\s,;"'\\]+/)) {
     const text = word.replace(/^dnsaddr=/, '');
     if (!text.startsWith('/') && text === word) continue;
     try {
-      found.push(parseMultiaddr(text));
+      addresses.push(parseMultiaddr(text));
     } catch (error) {
       if (!(error instanceof AddressError)) throw error;
-      wrong.push(error);
+      errors.push(error);
     }
   }
-  return { found, wrong };
+  return { found: addresses, wrong: errors };
 };

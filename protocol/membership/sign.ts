@@ -1,4 +1,9 @@
-/** Signs admin proofs and membership snapshots, and encodes the admin bundle that holds an administrator's keys. */
+/**
+ * Signs admin proofs and membership snapshots, and encodes the admin bundle that holds an administrator's keys.
+ *
+ * An admin proof is a certificate in which the cluster's system key authorises an administrator's key. A snapshot is
+ * one version of the member list, signed by an administrator.
+ */
 import { z } from 'zod';
 import { fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../bytes.ts';
 import type { Signer } from '../cryptoTypes.ts';

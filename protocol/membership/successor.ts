@@ -53,9 +53,10 @@ export const memberNamed = ({ members }: SnapshotFields, name: string): Member =
 };
 
 /** @throws MembershipError if no member is a validator */
-const assertHasValidator = (members: readonly Member[], leaving?: string): void => {
+const assertHasValidator = (members: readonly Member[], removedName?: string): void => {
   if (members.some(({ role }) => role === 'validator')) return;
-  const problem = leaving === undefined ? 'the membership has no validator' : `${leaving} is the last validator`;
+  const problem =
+    removedName === undefined ? 'the membership has no validator' : `${removedName} is the last validator`;
   const advice =
     'the cluster needs a validator to keep time, admit devices and deliver shares; add another validator first';
   throw new MembershipError('MEMBERSHIP_NO_VALIDATOR', 'members', `${problem}: ${advice}`);

@@ -1,4 +1,9 @@
-/** Membership types, and the schemas of the signed JSON, whose field names are in snake_case. */
+/**
+ * Membership types, and the schemas of the signed JSON, whose field names are in snake_case.
+ *
+ * A snapshot is one version of the member list, signed by an administrator. An admin proof is the certificate in which
+ * the cluster's system key authorises that administrator.
+ */
 import { z } from 'zod';
 import { toHex } from '../bytes.ts';
 import { type ErrorDetails, IsochronError } from '../errors.ts';
@@ -59,13 +64,13 @@ export class MembershipError extends IsochronError {
   }
 }
 
-const hexText = (bytes: number) =>
+const hexSchema = (bytes: number) =>
   z.string().regex(new RegExp(`^[0-9a-f]{${2 * bytes}}$`), `expected ${bytes} bytes in lower-case hex`);
-const nameText = z.string().refine(isName, 'expected [a-z0-9-]{1,32}');
-const nkeyText = z.string().max(64);
-const timeText = z.string().max(40);
-const unixMs = z.int().nonnegative();
-const rank = z.int().min(0).max(255);
+const nameSchema = z.string().refine(isName, 'expected [a-z0-9-]{1,32}');
+const nkeySchema = z.string().max(64);
+const timestampSchema = z.string().max(40);
+const unixMsSchema = z.int().nonnegative();
+const rankSchema = z.int().min(0).max(255);
 /**
  * Maximum number of revoked keys (two per node). Every later snapshot repeats the list, and this many keys fit in a
  * snapshot with 250 members.
@@ -73,19 +78,19 @@ const rank = z.int().min(0).max(255);
 export const revokedKeysMax = 10_000;
 
 /** A base64 field that is long enough for a sealed share, or for the share template of 255 validators. */
-const base64Text = z.string().max(32_768);
-const sealedShareMax = 256;
+const base64Schema = z.string().max(32_768);
+const sealedShareCharsMax = 256;
 
 /** Sealed values, keyed by the name of the validator that can open each. */
-const sealedByValidatorSchema = z.record(nameText, z.string().max(sealedShareMax));
+const sealedByValidatorSchema = z.record(nameSchema, z.string().max(sealedShareCharsMax));
 
 const memberSchema = z.object({
-  peer_id: nkeyText,
-  nats_key: nkeyText,
-  kex_key: hexText(32),
-  name: nameText,
+  peer_id: nkeySchema,
+  nats_key: nkeySchema,
+  kex_key: hexSchema(32),
+  name: nameSchema,
   mac: z.string().max(17),
-  rank: rank.nullish(),
+  rank: rankSchema.nullish(),
   role: z.enum(memberRoles),
   addresses: z.array(z.string().max(addressLengthMax)).max(addressesMax),
 });
@@ -100,28 +105,28 @@ export const extensionFields: ExtensionField[] = ['logins', 'token_shares', 'rou
 
 /** The snapshot payload. Unknown fields are ignored for forward compatibility. */
 export const snapshotSchema = z.object({
-  cluster_id: nameText,
-  issued_at: timeText,
-  issuer_peer_id: nkeyText,
+  cluster_id: nameSchema,
+  issued_at: timestampSchema,
+  issuer_peer_id: nkeySchema,
   seq: z.int().nonnegative(),
-  prev_hash: hexText(32).nullish(),
-  expires_at: timeText.nullish(),
-  genesis_ms: unixMs,
+  prev_hash: hexSchema(32).nullish(),
+  expires_at: timestampSchema.nullish(),
+  genesis_ms: unixMsSchema,
   delta_t_ms: z.int().min(1).max(0xffff_ffff),
-  group_key: hexText(32),
+  group_key: hexSchema(32),
   members: z.array(memberSchema).min(1),
-  revoked: z.array(nkeyText).max(revokedKeysMax).nullish(),
-  rank_max: rank.nullish(),
-  logins: z.object({ operator: nkeyText, viewer: nkeyText }).nullish(),
+  revoked: z.array(nkeySchema).max(revokedKeysMax).nullish(),
+  rank_max: rankSchema.nullish(),
+  logins: z.object({ operator: nkeySchema, viewer: nkeySchema }).nullish(),
   token_shares: z
-    .object({ template: base64Text, sealed: sealedByValidatorSchema, routes: sealedByValidatorSchema.nullish() })
+    .object({ template: base64Schema, sealed: sealedByValidatorSchema, routes: sealedByValidatorSchema.nullish() })
     .nullish(),
   settings: z
     .object({
       preset: z.string(),
       parameters: z.record(z.string(), z.unknown()),
-      ca: base64Text.nullish(),
-      certificates: z.record(nameText, base64Text).nullish(),
+      ca: base64Schema.nullish(),
+      certificates: z.record(nameSchema, base64Schema).nullish(),
     })
     .nullish(),
   admin_proof: envelopeSchema,
@@ -130,10 +135,10 @@ export type SnapshotJson = z.infer<typeof snapshotSchema>;
 
 export const adminProofSchema = z.object({
   role: z.literal('admin'),
-  cluster_id: nameText,
-  peer_id: nkeyText,
-  valid_from: timeText,
-  valid_to: timeText,
+  cluster_id: nameSchema,
+  peer_id: nkeySchema,
+  valid_from: timestampSchema,
+  valid_to: timestampSchema,
   generation: z.int().nonnegative().nullish(),
 });
 export type AdminProofJson = z.infer<typeof adminProofSchema>;
@@ -143,7 +148,7 @@ export interface Member {
   readonly role: MemberRole;
   /** The public key (`U…`) that verifies the member's messages. */
   readonly peerId: string;
-  /** The same key as 32 raw bytes, for `verifyMessage`. */
+  /** The key in `peerId` as 32 raw bytes, for `verifyMessage`. */
   readonly peerKey: Uint8Array;
   /** The public key (`U…`) with which the member authenticates to NATS. */
   readonly natsKey: string;
@@ -151,7 +156,7 @@ export interface Member {
   readonly kexKey: Uint8Array;
   /** The 6-byte MAC address. */
   readonly mac: Uint8Array;
-  /** Only validators have a rank. */
+  /** A validator's unique number, which is part of its election terms. Undefined for other roles. */
   readonly rank?: number | undefined;
   readonly addresses: readonly string[];
 }

@@ -106,9 +106,9 @@ const peerStatusSchema = z.object({
 });
 export type PeerStatusReport = z.infer<typeof peerStatusSchema>;
 
-/** Maximum length of a machine's location text. */
+/** Maximum length of the host name and address that a machine reports. */
 const locationCharsMax = 120;
-/** Maximum number of duplicate machines to report for one name. */
+/** Maximum number of machines that are reported when several use the same node name. */
 export const duplicateMachinesMax = 8;
 
 const machineSchema = z.object({

@@ -73,8 +73,8 @@ export const verifySnapshot = (envelope: unknown, expected: SnapshotExpectations
     });
   }
   const adminProof = verifyAdminProof(json.admin_proof, { systemKey: expected.systemKey });
-  const weight = signers.includes(expected.systemKey) ? 2 : 1;
-  const snapshot = { ...parseSnapshot(json, adminProof), hash: sha256(payload), weight };
+  const trustedSignatureCount = signers.includes(expected.systemKey) ? 2 : 1;
+  const snapshot = { ...parseSnapshot(json, adminProof), hash: sha256(payload), weight: trustedSignatureCount };
   assertIssuer(snapshot);
   assertCurrent(snapshot, expected.nowMs === undefined ? snapshot.issuedAtNs : msToNs(expected.nowMs));
   return snapshot;
@@ -154,7 +154,10 @@ const assertIssuer = ({ adminProof, clusterId, issuerPeerId }: Snapshot): void =
   }
 };
 
-/** The proof must be valid both now and at the time when the snapshot was issued. */
+/**
+ * Checks that the snapshot is neither expired nor future-dated, and that its admin proof is valid now and was when it
+ * was issued.
+ */
 const assertCurrent = ({ adminProof, expiresAtNs, issuedAtNs }: Snapshot, nowNs: bigint): void => {
   assertProofValidAt(adminProof, issuedAtNs);
   assertProofValidAt(adminProof, nowNs);
@@ -263,7 +266,7 @@ const parseSettings = ({ ca, certificates, ...settings }: NonNullable<SnapshotJs
   ...(certificates ? { certificates } : {}),
 });
 
-/** An operator or viewer key must not be a node's key or a revoked key. */
+/** Checks that the operator and viewer keys are well formed, and are neither a node's key nor a revoked key. */
 const validateLogins = (logins: Logins, members: readonly Member[], revoked: readonly string[]): Logins => {
   const takenKeys = new Set([...revoked, ...members.flatMap(({ natsKey, peerId }) => [natsKey, peerId])]);
   for (const [name, key] of Object.entries(logins)) {

@@ -2,19 +2,19 @@
 import { z } from 'zod';
 import { emptySchema, nodeRoles, type Verbs } from '../declaration.ts';
 
-const labels = z.record(z.string(), z.string());
+const labelsSchema = z.record(z.string(), z.string());
 const familySchema = z.object({ name: z.string(), help: z.string() });
 
 const counterSchema = familySchema.extend({
   kind: z.literal('counter'),
   isBare: z.literal(true).exactOptional().describe('Set if the name is exported without the prefix `isochron_`.'),
-  series: z.array(z.object({ labels, value: z.number() })),
+  series: z.array(z.object({ labels: labelsSchema, value: z.number() })),
 });
 
-const buckets = z.array(z.object({ le: z.number(), count: z.number() }));
+const bucketsSchema = z.array(z.object({ le: z.number(), count: z.number() }));
 const histogramSchema = familySchema.extend({
   kind: z.literal('histogram'),
-  series: z.array(z.object({ labels, buckets, sum: z.number(), count: z.number() })),
+  series: z.array(z.object({ labels: labelsSchema, buckets: bucketsSchema, sum: z.number(), count: z.number() })),
 });
 
 export const metricsVerbs = {

@@ -1,16 +1,18 @@
 /**
  * The messages that applications using `isochron/inspect` send to the web UI server, and that the server forwards to
  * the browser (docs/health.md#your-own-programs). Their actors use the same envelopes as cluster actors.
+ *
+ * A program is one run of such an application, and an envelope is one inspection event of one of its actors.
  */
 import { z } from 'zod';
 import { liveEnvelopeSchema, previewSchema } from '../supervisor/verbs.ts';
 
-const id = z.string().min(1).max(128);
+const idSchema = z.string().min(1).max(128);
 
 export const programSchema = z.object({
-  id,
+  id: idSchema,
   name: z.string().max(256),
-  /** `node`, `browser` or `file`. */
+  /** Where the application runs: `node`, `browser`, or `file` for a machine that is simulated from its source file. */
   runtime: z.string().max(32),
   pid: z.int().optional(),
   startedAtMs: z.number(),
@@ -31,11 +33,11 @@ export type ProgramExitReport = z.infer<typeof programExitSchema>;
 
 export const programEnvelopeSchema = liveEnvelopeSchema.extend({
   /** The actor ID, as `<program>/<number>`. */
-  actor: id,
+  actor: idSchema,
   /** Number of this actor's preceding steps that were dropped by rate limiting. */
   dropped: z.int().optional(),
   /** For `@xstate.event`: the sending actor, or `page` for the web UI. Absent if other application code sent it. */
-  source: id.optional(),
+  source: idSchema.optional(),
   /** For `@xstate.snapshot`: the names of the actions that ran. */
   actions: z.array(z.string()).optional(),
   /**
@@ -45,7 +47,7 @@ export const programEnvelopeSchema = liveEnvelopeSchema.extend({
   refusal: z.string().optional(),
   /** For `@xstate.actor`: its name, its parent actor, and the key of its statechart definition if it has one. */
   name: z.string().optional(),
-  parent: id.optional(),
+  parent: idSchema.optional(),
   definition: z.string().optional(),
   /** Added by the web UI server: the step's sequence number for this actor, and the name of the event's sender. */
   number: z.int().optional(),
@@ -60,7 +62,7 @@ export const reportSchema = z.object({
   envelopes: z.array(programEnvelopeSchema),
   /** A sequence number for deduplication, because the final reports may be sent twice. */
   number: z.int().optional(),
-  /** Present in the final report. */
+  /** How the application exited. Only the final report has this field. */
   end: programExitSchema.optional(),
 });
 export type Report = z.infer<typeof reportSchema>;
@@ -87,7 +89,10 @@ export interface ProgramUpdate {
 }
 
 /** An event that the web UI sends to an application's actor. */
-export const programEventSchema = z.object({ actor: id, event: z.looseObject({ type: z.string().min(1).max(256) }) });
+export const programEventSchema = z.object({
+  actor: idSchema,
+  event: z.looseObject({ type: z.string().min(1).max(256) }),
+});
 export type ProgramEvent = z.infer<typeof programEventSchema>;
 
 /**

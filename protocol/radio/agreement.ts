@@ -4,8 +4,10 @@
  * 1. The device offers its measured windows and places. The validator answers with the common ones and its mask.
  * 2. The device sends its mask, a secure sketch and a proof of the common bits. The validator derives the keys.
  *
- * A place is one subcarrier of one antenna pair. Everything except the bits is public. Each message is authenticated
- * with the link secret, the epoch, a nonce, both MAC addresses and the feature configuration, so it cannot be modified,
+ * A window is a short period in which both ends measure the radio channel. A place is one subcarrier of one antenna
+ * pair. A mask marks the places that an end keeps, because their amplitude gives a clear bit (`quantise.ts`). The
+ * sketch is error-correction data (`bch.ts`). Everything except the bits is public. Each message is authenticated with
+ * the link secret, the epoch, a nonce, both MAC addresses and the feature configuration, so it cannot be modified,
  * replayed or reflected.
  */
 import { z } from 'zod';
@@ -45,21 +47,21 @@ const offeredWindowsMax = 8;
  */
 const commonBitsMin = 16;
 /**
- * Minimum fraction of one end's places that the other end must also keep. Without this rule, an attacker could keep
- * only the few places whose bits are easy to guess. Simulated links reach 0.6 at 10 dB, but real links may reach less
- * even if all their bits match.
+ * Minimum fraction of the positions in this end's mask that the peer's mask must also contain. Otherwise, an attacker
+ * could select only the few positions whose bits are easy to guess. Simulated links reach 0.6 at an SNR of 10 dB, but
+ * real links may reach less even if all their bits match.
  */
-const keptFractionMin = 0.5;
+const maskOverlapMin = 0.5;
 /**
- * Minimum fraction of one end's measured places that the other end must also have measured. The two sets are nearly
- * identical on a real link.
+ * Minimum fraction of this end's measured subcarriers that the peer must also have measured. On a real link, nearly all
+ * match.
  */
-const usableFractionMin = 0.75;
+const measuredOverlapMin = 0.75;
 
 /** The context of an agreement, which must be the same at both ends. */
 export type AgreementContext = Omit<KeyContext, 'counter'>;
 
-/** The input of one end. */
+/** The inputs of the device or the validator to a key agreement. */
 export interface AgreementParty {
   readonly terms: AgreementContext;
   /** The 32-byte link secret. */
@@ -69,10 +71,10 @@ export interface AgreementParty {
   readonly windows: readonly LinkVector[];
 }
 
-/** In these messages, bitmaps are packed with the most significant bit first. */
+/** The device's first request. In all agreement messages, bitmaps are packed with the most significant bit first. */
 interface PlacesOffer {
   readonly windows: readonly WindowId[];
-  /** One bit per place, set if the channel was measured there in all of these windows. */
+  /** One bit per subcarrier and antenna pair, set if the channel was measured there in all of these windows. */
   readonly usable: Uint8Array;
   readonly mac: Uint8Array;
 }
@@ -82,6 +84,7 @@ export interface PlacesAnswer extends PlacesOffer {
   readonly mask: Uint8Array;
 }
 export interface BitsSketch extends PlacesAnswer {
+  /** The helper data of the secure sketch, with which the validator corrects a differing bit. */
   readonly helper: Uint8Array;
   /** HMAC of the common bits. */
   readonly proof: Uint8Array;
@@ -97,7 +100,7 @@ export const offerPlaces = (device: AgreementParty): PlacesOffer => {
   const selectedWindows = device.windows.slice(0, offeredWindowsMax);
   if (selectedWindows.length === 0) throw new AgreementError('NO_WINDOW');
   const windows = selectedWindows.map(({ epoch, window }) => ({ epoch, window }));
-  const offer = { windows, usable: packBits(usablePlacesIn(selectedWindows)) };
+  const offer = { windows, usable: packBits(findUsablePlaces(selectedWindows)) };
   return { ...offer, mac: offerMac(device, offer) };
 };
 
@@ -170,7 +173,7 @@ const selectWindows = (party: AgreementParty, ids: readonly WindowId[]): readonl
 };
 
 /** Returns the places where the channel was measured in all windows. */
-const usablePlacesIn = (windows: readonly LinkVector[]): Bits => {
+const findUsablePlaces = (windows: readonly LinkVector[]): Bits => {
   const places = Math.min(...windows.map(({ usable }) => usable.length));
   return Uint8Array.from({ length: places }, (_, place) =>
     windows.every(({ usable }) => usable[place] === 1) ? 1 : 0,
@@ -182,28 +185,30 @@ const bitwiseAnd = (a: Bits, b: Bits): Bits => a.map((bit, i) => bit & (b[i] ?? 
 
 /**
  * Returns the places that both ends have measured. Only antenna pairs that both ends can measure are expected, because
- * a single stream sent from several antennas appears to come from one. The length of `packed` gives the peer's antenna
+ * a single stream sent from several antennas appears to come from one. The length of `peerBitmap` gives the peer's antenna
  * count.
  * @throws AgreementError TOO_FEW_PLACES
  */
-const commonUsablePlaces = (windows: readonly LinkVector[], packed: Uint8Array): Bits => {
-  const localBits = usablePlacesIn(windows);
-  const tones = windows[0]?.tones ?? localBits.length;
-  const localAntennas = inferAntennaCounts(localBits.length, tones);
-  const peerAntennas = inferAntennaCounts(8 * packed.length, tones);
+const commonUsablePlaces = (windows: readonly LinkVector[], peerBitmap: Uint8Array): Bits => {
+  const localBits = findUsablePlaces(windows);
+  const subcarrierCount = windows[0]?.tones ?? localBits.length;
+  const localAntennas = inferAntennaCounts(localBits.length, subcarrierCount);
+  const peerAntennas = inferAntennaCounts(8 * peerBitmap.length, subcarrierCount);
   const commonAntennas = {
     validator: Math.min(localAntennas.validator, peerAntennas.validator),
     device: Math.min(localAntennas.device, peerAntennas.device),
   };
-  const common = bitwiseAnd(localBits, unpackBits(packed, localBits.length)).subarray(
+  const commonPlaces = bitwiseAnd(localBits, unpackBits(peerBitmap, localBits.length)).subarray(
     0,
-    placeCountOf(commonAntennas, tones),
+    placeCountOf(commonAntennas, subcarrierCount),
   );
-  const measured = countOnes(localBits.filter((_, place) => isWithinAntennaCounts(commonAntennas, place, tones)));
-  const places = countOnes(common);
-  if (places === 0 || places < usableFractionMin * measured)
-    throw new AgreementError('TOO_FEW_PLACES', { places, measured });
-  return common;
+  const measuredCount = countOnes(
+    localBits.filter((_, place) => isWithinAntennaCounts(commonAntennas, place, subcarrierCount)),
+  );
+  const places = countOnes(commonPlaces);
+  if (places === 0 || places < measuredOverlapMin * measuredCount)
+    throw new AgreementError('TOO_FEW_PLACES', { places, measured: measuredCount });
+  return commonPlaces;
 };
 
 /**
@@ -228,18 +233,18 @@ const quantiseAll = ({ config }: AgreementParty, windows: readonly LinkVector[],
  * Returns this end's bits at the places that both masks keep.
  * @throws AgreementError TOO_FEW_BITS, NOT_RECIPROCAL
  */
-const selectCommonBits = (localBits: { readonly mask: Bits; readonly bits: Bits }, packed: Uint8Array): Bits => {
-  const bits = applyMask(localBits.bits, bitwiseAnd(localBits.mask, unpackBits(packed, localBits.mask.length)));
+const selectCommonBits = (localBits: { readonly mask: Bits; readonly bits: Bits }, peerBitmap: Uint8Array): Bits => {
+  const bits = applyMask(localBits.bits, bitwiseAnd(localBits.mask, unpackBits(peerBitmap, localBits.mask.length)));
   if (bits.length < commonBitsMin)
     throw new AgreementError('TOO_FEW_BITS', { bits: bits.length, bitsMin: commonBitsMin });
-  if (bits.length < keptFractionMin * countOnes(localBits.mask)) throw new AgreementError('NOT_RECIPROCAL');
+  if (bits.length < maskOverlapMin * countOnes(localBits.mask)) throw new AgreementError('NOT_RECIPROCAL');
   return bits.subarray(0, sketchBitsMax);
 };
 
 // ── Authentication ───────────────────────────────────────────────────────────
 
-const createAuthenticator = ({ linkSecret, terms }: AgreementParty) => {
-  const { domain, epoch, nonce, deviceMac, validatorMac, planDigest } = terms;
+const createAuthenticator = ({ linkSecret, terms: context }: AgreementParty) => {
+  const { domain, epoch, nonce, deviceMac, validatorMac, planDigest } = context;
   const label = utf8('isochron/agreement');
   const info = lengthPrefixed([label, utf8(domain), u32Bytes(epoch), deviceMac, validatorMac, planDigest]);
   const key = hkdfSha256(linkSecret, nonce, info, 32);
@@ -268,7 +273,7 @@ const bitmapBase64LengthMax = 10_924;
 const bitmapSchema = z.base64().max(bitmapBase64LengthMax);
 const mac = z.base64().length(44).describe('HMAC-SHA256 with a key derived from the link secret.');
 const windowSchema = z.object({ epoch: epochNumber, window: z.int().min(0).max(0xffff_ffff) });
-const agreedWindows = z.array(windowSchema).min(1).max(agreedWindowsMax);
+const agreedWindowsSchema = z.array(windowSchema).min(1).max(agreedWindowsMax);
 
 const agreementContextSchema = z.object({
   deviceMac: hex(6).describe("The calling device's MAC address: 6 bytes, lower-case hex."),
@@ -291,7 +296,7 @@ export const agreeRequestSchema = agreementContextSchema.extend({
 export type AgreeRequest = z.infer<typeof agreeRequestSchema>;
 
 export const agreeReplySchema = z.object({
-  windows: agreedWindows.describe('Windows that both ends have measured.'),
+  windows: agreedWindowsSchema.describe('Windows that both ends have measured.'),
   usable: bitmapSchema.describe('Channel positions that both ends have measured.'),
   mask: bitmapSchema.describe(
     'One flag per window and selected position, set if the validator extracted a key bit there.',
@@ -300,7 +305,7 @@ export const agreeReplySchema = z.object({
 });
 
 export const confirmRequestSchema = agreementContextSchema.extend({
-  windows: agreedWindows,
+  windows: agreedWindowsSchema,
   usable: bitmapSchema,
   mask: bitmapSchema.describe(
     'One flag per window and selected position, set if the device extracted a key bit there.',

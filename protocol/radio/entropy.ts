@@ -1,6 +1,9 @@
 /**
  * Estimates the min-entropy of a link's bits from measured windows rather than from a channel model.
  *
+ * A window is one measurement of the radio channel, and a place is one subcarrier of one antenna pair. A window's mask
+ * is public, and marks the places that yielded a bit (`quantise.ts`).
+ *
  * Four predictors that know all masks guess the bits of each window. They use the previous window, the earlier window
  * with the most similar mask (as when a door opens and closes), the average of all windows, and the mask alone. The
  * errors of each guess form a pattern. The most-common-value estimate of NIST SP 800-90B (§6.3.1, with its 99% bound)
@@ -14,10 +17,10 @@
 import { leakedBitCount } from './bch.ts';
 import { type Bits, type Quantised, quantise } from './quantise.ts';
 
-/** Number of earlier windows that the second predictor searches. The limit bounds CPU time. */
+/** Number of earlier windows that are searched for the most similar mask. The limit bounds CPU time. */
 const lookbackWindows = 64;
 /** Quantile of the normal distribution for the upper 99 % bound (SP 800-90B §6.3.1). */
-const z99 = 2.576;
+const zScore99 = 2.576;
 /**
  * Assumed correlation between the amplitudes measured by this end and by a nearby attacker. Antennas a few centimetres
  * apart reach this value in a room with little multipath.
@@ -36,7 +39,7 @@ export const freshBitsMin = 0.5;
 export const mostCommonValueBits = (maxCount: number, total: number): number => {
   if (total < 2) return 0;
   const fraction = maxCount / total;
-  const bound = Math.min(1, fraction + z99 * Math.sqrt((fraction * (1 - fraction)) / (total - 1)));
+  const bound = Math.min(1, fraction + zScore99 * Math.sqrt((fraction * (1 - fraction)) / (total - 1)));
   return Math.max(0, -Math.log2(bound));
 };
 
@@ -65,6 +68,7 @@ export interface EntropyEstimate {
 }
 
 /**
+ * Estimates the min-entropy of one window, for each kind of attacker.
  * @param windows the amplitudes at the selected places of each window
  * @param correlation the channel correlation of a nearby attacker
  */
@@ -73,21 +77,27 @@ export const estimateEntropy = (
   alpha: number,
   correlation = nearbyAttackerCorrelation,
 ): EntropyEstimate => {
-  const rows = windows.map((values) => quantiseWindow(values, alpha));
-  const average = averageOf(rows);
-  const guesser = new MaskGuesser(rows);
-  const entropyOfGuesses = (guess: (row: QuantisedWindow, last: QuantisedWindow, index: number) => string) =>
-    patternEntropyBits(rows.slice(1).map((row, i) => guess(row, rows[i] ?? row, i + 1)));
-  const plainBits = patternEntropyBits(rows.map(({ mask, bits }) => `${mask.join('')}${bits.join('')}`));
+  const quantisedWindows = windows.map((values) => quantiseWindow(values, alpha));
+  const average = sumDeviations(quantisedWindows);
+  const guesser = new MaskGuesser(quantisedWindows);
+  const entropyOfGuesses = (guess: (window: QuantisedWindow, last: QuantisedWindow, index: number) => string) =>
+    patternEntropyBits(
+      quantisedWindows.slice(1).map((window, i) => guess(window, quantisedWindows[i] ?? window, i + 1)),
+    );
+  const plainBits = patternEntropyBits(quantisedWindows.map(({ mask, bits }) => `${mask.join('')}${bits.join('')}`));
   const freshBits = Math.min(
     plainBits,
-    entropyOfGuesses((row) => errorPattern(row, average)),
-    entropyOfGuesses((row) => errorPattern(row, guesser.guess(row.mask))),
-    entropyOfGuesses((row, last) => errorPattern(row, last.deviations)),
-    entropyOfGuesses((row, last, index) => errorPattern(row, (mostSimilar(rows, index) ?? last).deviations)),
+    entropyOfGuesses((window) => errorPattern(window, average)),
+    entropyOfGuesses((window) => errorPattern(window, guesser.guess(window.mask))),
+    entropyOfGuesses((window, last) => errorPattern(window, last.deviations)),
+    entropyOfGuesses((window, last, index) =>
+      errorPattern(window, (findMostSimilarWindow(quantisedWindows, index) ?? last).deviations),
+    ),
   );
-  const nearBits = entropyOfGuesses((row, last) => errorPattern(row, nearbyAmplitudes(row, last, correlation)));
-  return { windows: rows.length, plainBits, freshBits, nearBits: Math.min(freshBits, nearBits) };
+  const nearBits = entropyOfGuesses((window, last) =>
+    errorPattern(window, nearbyAmplitudes(window, last, correlation)),
+  );
+  return { windows: quantisedWindows.length, plainBits, freshBits, nearBits: Math.min(freshBits, nearBits) };
 };
 
 /** A window's selected places, with their deviations from the mean amplitude and their bits. */
@@ -105,51 +115,58 @@ const quantiseWindow = (values: ArrayLike<number>, alpha: number): QuantisedWind
 /** Returns the positions at which a guess is wrong, encoded as a string that is empty for a correct guess. */
 const errorPattern = ({ mask, bits }: QuantisedWindow, guess: ArrayLike<number>): string => {
   let text = '';
-  for (let i = 0; i < mask.length; i++)
-    if (mask[i] === 1 && (bits[i] === 1) !== (guess[i] ?? 0) > 0) text += String.fromCharCode(i);
+  for (let i = 0; i < mask.length; i++) {
+    const guessedBit = (guess[i] ?? 0) > 0 ? 1 : 0;
+    if (mask[i] === 1 && bits[i] !== guessedBit) text += String.fromCharCode(i);
+  }
   return text;
 };
 
-const similarity = (a: Bits, b: Bits): number => {
+const countEqualBits = (a: Bits, b: Bits): number => {
   let count = 0;
   for (let i = 0; i < a.length; i++) if (a[i] === b[i]) count++;
   return count;
 };
 
-const mostSimilar = (rows: readonly QuantisedWindow[], index: number): QuantisedWindow | undefined => {
+const findMostSimilarWindow = (
+  quantisedWindows: readonly QuantisedWindow[],
+  index: number,
+): QuantisedWindow | undefined => {
   let best: QuantisedWindow | undefined;
   let maxCount = -1;
   for (let i = Math.max(0, index - lookbackWindows); i < index; i++) {
-    const row = rows[i];
-    const count = row === undefined ? 0 : similarity(row.mask, rows[index]?.mask ?? row.mask);
+    const window = quantisedWindows[i];
+    const count = window === undefined ? 0 : countEqualBits(window.mask, quantisedWindows[index]?.mask ?? window.mask);
     if (count > maxCount) {
-      best = row;
+      best = window;
       maxCount = count;
     }
   }
   return best;
 };
 
-const averageOf = (rows: readonly QuantisedWindow[]): Float64Array => {
-  const sum = new Float64Array(rows[0]?.deviations.length ?? 0);
-  for (const { deviations } of rows) for (let i = 0; i < sum.length; i++) sum[i] = (sum[i] ?? 0) + (deviations[i] ?? 0);
+/** Sums each place's deviations over all windows. Only the sign is used, so the sum serves as the average. */
+const sumDeviations = (quantisedWindows: readonly QuantisedWindow[]): Float64Array => {
+  const sum = new Float64Array(quantisedWindows[0]?.deviations.length ?? 0);
+  for (const { deviations } of quantisedWindows)
+    for (let i = 0; i < sum.length; i++) sum[i] = (sum[i] ?? 0) + (deviations[i] ?? 0);
   return sum;
 };
 
 /** Simulates a nearby attacker's amplitudes by mixing this window with another one. */
-const nearbyAmplitudes = (row: QuantisedWindow, otherRow: QuantisedWindow, correlation: number): Float64Array =>
-  row.deviations.map(
-    (value, i) => correlation * value + Math.sqrt(1 - correlation ** 2) * (otherRow.deviations[i] ?? 0),
+const nearbyAmplitudes = (window: QuantisedWindow, otherWindow: QuantisedWindow, correlation: number): Float64Array =>
+  window.deviations.map(
+    (value, i) => correlation * value + Math.sqrt(1 - correlation ** 2) * (otherWindow.deviations[i] ?? 0),
   );
 
 // ── Predicting from the mask alone ──
 
 /** Longer gaps and runs are clamped to this length. */
 const runLengthMax = 16;
-/** Below this correlation, neighbouring places are assumed to be on different antennas and independent. */
+/** Below this correlation, neighbouring subcarriers are assumed to be on different antennas and independent. */
 const correlationMin = 0.5;
 
-/** A run of adjacent kept places. */
+/** A run of adjacent subcarriers that all yielded a bit. */
 interface PlaceRun {
   readonly from: number;
   readonly to: number;
@@ -158,7 +175,7 @@ interface PlaceRun {
 }
 
 /** Frequency estimates by length, with Laplace smoothing so that they are never exactly 0 or 1. */
-class Frequencies {
+class FrequenciesByLength {
   readonly #hits = new Float64Array(runLengthMax + 1).fill(1);
   readonly #totals = new Float64Array(runLengthMax + 1).fill(2);
 
@@ -176,13 +193,13 @@ class Frequencies {
 
 type QuantisedWindows = readonly (Quantised & { readonly deviations: ArrayLike<number> })[];
 
-/** Determines whether each place is correlated with the previous one. */
-const findCorrelatedNeighbours = (rows: QuantisedWindows): readonly boolean[] =>
-  Array.from({ length: rows[0]?.mask.length ?? 0 }, (_, i) => {
+/** Determines whether each subcarrier's amplitude is correlated with the previous one. */
+const findCorrelatedNeighbours = (quantisedWindows: QuantisedWindows): readonly boolean[] =>
+  Array.from({ length: quantisedWindows[0]?.mask.length ?? 0 }, (_, i) => {
     let sumOfProducts = 0;
     let previousSumOfSquares = 0;
     let sumOfSquares = 0;
-    for (const { deviations } of rows) {
+    for (const { deviations } of quantisedWindows) {
       const a = deviations[i - 1] ?? 0;
       const b = deviations[i] ?? 0;
       sumOfProducts += a * b;
@@ -192,16 +209,16 @@ const findCorrelatedNeighbours = (rows: QuantisedWindows): readonly boolean[] =>
     return sumOfProducts > correlationMin * Math.sqrt(previousSumOfSquares * sumOfSquares);
   });
 
-const runsOf = (mask: Uint8Array, links: readonly boolean[]): readonly PlaceRun[] => {
+const findRuns = (mask: Uint8Array, isCorrelatedWithPrevious: readonly boolean[]): readonly PlaceRun[] => {
   const runs: PlaceRun[] = [];
-  let isFirst = true;
+  let isFirstRunOfAntenna = true;
   for (let index = 0; index < mask.length; index++) {
-    if (links[index] !== true) isFirst = true;
+    if (isCorrelatedWithPrevious[index] !== true) isFirstRunOfAntenna = true;
     if (mask[index] !== 1) continue;
     const from = index;
-    while (mask[index + 1] === 1 && links[index + 1] === true) index++;
-    runs.push({ from, to: index, gap: isFirst ? 0 : from - (runs.at(-1)?.to ?? from) });
-    isFirst = false;
+    while (mask[index + 1] === 1 && isCorrelatedWithPrevious[index + 1] === true) index++;
+    runs.push({ from, to: index, gap: isFirstRunOfAntenna ? 0 : from - (runs.at(-1)?.to ?? from) });
+    isFirstRunOfAntenna = false;
   }
   return runs;
 };
@@ -212,17 +229,17 @@ const runsOf = (mask: Uint8Array, links: readonly boolean[]): readonly PlaceRun[
  * run of a given length is high, are learned from all of the link's windows.
  */
 class MaskGuesser {
-  readonly #links: readonly boolean[];
+  readonly #isCorrelatedWithPrevious: readonly boolean[];
   /** The probability that the bit flips across a gap, by gap length. */
-  readonly #bitFlips = new Frequencies();
-  /** The probability that a run is high, by run length. */
-  readonly #highRuns = new Frequencies();
+  readonly #bitFlips = new FrequenciesByLength();
+  /** The probability that a run's bits are 1, by run length. */
+  readonly #highRuns = new FrequenciesByLength();
 
-  constructor(rows: QuantisedWindows) {
-    this.#links = findCorrelatedNeighbours(rows);
-    for (const { mask, bits } of rows) {
+  constructor(quantisedWindows: QuantisedWindows) {
+    this.#isCorrelatedWithPrevious = findCorrelatedNeighbours(quantisedWindows);
+    for (const { mask, bits } of quantisedWindows) {
       let last = 0;
-      for (const { from, to, gap } of runsOf(mask, this.#links)) {
+      for (const { from, to, gap } of findRuns(mask, this.#isCorrelatedWithPrevious)) {
         const bit = bits[from] ?? 0;
         if (gap > 0) this.#bitFlips.count(gap, bit !== last);
         this.#highRuns.count(to - from + 1, bit === 1);
@@ -233,7 +250,7 @@ class MaskGuesser {
 
   /** Returns the most likely bits (Viterbi algorithm), as 1 or −1 for each kept place. */
   guess(mask: Uint8Array): Int8Array {
-    const runs = runsOf(mask, this.#links);
+    const runs = findRuns(mask, this.#isCorrelatedWithPrevious);
     const guessedBits = new Int8Array(mask.length);
     /** Back pointers: for each run, the previous run's most likely bit given that this run is low or high. */
     const backPointers: (readonly [number, number])[] = [];

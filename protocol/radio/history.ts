@@ -3,13 +3,16 @@
  * Radios order places by receiver and transmitter, which are swapped at the other end, so amplitudes are rearranged
  * into one order for both ends. An end may receive on more antennas than it transmits on. The two ends then measure
  * different antenna pairs and have only some in common.
+ *
+ * A window is a short period in which both ends measure the radio channel. A place is one subcarrier (tone) of one
+ * antenna pair. A mask marks the places that yielded a key bit (`quantise.ts`).
  */
 import { toHex } from '../bytes.ts';
 import { equalBytes, sha256 } from '../crypto.ts';
 import { type EntropyEstimate, estimateEntropy, freshBitsMin, mostCommonValueBits } from './entropy.ts';
 import { AgreementError, type AgreementFault, type QuantiserConfig, selectPlaces, unpackBits } from './quantise.ts';
 
-/** A window as the sampler reports it. */
+/** The channel measurements of one time window, as the radio sampler reports them. */
 export interface MeasuredWindow {
   readonly epoch: number;
   /** Number of the window within its epoch. It is the same at both ends. */
@@ -41,8 +44,8 @@ interface AntennaCounts {
 }
 
 /**
- * One element per place, ordered by device antenna, validator antenna (always eight) and subcarrier. The vector ends
- * with the last measured pair.
+ * A window's mean amplitudes in the order that both ends share. There is one element per place, ordered by device
+ * antenna, validator antenna (always eight) and subcarrier. The vector ends with the last measured pair.
  */
 export interface LinkVector extends WindowId {
   readonly tones: number;
@@ -53,18 +56,25 @@ export interface LinkVector extends WindowId {
 const antennaPairIndex = (validator: number, device: number): number => device * validatorAntennasMax + validator;
 
 /** Infers the antenna counts from the number of places in a vector. */
-export const inferAntennaCounts = (places: number, tones: number): AntennaCounts => {
-  const last = Math.max(0, Math.floor(places / tones) - 1);
-  return { validator: (last % validatorAntennasMax) + 1, device: Math.floor(last / validatorAntennasMax) + 1 };
+export const inferAntennaCounts = (places: number, subcarrierCount: number): AntennaCounts => {
+  const lastPairIndex = Math.max(0, Math.floor(places / subcarrierCount) - 1);
+  return {
+    validator: (lastPairIndex % validatorAntennasMax) + 1,
+    device: Math.floor(lastPairIndex / validatorAntennasMax) + 1,
+  };
 };
 
 /** Returns the number of places in a vector for these antenna counts. */
-export const placeCountOf = ({ validator, device }: AntennaCounts, tones: number): number =>
-  tones * (antennaPairIndex(validator - 1, device - 1) + 1);
+export const placeCountOf = ({ validator, device }: AntennaCounts, subcarrierCount: number): number =>
+  subcarrierCount * (antennaPairIndex(validator - 1, device - 1) + 1);
 
 /** Checks whether a place belongs to an antenna pair within the given antenna counts. */
-export const isWithinAntennaCounts = ({ validator, device }: AntennaCounts, place: number, tones: number): boolean => {
-  const pair = Math.floor(place / tones);
+export const isWithinAntennaCounts = (
+  { validator, device }: AntennaCounts,
+  place: number,
+  subcarrierCount: number,
+): boolean => {
+  const pair = Math.floor(place / subcarrierCount);
   return pair % validatorAntennasMax < validator && pair / validatorAntennasMax < device;
 };
 
@@ -89,19 +99,28 @@ export const linkVectorOf = (
   const { epoch, window, usable, receivers, transmitters } = measurement;
   const frames = distinctFrames(measurement.frames);
   if (frames.length < framesMin) throw new AgreementError('TOO_FEW_FRAMES', { frames: frames.length, framesMin });
-  const tones = usable.length / (receivers * transmitters);
+  const subcarrierCount = usable.length / (receivers * transmitters);
   const isDevice = role === 'device';
-  const validators = Math.min(isDevice ? transmitters : receivers, validatorAntennasMax);
-  const places = placeCountOf({ validator: validators, device: isDevice ? receivers : transmitters }, tones);
-  const vector = { epoch, window, tones, usable: new Uint8Array(places), values: new Float32Array(places) };
+  const validatorAntennaCount = Math.min(isDevice ? transmitters : receivers, validatorAntennasMax);
+  const places = placeCountOf(
+    { validator: validatorAntennaCount, device: isDevice ? receivers : transmitters },
+    subcarrierCount,
+  );
+  const vector = {
+    epoch,
+    window,
+    tones: subcarrierCount,
+    usable: new Uint8Array(places),
+    values: new Float32Array(places),
+  };
   for (let sourceIndex = 0; sourceIndex < usable.length; sourceIndex++) {
-    const pair = Math.floor(sourceIndex / tones);
+    const pair = Math.floor(sourceIndex / subcarrierCount);
     const receiver = Math.floor(pair / transmitters);
     const transmitter = pair % transmitters;
     const validator = isDevice ? transmitter : receiver;
     const device = isDevice ? receiver : transmitter;
-    if (validator >= validators) continue;
-    const targetIndex = antennaPairIndex(validator, device) * tones + (sourceIndex % tones);
+    if (validator >= validatorAntennaCount) continue;
+    const targetIndex = antennaPairIndex(validator, device) * subcarrierCount + (sourceIndex % subcarrierCount);
     let sum = 0;
     for (const frame of frames) sum += frame[sourceIndex] ?? 0;
     vector.usable[targetIndex] = usable[sourceIndex] ?? 0;
@@ -132,10 +151,10 @@ export class LinkHistory {
   /** The windows, oldest first. */
   #windows: readonly LinkVector[] = [];
   readonly #usedWindows = new WeakSet<LinkVector>();
-  /** For each window, the places for which this end has revealed its mask. */
-  readonly #revealed = new WeakMap<LinkVector, Uint8Array>();
+  /** For each window whose mask has been sent to the peer, the bitmap of subcarriers that the mask was computed for. */
+  readonly #revealedPlaces = new WeakMap<LinkVector, Uint8Array>();
   /** Why the last window was rejected. */
-  #fault: AgreementFault | undefined;
+  #lastRejection: AgreementFault | undefined;
 
   /** @param role the role of this end */
   constructor(role: 'device' | 'validator') {
@@ -151,11 +170,11 @@ export class LinkHistory {
     try {
       const vector = linkVectorOf(measurement, this.#role, Math.ceil(sampleCount / 2));
       const isRepeated = this.#windows.some(({ values }) => isEqual(values, vector.values));
-      this.#fault = isRepeated ? 'WINDOW_REPEATED' : undefined;
+      this.#lastRejection = isRepeated ? 'WINDOW_REPEATED' : undefined;
       if (!isRepeated) this.#windows = [...this.#windows.slice(1 - historyWindowsMax), vector];
     } catch (error) {
       if (!(error instanceof AgreementError)) throw error;
-      this.#fault = 'TOO_FEW_FRAMES';
+      this.#lastRejection = 'TOO_FEW_FRAMES';
     }
   }
 
@@ -167,7 +186,7 @@ export class LinkHistory {
     const windows = this.#windows.filter(
       (storedWindow) => isRecent(storedWindow, epoch) && !this.#usedWindows.has(storedWindow),
     );
-    if (windows.length === 0) throw new AgreementError(this.#fault ?? 'NO_WINDOW');
+    if (windows.length === 0) throw new AgreementError(this.#lastRejection ?? 'NO_WINDOW');
     return windows.toReversed();
   }
 
@@ -176,7 +195,7 @@ export class LinkHistory {
     return this.#windows.some((storedWindow) => isRecent(storedWindow, epoch));
   }
 
-  /** Marks windows as used. */
+  /** Marks windows as used, so that no second key is derived from them. */
   spend(ids: readonly WindowId[]): void {
     for (const window of this.#select(ids)) this.#usedWindows.add(window);
   }
@@ -191,9 +210,9 @@ export class LinkHistory {
     const windows = this.#select(ids);
     if (windows.length < agreedWindowsMin)
       throw new AgreementError('TOO_FEW_WINDOWS', { windows: windows.length, windowsMin: agreedWindowsMin });
-    if (windows.some((window) => !equalBytes(this.#revealed.get(window) ?? usable, usable)))
+    if (windows.some((window) => !equalBytes(this.#revealedPlaces.get(window) ?? usable, usable)))
       throw new AgreementError('WINDOW_UNKNOWN');
-    for (const window of windows) this.#revealed.set(window, usable);
+    for (const window of windows) this.#revealedPlaces.set(window, usable);
   }
 
   #select(ids: readonly WindowId[]): readonly LinkVector[] {
@@ -214,7 +233,7 @@ export class LinkHistory {
   }
 
   /**
-   * Like `estimate`, but takes packed places and rejects a static channel.
+   * Like `estimate`, but takes a packed bitmap, and throws if the channel changes too little to yield secret bits.
    * @throws AgreementError STATIC_CHANNEL, or TOO_FEW_WINDOWS if there are too few windows to tell
    */
   requireFresh(config: QuantiserConfig, usable: Uint8Array): EntropyEstimate {

@@ -1,7 +1,7 @@
 /**
- * Quantises amplitudes into bits (Mathur et al., MobiCom 2008): 1 above mean + α·σ and 0 below mean − α·σ. Places in
- * between have no bit. A mask records which places have one, and only places in both ends' masks are used. A place is
- * one subcarrier of one antenna pair.
+ * Quantises amplitudes into bits (Mathur et al., MobiCom 2008): 1 above mean + α·σ and 0 below mean − α·σ. Each
+ * amplitude belongs to a place, which is one subcarrier of one antenna pair. Amplitudes between the thresholds yield no
+ * bit. A mask records which places have a bit, and only places in the masks of both ends of the link are used.
  *
  * With α = 0.8, the bits of simulated links were identical in all of 3,000 windows at 20 dB, and differed by at most
  * one bit in 99% of windows at 10 dB. With only one end's mask, 17% of the bits of real capture pairs differ.
@@ -39,11 +39,11 @@ export class AgreementError extends IsochronError {
 /** The fields of a feature configuration that affect the bits. */
 export type QuantiserConfig = Pick<FeatureConfig, 'subcarrierSeed' | 'subcarrierCount' | 'quantizationAlpha'>;
 
-/** The result of quantisation, with one element per place. */
+/** The result of quantisation, with one element per input amplitude. */
 export interface Quantised {
-  /** 1 for each place that has a bit. */
+  /** 1 for each amplitude that is far enough from the mean to yield a bit. */
   readonly mask: Bits;
-  /** The bits, with 0 for each place that has none. */
+  /** The extracted bits. Positions outside the mask are 0. */
   readonly bits: Bits;
 }
 
@@ -62,11 +62,11 @@ export const selectPlaces = (config: QuantiserConfig, usable: Uint8Array): reado
 export const quantise = (values: ArrayLike<number>, alpha: number): Quantised => {
   const { length } = values;
   let sum = 0;
-  let squares = 0;
+  let sumOfSquares = 0;
   for (let i = 0; i < length; i++) sum += values[i] ?? 0;
   const mean = sum / length;
-  for (let i = 0; i < length; i++) squares += ((values[i] ?? 0) - mean) ** 2;
-  const guardBand = alpha * Math.sqrt(squares / length);
+  for (let i = 0; i < length; i++) sumOfSquares += ((values[i] ?? 0) - mean) ** 2;
+  const guardBand = alpha * Math.sqrt(sumOfSquares / length);
   const mask = new Uint8Array(length);
   const bits = new Uint8Array(length);
   for (let i = 0; i < length; i++) {
@@ -77,7 +77,7 @@ export const quantise = (values: ArrayLike<number>, alpha: number): Quantised =>
   return { mask, bits };
 };
 
-/** Returns the bits at the places that `mask` keeps. */
+/** Returns the bits at the positions where `mask` is 1. */
 export const applyMask = (bits: Bits, mask: Bits): Bits => bits.filter((_, place) => mask[place] === 1);
 
 /** Packs bits, most significant first, and pads the last byte with zeros. */

@@ -16,18 +16,18 @@ export interface ServiceMethod {
   readonly isOpen: boolean;
 }
 
-const deviceMac = z
+const deviceMacSchema = z
   .string()
   .regex(/^([0-9a-fA-F]{2}(:[0-9a-fA-F]{2}){5}|[0-9a-fA-F]{12})$/, 'expected a MAC such as 02:00:00:00:00:01')
   .transform((text) => text.replaceAll(':', '').toLowerCase())
   .describe("The device's MAC address, with or without colons.");
 const getKeysRequestSchema = z
-  .object({ deviceMac, epoch: epochNumber, pseudonym: verbs['keys.get'].request.shape.pseudonym })
+  .object({ deviceMac: deviceMacSchema, epoch: epochNumber, pseudonym: verbs['keys.get'].request.shape.pseudonym })
   .partial()
   .superRefine(requireKeySelector);
 const deriveKeysRequestSchema = verbs['keys.derive'].request
   .omit({ channel: true, prefetch: true })
-  .extend({ deviceMac });
+  .extend({ deviceMac: deviceMacSchema });
 const issueTokenRequestSchema = z
   .object({
     pseudonym: hex(12),

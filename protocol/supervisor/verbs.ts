@@ -13,12 +13,12 @@ import {
 import { healthCheckSchema } from '../health.ts';
 import { deadLettersMax } from './withoutSchemas.ts';
 
-const id = z
+const actorIdSchema = z
   .string()
   .min(1)
   .max(400)
   .describe('A node (`validator-1`), or an actor on the receiving node (`validator-1/election`).');
-const key = z.string().min(1).max(128).optional().describe('The key of a keyed actor (docs/durable.md).');
+const actorKeySchema = z.string().min(1).max(128).optional().describe('The key of a keyed actor (docs/durable.md).');
 const eventSchema = z.looseObject({ type: z.string().max(128) });
 const doneReplySchema = z.object({ done: z.literal(true) });
 
@@ -206,7 +206,7 @@ const snapshotSchema = z.looseObject({
   cut: truncatedFlagSchema,
 });
 
-/** Unknown fields from later versions are passed through unchanged. */
+/** One message of an actor's inspection stream. Unknown fields from later versions are passed through unchanged. */
 export const liveEnvelopeSchema = z.looseObject({
   v: z.int().optional(),
   type: z
@@ -262,9 +262,9 @@ export const previewSchema = z.object({
     .describe('The actions that would run, in order.'),
 });
 
-const keysMax = 5_000;
-const keysDefault = 1_000;
-const stepsMax = 2_000;
+const keysPerReplyMax = 5_000;
+const keysPerReplyDefault = 1_000;
+const stepsPerReplyMax = 2_000;
 
 // ── RPC methods ──
 
@@ -272,7 +272,7 @@ const controlMethod = (summary: string) =>
   ({
     summary,
     request: z.object({
-      id,
+      id: actorIdSchema,
       by: callerSchema,
     }),
     reply: doneReplySchema,
@@ -314,14 +314,14 @@ export const supervisorVerbs = {
         .max(deadLettersMax)
         .optional()
         .describe(`Maximum number of dead letters to return. Default: ${deadLettersDefault}.`),
-      id: id.optional().describe('Returns only dead letters addressed to this child.'),
+      id: actorIdSchema.optional().describe('Returns only dead letters addressed to this child.'),
     }),
     reply: deadLettersReplySchema,
     ...readOnlyMethodOptions,
   },
   'supervisor.explain': {
     summary: 'Explains which children would restart and which would stop if a child crashed now.',
-    request: z.object({ id }),
+    request: z.object({ id: actorIdSchema }),
     reply: explainReplySchema,
     ...readOnlyMethodOptions,
   },
@@ -337,13 +337,13 @@ export const supervisorVerbs = {
   },
   'actor.send': {
     ...controlMethod('Sends an actor one of the events that it accepts from operators.'),
-    request: z.object({ id, key, event: eventSchema, by: callerSchema }),
+    request: z.object({ id: actorIdSchema, key: actorKeySchema, event: eventSchema, by: callerSchema }),
   },
   'actor.snapshot': {
     summary: "Returns an actor's state, tags and context. By default, it neither creates nor activates a keyed actor.",
     request: z.object({
-      id,
-      key,
+      id: actorIdSchema,
+      key: actorKeySchema,
       wakes: z
         .boolean()
         .optional()
@@ -358,13 +358,13 @@ export const supervisorVerbs = {
     summary:
       'Lists the keys of the keyed actors that have state, whether active or passivated. It activates none of them.',
     request: z.object({
-      id,
+      id: actorIdSchema,
       after: z.string().max(128).optional().describe('Returns only actors listed after this key, for pagination.'),
       order: z
         .enum(['oldest', 'newest'])
         .optional()
         .describe('Sorts by the time of the last handled event. Default: sorted by key.'),
-      limit: z.int().min(1).max(keysMax).optional().describe(`Default: ${keysDefault}.`),
+      limit: z.int().min(1).max(keysPerReplyMax).optional().describe(`Default: ${keysPerReplyDefault}.`),
       state: z
         .string()
         .max(400)
@@ -394,13 +394,13 @@ export const supervisorVerbs = {
     summary:
       "Returns an actor's recent state changes from its flight recorder, or a keyed actor's stored history without activating it.",
     request: z.object({
-      id,
-      key,
+      id: actorIdSchema,
+      key: actorKeySchema,
       before: z.int().optional().describe('Returns only steps before this step number.'),
       limit: z
         .int()
         .min(1)
-        .max(stepsMax)
+        .max(stepsPerReplyMax)
         .optional()
         .describe('Maximum number of steps, counting back from the newest. Default: 200, or as many as fit.'),
     }),
@@ -414,8 +414,8 @@ export const supervisorVerbs = {
     summary:
       'Returns the dead letters of keyed actors, or of jobs with an ID. They are retained until they are resent or discarded.',
     request: z.object({
-      id,
-      key,
+      id: actorIdSchema,
+      key: actorKeySchema,
       after: z.int().min(0).optional().describe('Returns only dead letters with a higher number.'),
       limit: z.int().min(1).max(deadLettersMax).optional().describe(`Default: ${deadLettersDefault}.`),
     }),
@@ -430,7 +430,7 @@ export const supervisorVerbs = {
   'actor.resend': {
     ...controlMethod('Resends a dead letter to its actor. It is handled only once, even if it is resent repeatedly.'),
     request: z.object({
-      id,
+      id: actorIdSchema,
       letter: deadLetterNumberSchema,
       event: z
         .record(z.string(), z.unknown())
@@ -442,18 +442,18 @@ export const supervisorVerbs = {
   },
   'actor.discard': {
     ...controlMethod('Permanently deletes a dead letter.'),
-    request: z.object({ id, letter: deadLetterNumberSchema, by: callerSchema }),
+    request: z.object({ id: actorIdSchema, letter: deadLetterNumberSchema, by: callerSchema }),
   },
   'actor.definition': {
     summary: "Returns an actor's statechart as data.",
-    request: z.object({ id }),
+    request: z.object({ id: actorIdSchema }),
     reply: z.object({ id: z.string(), actor: z.string(), definition: z.unknown() }),
     ...readOnlyMethodOptions,
   },
   'actor.preview': {
     summary:
       'Previews the effect of an event on an actor without sending it. Also works for events that operators cannot send.',
-    request: z.object({ id, event: eventSchema }),
+    request: z.object({ id: actorIdSchema, event: eventSchema }),
     reply: previewSchema,
     ...readOnlyMethodOptions,
   },
@@ -461,7 +461,7 @@ export const supervisorVerbs = {
     summary: "Starts an actor's inspection stream for a limited time. Repeat the request to keep it running.",
     request: z.object({
       actor: z.string().min(1).max(128),
-      key,
+      key: actorKeySchema,
       ttlMs: z.int().min(100).max(10_000),
       joins: z
         .boolean()

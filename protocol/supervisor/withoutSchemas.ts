@@ -7,11 +7,11 @@ export const stateText = (value: unknown): string => {
   return Object.entries(value).map(parallelRegionText).join(' | ');
 };
 
-const parallelRegionText = ([region, inner]: [string, unknown]): string => {
-  if (typeof inner === 'string') return `${region}.${inner}`;
-  const regions = Object.keys(inner as object).length;
-  if (regions === 0) return region;
-  return regions === 1 ? `${region}.${stateText(inner)}` : `${region}(${stateText(inner)})`;
+const parallelRegionText = ([region, childValue]: [string, unknown]): string => {
+  if (typeof childValue === 'string') return `${region}.${childValue}`;
+  const regionCount = Object.keys(childValue as object).length;
+  if (regionCount === 0) return region;
+  return regionCount === 1 ? `${region}.${stateText(childValue)}` : `${region}(${stateText(childValue)})`;
 };
 
 /** Maximum number of dead letters in one reply, which is also the number that a node retains. */
@@ -31,6 +31,7 @@ export const functionText = (fn: { readonly name: unknown }): string => {
   const name = typeof fn.name === 'string' ? fn.name : '';
   if (!inferredNames.has(name)) return name;
   const source = String(fn).replace(/\s+/g, ' ').trim();
+  // Extract the body of `(…) => expression`, or else the expression in `{ return expression }`.
   const expression = /^[^>]*=>(?! ?\{) ?(.+)$/.exec(source)?.[1];
   const text = expression ?? /\{ ?return ([^;{}]+);? ?\}$/.exec(source)?.[1];
   return text === undefined || text.length > sourceLengthMax ? 'inline' : text;

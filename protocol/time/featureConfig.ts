@@ -1,5 +1,6 @@
 /**
- * Creates and verifies feature configurations, and computes their subcarriers and pilot times.
+ * Creates and verifies feature configurations. The leader broadcasts such a configuration to tell all nodes how to
+ * measure the radio channel: on which subcarriers, and when to send pilots (known reference signals).
  *
  * The configuration version is derived from the epoch. With a counter instead, leaders on different sides of a network
  * partition would diverge, and a malicious leader could stop all rotation by sending the maximum version.
@@ -18,7 +19,9 @@ import type { FeatureConfigReply } from './verbs.ts';
 
 /** Maximum number of subcarriers. It exceeds that of any supported radio and bounds the memory for a selection. */
 export const subcarriersMax = 65_536;
-/** Minimum number of subcarriers needed to describe a channel. Even an Intel 5300 with one antenna has 30. */
+/**
+ * Minimum number of subcarriers needed to describe a channel. Even an Intel 5300 Wi-Fi card with one antenna has 30.
+ */
 export const subcarriersMin = 24;
 /** Maximum number of pilots per epoch, which bounds the memory for another node's plan. The field preset has 6,000. */
 export const pilotTimesMax = 1_000_000;
@@ -40,7 +43,10 @@ export const configVersionAt = (epoch: number, { configRotationEpochs }: Pick<Pa
 /** A configuration with raw bytes, or in the form of an RPC reply, where bytes are hex. */
 export type AnyFeatureConfig = FeatureConfig | FeatureConfigReply;
 
-/** @throws BytesTextError naming the malformed field */
+/**
+ * Converts a configuration in either form to the form with raw bytes.
+ * @throws BytesTextError naming the malformed field
+ */
 export const featureConfigOf = (config: AnyFeatureConfig): FeatureConfig =>
   typeof config.configId === 'string' ? featureConfigFromJson(config as FeatureConfigReply) : (config as FeatureConfig);
 

@@ -4,9 +4,9 @@
  * FROST(Ed25519, SHA-512) shares (RFC 9591, with the trusted dealer of Appendix C), and their joint signature is a
  * plain Ed25519 signature under the group key.
  *
- * The membership carries the shares, each encrypted for its validator. Re-dealing therefore needs no manual file copies
- * or restarts. If an operator forgot such a step, a removed validator could keep signing. Trade-off: anyone who steals
- * a validator's `kex.key` can read its share in any snapshot.
+ * The membership carries the shares, each encrypted for its validator. Replacing the key therefore needs no manual file
+ * copies or restarts. If an operator forgot such a step, a removed validator could keep signing. Trade-off: anyone who
+ * steals a validator's `kex.key` can read its share in any snapshot.
  */
 import type { FROST, FrostPublic, FrostSecret, NonceCommitments, Nonces } from '@noble/curves/abstract/frost.js';
 import { concatBytes, utf8 } from '../bytes.ts';
@@ -56,8 +56,8 @@ export const adjustThreshold = (oldThreshold: number, validatorsBefore: number, 
 };
 
 /**
- * Returns the number of epochs for which validators still accept the previous group key after a re-deal. By then, its
- * tokens have expired and all validators have restarted.
+ * Returns the number of epochs for which validators still accept the previous group key after it was replaced. By then,
+ * its tokens have expired and all validators have restarted.
  */
 export const groupKeyOverlapEpochs = (parameters: Pick<Parameters, 'epochTolerance'>): number =>
   1 + keyRetentionEpochs(parameters);
@@ -88,14 +88,14 @@ export const dealGroupKey = async (options: {
 const dealSeed = (validators: number, random: RandomBytes): DealtGroupKey => {
   const seed = random(32);
   const groupKey = ed25519Public(seed);
-  const shareOf = (index: number) =>
+  const encodeShare = (index: number) =>
     withChecksum(concatBytes(encodeShareHeader({ threshold: 1, validators, index, groupKey }), seed));
-  return { groupKey, threshold: 1, shares: indices(validators).map(shareOf) };
+  return { groupKey, threshold: 1, shares: shareIndexes(validators).map(encodeShare) };
 };
 
 const dealFrost = (frost: FROST, validators: number, threshold: number, random: RandomBytes): DealtGroupKey => {
-  const identifierOf = (index: number): string => frost.Identifier.fromNumber(index);
-  const identifiers = indices(validators).map(identifierOf);
+  const toIdentifier = (index: number): string => frost.Identifier.fromNumber(index);
+  const identifiers = shareIndexes(validators).map(toIdentifier);
   const rng = (length = 32) => Uint8Array.from(random(length));
   const dealing = frost.trustedDealer({ min: threshold, max: validators }, identifiers, undefined, rng);
   const commitments = dealing.public.commitments;
@@ -103,8 +103,8 @@ const dealFrost = (frost: FROST, validators: number, threshold: number, random: 
   const verifyingShares = identifiers.map((identifier) =>
     requireField(dealing.public.verifyingShares[identifier], 'verifyingShares'),
   );
-  const shareOf = (index: number) => {
-    const secret = requireField(dealing.secretShares[identifierOf(index)]?.signingShare, 'signingShare');
+  const encodeShare = (index: number) => {
+    const secret = requireField(dealing.secretShares[toIdentifier(index)]?.signingShare, 'signingShare');
     return withChecksum(
       concatBytes(
         encodeShareHeader({ threshold, validators, index, groupKey }),
@@ -114,7 +114,7 @@ const dealFrost = (frost: FROST, validators: number, threshold: number, random: 
       ),
     );
   };
-  return { groupKey, threshold, shares: indices(validators).map(shareOf) };
+  return { groupKey, threshold, shares: shareIndexes(validators).map(encodeShare) };
 };
 
 const requireField = <T>(value: T | undefined, field: string): T => {
@@ -122,20 +122,24 @@ const requireField = <T>(value: T | undefined, field: string): T => {
   return value;
 };
 
-const indices = (validators: number): number[] => Array.from({ length: validators }, (_, i) => i + 1);
+const shareIndexes = (validators: number): number[] => Array.from({ length: validators }, (_, i) => i + 1);
 
 // ── Share encoding ──
 
-const magic = utf8('ISOCHRON-MAT-SHARE');
+const magicBytes = utf8('ISOCHRON-MAT-SHARE');
 const formatVersion = 1;
 /** Length of the truncated SHA-256 checksum that detects a damaged share file. */
 const checksumBytes = 8;
 
-const keysOffset = magic.length + 4;
+/** The size of an Ed25519 point or scalar. */
+const elementBytes = 32;
+const secretBytes = elementBytes;
+/** The group key follows the magic bytes and one byte each for the version, threshold, validator count and index. */
+const keysOffset = magicBytes.length + 4;
 /** The byte offset of the index within a share. */
-const indexAt = keysOffset - 1;
+const indexOffset = keysOffset - 1;
 /** The byte offset of the secret within a share. */
-const secretAt = keysOffset + 32;
+const secretOffset = keysOffset + elementBytes;
 
 interface ShareHeader {
   /** Number of validators that must sign together. */
@@ -153,7 +157,7 @@ export type GroupShare =
   | (ShareHeader & { readonly scheme: 'frost'; readonly secret: FrostSecret; readonly public: FrostPublic });
 
 const encodeShareHeader = ({ threshold, validators, index, groupKey }: ShareHeader): Uint8Array =>
-  concatBytes(magic, Uint8Array.of(formatVersion, threshold, validators, index), groupKey);
+  concatBytes(magicBytes, Uint8Array.of(formatVersion, threshold, validators, index), groupKey);
 
 const withChecksum = (bytes: Uint8Array): Uint8Array => concatBytes(bytes, sha256(bytes).subarray(0, checksumBytes));
 
@@ -162,18 +166,19 @@ const withChecksum = (bytes: Uint8Array): Uint8Array => concatBytes(bytes, sha25
  * @throws GroupKeyError
  */
 export const readShareHeader = (bytes: Uint8Array): ShareHeader => {
-  const start = magic.length;
-  if (bytes.length < start + 68 || !equalBytes(bytes.subarray(0, start), magic))
+  const start = magicBytes.length;
+  if (bytes.length < secretOffset + secretBytes || !equalBytes(bytes.subarray(0, start), magicBytes))
     throw new GroupKeyError('share', 'not a group key share');
   const [version = 0, threshold = 0, validators = 0, index = 0] = bytes.subarray(start, start + 4);
   if (version !== formatVersion) throw new GroupKeyError('version', `${version}, expected ${formatVersion}`);
   if (threshold < 1 || threshold > validators) throw new GroupKeyError('threshold', `${threshold} of ${validators}`);
   if (index < 1 || index > validators) throw new GroupKeyError('index', `${index} of ${validators}`);
-  const expected = keysOffset + 64 + (threshold === 1 ? 0 : 32 * (threshold + validators)) + checksumBytes;
+  const frostPublicBytes = threshold === 1 ? 0 : elementBytes * (threshold + validators);
+  const expected = secretOffset + secretBytes + frostPublicBytes + checksumBytes;
   if (bytes.length !== expected) throw new GroupKeyError('share', `${bytes.length} bytes, expected ${expected}`);
   if (!equalBytes(bytes, withChecksum(bytes.subarray(0, -checksumBytes))))
     throw new GroupKeyError('checksum', 'the share is damaged');
-  return { threshold, validators, index, groupKey: bytes.slice(keysOffset, keysOffset + 32) };
+  return { threshold, validators, index, groupKey: bytes.slice(keysOffset, keysOffset + elementBytes) };
 };
 
 /** noble requires bytes that are not backed by shared memory. */
@@ -189,7 +194,7 @@ type Bytes = Uint8Array<ArrayBuffer>;
 export const parseGroupShare = async (bytes: Uint8Array): Promise<GroupShare> => {
   const parsedHeader = readShareHeader(bytes);
   const readElement = (position: number): Bytes =>
-    bytes.slice(keysOffset + 32 * position, keysOffset + 32 * (position + 1));
+    bytes.slice(keysOffset + elementBytes * position, keysOffset + elementBytes * (position + 1));
   return parsedHeader.threshold === 1
     ? parseSeedShare(parsedHeader, readElement(1))
     : parseFrostShare(await loadFrost(), parsedHeader, readElement);
@@ -207,13 +212,13 @@ const parseFrostShare = (
   readElement: (position: number) => Bytes,
 ): GroupShare => {
   const { threshold, validators, index, groupKey } = parsedHeader;
-  const identifierOf = (shareIndex: number): string => frost.Identifier.fromNumber(shareIndex);
+  const toIdentifier = (shareIndex: number): string => frost.Identifier.fromNumber(shareIndex);
   const commitments = Array.from({ length: threshold }, (_, i) => readElement(2 + i));
   const verifyingShares = Object.fromEntries(
-    indices(validators).map((i) => [identifierOf(i), readElement(1 + threshold + i)] as const),
+    shareIndexes(validators).map((i) => [toIdentifier(i), readElement(1 + threshold + i)] as const),
   );
   const frostPublic = { signers: { min: threshold, max: validators }, commitments, verifyingShares };
-  const secret = { identifier: identifierOf(index), signingShare: readElement(1) };
+  const secret = { identifier: toIdentifier(index), signingShare: readElement(1) };
   if (!equalBytes(requireField(commitments[0], 'commitments'), groupKey))
     throw new GroupKeyError('commitments', 'do not belong to this group key');
   try {
@@ -226,9 +231,10 @@ const parseFrostShare = (
 
 // ── Sealing shares for validators ──
 
-const secretBytes = 32;
-
-/** Binds a sealed share to its key. */
+/**
+ * Returns the encryption context of a share. It covers the shares' common bytes, so a share opens only for its own
+ * group key.
+ */
 const shareSealContext = (template: Uint8Array): SealContext => ({
   info: utf8('isochron/token-share/v1'),
   aad: sha256(template),
@@ -264,14 +270,15 @@ export const dealTokenKey = async (
     ...(threshold === undefined ? {} : { threshold }),
   });
   const shares = new Map(validators.map(({ name }, index) => [name, dealing.shares[index] ?? new Uint8Array()]));
+  // The template holds the bytes that all shares have in common, so only each index and secret needs to be encrypted.
   const template = Uint8Array.from(dealing.shares[0] ?? []).subarray(0, -checksumBytes);
-  template[indexAt] = 0;
-  template.fill(0, secretAt, secretAt + secretBytes);
+  template[indexOffset] = 0;
+  template.fill(0, secretOffset, secretOffset + secretBytes);
   const seal = ({ kexKey, name }: Member): readonly [string, Uint8Array] => {
     const share = shares.get(name) ?? new Uint8Array();
     const indexAndSecret = concatBytes(
-      share.subarray(indexAt, indexAt + 1),
-      share.subarray(secretAt, secretAt + secretBytes),
+      share.subarray(indexOffset, indexOffset + 1),
+      share.subarray(secretOffset, secretOffset + secretBytes),
     );
     return [name, sealFor(kexKey, indexAndSecret, shareSealContext(template), random)];
   };
@@ -296,10 +303,10 @@ const routesContext: SealContext = { info: utf8('isochron/route-secret/v1') };
 export const openRouteSecret = (
   { routes }: TokenShares,
   name: string,
-  opener: SealRecipient,
+  recipient: SealRecipient,
 ): Uint8Array | undefined => {
   const sealedSecret = routes?.get(name);
-  return sealedSecret && openSealed(sealedSecret, opener, routesContext);
+  return sealedSecret && openSealed(sealedSecret, recipient, routesContext);
 };
 
 /**
@@ -309,14 +316,14 @@ export const openRouteSecret = (
 export const openTokenShare = (
   { sealed, template }: TokenShares,
   name: string,
-  opener: SealRecipient,
+  recipient: SealRecipient,
 ): Uint8Array | undefined => {
   const sealedSecret = sealed.get(name);
   if (sealedSecret === undefined) return undefined;
-  const indexAndSecret = openSealed(sealedSecret, opener, shareSealContext(template));
+  const indexAndSecret = openSealed(sealedSecret, recipient, shareSealContext(template));
   const share = Uint8Array.from(template);
-  share.set(indexAndSecret.subarray(0, 1), indexAt);
-  share.set(indexAndSecret.subarray(1), secretAt);
+  share.set(indexAndSecret.subarray(0, 1), indexOffset);
+  share.set(indexAndSecret.subarray(1), secretOffset);
   return withChecksum(share);
 };
 
@@ -344,7 +351,8 @@ export interface SignatureShare {
 }
 
 /**
- * Threshold signing failed. `signers` lists those that sent an invalid part, and is empty if the request was invalid.
+ * Threshold signing failed. `signers` lists those that sent an invalid signature share, and is empty if the request was
+ * invalid.
  */
 export class SigningError extends IsochronError {
   readonly signers: readonly number[];
@@ -364,12 +372,12 @@ export interface ThresholdSigner {
   /** Round one: generates nonces and their commitment. */
   prepare(random: RandomBytes): PreparedCommitment;
   /**
-   * Round two: computes this signer's part.
+   * Round two: computes this signer's signature share.
    * @throws SigningError if its own commitment is missing or its nonces were already used
    */
   sign(prepared: PreparedCommitment, commitments: readonly Commitment[], message: Uint8Array): SignatureShare;
   /**
-   * Aggregates the parts into a 64-byte Ed25519 signature.
+   * Aggregates the signature shares into a 64-byte Ed25519 signature.
    * @throws SigningError that lists the signers with invalid parts
    */
   join(commitments: readonly Commitment[], message: Uint8Array, parts: readonly SignatureShare[]): Uint8Array;
@@ -405,14 +413,14 @@ export const createThresholdSigner = async (share: ThresholdShare): Promise<Thre
       try {
         return frost.aggregate(share.public, toNonceCommitments(commitments), message, partsById);
       } catch (cause) {
-        throw new SigningError(cheatersOf(frost, cause, commitments), cause);
+        throw new SigningError(findInvalidSigners(frost, cause, commitments), cause);
       }
     },
   };
 };
 
 /** Maps the identifiers by which noble reports cheaters to share indices. */
-const cheatersOf = (frost: FROST, error: unknown, commitments: readonly Commitment[]): readonly number[] => {
+const findInvalidSigners = (frost: FROST, error: unknown, commitments: readonly Commitment[]): readonly number[] => {
   const { cheaters = [] } = error as { readonly cheaters?: readonly string[] };
   return commitments.map(({ index }) => index).filter((index) => cheaters.includes(frost.Identifier.fromNumber(index)));
 };

@@ -41,7 +41,7 @@ export interface MatVerifierState {
   readonly threshold: number;
   /** Cluster time, Unix ms. */
   readonly nowMs: number;
-  /** Empty while the time is unknown. */
+  /** The epochs whose tokens are accepted now. The list is empty until the verifier knows the cluster time. */
   readonly toleratedEpochs: readonly number[];
   readonly region: string;
   isRevoked(mat: Mat): boolean;
@@ -55,7 +55,7 @@ const issueTimeSkewMs = 5_000;
 /** Maximum length of a token in base64. Longer input is not decoded. */
 const tokenCharsMax = 4_096;
 
-/** Invalid text yields no bytes, which validation reports as `malformed`. */
+/** Decodes a base64 token. Invalid text yields an empty array, which validation then reports as `malformed`. */
 export const decodeTokenBase64 = (base64: string): Uint8Array => {
   try {
     return fromBase64(base64.length > tokenCharsMax ? '' : base64);
@@ -64,6 +64,7 @@ export const decodeTokenBase64 = (base64: string): Uint8Array => {
   }
 };
 
+/** Decodes a token. Returns undefined for invalid bytes, which validation then reports as `malformed`. */
 export const decodeMat = (token: Uint8Array): Mat | undefined => {
   try {
     const message = decodeMessage(token);
@@ -77,7 +78,10 @@ const matIdBytes = 16;
 const prefixBytes = 4;
 
 /** Returns the prefix of a cluster's token IDs. Clusters with the same name differ in their genesis time. */
-const clusterPrefixOf = ({ clusterId, genesisMs }: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>): Uint8Array =>
+const computeClusterPrefix = ({
+  clusterId,
+  genesisMs,
+}: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>): Uint8Array =>
   sha256(utf8(`${clusterId}\0${genesisMs}`)).slice(0, prefixBytes);
 
 /**
@@ -86,33 +90,33 @@ const clusterPrefixOf = ({ clusterId, genesisMs }: Pick<MatVerifierState, 'clust
 export const generateMatId = (
   cluster: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>,
   random: RandomBytes,
-): Uint8Array => concatBytes(clusterPrefixOf(cluster), random(matIdBytes - prefixBytes));
+): Uint8Array => concatBytes(computeClusterPrefix(cluster), random(matIdBytes - prefixBytes));
 
 /** Checks whether the ID has this cluster's prefix. */
 export const hasClusterPrefix = (
   cluster: Pick<MatVerifierState, 'clusterId' | 'genesisMs'>,
   matId: Uint8Array,
-): boolean => equalBytes(matId.subarray(0, prefixBytes), clusterPrefixOf(cluster));
+): boolean => equalBytes(matId.subarray(0, prefixBytes), computeClusterPrefix(cluster));
 
 /** Validates a token and returns the first reason that applies, in the order of `matReasons`. */
-export const validateMat = (mat: Mat | undefined, view: MatVerifierState): MatReason => {
+export const validateMat = (mat: Mat | undefined, verifier: MatVerifierState): MatReason => {
   if (mat === undefined) return 'malformed';
-  const isSigned = view.groupKeys.some((key) => verifyMessage(mat, view.clusterId, key));
-  if (!isSigned && !hasClusterPrefix(view, mat.matId)) return 'wrong_cluster';
-  if (!mat.issuers.every((mac) => view.members.byMac(toHex(mac))?.role === 'validator')) return 'unknown_issuer';
+  const isSigned = verifier.groupKeys.some((key) => verifyMessage(mat, verifier.clusterId, key));
+  if (!isSigned && !hasClusterPrefix(verifier, mat.matId)) return 'wrong_cluster';
+  if (!mat.issuers.every((mac) => verifier.members.byMac(toHex(mac))?.role === 'validator')) return 'unknown_issuer';
   if (!isSigned) return 'bad_signature';
-  return mat.issuers.length < view.threshold ? 'too_few_issuers' : checkValidNow(mat, view);
+  return mat.issuers.length < verifier.threshold ? 'too_few_issuers' : checkValidNow(mat, verifier);
 };
 
 /** Checks whether a correctly signed token is currently valid. */
-const checkValidNow = (mat: Mat, view: MatVerifierState): MatReason => {
-  const { isStale, nowMs, region, toleratedEpochs } = view;
-  // Without the time, neither epoch nor expiry can be checked.
+const checkValidNow = (mat: Mat, verifier: MatVerifierState): MatReason => {
+  const { isStale, nowMs, region, toleratedEpochs } = verifier;
+  // Reject the token if the verifier does not know the time, because it can check neither the epoch nor the expiry.
   if (toleratedEpochs.length === 0) return 'stale_view';
   if (nowMs > mat.issuedAtMs + mat.ttlMs || mat.issuedAtMs > nowMs + issueTimeSkewMs) return 'expired';
   if (!toleratedEpochs.includes(mat.epoch)) return 'epoch';
   if (mat.region !== region) return 'region';
-  if (view.isRevoked(mat)) return 'revoked';
+  if (verifier.isRevoked(mat)) return 'revoked';
   return isStale ? 'stale_view' : 'ok';
 };
 
@@ -131,20 +135,20 @@ const entryBytes = 20;
 /**
  * Entries are retained for one extra epoch, because a validator still in the previous epoch includes them in its hash.
  */
-const extraEpochs = 1;
+const extraRetentionEpochs = 1;
 
 /** Returns the oldest epoch whose revocations are relevant in `epoch`. */
 const oldestRelevantEpoch = (epoch: number, tolerance: number): number => Math.max(0, epoch - tolerance - 1);
 
 /** Returns the oldest epoch whose revocations are retained in `epoch`. */
 export const oldestRetainedEpoch = (epoch: number, tolerance: number): number =>
-  Math.max(0, oldestRelevantEpoch(epoch, tolerance) - extraEpochs);
+  Math.max(0, oldestRelevantEpoch(epoch, tolerance) - extraRetentionEpochs);
 
 const cutoffMarker = 'ffff';
 const cutoffHashBytes = 8;
 const cutoffTimeDigits = 12;
 
-const cutoffPrefixOf = (pseudonym: Uint8Array): string =>
+const computeCutoffPrefix = (pseudonym: Uint8Array): string =>
   cutoffMarker + toHex(sha256(pseudonym).subarray(0, cutoffHashBytes));
 
 /**
@@ -152,7 +156,7 @@ const cutoffPrefixOf = (pseudonym: Uint8Array): string =>
  * It has the size of a token ID, so validators up to version 0.5 store and spread it, although they do not enforce it.
  */
 export const cutoffId = (pseudonym: Uint8Array, beforeMs: number): string =>
-  cutoffPrefixOf(pseudonym) + Math.floor(beforeMs).toString(16).padStart(cutoffTimeDigits, '0');
+  computeCutoffPrefix(pseudonym) + Math.floor(beforeMs).toString(16).padStart(cutoffTimeDigits, '0');
 
 const parseCutoff = (id: string) => ({
   prefix: id.slice(0, -cutoffTimeDigits),
@@ -164,51 +168,54 @@ const parseCutoff = (id: string) => ({
  * once no verifier accepts its epoch.
  */
 export class Revocations {
-  readonly #tolerance: number;
+  readonly #epochTolerance: number;
   /** The epoch of each token, keyed by its ID in hex. */
-  readonly #epochs = new Map<string, number>();
+  readonly #epochByTokenId = new Map<string, number>();
   /** The latest cutoff time of each pseudonym, keyed by the prefix of its entries. */
-  readonly #cutoffs = new Map<string, number>();
+  readonly #cutoffMsByPrefix = new Map<string, number>();
   #version = 0;
   /** The cached hash. Gossip needs it far more often than the set changes. */
   #cachedHash: { readonly version: number; readonly epoch: number; readonly hash: Uint8Array } | undefined;
 
   /** @param tolerance the number of neighbouring epochs whose tokens are accepted */
   constructor(tolerance: number, entries: Iterable<readonly [matId: string, epoch: number]> = []) {
-    this.#tolerance = tolerance;
+    this.#epochTolerance = tolerance;
     for (const [matId, epoch] of entries) this.#set(matId, epoch);
   }
 
   #set(id: string, epoch: number): void {
-    this.#epochs.set(id, epoch);
+    this.#epochByTokenId.set(id, epoch);
     if (!id.startsWith(cutoffMarker)) return;
     const { prefix, beforeMs } = parseCutoff(id);
-    this.#cutoffs.set(prefix, Math.max(beforeMs, this.#cutoffs.get(prefix) ?? 0));
+    this.#cutoffMsByPrefix.set(prefix, Math.max(beforeMs, this.#cutoffMsByPrefix.get(prefix) ?? 0));
   }
 
   #delete(id: string): void {
-    this.#epochs.delete(id);
+    this.#epochByTokenId.delete(id);
     const { prefix, beforeMs } = parseCutoff(id);
-    if (this.#cutoffs.get(prefix) === beforeMs) this.#cutoffs.delete(prefix);
+    if (this.#cutoffMsByPrefix.get(prefix) === beforeMs) this.#cutoffMsByPrefix.delete(prefix);
   }
 
   /** Checks whether a token is revoked, by its ID or by a cutoff. */
   covers({ devicePseudonym, issuedAtMs, matId }: Pick<Mat, 'devicePseudonym' | 'issuedAtMs' | 'matId'>): boolean {
     if (this.has(matId)) return true;
-    return this.#cutoffs.size > 0 && issuedAtMs < (this.#cutoffs.get(cutoffPrefixOf(devicePseudonym)) ?? 0);
+    return (
+      this.#cutoffMsByPrefix.size > 0 &&
+      issuedAtMs < (this.#cutoffMsByPrefix.get(computeCutoffPrefix(devicePseudonym)) ?? 0)
+    );
   }
 
-  /** Increases with every change. */
+  /** A counter that increases whenever `merge` changes an entry. */
   get version(): number {
     return this.#version;
   }
 
   get size(): number {
-    return this.#epochs.size;
+    return this.#epochByTokenId.size;
   }
 
   has(matId: Uint8Array | string): boolean {
-    return this.#epochs.has(typeof matId === 'string' ? matId : toHex(matId));
+    return this.#epochByTokenId.has(typeof matId === 'string' ? matId : toHex(matId));
   }
 
   /**
@@ -216,18 +223,18 @@ export class Revocations {
    * @returns the entries that changed the set
    */
   merge(entries: readonly Revocation[], epoch: number): readonly Revocation[] {
-    const oldestEpoch = oldestRelevantEpoch(epoch, this.#tolerance);
-    // An entry far in the future is implausible and would never expire.
-    const newestEpoch = epoch + this.#tolerance + extraEpochs;
+    const oldestEpoch = oldestRelevantEpoch(epoch, this.#epochTolerance);
+    // Ignore entries for far-future epochs, which are implausible and would not expire for a long time.
+    const newestEpoch = epoch + this.#epochTolerance + extraRetentionEpochs;
     return entries.filter((entry) => {
-      const storedEpoch = this.#epochs.get(toHex(entry.matId));
+      const storedEpoch = this.#epochByTokenId.get(toHex(entry.matId));
       if (
         entry.epoch < oldestEpoch ||
         entry.epoch > newestEpoch ||
         (storedEpoch !== undefined && storedEpoch >= entry.epoch)
       )
         return false;
-      if (storedEpoch === undefined && this.#epochs.size >= mergedRevocationsMax) return false;
+      if (storedEpoch === undefined && this.#epochByTokenId.size >= mergedRevocationsMax) return false;
       this.#set(toHex(entry.matId), entry.epoch);
       this.#version++;
       return true;
@@ -236,24 +243,26 @@ export class Revocations {
 
   /** Deletes the entries of expired tokens and returns whether there were any. */
   forget(epoch: number): boolean {
-    const oldestEpoch = oldestRetainedEpoch(epoch, this.#tolerance);
-    const sizeBefore = this.#epochs.size;
-    for (const [matId, entryEpoch] of this.#epochs) if (entryEpoch < oldestEpoch) this.#delete(matId);
-    return this.#epochs.size < sizeBefore;
+    const oldestEpoch = oldestRetainedEpoch(epoch, this.#epochTolerance);
+    const sizeBefore = this.#epochByTokenId.size;
+    for (const [matId, entryEpoch] of this.#epochByTokenId) if (entryEpoch < oldestEpoch) this.#delete(matId);
+    return this.#epochByTokenId.size < sizeBefore;
   }
 
   /** Counts the entries that are relevant in `epoch`. */
   count(epoch: number): number {
-    const oldestEpoch = oldestRelevantEpoch(epoch, this.#tolerance);
+    const oldestEpoch = oldestRelevantEpoch(epoch, this.#epochTolerance);
     let count = 0;
-    for (const entryEpoch of this.#epochs.values()) if (entryEpoch >= oldestEpoch) count++;
+    for (const entryEpoch of this.#epochByTokenId.values()) if (entryEpoch >= oldestEpoch) count++;
     return count;
   }
 
   /** Returns the entries that are relevant in `epoch`, sorted by ID. */
   entries(epoch: number): readonly (readonly [matId: string, epoch: number])[] {
-    const oldestEpoch = oldestRelevantEpoch(epoch, this.#tolerance);
-    return [...this.#epochs].filter(([, entryEpoch]) => entryEpoch >= oldestEpoch).sort(([a], [b]) => (a < b ? -1 : 1));
+    const oldestEpoch = oldestRelevantEpoch(epoch, this.#epochTolerance);
+    return [...this.#epochByTokenId]
+      .filter(([, entryEpoch]) => entryEpoch >= oldestEpoch)
+      .sort(([a], [b]) => (a < b ? -1 : 1));
   }
 
   /**

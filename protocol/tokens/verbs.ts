@@ -1,4 +1,9 @@
-/** The RPC methods that issue, verify, revoke and sign admission tokens (docs/identity.md). */
+/**
+ * The RPC methods that issue, verify, revoke and sign admission tokens (docs/identity.md).
+ *
+ * `mat` stands for such a token. A token names its device by a pseudonym, which is derived from the device's keys for
+ * one epoch. Several validators may have to sign it together (`groupKey.ts`).
+ */
 import { z } from 'zod';
 import {
   base64,
@@ -52,13 +57,13 @@ const revokeRequestSchema = z
   });
 
 const pseudonymSchema = z.object({ devicePseudonym: hex(12), epoch: epochNumber });
-const deviceMac = hex(6)
+const deviceMacSchema = hex(6)
   .optional()
   .describe(
     'MAC address that belongs to this pseudonym, used to find its keys. Default: the sender, if it is a device.',
   );
 const issueRequestSchema = pseudonymSchema.extend({
-  deviceMac,
+  deviceMac: deviceMacSchema,
   proof: hex(32).describe('HMAC-SHA256(K, "mat" | epoch u32 | pseudonym), which proves that the sender has the keys.'),
 });
 
@@ -69,9 +74,9 @@ const commitmentsMax = 64;
 
 const signRequestSchema = z.object({
   token: base64.describe('The token with 64 zero bytes instead of its signature.'),
-  /** Undefined for a token that an operator grants. */
+  /** The device's proof that it holds its keys. Absent if an operator has granted the token. */
   proof: hex(32).optional(),
-  deviceMac,
+  deviceMac: deviceMacSchema,
   commitments: z.array(commitmentSchema).min(2).max(255),
 });
 export type SignRequest = z.infer<typeof signRequestSchema>;

@@ -54,7 +54,7 @@ interface ReplicaOptions {
   readonly clock: { now(): number; elapsed(): number };
   /** Calls `mat.state` on a validator, or on `any`. */
   readonly fetchPage: (to: string, request: VerifierStateRequest) => Promise<VerifierStateReply>;
-  /** Default: half of the token lifetime. */
+  /** How old the copy may be before it rejects all tokens. Default: half of the token lifetime. */
   readonly maxAgeMs?: number | undefined;
 }
 
@@ -70,9 +70,9 @@ interface TimedReply {
 export class VerifierStateReplica {
   readonly #options: ReplicaOptions;
   readonly #repliesByValidator = new Map<string, TimedReply>();
-  #latest: TimedReply | undefined;
+  #latestReply: TimedReply | undefined;
   /** The latest reply from a validator that had not missed any revocation. */
-  #latestConfirmed: TimedReply | undefined;
+  #latestCompleteReply: TimedReply | undefined;
   #revocations: Revocations | undefined;
 
   constructor(options: ReplicaOptions) {
@@ -87,7 +87,7 @@ export class VerifierStateReplica {
     const { clock } = this.#options;
     const sentAtMs = clock.elapsed();
     const sentAtWallMs = clock.now();
-    const reply = await this.#fetchPage('any', { revocationsHash: this.#latest?.reply.revocationsHash });
+    const reply = await this.#fetchPage('any', { revocationsHash: this.#latestReply?.reply.revocationsHash });
     const timedReply = { reply, sentAtMs, sentAtWallMs, roundTripMs: clock.elapsed() - sentAtMs };
     const entries = [...reply.revocations];
     for (let page = reply; page.more; ) {
@@ -95,9 +95,9 @@ export class VerifierStateReplica {
       entries.push(...page.revocations);
     }
 
-    this.#latest = timedReply;
+    this.#latestReply = timedReply;
     this.#repliesByValidator.set(reply.validator, timedReply);
-    if (!reply.stale) this.#latestConfirmed = timedReply;
+    if (!reply.stale) this.#latestCompleteReply = timedReply;
     this.#revocations ??= new Revocations(reply.epochTolerance);
     const epoch = epochAt(reply.nowMs, reply);
     const revocations = entries.map((entry) => ({ ...entry, matId: fromHex(entry.matId) }));
@@ -108,30 +108,32 @@ export class VerifierStateReplica {
 
   /** The time since a validator last confirmed that the revocations were complete. */
   get ageMs(): number {
-    return this.#latestConfirmed === undefined ? Number.POSITIVE_INFINITY : this.#ageOf(this.#latestConfirmed);
+    return this.#latestCompleteReply === undefined
+      ? Number.POSITIVE_INFINITY
+      : this.#replyAgeMs(this.#latestCompleteReply);
   }
 
   get maxAgeMs(): number {
-    return this.#options.maxAgeMs ?? (this.#latest?.reply.ttlMs ?? 0) / 2;
+    return this.#options.maxAgeMs ?? (this.#latestReply?.reply.ttlMs ?? 0) / 2;
   }
 
   get isStale(): boolean {
-    return this.#latestConfirmed === undefined || this.ageMs > this.maxAgeMs;
+    return this.#latestCompleteReply === undefined || this.ageMs > this.maxAgeMs;
   }
 
   /** Returns the IDs of the revoked tokens in hex. The entries that revoke a whole pseudonym are omitted. */
   revokedTokenIds(): readonly string[] {
-    const cluster = { clusterId: this.#options.cluster, genesisMs: this.#latest?.reply.genesisMs ?? 0 };
+    const cluster = { clusterId: this.#options.cluster, genesisMs: this.#latestReply?.reply.genesisMs ?? 0 };
     const ids = this.#revocations?.entries(0).map(([matId]) => matId) ?? [];
     return ids.filter((matId) => hasClusterPrefix(cluster, fromHex(matId)));
   }
 
   verify(token: Uint8Array): MatReason {
-    const latest = this.#latest;
+    const latest = this.#latestReply;
     if (latest === undefined) return 'stale_view';
     const { reply } = latest;
     // As in NTP, the validator is assumed to have read its clock halfway through the round trip.
-    const nowMs = reply.nowMs + this.#ageOf(latest) - latest.roundTripMs / 2;
+    const nowMs = reply.nowMs + this.#replyAgeMs(latest) - latest.roundTripMs / 2;
     const recentReplies = [...this.#repliesByValidator.values()]
       .filter((timedReply) => latest.sentAtMs - timedReply.sentAtMs <= reply.ttlMs / 2)
       .map((timedReply) => timedReply.reply);
@@ -150,8 +152,8 @@ export class VerifierStateReplica {
   }
 
   /**
-   * Clients that share a key also share an inbox prefix, so one of them can have its own reply sent to another. Such a
-   * reply may omit revocations that this copy lacks.
+   * Fetches a page, and checks that the reply matches this request. A client with the same credentials could redirect
+   * its own reply to this client's inbox, and that reply might omit revocations.
    */
   async #fetchPage(to: string, request: VerifierStateRequest): Promise<VerifierStateReply> {
     const reply = await this.#options.fetchPage(to, request);
@@ -160,7 +162,7 @@ export class VerifierStateReplica {
     throw new IsochronError('REPLY_INVALID', 502, `${reply.validator} replied to a different mat.state request`);
   }
 
-  #ageOf({ sentAtMs, sentAtWallMs }: TimedReply): number {
+  #replyAgeMs({ sentAtMs, sentAtWallMs }: TimedReply): number {
     const { clock } = this.#options;
     return Math.max(clock.elapsed() - sentAtMs, clock.now() - sentAtWallMs);
   }

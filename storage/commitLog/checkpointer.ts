@@ -8,7 +8,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 
 /** A checkpoint starts at once when the tail has reached this fraction of its size limit. */
-const startFill = 1 / 4;
+const immediateCheckpointFill = 1 / 4;
 const retryMs = 500;
 
 /**
@@ -47,7 +47,7 @@ export class Checkpointer {
   schedule(): void {
     const { log, delayMs } = this.#options;
     if (this.#state !== 'idle' && this.#state !== 'scheduled') return;
-    if (log.fill >= startFill) void this.run('olderHalf');
+    if (log.fill >= immediateCheckpointFill) void this.run('olderHalf');
     else if (log.fill > 0 && this.#state === 'idle') this.#enter('scheduled', delayMs);
   }
 

@@ -14,8 +14,8 @@ const waitMaxMs = 25;
 
 export class CommitLimiter {
   readonly #timeout: Timeout;
-  readonly #waiting: (() => Promise<void>)[] = [];
-  #inFlight = 0;
+  readonly #queuedCommits: (() => Promise<void>)[] = [];
+  #inFlightCount = 0;
 
   constructor(clock: Clock) {
     this.#timeout = new Timeout(clock);
@@ -23,23 +23,23 @@ export class CommitLimiter {
 
   /** @param commit must not reject */
   run(commit: () => Promise<void>): void {
-    if (this.#inFlight < inFlightMax) {
+    if (this.#inFlightCount < inFlightMax) {
       void this.#start(commit);
       return;
     }
-    this.#waiting.push(commit);
-    if (!this.#timeout.isPending) this.#timeout.start(waitMaxMs, () => this.#startWaiting(this.#waiting.length));
+    this.#queuedCommits.push(commit);
+    if (!this.#timeout.isPending) this.#timeout.start(waitMaxMs, () => this.#startQueued(this.#queuedCommits.length));
   }
 
-  #startWaiting(count: number): void {
-    for (const commit of this.#waiting.splice(0, count)) void this.#start(commit);
-    if (this.#waiting.length === 0) this.#timeout.cancel();
+  #startQueued(count: number): void {
+    for (const commit of this.#queuedCommits.splice(0, count)) void this.#start(commit);
+    if (this.#queuedCommits.length === 0) this.#timeout.cancel();
   }
 
   async #start(commit: () => Promise<void>): Promise<void> {
-    this.#inFlight++;
+    this.#inFlightCount++;
     await commit();
-    this.#inFlight--;
-    this.#startWaiting(inFlightMax - this.#inFlight);
+    this.#inFlightCount--;
+    this.#startQueued(inFlightMax - this.#inFlightCount);
   }
 }

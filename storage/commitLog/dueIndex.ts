@@ -19,11 +19,11 @@ import type { LogEntry } from './logEntry.ts';
 import type { ShardScan } from './recordScan.ts';
 import type { RecordStream, RecordVersion } from './recordStream.ts';
 
-type Stamp = LogEntry['dueIndex'];
+type IndexStamp = LogEntry['dueIndex'];
 
 const pageBytesMax = 4_000;
 /** Maximum encoded size of an index entry, excluding its token. */
-const entryBytes = 12;
+const entryOverheadBytes = 12;
 const concurrentReads = 16;
 
 const pageSchema = z.object({ version: z.int(), dueTimes: z.array(z.tuple([z.string(), z.number()])) });
@@ -50,13 +50,13 @@ interface DueIndexOptions {
    * generation may not match the records, so it is rebuilt.
    */
   readonly generation: number;
-  readonly stamp: Stamp;
+  readonly stamp: IndexStamp;
 }
 
 /** The part of a checkpoint that stores the index. */
 export interface IndexUpdate {
   readonly pages: readonly RecordVersion[];
-  readonly stamp: Stamp;
+  readonly stamp: IndexStamp;
   readonly onSaved?: () => void;
 }
 
@@ -85,7 +85,7 @@ export class DueIndex {
   /**
    * The page that receives new tokens. Actors that start together tend to change together, so few pages get rewritten.
    */
-  #openPage: Page | undefined;
+  #insertionPage: Page | undefined;
 
   constructor(options: DueIndexOptions) {
     this.#options = options;
@@ -197,13 +197,13 @@ export class DueIndex {
 
   #findPageWithSpace(): Page {
     const bytesMax = Math.min(pageBytesMax, this.#options.maxPayload / 2);
-    if (this.#openPage === undefined || this.#openPage.bytes === 0 || this.#openPage.bytes >= bytesMax)
-      this.#openPage = this.#pages.find(({ bytes }) => bytes < bytesMax / 2) ?? this.#addPage();
-    return this.#openPage;
+    if (this.#insertionPage === undefined || this.#insertionPage.bytes === 0 || this.#insertionPage.bytes >= bytesMax)
+      this.#insertionPage = this.#pages.find(({ bytes }) => bytes < bytesMax / 2) ?? this.#addPage();
+    return this.#insertionPage;
   }
 
   #put(page: Page, token: string, dueMs: number): void {
-    if (!page.dueTimes.has(token)) page.bytes += entryBytes + token.length;
+    if (!page.dueTimes.has(token)) page.bytes += entryOverheadBytes + token.length;
     page.dueTimes.set(token, dueMs);
     this.#pageByToken.set(token, page);
   }
@@ -212,7 +212,7 @@ export class DueIndex {
     const page = this.#pageByToken.get(token);
     if (page === undefined) return;
     page.dueTimes.delete(token);
-    page.bytes -= entryBytes + token.length;
+    page.bytes -= entryOverheadBytes + token.length;
     this.#pageByToken.delete(token);
     this.#dirtyPages.add(page);
   }

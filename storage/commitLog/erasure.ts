@@ -30,24 +30,24 @@ const concurrentCopies = 8;
  */
 const intervalMs = (durationMs: number): number => Math.min(600_000, Math.max(10_000, 10 * durationMs));
 /** A stopping process lets a running erasure continue for this long, and then leaves it to the shard's next owner. */
-const closeMs = 5_000;
+const closeGraceMs = 5_000;
 
 /** Erases the deleted records of one pair of streams. */
 export class PairErasure implements ShardErasure {
   readonly tombstones: TombstoneCounter;
   readonly #context: LayoutContext;
-  readonly #pair: number;
+  readonly #pairNumber: number;
   readonly #logs: Stream;
   readonly #records: Stream;
   readonly #eraser: Eraser;
   /** The shards that await the next erasure run, each with the random id in its stored marker. */
   readonly #pendingMarkers = new Map<number, string>();
-  #abortMs = Number.POSITIVE_INFINITY;
+  #abortAtMs = Number.POSITIVE_INFINITY;
 
   constructor(context: LayoutContext, pair: number) {
     const { broker, address, clock, reporter } = context;
     this.#context = context;
-    this.#pair = pair;
+    this.#pairNumber = pair;
     this.#logs = broker.stream(logsOf(address, pair).config.name);
     this.#records = broker.stream(recordsOf(address, pair).config.name);
     this.#eraser = new Eraser({ clock, reporter, intervalMs, erase: () => this.#erase() });
@@ -78,7 +78,7 @@ export class PairErasure implements ShardErasure {
   }
 
   close(): Promise<void> {
-    this.#abortMs = this.#context.clock.elapsed() + closeMs;
+    this.#abortAtMs = this.#context.clock.elapsed() + closeGraceMs;
     return this.#eraser.close();
   }
 
@@ -94,8 +94,8 @@ export class PairErasure implements ShardErasure {
   async #erase(): Promise<void> {
     const coveredMarkers = [...this.#pendingMarkers];
     // The logs come first, because their checkpoints remove the deleted records from the record stream.
-    if (coveredMarkers.length > 0) await this.#moveLogs();
-    await this.#compact();
+    if (coveredMarkers.length > 0) await this.#compactLogStream();
+    await this.#compactRecordStream();
     for (const [shard, id] of coveredMarkers) {
       const marker = await this.#records.last(this.#markerSubject(shard));
       // Keep a marker that was replaced during this run: the newly deleted record may be in a new file, and needs
@@ -105,15 +105,15 @@ export class PairErasure implements ShardErasure {
     }
   }
 
-  #checkRunning(): void {
-    if (this.#context.clock.elapsed() > this.#abortMs)
+  #throwIfAborted(): void {
+    if (this.#context.clock.elapsed() > this.#abortAtMs)
       throw new BrokerError('unavailable', 'the process stopped during the erasure');
   }
 
-  async #moveLogs(): Promise<void> {
+  async #compactLogStream(): Promise<void> {
     const { address } = this.#context;
     const logs = this.#logs;
-    const subject = `${logsOf(address, this.#pair).root}.filler`;
+    const subject = `${logsOf(address, this.#pairNumber).root}.filler`;
     let previousSeq = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
@@ -125,32 +125,32 @@ export class PairErasure implements ShardErasure {
     });
     await visitBefore(logs, filler, async (message) => {
       // A run that failed may have left filler behind.
-      await (message.subject === subject ? logs.remove(message.seq) : this.#moveLog(message));
+      await (message.subject === subject ? logs.remove(message.seq) : this.#checkpointLog(message));
     });
     await logs.remove(filler.endSeq);
   }
 
-  async #compact(): Promise<void> {
+  async #compactRecordStream(): Promise<void> {
     const { broker, address } = this.#context;
     const records = this.#records;
-    const subject = shardNames(address, this.#pair).filler;
+    const subject = shardNames(address, this.#pairNumber).filler;
     const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
-    const move = async (message: StoredMessage): Promise<void> => {
-      this.#checkRunning();
+    const copyToNewFile = async (message: StoredMessage): Promise<void> => {
+      this.#throwIfAborted();
       if (isRedundant(message, filler)) return;
       await records.append(copyOf(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
         // A conflict means that a checkpoint has replaced the message, so it no longer needs to be copied.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       });
     };
-    await visitBefore(records, filler, move, concurrentCopies);
+    await visitBefore(records, filler, copyToNewFile, concurrentCopies);
     await dropTombstones(broker, records, filler);
     this.tombstones.remeasure();
   }
 
-  async #moveLog({ subject, seq }: StoredMessage): Promise<void> {
+  async #checkpointLog({ subject, seq }: StoredMessage): Promise<void> {
     const { broker, address, clock } = this.#context;
-    this.#checkRunning();
+    this.#throwIfAborted();
     const [name = '', shard] = subject.split('.').slice(-2);
     const logAddress = { cluster: address.cluster, name };
     const attempt = async (): Promise<void> => {
@@ -163,7 +163,7 @@ export class PairErasure implements ShardErasure {
       if ((await this.#logs.get(seq)) !== undefined)
         throw new BrokerError('unavailable', `the commit log ${subject} was not checkpointed`);
     };
-    await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortMs });
+    await retry(attempt, { clock, withinMs: checkpointTimeoutMs, isWanted: () => clock.elapsed() < this.#abortAtMs });
   }
 
   async #checkpointUnowned(address: ActorAddress, number: number): Promise<void> {

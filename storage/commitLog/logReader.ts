@@ -35,10 +35,15 @@ import { shardGeneration } from './shardRecords.ts';
 /** A long timeout, because the replies to a scan's requests may be queued behind many scanned messages. */
 const scanTimeoutMs = 10_000;
 
+interface ReadOptions {
+  /** Whether the read must rule out a stale reply, which takes extra requests. */
+  readonly needsProof: boolean;
+}
+
 interface ShardReadState {
   readonly names: ShardNames;
   readonly tail: LogTail;
-  readonly refresh: (needsProof: boolean) => Promise<void>;
+  readonly refresh: (options: ReadOptions) => Promise<void>;
   /**
    * The tokens that scans have reported. `scannedIndex` is the index of the last log entry that those scans covered.
    */
@@ -80,7 +85,7 @@ export class LogReader implements RecordSource {
   readonly #watchers: RecordWatchers;
   readonly #shards = new Map<number, ShardReadState>();
   /** How far each record stream has been scanned, and the generations of its watermarks at that time. */
-  readonly #positions = new Map<number, ScanPosition>();
+  readonly #scanPositions = new Map<number, ScanPosition>();
 
   constructor(context: ReaderContext) {
     this.#context = context;
@@ -93,7 +98,7 @@ export class LogReader implements RecordSource {
 
   async get(token: string): Promise<Uint8Array | undefined> {
     const shard = this.#shard(shardOf(token, this.#context.address));
-    await shard.refresh(true);
+    await shard.refresh({ needsProof: true });
     return (await this.#read(shard, token))?.data;
   }
 
@@ -128,10 +133,10 @@ export class LogReader implements RecordSource {
   async scan(visitor: RecordVisitor): Promise<void> {
     await this.#context.watermarks.refresh();
     const scanPair = async (pair: number): Promise<void> => {
-      const hasRead = await this.#scanPair(pair, visitor);
+      const hadNewMessages = await this.#scanPair(pair, visitor);
       // Scan again in a cluster, because a deposed leader may have omitted a record that a concurrent checkpoint
       // replaced. The second scan fails unless its replica has that checkpoint.
-      if (hasRead && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
+      if (hadNewMessages && this.#context.broker.mayBeClustered) await this.#scanPair(pair, visitor);
     };
     // Wait for all streams even after a failure, so that the caller's next scan cannot overlap with this scan.
     const results = await Promise.allSettled(pairNumbers.map(scanPair));
@@ -160,13 +165,13 @@ export class LogReader implements RecordSource {
     const tail = new LogTail(logs, names.log);
     let generation = watermarks.generationOf(names.logSource);
     let recordsGeneration = shardGeneration(watermarks, names);
-    let isProofWanted = false;
+    let isProofRequested = false;
     const lastReads: ShardReadState['lastReads'] = new Map();
-    const catchUp = async (needsProof: boolean): Promise<void> =>
+    const catchUp = async ({ needsProof }: ReadOptions): Promise<void> =>
       tail.refresh(needsProof ? await currentView(logs, clock).catch(undefinedIfMissing) : logs);
     const update = coalesced(async () => {
-      const needsProof = isProofWanted;
-      isProofWanted = false;
+      const needsProof = isProofRequested;
+      isProofRequested = false;
       // After an operator has accepted a data loss, new entries reuse the lost entries' numbers, so discard the cached
       // tail.
       if (generation !== watermarks.generationOf(names.logSource)) tail.clear();
@@ -174,15 +179,16 @@ export class LogReader implements RecordSource {
       recordsGeneration = shardGeneration(watermarks, names);
       generation = watermarks.generationOf(names.logSource);
       const expectedSeq = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
-      await catchUp(needsProof);
-      const isSuspect = tail.head.seq < Math.max(expectedSeq, 1);
-      if (isSuspect && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq) await catchUp(true);
+      await catchUp({ needsProof });
+      const mayHaveLostEntries = tail.head.seq < Math.max(expectedSeq, 1);
+      if (mayHaveLostEntries && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq)
+        await catchUp({ needsProof: true });
       checkShardCount(address, tail.head);
       await adoptCheckpoint(this.#context, names, tail.head);
       if (watermarks.lossOf(names.savedSource) !== undefined) await watermarks.verify(names.savedSource);
     });
-    const refresh = (needsProof: boolean): Promise<void> => {
-      isProofWanted ||= needsProof;
+    const refresh = ({ needsProof }: ReadOptions): Promise<void> => {
+      isProofRequested ||= needsProof;
       return update();
     };
     const shard = { names, tail, refresh, scanned: new Set<string>(), scannedIndex: 0, watchers: new Map(), lastReads };
@@ -197,7 +203,7 @@ export class LogReader implements RecordSource {
   async #readWatched(token: string, seenVersion: number, needsProof: boolean): Promise<RecordVersion | undefined> {
     const { broker, address } = this.#context;
     const shard = this.#shard(shardOf(token, address));
-    await shard.refresh(needsProof);
+    await shard.refresh({ needsProof });
     const { index: headIndex, changedIndex, savedIndex } = shard.tail.head;
     const lastRead = shard.lastReads.get(token);
     const isUnchanged =
@@ -272,7 +278,7 @@ export class LogReader implements RecordSource {
     const shards = shardNumbersOf(address)
       .filter((number) => pairOf(number) === pair)
       .map((number) => this.#shard(number));
-    await Promise.all(shards.map(({ refresh }) => refresh(true)));
+    await Promise.all(shards.map(({ refresh }) => refresh({ needsProof: true })));
     // Copy the tails, because concurrent reads of single records may advance them during the scan.
     const tails = new Map(
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
@@ -286,7 +292,7 @@ export class LogReader implements RecordSource {
     }
     const sources = shards.flatMap(({ names }) => [names.logSource, names.savedSource]);
     const generations = sources.map((source) => watermarks.generationOf(source)).join();
-    const position = this.#positions.get(pair);
+    const position = this.#scanPositions.get(pair);
     // Scan from the start if a stream was recreated or rolled back, because its sequence numbers are then reused.
     const isIncremental =
       position?.generations === generations &&
@@ -332,7 +338,7 @@ export class LogReader implements RecordSource {
       }
     }
     for (const [shard, { head }] of tails) shard.scannedIndex = head.index;
-    this.#positions.set(pair, { lastSeq: Math.min(scannedSeq, reachedSeq), generations });
+    this.#scanPositions.set(pair, { lastSeq: Math.min(scannedSeq, reachedSeq), generations });
     return reachedSeq >= from;
   }
 }

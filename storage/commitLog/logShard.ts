@@ -44,7 +44,7 @@ const checkpointDelayMs = 5_000;
  * An idle shard logs empty entries to confirm its ownership. They are purged in batches of this many entries, depending
  * on whether the stream has a size limit.
  */
-const purgeEntries = { unlimited: 64, limited: 4 };
+const purgeBatchSizes = { unlimited: 64, limited: 4 };
 
 /** The secure erasure and compaction of the shard's streams. */
 export interface ShardErasure {
@@ -68,15 +68,15 @@ interface LogShardOptions extends ShardStoreOptions {
   readonly onLoaded?: () => LogObserver | undefined;
 }
 
-type Hints = Pick<LogEntry, 'dueIndex' | 'keepMs'>;
+type OwnerHints = Pick<LogEntry, 'dueIndex' | 'keepMs'>;
 
-const emptyShardHints: Hints = { dueIndex: { generation: 0, pageCount: 0, versionSum: 0 }, keepMs: 0 };
+const emptyShardHints: OwnerHints = { dueIndex: { generation: 0, pageCount: 0, versionSum: 0 }, keepMs: 0 };
 
 /**
  * Returns the hints for a new owner's first entry. The hint `keepMs` is an upper bound on the retention of finished
  * actors, so it is raised to the new owner's retention before any actor can finish.
  */
-const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: Hints, ownKeepMs: number): Hints => {
+const hintsForClaim = ({ dueIndex, keepMs = Number.POSITIVE_INFINITY }: OwnerHints, ownKeepMs: number): OwnerHints => {
   const boundMs = Math.max(keepMs, ownKeepMs);
   return { dueIndex, keepMs: Number.isFinite(boundMs) ? boundMs : undefined };
 };
@@ -137,7 +137,7 @@ export class LogShard implements ShardStore {
       log: this.#log,
       tail: this.#tail,
       isStopped: () => this.#isStopped,
-      onSaved: (seq) => this.#noteSaved(seq),
+      onSaved: (seq) => this.#raiseCheckpointWatermarks(seq),
       onTombstones: (count) => erasure?.tombstones.add(count),
       purgeLog: () => this.#purge(),
     });
@@ -148,7 +148,7 @@ export class LogShard implements ShardStore {
       save: (extent) => this.#saveCheckpoint(extent),
       onFailure: (error) => this.#onCheckpointFailed(error),
     });
-    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeEntries.unlimited);
+    this.#purgedIndex = head.savedIndex - (head.savedIndex % purgeBatchSizes.unlimited);
   }
 
   /** @throws StorageLostError */
@@ -160,10 +160,10 @@ export class LogShard implements ShardStore {
     const [logStreamSeq, recordStreamSeq, checkpointSeq] = await Promise.all(
       sources.map((source) => watermarks.verifyKnown(source)),
     );
-    const loss =
-      (logStreamSeq === undefined || recordStreamSeq === undefined) &&
-      (await createStreams(context, [names.logs, names.records]));
-    if (loss) throw loss;
+    if (logStreamSeq === undefined || recordStreamSeq === undefined) {
+      const loss = await createStreams(context, [names.logs, names.records]);
+      if (loss !== undefined) throw loss;
+    }
     // A recreated first log stream lacks the guard subjects that lock out releases up to 0.4, so add them again.
     if (logStreamSeq === undefined && pairOf(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
@@ -179,8 +179,8 @@ export class LogShard implements ShardStore {
     const hints = hintsForClaim(isEmpty ? emptyShardHints : head, options.keepMs);
     const shard = new LogShard(context, options, { ...head, ...hints, shardCount: address.storedShardCount });
     // Raise the watermarks to the stored positions, because the previous owner may have died before saving them.
-    if (head.changedIndex > 0) shard.#noteLogged(head.seq);
-    shard.#noteSaved(checkpointSeq ?? 0);
+    if (head.changedIndex > 0) shard.#raiseLogWatermarks(head.seq);
+    shard.#raiseCheckpointWatermarks(checkpointSeq ?? 0);
     // This head may be stale, but the claim's compare-and-set then fails, so its checkpoint can be adopted without a
     // proof.
     await adoptCheckpoint(context, names, head);
@@ -207,7 +207,7 @@ export class LogShard implements ShardStore {
     // Announce the claim, because a previous owner that is still alive does not subscribe to the log and would not
     // notice.
     broker.publish(claimSubject(address, number), utf8(head.owner));
-    await Promise.all([this.#tail.load(head), this.#fitLogIntoStream()]);
+    await Promise.all([this.#tail.load(head), this.#applyStreamSizeLimit()]);
     if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
     for (const damage of this.#tail.damages) reporter.failed('replay', damage);
@@ -292,7 +292,7 @@ export class LogShard implements ShardStore {
 
   /** Takes a checkpointed log out of use, so that no process with the current shard count can claim it. */
   async seal(): Promise<void> {
-    this.#noteLogged(await this.#log.update({ shardCount: sealed, dueIndex: undefined }));
+    this.#raiseLogWatermarks(await this.#log.update({ shardCount: sealed, dueIndex: undefined }));
   }
 
   get #isStopped(): boolean {
@@ -301,11 +301,11 @@ export class LogShard implements ShardStore {
 
   async #saveCheckpoint(extent: CheckpointExtent): Promise<void> {
     await this.#records.saveUpTo(extent === 'all' ? this.#log.head : this.#tail.middle);
-    if (this.#isSizeLimited) await this.#fitLogIntoStream();
+    if (this.#isSizeLimited) await this.#applyStreamSizeLimit();
     this.#context.reporter.succeeded('checkpoint');
   }
 
-  async #fitLogIntoStream(): Promise<void> {
+  async #applyStreamSizeLimit(): Promise<void> {
     const state = await this.stream.state();
     this.#isSizeLimited = state.maxBytes !== undefined;
     this.#log.fitInto(state);
@@ -330,8 +330,8 @@ export class LogShard implements ShardStore {
     if (!this.#isLoaded) return;
     this.#tail.add(entry);
     for (const [token] of entry.changes) this.#records.tokens.add(token);
-    if (entry.changes.length > 0) this.#noteLogged(entry.seq);
-    const purgeBatchSize = this.#isSizeLimited ? purgeEntries.limited : purgeEntries.unlimited;
+    if (entry.changes.length > 0) this.#raiseLogWatermarks(entry.seq);
+    const purgeBatchSize = this.#isSizeLimited ? purgeBatchSizes.limited : purgeBatchSizes.unlimited;
     if (this.#checkpointer.state !== 'running' && entry.savedIndex >= this.#purgedIndex + purgeBatchSize)
       this.#purge().then(
         () => reporter.succeeded('checkpoint'),
@@ -341,12 +341,12 @@ export class LogShard implements ShardStore {
     this.#observer?.appended(entry);
   }
 
-  #noteLogged(seq: number): void {
+  #raiseLogWatermarks(seq: number): void {
     if (this.writer.hasEnded) return;
     for (const source of [this.#names.logSource, this.#names.logs.name]) this.#context.watermarks.note(source, seq);
   }
 
-  #noteSaved(seq: number): void {
+  #raiseCheckpointWatermarks(seq: number): void {
     if (this.writer.hasEnded) return;
     for (const source of [this.#names.savedSource, this.#names.records.name])
       this.#context.watermarks.note(source, seq);

@@ -139,14 +139,18 @@ export class LogTail {
     const missingCount = (): number => head.index - last().index - 1;
     const accept = (message: StoredMessage): boolean => {
       const entry = missingCount() > 0 && message.seq > last().seq ? storedEntryOf(message, last()) : undefined;
-      return entry?.index === last().index + 1 && entries.push(entry) > 0;
+      if (entry?.index !== last().index + 1) return false;
+      entries.push(entry);
+      return true;
     };
     if (missingCount() > singleFetchesMax)
       await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, accept);
     // A lagging replica may have served the scan, so the leader supplies the rest.
     for (let after = last().seq; missingCount() > 0; ) {
       const next = await this.#stream.next(after, this.#subject);
-      if (next === undefined || (!accept(next) && storedEntryOf(next, last()) !== undefined)) return undefined;
+      if (next === undefined) return undefined;
+      // A stray message is skipped, but an entry with an unexpected index means that an earlier entry is missing.
+      if (!accept(next) && storedEntryOf(next, last()) !== undefined) return undefined;
       after = next.seq;
     }
     return entries;

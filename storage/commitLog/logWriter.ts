@@ -34,7 +34,7 @@ type LogUpdate = Partial<
   Pick<LogEntry, 'owner' | 'savedIndex' | 'savedSeq' | 'shardCount' | 'dueIndex' | 'keepMs' | 'tombstones'>
 >;
 
-interface Queued<T> {
+interface QueuedWrite<T> {
   readonly value: T;
   readonly resolve: (seq: number) => void;
   readonly reject: (error: unknown) => void;
@@ -45,28 +45,31 @@ interface Queued<T> {
  */
 export const tailLimits = { bytesPerSlot: 1_000_000, entries: 1_024 } as const;
 /** Maximum size of an entry with several changes, as a fraction of the tail's size limit. */
-const entryShare = 1 / 4;
+const entryFractionMax = 1 / 4;
 /**
  * A stream's size limit is divided among at least this many logs, to leave space for definitions that are added later.
  */
-const logsMin = 32;
+const assumedLogCountMin = 32;
 /** The part of the server's maximum payload that is reserved for message headers. */
 const headerBytes = 1_000;
 /** Maximum encoded size of a change, excluding its record and its token, which is in both the body and a header. */
-const changeBytes = 20;
+const changeOverheadBytes = 20;
 /**
  * Maximum number of changes per entry. A header lists their tokens, and must stay below the server's limit of 64 kB.
  */
 const changesMax = 256;
 
 const encodedBytes = (change: RecordChange): number =>
-  withPages(change).reduce((sum, { token, data }) => sum + changeBytes + 2 * token.length + (data?.length ?? 0), 0);
+  withPages(change).reduce(
+    (sum, { token, data }) => sum + changeOverheadBytes + 2 * token.length + (data?.length ?? 0),
+    0,
+  );
 
 export class LogWriter {
   readonly #options: LogWriterOptions;
   readonly #tail: LogTail;
-  readonly #changes: Queued<RecordChange>[] = [];
-  readonly #updates: Queued<LogUpdate>[] = [];
+  readonly #changes: QueuedWrite<RecordChange>[] = [];
+  readonly #updates: QueuedWrite<LogUpdate>[] = [];
   #head: StoredEntry;
   #isWriting = false;
   #tailBytesMax: number;
@@ -94,7 +97,7 @@ export class LogWriter {
    * trimmed, because a checkpoint appends an entry before it purges.
    */
   fitInto({ maxBytes = Number.POSITIVE_INFINITY, subjectCount }: StreamState): void {
-    const streamShareBytes = maxBytes / 2 / Math.max(logsMin, subjectCount);
+    const streamShareBytes = maxBytes / 2 / Math.max(assumedLogCountMin, subjectCount);
     this.#tailBytesMax = Math.min(tailLimits.bytesPerSlot * this.#options.hashSlotCount, streamShareBytes);
   }
 
@@ -132,7 +135,7 @@ export class LogWriter {
     return this.fill >= 1 && !this.#options.writer.hasEnded;
   }
 
-  #enqueue<T>(queue: Queued<T>[], value: T): Promise<number> {
+  #enqueue<T>(queue: QueuedWrite<T>[], value: T): Promise<number> {
     return new Promise((resolve, reject) => {
       queue.push({ value, resolve, reject });
       this.#schedule();
@@ -168,9 +171,9 @@ export class LogWriter {
     this.#schedule();
   }
 
-  #takeChanges(): readonly Queued<RecordChange>[] {
+  #takeChanges(): readonly QueuedWrite<RecordChange>[] {
     const isFull = this.#isFull;
-    let bytesLeft = Math.min(this.#tailBytesMax * entryShare, this.#options.maxPayload - headerBytes);
+    let bytesLeft = Math.min(this.#tailBytesMax * entryFractionMax, this.#options.maxPayload - headerBytes);
     let rowCount = 0;
     const firstExcessIndex = this.#changes.findIndex(({ value }) => {
       rowCount += 1 + (value.pages?.size ?? 0);
@@ -178,10 +181,10 @@ export class LogWriter {
       // Deletions never wait for a checkpoint, which may need the space that they free.
       return bytesLeft < 0 || rowCount > changesMax || (isFull && value.data !== undefined);
     });
-    return this.#changes.splice(
-      0,
-      firstExcessIndex < 0 ? this.#changes.length : Math.max(isFull ? 0 : 1, firstExcessIndex),
-    );
+    if (firstExcessIndex < 0) return this.#changes.splice(0);
+    // An oversized change is written alone, unless it has to wait for a checkpoint.
+    const countMin = isFull ? 0 : 1;
+    return this.#changes.splice(0, Math.max(countMin, firstExcessIndex));
   }
 
   async #append(update: LogUpdate, changes: readonly RecordChange[]): Promise<number> {
@@ -192,12 +195,12 @@ export class LogWriter {
     const { owner, savedIndex, savedSeq, shardCount, dueIndex, keepMs, tombstones } = { ...head, ...update };
     const savedPosition = savedIndex > head.savedIndex ? { savedIndex, savedSeq } : head;
     // If no logged change awaits a checkpoint, mark all earlier entries as checkpointed, so that they can be purged.
-    const isAllSaved = savedPosition.savedIndex >= head.changedIndex;
+    const isFullyCheckpointed = savedPosition.savedIndex >= head.changedIndex;
     const entry: LogEntry = {
       index,
       owner,
-      savedIndex: isAllSaved ? head.index : savedPosition.savedIndex,
-      savedSeq: isAllSaved ? head.seq : savedPosition.savedSeq,
+      savedIndex: isFullyCheckpointed ? head.index : savedPosition.savedIndex,
+      savedSeq: isFullyCheckpointed ? head.seq : savedPosition.savedSeq,
       checkpoint: this.#options.lastCheckpoint(),
       shardCount,
       ...(dueIndex && { dueIndex }),

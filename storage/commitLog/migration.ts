@@ -46,10 +46,14 @@ const sourceHeader = 'Isochron-Source';
 const newLocations = { past: historyOf, letter: lettersOf };
 const concurrentCopies = 32;
 /** How long each step is retried. Electing a stream leader takes less time. */
-const retryMs = 30_000;
+const stepTimeoutMs = 30_000;
 
 export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
-  retry(run, { clock, withinMs: retryMs, isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable') });
+  retry(run, {
+    clock,
+    withinMs: stepTimeoutMs,
+    isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
+  });
 
 const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly OldStream[]> =>
   (await broker.streamNames()).flatMap((name) => parseStreamName(cluster, name) ?? []);
@@ -79,11 +83,11 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
     if ((await step(() => registry.state())) === undefined)
       await step(async () => prepare(options, await listOwnStreams()));
     if ((await step(() => registry.replaceState(undefined, 'migrating'))) === 'migrating') {
-      await step(async () => Promise.all((await listOwnStreams()).map((stream) => freeze(options, stream))));
+      await step(async () => Promise.all((await listOwnStreams()).map((stream) => makeReadOnly(options, stream))));
       await step(() => registry.addGuard());
       for (const stream of await step(listOwnStreams))
         counts[stream.kind] += await step(() => copyStream(options, stream));
-      await step(() => markShards(options, watermarks));
+      await step(() => setInitialWatermarks(options, watermarks));
       await step(() => registry.replaceState('migrating', 'ready'));
     }
     // Called only for its check: it throws if a later release has written an unknown registry state.
@@ -125,7 +129,7 @@ const prepare = async (options: MigrationOptions, streams: readonly OldStream[])
 };
 const copyOverheadBytes = 200;
 
-const freeze = async ({ broker, address }: MigrationOptions, { name }: OldStream): Promise<void> => {
+const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: OldStream): Promise<void> => {
   await broker.editSubjects(name, () => [`iso.v1.${address.cluster}.frozen.${name}`]);
 };
 
@@ -188,7 +192,7 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
 };
 
 /** Sets the watermarks by which a loss of the copies is detected. */
-const markShards = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
+const setInitialWatermarks = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
   await watermarks.refresh();
   for (const shard of hashSlots) {
     const { records, saved, savedSource } = shardNames(address, shard);

@@ -24,13 +24,13 @@ export interface RecordVersion {
 /** Limits a checkpoint's concurrent writes, because commits share the connection and would queue up behind them. */
 const concurrentWrites = { perSlot: 4, max: 32 };
 /** The number of records whose sequence number is remembered, which saves a read in their next checkpoint. */
-const rememberedPerSlot = 1_024;
+const cachedSeqsPerSlot = 1_024;
 /**
  * Maximum attempts of a conflicting write. A few suffice, because each cause is transient: a stale cached sequence
  * number, a former owner's late write, or a secure erasure.
  */
 const attemptsMax = 4;
-const empty = new Uint8Array();
+const emptyPayload = new Uint8Array();
 
 /** Reads a record, and must never return a stale version, because a commit based on it would overwrite newer state. */
 type ReadCurrent = (subject: string, knownSeq?: number) => Promise<StoredMessage | undefined>;
@@ -38,7 +38,11 @@ type ReadCurrent = (subject: string, knownSeq?: number) => Promise<StoredMessage
 /**
  * Runs the items in consecutive batches. Unlike in a sliding window, the requests of a batch share one socket write.
  */
-const inWaves = async <T>(items: readonly T[], size: number, run: (item: T) => Promise<unknown>): Promise<void> => {
+const runInBatches = async <T>(
+  items: readonly T[],
+  size: number,
+  run: (item: T) => Promise<unknown>,
+): Promise<void> => {
   for (let offset = 0; offset < items.length; offset += size)
     await inParallel(items.slice(offset, offset + size), size, run);
 };
@@ -46,54 +50,54 @@ const inWaves = async <T>(items: readonly T[], size: number, run: (item: T) => P
 export class RecordStream {
   readonly #stream: Stream;
   readonly #concurrentWrites: number;
-  readonly #rememberedMax: number;
+  readonly #cachedSeqsMax: number;
   readonly #readCurrent: ReadCurrent;
   /**
    * The last known sequence number of each subject. A stale number is harmless: the compare-and-set fails and is
    * retried.
    */
-  readonly #seqHints = new Map<string, number>();
-  readonly #removedDeletions = new WeakSet<LoggedChange>();
+  readonly #cachedSeqs = new Map<string, number>();
+  readonly #handledDeletions = new WeakSet<LoggedChange>();
 
   constructor(stream: Stream, hashSlotCount: number, readCurrent: ReadCurrent) {
     this.#readCurrent = readCurrent;
     this.#stream = stream;
     this.#concurrentWrites = Math.min(concurrentWrites.max, concurrentWrites.perSlot * hashSlotCount);
-    this.#rememberedMax = rememberedPerSlot * hashSlotCount;
+    this.#cachedSeqsMax = cachedSeqsPerSlot * hashSlotCount;
   }
 
   async get(subject: string): Promise<StoredMessage | undefined> {
-    const message = await this.#readCurrent(subject, this.#seqHints.get(subject));
-    this.#remember(subject, message?.seq ?? 0);
+    const message = await this.#readCurrent(subject, this.#cachedSeqs.get(subject));
+    this.#cacheSeq(subject, message?.seq ?? 0);
     return message?.data.length === 0 ? undefined : message;
   }
 
   /** Caches that a record does not exist, so that its first checkpoint need not read the subject. */
   noteAbsent(subject: string): void {
-    this.#remember(subject, 0);
+    this.#cacheSeq(subject, 0);
   }
 
   /**
    * Stores committed versions.
-   * @param confirm rejects unless this process still owns the shard
+   * @param confirmOwnership rejects unless this process still owns the shard
    * @throws BrokerError, after which any of the versions may or may not be stored
    */
-  async save(versions: readonly RecordVersion[], confirm: () => Promise<unknown>): Promise<void> {
-    for (let unsaved = versions, attempt = 1; unsaved.length > 0; attempt++) {
+  async save(versions: readonly RecordVersion[], confirmOwnership: () => Promise<unknown>): Promise<void> {
+    for (let unsavedVersions = versions, attempt = 1; unsavedVersions.length > 0; attempt++) {
       if (attempt > attemptsMax) throw new BrokerError('conflict', 'another process keeps rewriting these records');
       const baseSeqs = new Map<RecordVersion, number>();
       const conflicts: RecordVersion[] = [];
-      const retriedOnConflict = (step: (version: RecordVersion) => Promise<unknown>) => (version: RecordVersion) =>
+      const collectingConflicts = (step: (version: RecordVersion) => Promise<unknown>) => (version: RecordVersion) =>
         step(version).catch((error: unknown) => {
           if (!isBrokerFailure(error, 'conflict')) throw error;
           conflicts.push(version);
         });
       const prepare = async (version: RecordVersion) => baseSeqs.set(version, await this.#findBaseSeq(version));
       const replace = (version: RecordVersion) => this.#replace(version, baseSeqs.get(version) ?? 0);
-      await inWaves(unsaved, this.#concurrentWrites, retriedOnConflict(prepare));
-      await confirm();
-      await inWaves([...baseSeqs.keys()], this.#concurrentWrites, retriedOnConflict(replace));
-      unsaved = conflicts;
+      await runInBatches(unsavedVersions, this.#concurrentWrites, collectingConflicts(prepare));
+      await confirmOwnership();
+      await runInBatches([...baseSeqs.keys()], this.#concurrentWrites, collectingConflicts(replace));
+      unsavedVersions = conflicts;
     }
   }
 
@@ -103,37 +107,40 @@ export class RecordStream {
    */
   async removeDeleted(changesBySubject: ReadonlyMap<string, LoggedChange>): Promise<void> {
     const deletions = [...changesBySubject].filter(
-      ([, change]) => change.data === undefined && !this.#removedDeletions.has(change),
+      ([, change]) => change.data === undefined && !this.#handledDeletions.has(change),
     );
-    await inWaves(deletions, this.#concurrentWrites, async ([subject, change]) => {
+    await runInBatches(deletions, this.#concurrentWrites, async ([subject, change]) => {
       const stored = await this.get(subject);
-      this.#seqHints.delete(subject);
+      this.#cachedSeqs.delete(subject);
       if (stored && Number(stored.header(indexHeader) ?? 0) < change.entry.index) await this.#stream.remove(stored.seq);
-      this.#removedDeletions.add(change);
+      this.#handledDeletions.add(change);
     });
   }
 
   /** Returns the sequence number of the message to replace, or 0 if a deleted record has none. */
   async #findBaseSeq({ subject, data }: RecordVersion): Promise<number> {
-    const hint = this.#seqHints.get(subject);
-    this.#seqHints.delete(subject);
+    const hint = this.#cachedSeqs.get(subject);
+    this.#cachedSeqs.delete(subject);
     const seq = hint ?? (await this.#stream.last(subject))?.seq ?? 0;
-    return seq > 0 || data === undefined ? seq : this.#stream.append({ subject, data: empty }, { lastSubjectSeq: 0 });
+    return seq > 0 || data === undefined
+      ? seq
+      : this.#stream.append({ subject, data: emptyPayload }, { lastSubjectSeq: 0 });
   }
 
   async #replace({ subject, data, headers }: RecordVersion, baseSeq: number): Promise<void> {
     const message = {
       subject,
-      data: data ?? empty,
+      data: data ?? emptyPayload,
       headers: { ...headers(), ...(data === undefined && tombstoneHeaders) },
     };
     const seq = await this.#stream.append(message, { lastSubjectSeq: baseSeq });
-    if (data !== undefined) this.#remember(subject, seq);
+    if (data !== undefined) this.#cacheSeq(subject, seq);
   }
 
-  #remember(subject: string, seq: number): void {
-    this.#seqHints.delete(subject);
-    this.#seqHints.set(subject, seq);
-    if (this.#seqHints.size > this.#rememberedMax) this.#seqHints.delete(this.#seqHints.keys().next().value ?? '');
+  #cacheSeq(subject: string, seq: number): void {
+    this.#cachedSeqs.delete(subject);
+    this.#cachedSeqs.set(subject, seq);
+    if (this.#cachedSeqs.size > this.#cachedSeqsMax)
+      this.#cachedSeqs.delete(this.#cachedSeqs.keys().next().value ?? '');
   }
 }

@@ -27,12 +27,12 @@ export type LayoutName = 'commit-log' | 'stream-per-shard';
 
 /** The state of each definition, by its qualified name. A later version may add states. */
 const statesSchema = z.record(z.string(), z.string());
-type States = ReadonlyMap<string, string>;
+type StatesByDefinition = ReadonlyMap<string, string>;
 
 const keyPrefix = 'layout.=';
-const contentionMs = 30_000;
+const conflictRetryTimeoutMs = 30_000;
 
-const decodeStates = (data: Uint8Array | undefined): States =>
+const decodeStates = (data: Uint8Array | undefined): StatesByDefinition =>
   new Map(data?.length ? Object.entries(statesSchema.parse(JSON.parse(fromUtf8(data)))) : []);
 
 export class LayoutUnavailableError extends IsochronError {
@@ -146,8 +146,8 @@ export class LayoutRegistry {
 
   async #register(shardCount: number): Promise<string | undefined> {
     if (!(await this.#tryAddGuard())) return undefined;
-    const recovered = await recoverState(this.#broker, this.#address, this.#clock);
-    return this.replaceState(undefined, recovered ?? readyState(shardCount));
+    const recoveredState = await recoverState(this.#broker, this.#address, this.#clock);
+    return this.replaceState(undefined, recoveredState ?? readyState(shardCount));
   }
 
   /** Sets the state if it is the expected one or missing, and returns the resulting state. */
@@ -163,7 +163,7 @@ export class LayoutRegistry {
       return state;
     };
     const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'conflict');
-    return retry(attempt, { clock: this.#clock, withinMs: contentionMs, isTransient });
+    return retry(attempt, { clock: this.#clock, withinMs: conflictRetryTimeoutMs, isTransient });
   }
 
   /** @throws BrokerError `conflict` if a stream of the old layout still listens on the definition's subjects */
@@ -178,7 +178,8 @@ export class LayoutRegistry {
   async restoreGuards(): Promise<void> {
     const listGuarded = async () =>
       [...(await this.#read())].flatMap(([name, state]) => (usesCommitLog(state) ? [name] : []));
-    while (await this.#addGuards(await listGuarded()));
+    let hasAddedGuards = true;
+    while (hasAddedGuards) hasAddedGuards = await this.#addGuards(await listGuarded());
   }
 
   #addGuards(names: readonly string[]): Promise<boolean> {
@@ -188,7 +189,7 @@ export class LayoutRegistry {
     ]);
   }
 
-  async #read(): Promise<States> {
+  async #read(): Promise<StatesByDefinition> {
     return decodeStates((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
   }
 
@@ -220,7 +221,7 @@ export class LayoutRegistry {
 }
 
 /** Returns the state of every registered definition in all namespaces. */
-export const registeredStates = async (broker: Broker, cluster: string): Promise<States> => {
+export const registeredStates = async (broker: Broker, cluster: string): Promise<StatesByDefinition> => {
   const bucket = new Bucket(broker, actorsBucket(cluster));
   const { subjects = {} } = (await bucket.stream.state(bucket.subjectOf('layout.*')).catch(undefinedIfMissing)) ?? {};
   const keys = Object.keys(subjects).map((subject) => subject.slice(bucket.subjectOf('').length));

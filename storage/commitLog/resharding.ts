@@ -36,7 +36,7 @@ interface ReshardOptions extends MigrationOptions {
 
 const checkpointTimeoutMs = 120_000;
 const concurrentShards = 4;
-const empty = new Uint8Array();
+const emptyPayload = new Uint8Array();
 /** Discards failure reports, because each failure also rejects the step in which it occurs. */
 const reporter = { failed: () => {}, succeeded: () => {} };
 
@@ -125,16 +125,16 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
 const cleanUpShard = async (
   { broker, address, clock }: ReshardOptions,
   number: number,
-  successor: number,
+  newShardNumber: number,
 ): Promise<void> => {
   const names = shardNames(address, number);
   const records = broker.stream(names.records.name);
   const view = await currentView(records, clock);
   const { subjects } = await view.state(`${names.duePagePrefix}*`);
-  for (const subject of Object.keys(subjects)) await records.append({ subject, data: empty });
+  for (const subject of Object.keys(subjects)) await records.append({ subject, data: emptyPayload });
   const marker = await view.last(names.erasure);
-  if (marker === undefined || successor === number) return;
-  await records.append({ subject: shardNames(address, successor).erasure, data: marker.data });
+  if (marker === undefined || newShardNumber === number) return;
+  await records.append({ subject: shardNames(address, newShardNumber).erasure, data: marker.data });
   await records.remove(marker.seq);
 };
 
@@ -157,7 +157,7 @@ const startLog = async (
   if (head.index > 0 && head.shardCount !== sealed) throw outdatedError();
   await watermarks.refresh();
   // This marker follows the last checkpoints of all old shards, so it proves that a read of their records is current.
-  const savedSeq = await broker.stream(names.records.name).append({ subject: names.saved, data: empty });
+  const savedSeq = await broker.stream(names.records.name).append({ subject: names.saved, data: emptyPayload });
   const entry: LogEntry = {
     shardCount,
     index: highestIndex + 1,

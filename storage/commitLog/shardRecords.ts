@@ -103,7 +103,7 @@ export class ShardRecords {
   async get(token: string): Promise<StoredRecord | undefined> {
     const { names, tail, time } = this.#options;
     const change = tail.changes.get(token);
-    if (change !== undefined) return change.data && { data: change.data, aheadMs: this.#aheadMsOf(change) };
+    if (change !== undefined) return change.data && { data: change.data, aheadMs: this.#writerClockAheadMs(change) };
     if (!this.tokens.mayContain(token)) {
       this.#records.noteAbsent(names.record(token));
       return undefined;
@@ -212,17 +212,17 @@ export class ShardRecords {
       data: change.data,
       headers: () => ({
         [indexHeader]: String(change.entry.index),
-        ...time.recordHeaders(change.dueMs, this.#aheadMsOf(change)),
+        ...time.recordHeaders(change.dueMs, this.#writerClockAheadMs(change)),
       }),
     };
   }
 
   /** Converts a change's due time to this process's clock. The time 0 means "immediately", and is left unchanged. */
   #correctedDueMs(change: LoggedChange): number | undefined {
-    return change.dueMs && change.dueMs - this.#aheadMsOf(change);
+    return change.dueMs && change.dueMs - this.#writerClockAheadMs(change);
   }
 
-  #aheadMsOf({ dueMs, entry }: LoggedChange): number {
+  #writerClockAheadMs({ dueMs, entry }: LoggedChange): number {
     return dueMs === undefined ? 0 : this.#options.time.aheadMsOf(entry.timestamp);
   }
 }

@@ -12,7 +12,7 @@ import { scanRecords } from './recordScan.ts';
  * The fraction of a log stream's size limit that is reserved for deletions, which accumulate in the logs while the
  * record stream is full. Normal commits are unaffected, because the logs usually stay below half of the limit.
  */
-const reservedShare = 0.15;
+const reservedFraction = 0.15;
 
 export interface StreamPair {
   readonly reserve: SpaceReserve;
@@ -21,7 +21,7 @@ export interface StreamPair {
 }
 
 export const createStreamPair = (context: LayoutContext, pair: number): StreamPair => ({
-  reserve: new SpaceReserve(context, logsOf(context.address, pair).config.name, reservedShare),
+  reserve: new SpaceReserve(context, logsOf(context.address, pair).config.name, reservedFraction),
   limiter: new CommitLimiter(context.clock),
   // The server reads the whole stream for each scan, so the shards that are claimed together share one scan.
   scanRecords: coalesced(() => scanRecords(context, pair)),

@@ -16,7 +16,7 @@ import { pairNumbers, tokenIn } from './names.ts';
 const subjectsPerRead = 32;
 const missesMin = 16;
 /** The server's page size for subject listings. Longer listings are not used, because paging could skip a subject. */
-const listingMax = 100_000;
+const listedSubjectsMax = 100_000;
 /** Bits per token in a new filter (3% false positives), and the minimum before the filter is rebuilt (12%). */
 const bitsPerToken = { first: 32, min: 8 };
 const tokensMin = 8_192;
@@ -35,7 +35,7 @@ export class TokenFilter {
   #state: 'absent' | 'building' | 'ready' = 'absent';
   #bits = new Uint8Array();
   #setBitCount = 0;
-  #misses = 0;
+  #missCount = 0;
   #buildAtMisses = missesMin;
 
   constructor(options: TokenFilterOptions) {
@@ -43,13 +43,13 @@ export class TokenFilter {
   }
 
   mayContain(token: string): boolean {
-    return this.#state !== 'ready' || this.#isSet(this.#bitOf(token));
+    return this.#state !== 'ready' || this.#isSet(this.#bitIndex(token));
   }
 
   /** Must be called with every token that is committed. */
   add(token: string): void {
     if (this.#bits.length === 0) return;
-    const bit = this.#bitOf(token);
+    const bit = this.#bitIndex(token);
     if (this.#isSet(bit)) return;
     this.#bits[bit >> 3] = (this.#bits[bit >> 3] ?? 0) | (1 << (bit & 7));
     this.#setBitCount++;
@@ -58,11 +58,11 @@ export class TokenFilter {
   /** Reports that the server was asked for a record that does not exist. */
   noteMiss(): void {
     const { reporter } = this.#options.context;
-    const isCrowded = this.#setBitCount * bitsPerToken.min > 8 * this.#bits.length;
-    const needsBuild = this.#state === 'absent' || (this.#state === 'ready' && isCrowded);
-    if (++this.#misses < this.#buildAtMisses || !needsBuild) return;
+    const isSaturated = this.#setBitCount * bitsPerToken.min > 8 * this.#bits.length;
+    const needsBuild = this.#state === 'absent' || (this.#state === 'ready' && isSaturated);
+    if (++this.#missCount < this.#buildAtMisses || !needsBuild) return;
     this.#state = 'building';
-    this.#buildAtMisses = 2 * this.#misses;
+    this.#buildAtMisses = 2 * this.#missCount;
     this.#build().then(
       (isComplete) => {
         this.#state = isComplete ? 'ready' : 'absent';
@@ -81,7 +81,7 @@ export class TokenFilter {
     const { subjectCount } = await stream.state();
     const tokensPerSlot = Math.ceil((subjectCount * pairNumbers.length) / hashSlotCount);
     const tokenCount = tokensPerSlot * names.recordFilters.length;
-    if (tokenCount > this.#misses * subjectsPerRead || tokensPerSlot > listingMax / 2) return false;
+    if (tokenCount > this.#missCount * subjectsPerRead || tokensPerSlot > listedSubjectsMax / 2) return false;
     this.#bits = new Uint8Array((Math.max(tokensMin, tokenCount + tail.changes.size) * bitsPerToken.first) / 8);
     this.#setBitCount = 0;
     // No token is missed: each is in the log's tail, or in the listing below, or is added by a later commit.
@@ -90,7 +90,7 @@ export class TokenFilter {
     await verify();
     for (const filter of names.recordFilters) {
       const subjects = await listSubjects(stream, context.clock, filter, checkpointSeq);
-      if (subjects.length >= listingMax) return false;
+      if (subjects.length >= listedSubjectsMax) return false;
       for (const subject of subjects) this.add(tokenIn(subject));
     }
     await verify();
@@ -101,7 +101,7 @@ export class TokenFilter {
    * Hashes a token to a bit index. The checksum's lowest bits are dropped, because they select the shard and vary
    * little.
    */
-  #bitOf(token: string): number {
+  #bitIndex(token: string): number {
     return Math.floor(crc32(token) / hashSlotCount) % (8 * this.#bits.length);
   }
 

@@ -18,7 +18,7 @@ import { readMessages } from './readAll.ts';
 const shrinkFactor = 4;
 const bytesMin = 1_000_000;
 /** Eviction begins at this fraction of the stream's limits, which leaves space for concurrent writers. */
-const usableShare = 0.99;
+const evictionThreshold = 0.99;
 
 export const createLetterStream = async (
   broker: Broker,
@@ -80,9 +80,11 @@ export class SharedDeadLetterLog implements DeadLetterLog {
     for (;;) {
       const { subjects, messages, bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.#stream.state(subject);
       const isActorFull = (subjects[subject] ?? 0) >= deadLetterLimits.countPerActor;
-      const isStreamFull = messages >= maxMessages * usableShare || bytes + addedBytes > maxBytes * usableShare;
-      const oldest = (isActorFull || isStreamFull) && (await this.#stream.next(0, isActorFull ? subject : '>'));
-      if (!oldest) return;
+      const isStreamFull =
+        messages >= maxMessages * evictionThreshold || bytes + addedBytes > maxBytes * evictionThreshold;
+      if (!isActorFull && !isStreamFull) return;
+      const oldest = await this.#stream.next(0, isActorFull ? subject : '>');
+      if (oldest === undefined) return;
       await this.#stream.remove(oldest.seq, true);
     }
   }

@@ -51,7 +51,7 @@ export class UnprovenRecords {
   readonly #context: ReadContext;
   readonly #checkCurrent: () => Promise<unknown>;
   #failedChecks = 0;
-  #urgentCount = 0;
+  #urgentCheckpointCount = 0;
   /** When a replica of the record stream was first seen to be absent. */
   #absentSinceMs: number | undefined;
 
@@ -80,8 +80,8 @@ export class UnprovenRecords {
    * checkpoint.
    */
   withoutWaiting(checkpoint: () => Promise<void>): Promise<void> {
-    this.#urgentCount++;
-    return checkpoint().finally(() => this.#urgentCount--);
+    this.#urgentCheckpointCount++;
+    return checkpoint().finally(() => this.#urgentCheckpointCount--);
   }
 
   /**
@@ -90,7 +90,7 @@ export class UnprovenRecords {
    */
   async awaitStepDown(savedSeq: number, log: { readonly fill: number }, isWanted: () => boolean): Promise<void> {
     const { broker, clock } = this.#context;
-    while (!broker.provesReads && isWanted() && this.#urgentCount === 0 && log.fill < urgentFill) {
+    while (!broker.provesReads && isWanted() && this.#urgentCheckpointCount === 0 && log.fill < urgentFill) {
       const { hasAbsentReplica, lastSeq } = await this.#stream.state();
       if (hasAbsentReplica !== true && lastSeq >= savedSeq) {
         this.#absentSinceMs = undefined;
@@ -131,11 +131,11 @@ export class UnprovenStream {
     const stream = this.#stream;
     const writtenSeq = this.#recentSeqs.get(subject);
     const message = await stream.last(subject);
-    if (writtenSeq !== undefined) {
-      if ((message?.seq ?? 0) >= writtenSeq) return message;
-    } else if (message?.header(dueHeader) === undefined) return message;
-    else if ((await stream.state()).lastSeq >= lastSeq && (await stream.last(subject))?.seq === message.seq)
-      return message;
+    if (writtenSeq === undefined) {
+      if (message?.header(dueHeader) === undefined) return message;
+      const hasLastWrite = (await stream.state()).lastSeq >= lastSeq;
+      if (hasLastWrite && (await stream.last(subject))?.seq === message.seq) return message;
+    } else if ((message?.seq ?? 0) >= writtenSeq) return message;
     await this.#onOutdated();
     throw outdatedError();
   }

@@ -21,7 +21,7 @@ export class SharedHistoryLog implements HistoryLog {
   readonly #config: StreamConfig;
   protected readonly prefix: string;
   protected readonly stream: Stream;
-  #created: Promise<void> | undefined;
+  #streamCreation: Promise<void> | undefined;
 
   /** @param retention undefined for a process that only reads */
   constructor(broker: Broker, { config, prefix }: MessageLocation, clock: Clock, retention: Retention | undefined) {
@@ -34,33 +34,33 @@ export class SharedHistoryLog implements HistoryLog {
   }
 
   async add(token: string, segment: Uint8Array): Promise<void> {
-    await this.#create();
+    await this.#ensureStream();
     await this.stream.append({ subject: this.prefix + token, data: segment });
   }
 
   async read(token: string): Promise<readonly Uint8Array[]> {
-    return (await this.#readSegments(token, false)).map(({ data }) => data);
+    return (await this.#readSegments(token, { headersOnly: false })).map(({ data }) => data);
   }
 
   async removeAll(token: string): Promise<void> {
     await removeAll(
       this.stream,
-      (await this.#readSegments(token, true)).map(({ seq }) => seq),
+      (await this.#readSegments(token, { headersOnly: true })).map(({ seq }) => seq),
     );
   }
 
-  async #readSegments(token: string, headersOnly: boolean): Promise<readonly StoredMessage[]> {
-    await this.#create();
+  async #readSegments(token: string, { headersOnly }: { headersOnly: boolean }): Promise<readonly StoredMessage[]> {
+    await this.#ensureStream();
     const options = { clock: this.#clock, filter: this.prefix + token, headersOnly };
     return (await readMessages(this.stream, options).catch(undefinedIfMissing)) ?? [];
   }
 
-  async #create(): Promise<void> {
+  async #ensureStream(): Promise<void> {
     if (this.#retention === undefined) return;
     const { maxAgeMs, updates } = this.#retention;
-    this.#created ??= this.#broker.createStream({ ...this.#config, maxAgeMs }, updates);
-    await this.#created.catch((error: unknown) => {
-      this.#created = undefined;
+    this.#streamCreation ??= this.#broker.createStream({ ...this.#config, maxAgeMs }, updates);
+    await this.#streamCreation.catch((error: unknown) => {
+      this.#streamCreation = undefined;
       throw error;
     });
   }

@@ -36,7 +36,7 @@ export const findDataLosses = async ({
     if (accepts) await watermarks.reset(errors.map(({ source }) => source));
     losses.push(...errors.map((error) => ({ actor, error })));
   }
-  if (accepts && actors !== undefined) await releaseSharedStreams(cluster, watermarksByActor, losses);
+  if (accepts && actors !== undefined) await resetSharedStreamWatermarks(cluster, watermarksByActor, losses);
   return losses;
 };
 
@@ -45,7 +45,7 @@ export const findDataLosses = async ({
  * recreation. The watermarks of subjects remain, so other definitions refuse events until their losses are accepted
  * too.
  */
-const releaseSharedStreams = async (
+const resetSharedStreamWatermarks = async (
   cluster: string,
   watermarksByActor: ReadonlyMap<string, Watermarks>,
   acceptedLosses: readonly DataLoss[],

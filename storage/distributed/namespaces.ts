@@ -46,7 +46,7 @@ const serviceSchema = z.object({
 });
 type Service = z.infer<typeof serviceSchema>;
 
-const wordsMax = 500;
+const machineNamesMax = 500;
 const registerTimeoutMs = 30_000;
 
 const openRegistry = async ({ broker, cluster }: DefinitionIdentity): Promise<Bucket> => {
@@ -73,13 +73,15 @@ export const resolveKeyedName = async (identity: KeyedIdentity): Promise<{ name:
       : [];
   const namespace = identity.namespace ?? findService(services, identity)?.namespace ?? '';
   const reportedTrees = new Set([tree]);
-  const report = (otherTree = '', otherNamespace = ''): void => {
+  const reportCollision = (otherTree = '', otherNamespace = ''): void => {
     if (otherNamespace === namespace || reportedTrees.has(otherTree)) return;
     reportedTrees.add(otherTree);
     onCollision(otherTree, namespace);
   };
-  for (const service of services) report(service.trees[0], service.namespace);
-  const announcements = broker.subscribe(subject, ({ data }) => report(...Buffer.from(data).toString().split(' ')));
+  for (const service of services) reportCollision(service.trees[0], service.namespace);
+  const announcements = broker.subscribe(subject, ({ data }) =>
+    reportCollision(...Buffer.from(data).toString().split(' ')),
+  );
   broker.publish(subject, utf8(`${tree} ${namespace}`));
   return { name: qualifiedName(namespace, name), close: () => announcements.unsubscribe() };
 };
@@ -95,43 +97,47 @@ const registerService = async (registry: Bucket, identity: KeyedIdentity): Promi
 };
 
 /** Whether more than half of a machine's state and event names are among those of a registered service. */
-const isSimilar = (words: readonly string[], knownWords: readonly string[]): boolean =>
-  words.length === 0 || 2 * words.filter((word) => knownWords.includes(word)).length > words.length;
+const isSimilar = (machineNames: readonly string[], registeredNames: readonly string[]): boolean =>
+  machineNames.length === 0 ||
+  2 * machineNames.filter((word) => registeredNames.includes(word)).length > machineNames.length;
 
 /** Finds this process's registry entry, preferring entries with its tree name and then those with a similar machine. */
-const findService = (services: readonly Service[], { tree, words, runsActors }: KeyedIdentity): Service | undefined => {
+const findService = (
+  services: readonly Service[],
+  { tree, words: machineNames, runsActors }: KeyedIdentity,
+): Service | undefined => {
   const servicesOfTree = services.filter(({ trees, owner }) =>
     runsActors && owner ? owner === tree : trees.includes(tree),
   );
-  const adoptable = services.filter(({ owner }) => !owner || !runsActors);
-  const hasSimilarMachine = (service: Service): boolean => isSimilar(words, service.words);
+  const joinableServices = services.filter(({ owner }) => !owner || !runsActors);
+  const hasSimilarMachine = (service: Service): boolean => isSimilar(machineNames, service.words);
   return (
     servicesOfTree.find(hasSimilarMachine) ??
     servicesOfTree.find(({ owner }) => owner) ??
-    adoptable.find(hasSimilarMachine) ??
+    joinableServices.find(hasSimilarMachine) ??
     servicesOfTree[0]
   );
 };
 
 /** Returns the registry with this process's service added or updated. */
 const withService = (services: readonly Service[], identity: KeyedIdentity): readonly Service[] => {
-  const { tree, words, runsActors } = identity;
+  const { tree, words: machineNames, runsActors } = identity;
   const owner = runsActors ? tree : '';
   const ownService = findService(services, identity);
   if (ownService === undefined) {
-    const base = tree.replace(/[^\w-]/g, '-');
-    const isTaken = services.some(({ namespace }) => namespace === base);
-    const uniqueName = isTaken ? `${base}-${services.length}` : base;
+    const sanitizedTree = tree.replace(/[^\w-]/g, '-');
+    const isTaken = services.some(({ namespace }) => namespace === sanitizedTree);
+    const uniqueName = isTaken ? `${sanitizedTree}-${services.length}` : sanitizedTree;
     const namespace = services.length === 0 ? '' : uniqueName;
-    return [...services, { namespace, trees: [tree], words: words.slice(0, wordsMax), owner }];
+    return [...services, { namespace, trees: [tree], words: machineNames.slice(0, machineNamesMax), owner }];
   }
-  const updated = {
+  const updatedService = {
     ...ownService,
     trees: [...new Set([...ownService.trees, tree])],
-    words: [...new Set([...ownService.words, ...words])].slice(0, wordsMax),
+    words: [...new Set([...ownService.words, ...machineNames])].slice(0, machineNamesMax),
     ...(ownService.owner === '' && { owner }),
   };
-  return services.map((service) => (service === ownService ? updated : service));
+  return services.map((service) => (service === ownService ? updatedService : service));
 };
 
 /**

@@ -20,7 +20,7 @@ import {
  */
 const retryDelaysMs = [2, 10, 50, 150, 400, 800];
 
-export interface Proof {
+export interface ProvenReadOptions {
   /** The subjects to read. At least one must have a message, or the replica reports no position. */
   readonly subjects: readonly string[];
   readonly isCurrent: (view: ReplicaView) => boolean | Promise<boolean>;
@@ -28,14 +28,12 @@ export interface Proof {
   readonly onOutdated?: () => Promise<unknown>;
 }
 
-type Timers = Clock;
-
 /** Repeats a read until its result is current. @throws BrokerError */
 export const readUntilCurrent = async <T>(
-  clock: Timers,
+  clock: Clock,
   read: () => Promise<T>,
   isCurrent: (result: T) => boolean | Promise<boolean>,
-  onOutdated?: Proof['onOutdated'],
+  onOutdated?: ProvenReadOptions['onOutdated'],
 ): Promise<T> => {
   for (let attempt = 0; ; attempt++) {
     const result = await read();
@@ -55,8 +53,8 @@ export const readUntilCurrent = async <T>(
  */
 export const readProven = async (
   stream: Stream,
-  clock: Timers,
-  { subjects, isCurrent, onOutdated }: Proof,
+  clock: Clock,
+  { subjects, isCurrent, onOutdated }: ProvenReadOptions,
 ): Promise<ReplicaView['messages'] | undefined> => {
   const read = () => stream.lastOfEach(subjects);
   return (await readUntilCurrent(clock, read, (view) => view === undefined || isCurrent(view), onOutdated))?.messages;
@@ -68,7 +66,7 @@ export interface CurrentView extends Pick<Stream, 'last' | 'state'> {
   readonly readIndex: number;
 }
 
-export const currentView = async (stream: Stream, clock: Timers): Promise<CurrentView> => {
+export const currentView = async (stream: Stream, clock: Clock): Promise<CurrentView> => {
   const readIndex = await stream.readIndex();
   const hasReached = ({ lastSeq }: ReplicaView | StreamState): boolean => lastSeq >= readIndex;
   const state = (filter?: string) => readUntilCurrent(clock, () => stream.state(filter), hasReached);
@@ -76,16 +74,17 @@ export const currentView = async (stream: Stream, clock: Timers): Promise<Curren
     // A replica without the subject reports no position, so a listing has to prove the absence.
     const isCurrent = async (view: ReplicaView): Promise<boolean> =>
       view.messages.size > 0 ? hasReached(view) : !Object.hasOwn((await state(subject)).subjects, subject);
-    const proven = readIndex > 0 ? await readProven(stream, clock, { subjects: [subject], isCurrent }) : undefined;
-    return proven === undefined ? stream.last(subject) : proven.get(subject);
+    const provenMessages =
+      readIndex > 0 ? await readProven(stream, clock, { subjects: [subject], isCurrent }) : undefined;
+    return provenMessages === undefined ? stream.last(subject) : provenMessages.get(subject);
   };
   return { readIndex, state, last };
 };
 
-export const currentState = async (stream: Stream, clock: Timers, filter?: string): Promise<StreamState> =>
+export const currentState = async (stream: Stream, clock: Clock, filter?: string): Promise<StreamState> =>
   (await currentView(stream, clock)).state(filter);
 
-export const currentLast = async (stream: Stream, clock: Timers, subject: string): Promise<StoredMessage | undefined> =>
+export const currentLast = async (stream: Stream, clock: Clock, subject: string): Promise<StoredMessage | undefined> =>
   (await currentView(stream, clock)).last(subject);
 
 export const outdatedError = (): BrokerError => new BrokerError('unavailable', 'the server returned outdated records');
@@ -93,7 +92,7 @@ export const outdatedError = (): BrokerError => new BrokerError('unavailable', '
 /** Lists the subjects that match a filter. @throws BrokerError if no replica has reached `expectedSeq` */
 export const listSubjects = async (
   stream: Stream,
-  clock: Timers,
+  clock: Clock,
   filter: string,
   expectedSeq: number,
 ): Promise<readonly string[]> => {

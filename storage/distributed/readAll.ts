@@ -31,47 +31,47 @@ export const readAll = async (
   visit: (message: StoredMessage) => void,
 ): Promise<number> => {
   const seenSubjects = new Set<string>();
-  const fetchEnd = async (): Promise<number> => (await stream.readIndex()) || (await stream.state()).lastSeq;
-  let lastSeq = knownLastSeq ?? (await fetchEnd());
-  let last: StoredMessage | undefined;
-  const track = (message: StoredMessage): void => {
-    last = message;
+  const fetchLastSeq = async (): Promise<number> => (await stream.readIndex()) || (await stream.state()).lastSeq;
+  let lastSeq = knownLastSeq ?? (await fetchLastSeq());
+  let lastVisited: StoredMessage | undefined;
+  const trackAndVisit = (message: StoredMessage): void => {
+    lastVisited = message;
     seenSubjects.add(message.subject);
     visit(message);
   };
-  const position = (): number => last?.seq ?? options.from - 1;
+  const lastVisitedSeq = (): number => lastVisited?.seq ?? options.from - 1;
   const lagError = new BrokerError('unavailable', 'the replica that serves this read lags behind its leader');
   const attempt = async (): Promise<void> => {
-    if (position() < lastSeq) await stream.scan({ ...options, from: position() + 1 }, track);
+    if (lastVisitedSeq() < lastSeq) await stream.scan({ ...options, from: lastVisitedSeq() + 1 }, trackAndVisit);
     // Only the leader can tell whether the messages after the last visited one are missing or were deleted.
-    for (let fetchCount = 0; position() < lastSeq; fetchCount++) {
+    for (let fetchCount = 0; lastVisitedSeq() < lastSeq; fetchCount++) {
       if (fetchCount === leaderReadsMax) throw lagError;
-      const next = await stream.next(position(), options.filter ?? '>');
+      const next = await stream.next(lastVisitedSeq(), options.filter ?? '>');
       if (next === undefined) return;
-      track(next);
+      trackAndVisit(next);
     }
   };
   const visitRemaining = async (): Promise<void> => {
     const view = await currentView(stream, clock);
     const current = await view.state(options.filter ?? '>');
-    if (current.lastSeq < position()) throw lagError;
+    if (current.lastSeq < lastVisitedSeq()) throw lagError;
     const unseenSubjects = Object.keys(current.subjects).filter((subject) => !seenSubjects.has(subject));
-    await visitLastOfEach(view, unseenSubjects, position(), visit);
+    await visitLastOfEach(view, unseenSubjects, lastVisitedSeq(), visit);
   };
-  for (let pass = 1; position() < lastSeq; pass++) {
+  for (let pass = 1; lastVisitedSeq() < lastSeq; pass++) {
     await retry(attempt, { clock, withinMs: catchUpTimeoutMs, isTransient: (error) => error === lagError });
     // The leader has reported no further message before `lastSeq`. It may be a deposed leader, so check its position.
-    const isShort = position() < lastSeq;
-    if (isShort && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
+    const hasEndedEarly = lastVisitedSeq() < lastSeq;
+    if (hasEndedEarly && options.filter === undefined && (await stream.state()).lastSeq < lastSeq)
       throw new BrokerError('unavailable', 'the stream ends before a message that it has acknowledged');
-    if (isShort) break;
+    if (hasEndedEarly) break;
     if (pass === passesMax) {
       await visitRemaining();
       break;
     }
-    lastSeq = await fetchEnd();
+    lastSeq = await fetchLastSeq();
   }
-  return position();
+  return lastVisitedSeq();
 };
 
 /** Visits the last message of each subject, if it follows the given sequence number. */

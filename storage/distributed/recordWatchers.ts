@@ -121,8 +121,8 @@ export class RecordWatchers {
    */
   async #read({ token, reportedVersion = 0 }: Watcher): Promise<RecordVersion | undefined> {
     const { read } = this.#options;
-    const stored = await read(token, reportedVersion, false);
-    if (stored === undefined || stored.version >= reportedVersion) return stored;
+    const storedVersion = await read(token, reportedVersion, false);
+    if (storedVersion === undefined || storedVersion.version >= reportedVersion) return storedVersion;
     await outwaitDeposedLeader(this.#options);
     return read(token, reportedVersion, true);
   }
@@ -137,12 +137,13 @@ export class RecordWatchers {
       while (watcher.pollsLeft > 0 && isWanted()) {
         const { expected, reportedVersion } = watcher;
         watcher.pollsLeft--;
-        const stored = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
+        const storedVersion = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
         // Discard the result if a local commit has reported a newer version during the read.
-        const isOvertaken =
-          watcher.reportedVersion !== reportedVersion && (stored?.version ?? 0) < (watcher.reportedVersion ?? 0);
-        if (stored !== undefined && !isOvertaken) this.#notify(watcher, stored);
-        if (stored && watcher.expected && compareBytes(stored.data, watcher.expected) === 0) watcher.pollsLeft = 0;
+        const isSuperseded =
+          watcher.reportedVersion !== reportedVersion && (storedVersion?.version ?? 0) < (watcher.reportedVersion ?? 0);
+        if (storedVersion !== undefined && !isSuperseded) this.#notify(watcher, storedVersion);
+        if (storedVersion && watcher.expected && compareBytes(storedVersion.data, watcher.expected) === 0)
+          watcher.pollsLeft = 0;
         else if (watcher.expected === expected && watcher.pollsLeft > 0) await delay(clock, pollMs);
       }
     } catch (error) {

@@ -37,14 +37,14 @@ const passesWithoutHold = 2;
 /**
  * The attempt at a consistent cut is abandoned only after both this many passes and this much time with commits paused.
  */
-const holdMin = { passes: 8, ms: 3_000 };
+const cutAttemptMin = { passes: 8, ms: 3_000 };
 /**
  * Maximum total time of pausing commits. On overloaded servers, the pause expires during each pass, so retrying is
  * futile.
  */
-const holdsMaxMs = 60_000;
+const cutAttemptMaxMs = 60_000;
 /** A read is retried for as long as the election of a stream leader takes. */
-const electionMs = 10_000;
+const readRetryTimeoutMs = 10_000;
 const concurrentCopies = 8;
 
 const copyStates = async (
@@ -54,27 +54,31 @@ const copyStates = async (
   { cut, spool = (data) => () => data }: ReadItemsOptions,
 ): Promise<readonly StateCopy[]> => {
   const copies = new Map<string, StateCopy>();
-  const contextOf = (name: string, storedShardCount?: number) => ({
+  const createContext = (name: string, storedShardCount?: number) => ({
     broker,
     clock,
     address: { cluster, name, shardCount: broker.shardCount, storedShardCount },
   });
   const inboxPrefix = inboxStream({ cluster, name: '' });
-  const add = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
+  const addIfAbsent = (id: string, create: () => StateCopy) => copies.set(id, copies.get(id) ?? create());
   const findDefinitions = async (): Promise<readonly StateCopy[]> => {
     const shardCounts = await commitLogDefinitions(broker, cluster, clock);
     for (const name of [...shardCounts.keys()].sort())
-      add(`keyed ${name}`, () => keyedCopy(contextOf(name, shardCounts.get(name)), 'commit-log', spool));
+      addIfAbsent(`keyed ${name}`, () => keyedCopy(createContext(name, shardCounts.get(name)), 'commit-log', spool));
     for (const stream of [...(await broker.streamNames())].sort()) {
       const oldStream = parseStreamName(cluster, stream);
       if (oldStream?.kind === 'record')
-        add(`keyed ${oldStream.actor}`, () => keyedCopy(contextOf(oldStream.actor), 'stream-per-shard', spool));
-      if (stream.startsWith(inboxPrefix)) add(stream, () => singletonCopy(contextOf(stream.slice(inboxPrefix.length))));
+        addIfAbsent(`keyed ${oldStream.actor}`, () =>
+          keyedCopy(createContext(oldStream.actor), 'stream-per-shard', spool),
+        );
+      if (stream.startsWith(inboxPrefix))
+        addIfAbsent(stream, () => singletonCopy(createContext(stream.slice(inboxPrefix.length))));
     }
     return [...copies.values()];
   };
   const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'timeout', 'unavailable');
-  const readWithRetries = <T>(read: () => Promise<T>) => retry(read, { clock, withinMs: electionMs, isTransient });
+  const readWithRetries = <T>(read: () => Promise<T>) =>
+    retry(read, { clock, withinMs: readRetryTimeoutMs, isTransient });
   let heldCopies: readonly StateCopy[] = [];
   let heldSinceMs: number | undefined;
   try {
@@ -90,7 +94,10 @@ const copyStates = async (
       if (pass < passesWithoutHold) continue;
       heldSinceMs ??= clock.elapsed();
       const heldMs = clock.elapsed() - heldSinceMs;
-      if (heldMs >= holdsMaxMs || (pass >= passesWithoutHold + holdMin.passes && heldMs >= holdMin.ms)) {
+      if (
+        heldMs >= cutAttemptMaxMs ||
+        (pass >= passesWithoutHold + cutAttemptMin.passes && heldMs >= cutAttemptMin.ms)
+      ) {
         cut.onMissed();
         return stateCopies;
       }

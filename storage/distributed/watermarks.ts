@@ -84,9 +84,9 @@ export class Watermarks {
   readonly #key: string;
   readonly #marks = new Map<string, Watermark>();
   readonly #losses = new Map<string, StorageLostError>();
-  readonly #nextPositions = new Map<string, Promise<number | undefined>>();
+  readonly #pendingSeqReads = new Map<string, Promise<number | undefined>>();
   #nextRefresh: Promise<void> | undefined;
-  #saving: Promise<void> = Promise.resolve();
+  #lastSave: Promise<void> = Promise.resolve();
   readonly #timeout: Timeout;
   #saveAtMs = 0;
   #isStopped = false;
@@ -103,7 +103,8 @@ export class Watermarks {
   }
 
   markOf(source: string): number {
-    return (this.#marks.get(source) ?? noWatermark)[1];
+    const [, seq] = this.#marks.get(source) ?? noWatermark;
+    return seq;
   }
 
   /**
@@ -111,7 +112,8 @@ export class Watermarks {
    * repeat.
    */
   generationOf(source: string): number {
-    return (this.#marks.get(source) ?? noWatermark)[0];
+    const [generation] = this.#marks.get(source) ?? noWatermark;
+    return generation;
   }
 
   /** Returns the loss that the last `verify` of this source found. */
@@ -167,9 +169,9 @@ export class Watermarks {
       // which prevents a false report.
       await this.#save();
       await outwaitDeposedLeader(this.#options);
-      foundSeq = await this.#readPosition(source, true);
+      foundSeq = await this.#readLastSeq(source, { needsProof: true });
       if ((foundSeq ?? 0) < expectedSeq && !broker.fencesSubjects)
-        foundSeq = await this.#askOtherReplicas(source, expectedSeq);
+        foundSeq = await this.#readFromOtherLeaders(source, expectedSeq);
     }
     if (generation !== this.generationOf(source)) return this.verifyKnown(source);
     if ((foundSeq ?? 0) >= expectedSeq) {
@@ -204,7 +206,7 @@ export class Watermarks {
 
   /** Saves the newest marks, and stops. */
   async close(): Promise<void> {
-    const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#saving;
+    const saving = this.#timeout.isPending ? this.#saveInBackground() : this.#lastSave;
     this.stop();
     await settlesWithin(this.#options.clock, closeTimeoutMs, saving);
   }
@@ -214,16 +216,16 @@ export class Watermarks {
     this.#timeout.cancel();
   }
 
-  async #askOtherReplicas(source: string, expectedSeq: number): Promise<number | undefined> {
+  async #readFromOtherLeaders(source: string, expectedSeq: number): Promise<number | undefined> {
     const { broker, clock } = this.#options;
     const stream = broker.stream(source.split(' ')[0] ?? '');
-    for (let changes = 1; ; changes++) {
+    for (let leaderChanges = 1; ; leaderChanges++) {
       // If the step-down is denied, the same leader answers again and the loss is reported, so the error can be
       // ignored.
       await stream.stepDown?.().catch(() => undefined);
       await delay(clock, stepDownMs);
       const foundSeq = await this.#fetchLastSeq(source);
-      if ((foundSeq ?? 0) >= expectedSeq || changes === leaderChangesMax || this.#isStopped) return foundSeq;
+      if ((foundSeq ?? 0) >= expectedSeq || leaderChanges === leaderChangesMax || this.#isStopped) return foundSeq;
     }
   }
 
@@ -232,16 +234,16 @@ export class Watermarks {
    */
   #fetchLastSeq(source: string): Promise<number | undefined> {
     const position =
-      this.#nextPositions.get(source) ??
+      this.#pendingSeqReads.get(source) ??
       Promise.resolve().then(() => {
-        this.#nextPositions.delete(source);
-        return this.#readPosition(source);
+        this.#pendingSeqReads.delete(source);
+        return this.#readLastSeq(source);
       });
-    this.#nextPositions.set(source, position);
+    this.#pendingSeqReads.set(source, position);
     return position;
   }
 
-  async #readPosition(source: string, needsProof = false): Promise<number | undefined> {
+  async #readLastSeq(source: string, { needsProof = false } = {}): Promise<number | undefined> {
     const [name = '', subject] = source.split(' ');
     const stream = this.#options.broker.stream(name);
     const view = needsProof ? await currentView(stream, this.#options.clock).catch(undefinedIfMissing) : stream;
@@ -292,9 +294,9 @@ export class Watermarks {
       withinMs: saveTimeoutMs,
       isTransient: (error: unknown) => isBrokerFailure(error, 'conflict'),
     };
-    const saved = this.#saving.then(() => retry(attempt, options));
+    const saved = this.#lastSave.then(() => retry(attempt, options));
     // The caller receives the error through `saved`.
-    this.#saving = saved.catch(() => undefined);
+    this.#lastSave = saved.catch(() => undefined);
     return saved;
   }
 }

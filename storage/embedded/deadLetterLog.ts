@@ -6,14 +6,14 @@ import { deleteAll } from './storeAccess.ts';
 export const deadLetterPrefix = 'letter.';
 const radix = 36;
 /** Numbers are padded so that they sort as text. */
-const numberLength = 8;
+const numberDigits = 8;
 /**
  * The number of ids kept for deduplication. Duplicates come only from retries after a crash, so recent ids are enough.
  */
 const idsMax = 1_000;
 
 /** The stored summary of the log. It is a type alias, because an interface is not assignable to `StoreValue`. */
-type Totals = {
+type LogTotals = {
   /** The number of the newest dead letter, even if it has been removed. */
   readonly last: number;
   readonly bytes: number;
@@ -41,7 +41,7 @@ export class LocalDeadLetterLog implements DeadLetterLog {
     for (const { id, data } of letters) {
       if (ids.has(`${token} ${id}`)) continue;
       ids.add(`${token} ${id}`);
-      entries[`${this.#prefix}${(++last).toString(radix).padStart(numberLength, '0')}.${token}`] = data;
+      entries[`${this.#prefix}${(++last).toString(radix).padStart(numberDigits, '0')}.${token}`] = data;
       bytes += data.length;
     }
     const earlierKeys = this.#listKeys();
@@ -54,7 +54,7 @@ export class LocalDeadLetterLog implements DeadLetterLog {
 
   async next(after: number, token?: string) {
     for (const key of this.#listKeys(token)) {
-      const number = this.#numberOf(key);
+      const number = this.#parseNumber(key);
       // A damaged entry reads as undefined, and must not hide the entries after it.
       const data = number > after ? this.#store.get(key) : undefined;
       if (data !== undefined) return { number, data: data as Uint8Array };
@@ -63,7 +63,7 @@ export class LocalDeadLetterLog implements DeadLetterLog {
   }
 
   async remove(number: number): Promise<boolean> {
-    const keys = this.#listKeys().filter((key) => this.#numberOf(key) === number);
+    const keys = this.#listKeys().filter((key) => this.#parseNumber(key) === number);
     this.#delete(keys);
     return keys.length > 0;
   }
@@ -80,18 +80,18 @@ export class LocalDeadLetterLog implements DeadLetterLog {
     if (remainingIds.length < ids.length) this.#store.put(this.#totalsKey, { ...totals, ids: remainingIds });
   }
 
-  get #totals(): Totals {
-    return (this.#store.get(this.#totalsKey) ?? { last: 0, bytes: 0 }) as Totals;
+  get #totals(): LogTotals {
+    return (this.#store.get(this.#totalsKey) ?? { last: 0, bytes: 0 }) as LogTotals;
   }
 
   #listKeys(token?: string): readonly string[] {
     this.#keys ??= this.#store.keys(this.#prefix);
     if (token === undefined) return this.#keys;
-    return this.#keys.filter((key) => key.slice(this.#prefix.length + numberLength + 1) === token);
+    return this.#keys.filter((key) => key.slice(this.#prefix.length + numberDigits + 1) === token);
   }
 
-  #numberOf(key: string): number {
-    return Number.parseInt(key.slice(this.#prefix.length, this.#prefix.length + numberLength), radix);
+  #parseNumber(key: string): number {
+    return Number.parseInt(key.slice(this.#prefix.length, this.#prefix.length + numberDigits), radix);
   }
 
   #delete(keys: readonly string[]): void {

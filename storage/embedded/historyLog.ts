@@ -22,7 +22,7 @@ const timeDigits = 8;
 const counterDigits = 3;
 const sweepIntervalMs = 3_600_000;
 /** One transaction deletes at most this many segments, and the event loop gets a turn after it. */
-const deletionsMax = 128;
+const deletionBatchSize = 128;
 
 export interface LocalHistoryOptions {
   readonly store: Store;
@@ -49,7 +49,7 @@ export class LocalHistoryLog implements HistoryLog {
    * For each running `removeAll`, the keys added since it began. They are kept, because they belong to a new actor with
    * the same key.
    */
-  readonly #keysToSpare = new Set<Set<string>>();
+  readonly #keysAddedDuringRemoval = new Set<Set<string>>();
   #segmentCount = 0;
   #lastCutoffMs: number | undefined;
 
@@ -63,7 +63,7 @@ export class LocalHistoryLog implements HistoryLog {
     const counter = (this.#segmentCount++ % radix ** counterDigits).toString(radix).padStart(counterDigits, '0');
     const time = Math.max(0, Math.round(clock.now())).toString(radix).padStart(timeDigits, '0');
     const key = `${this.#prefix}${token}.${time}${counter}`;
-    for (const keys of this.#keysToSpare) keys.add(key);
+    for (const keys of this.#keysAddedDuringRemoval) keys.add(key);
     // Start the sweep first, because the write may fail on a full disk until the sweep has freed space.
     void this.#sweepIfDue();
     await groupCommit.addSegment(key, segment);
@@ -80,11 +80,11 @@ export class LocalHistoryLog implements HistoryLog {
     const prefix = `${this.#prefix}${token}.`;
     const newKeys = new Set<string>();
     this.#options.groupCommit.discardSegments((key) => belongsTo(prefix, key));
-    this.#keysToSpare.add(newKeys);
+    this.#keysAddedDuringRemoval.add(newKeys);
     try {
       await this.#deleteInBatches(prefix, (key) => belongsTo(prefix, key) && !newKeys.has(key));
     } finally {
-      this.#keysToSpare.delete(newKeys);
+      this.#keysAddedDuringRemoval.delete(newKeys);
     }
   }
 
@@ -109,10 +109,10 @@ export class LocalHistoryLog implements HistoryLog {
   async #deleteInBatches(prefix: string, isObsolete: (key: string) => boolean): Promise<void> {
     const { store, clock } = this.#options;
     const obsoleteKeys: string[] = [];
-    for (const keys of readKeyBatches(store, prefix, deletionsMax)) {
+    for (const keys of readKeyBatches(store, prefix, deletionBatchSize)) {
       obsoleteKeys.push(...keys.filter(isObsolete));
-      if (obsoleteKeys.length >= deletionsMax) deleteAll(store, obsoleteKeys.splice(0, deletionsMax));
-      if (keys.length === deletionsMax) await delay(clock, 0);
+      if (obsoleteKeys.length >= deletionBatchSize) deleteAll(store, obsoleteKeys.splice(0, deletionBatchSize));
+      if (keys.length === deletionBatchSize) await delay(clock, 0);
     }
     deleteAll(store, obsoleteKeys);
   }

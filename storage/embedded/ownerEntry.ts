@@ -39,10 +39,10 @@ export class OwnerEntry implements AppliedRetention {
     this.#options = options;
     this.#key = ownerPrefix + name;
     this.#keepMs = keepMs;
-    const previous = store.get(this.#key) as StoredOwner | undefined;
-    this.hasPreviousOwnerCrashed = typeof previous === 'string' || previous?.processId !== undefined;
-    const isNoShorter = typeof previous === 'object' && keepMs >= previous.keepMs;
-    this.isApplied = Number.isFinite(keepMs) && (isNoShorter || !hasRecords);
+    const previousOwner = store.get(this.#key) as StoredOwner | undefined;
+    this.hasPreviousOwnerCrashed = typeof previousOwner === 'string' || previousOwner?.processId !== undefined;
+    const isRetentionUnchangedOrLonger = typeof previousOwner === 'object' && keepMs >= previousOwner.keepMs;
+    this.isApplied = Number.isFinite(keepMs) && (isRetentionUnchangedOrLonger || !hasRecords);
     this.#saveAsRunning();
   }
 

@@ -61,12 +61,12 @@ export class LocalRecordReader implements RecordSource {
     this.#sliceEndMs = this.#clock.elapsed() + timeSliceMs;
     while (this.#cursor !== undefined) {
       this.#cursor = this.#readPage(this.#cursor, visitor);
-      await this.#yield();
+      await this.#yieldIfSliceEnded();
     }
     for (const token of this.#changedTokens) {
       visit(visitor, token, readRecord(this.#store, this.#prefix + token));
       this.#changedTokens.delete(token);
-      await this.#yield();
+      await this.#yieldIfSliceEnded();
     }
   }
 
@@ -80,7 +80,7 @@ export class LocalRecordReader implements RecordSource {
     return page?.at(-1)?.[0];
   }
 
-  async #yield(): Promise<void> {
+  async #yieldIfSliceEnded(): Promise<void> {
     if (this.#clock.elapsed() < this.#sliceEndMs) return;
     await delay(this.#clock, 0);
     this.#sliceEndMs = this.#clock.elapsed() + timeSliceMs;

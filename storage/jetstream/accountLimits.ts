@@ -37,13 +37,13 @@ const assumedAccountBytes = 4 * 2 ** 30;
 /**
  * The default fraction of the account's storage per stream. It is small enough for the 32 streams of the older layout.
  */
-const defaultShare = 1 / 40;
+const defaultStorageFraction = 1 / 40;
 
 /**
  * Chooses `max_bytes` for an account that requires it. The server reserves that much space, so a stream takes only a
  * share and leaves the rest for the streams that are created later.
  */
-export const defaultMaxBytes = (limits: AccountLimits, replicas: number, share = defaultShare): number => {
+export const defaultMaxBytes = (limits: AccountLimits, replicas: number, share = defaultStorageFraction): number => {
   const total = Number.isFinite(limits.bytes) ? limits.bytes / (limits.tier ?? replicas) : assumedAccountBytes;
   return Math.floor(Math.min(total * share, limits.bytesPerStream));
 };

@@ -32,7 +32,7 @@ export class AccountSpace {
   /** The bytes that may still be written. It is infinite if the account has no limit. */
   #freeBytes = 0;
   #measuredMs = Number.NEGATIVE_INFINITY;
-  #measuring: Promise<void> | undefined;
+  #pendingMeasurement: Promise<void> | undefined;
 
   constructor(
     connection: NatsConnection,
@@ -55,11 +55,11 @@ export class AccountSpace {
     const bytes = (dataBytes + overheadBytes) * this.#replicas;
     const isCurrent = this.#clock.elapsed() < this.#measuredMs + usageCacheMs;
     if (isCurrent && this.#tryReserve(bytes)) return undefined;
-    this.#measuring ??= this.#measureUsage();
+    this.#pendingMeasurement ??= this.#measureUsage();
     // If the account had no limit at the last measurement, write at once while the new measurement runs in the
     // background.
     if (this.#freeBytes === Number.POSITIVE_INFINITY) return undefined;
-    return this.#measuring.then(() => {
+    return this.#pendingMeasurement.then(() => {
       if (!this.#tryReserve(bytes))
         throw new BrokerError('full', `the account is too close to its JetStream storage limit for ${dataBytes} bytes`);
     });
@@ -95,7 +95,7 @@ export class AccountSpace {
       if (this.#measuredMs === Number.NEGATIVE_INFINITY) this.#freeBytes = Number.POSITIVE_INFINITY;
     } finally {
       this.#measuredMs = this.#clock.elapsed();
-      this.#measuring = undefined;
+      this.#pendingMeasurement = undefined;
     }
   }
 }

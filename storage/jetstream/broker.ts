@@ -6,6 +6,7 @@
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection, ServerInfo } from 'nats';
 import { isAtLeast, provenReadsVersionMin } from '../../bus/nats/versions.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
 import {
@@ -27,7 +28,7 @@ import { DeliveredMessage } from './messages.ts';
 import { bucketConfig, Provisioner, type StreamPlan } from './provisioning.ts';
 import { QuorumWatch } from './quorumWatch.ts';
 import { openError } from './refusals.ts';
-import { type Clients, JetStreamStream, type StreamHost, type Timers } from './stream.ts';
+import { type Clients, JetStreamStream, type StreamHost } from './stream.ts';
 
 const nanosPerMs = 1e6;
 /** The server's default deduplication window. It is shortened to a stream's maximum age, as the server requires. */
@@ -43,7 +44,7 @@ const ageLimits = (maxAgeMs: number | undefined) =>
 
 export class JetStreamBroker implements Broker, StreamHost {
   readonly connection: NatsConnection;
-  readonly clock: Timers;
+  readonly clock: Clock;
   readonly quorum: QuorumWatch;
   readonly space: AccountSpace;
   readonly reads: HedgedReads;
@@ -56,16 +57,16 @@ export class JetStreamBroker implements Broker, StreamHost {
    * Whether the server supported proven reads when this broker was created. Streams are configured for such reads only
    * when they are opened, so a server upgrade takes effect after this process restarts.
    */
-  readonly #startedWithProofs: boolean;
+  readonly #hadProvenReadsAtStart: boolean;
   #lastServer: ServerInfo | undefined;
   #areDirectReadsDenied = false;
   #reconnectListeners: Set<() => void> | undefined;
 
-  constructor(connection: NatsConnection, access: JetStreamSettings, clock: Timers) {
+  constructor(connection: NatsConnection, access: JetStreamSettings, clock: Clock) {
     this.connection = connection;
     this.clock = clock;
     this.#settings = access;
-    this.#startedWithProofs = this.#serverHasProofs;
+    this.#hadProvenReadsAtStart = this.#serverSupportsProvenReads;
     this.#provisioner = new Provisioner(connection, access, clock);
     const { manager } = this.clients(requestTimeoutMs);
     this.quorum = new QuorumWatch({ connection, manager, clock, onChange: access.onQuorumChange });
@@ -83,7 +84,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     return this.#lastServer;
   }
 
-  get #serverHasProofs(): boolean {
+  get #serverSupportsProvenReads(): boolean {
     return isAtLeast(this.#server?.version ?? '0', provenReadsVersionMin);
   }
 
@@ -98,7 +99,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   }
 
   get provesReads(): boolean {
-    return this.#startedWithProofs && !this.#areDirectReadsDenied && this.#serverHasProofs;
+    return this.#hadProvenReadsAtStart && !this.#areDirectReadsDenied && this.#serverSupportsProvenReads;
   }
 
   /** Fetches a stream's read index. Concurrent calls for the same stream share one fetch. */
@@ -281,7 +282,7 @@ export class JetStreamBroker implements Broker, StreamHost {
 const brokers = new WeakMap<NatsConnection, JetStreamBroker>();
 
 /** Waits for the connection, and returns the one broker that all of its users share. */
-export const openBroker = async (access: JetStreamAccess, clock: Timers): Promise<Broker> => {
+export const openBroker = async (access: JetStreamAccess, clock: Clock): Promise<Broker> => {
   const connection = await access.open();
   const broker = brokers.get(connection) ?? new JetStreamBroker(connection, access, clock);
   brokers.set(connection, broker);

@@ -20,9 +20,9 @@ const classifyFailure = (error: unknown): BrokerFailure => {
   if (isWriteConflict(error) || error.code === overlapCode) return 'conflict';
   if (isStreamMissing(error)) return 'missing';
   if (isMessageLimitReached(error)) return 'overflow';
-  const mayPass = error.status >= 500 || error.code === idInFlightCode;
+  const isTransient = error.status >= 500 || error.code === idInFlightCode;
   if (isOutOfSpace(error)) return 'full';
-  return mayPass ? 'unavailable' : 'rejected';
+  return isTransient ? 'unavailable' : 'rejected';
 };
 
 export const throwBrokerError = (error: unknown): never => {

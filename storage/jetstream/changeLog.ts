@@ -29,27 +29,11 @@ import {
 } from '@nats-io/jetstream';
 import { headers, type MsgHdrs, type NatsConnection } from 'nats';
 import { concatBytes } from '../../protocol/bytes.ts';
+import type { ChangeLog, LogEntry, LogLocation, LogSnapshot, LogState } from '../replicatedTables/tables.ts';
 import { deleteMessages, isStreamMissing } from './jetStream.ts';
 import { fetchLeaderInfo } from './leaderInfo.ts';
 import { raiseReplicas } from './replicas.ts';
 
-interface LogLocation {
-  /** The sequence number in the stream. */
-  readonly at: number;
-  /** The writer's own identifier for this position (`LogPosition` in storage/replicatedTables/logPosition.ts). */
-  readonly position?: string | undefined;
-}
-interface WrittenEntry extends LogLocation {
-  readonly bytes: Uint8Array;
-}
-interface LogSnapshot extends LogLocation {
-  readonly pieces: () => AsyncIterable<Uint8Array>;
-}
-interface LogState {
-  readonly copy?: LogSnapshot;
-  /** The newest entry, or the snapshot if no entry follows it. */
-  readonly newest?: LogLocation;
-}
 /** The message that completes a snapshot. */
 interface SnapshotManifest extends LogLocation {
   /** The sequence number of the first piece. */
@@ -67,7 +51,7 @@ interface LogMessage extends Pick<StoredMsg, 'seq' | 'data'> {
 const partBytes = 786_432;
 const timeoutMs = 5_000;
 const fetchOptions = { max_messages: 200, expires: timeoutMs };
-const directReadsMax = 20;
+const singleFetchesMax = 20;
 
 /** An entry may span several messages, and these flags mark its first and last one. */
 const firstPartFlag = 1;
@@ -82,7 +66,7 @@ export interface JetStreamLogOptions {
   readonly replicas: number;
 }
 
-export class JetStreamLog {
+export class JetStreamLog implements ChangeLog {
   readonly #connection: NatsConnection;
   readonly #js: JetStreamClient;
   readonly #manager: JetStreamManager;
@@ -90,7 +74,7 @@ export class JetStreamLog {
   readonly #replicas: number;
   /** The stream's last sequence number, as far as this writer knows. It is undefined until `look` has run. */
   #lastSeq: number | undefined;
-  #publishing: Promise<unknown> = Promise.resolve();
+  #lastPublish: Promise<unknown> = Promise.resolve();
 
   constructor({ connection, name, replicas }: JetStreamLogOptions, manager: JetStreamManager) {
     this.#connection = connection;
@@ -123,7 +107,8 @@ export class JetStreamLog {
   async #createStream(replicas: number): Promise<StreamInfo> {
     const config = { name: this.#name, subjects: [`${this.#name}.>`], num_replicas: replicas, allow_direct: false };
     return this.#manager.streams.add(config).catch((error: unknown) => {
-      if (!isPlacementError(error) || 2 * (replicas - 1) <= this.#replicas) throw error;
+      const isOneFewerAMajority = replicas - 1 > this.#replicas / 2;
+      if (!isPlacementError(error) || !isOneFewerAMajority) throw error;
       return this.#createStream(replicas - 1);
     });
   }
@@ -143,13 +128,13 @@ export class JetStreamLog {
     const last = await this.#fetchLast('log');
     this.#lastSeq = last_seq;
     const storedManifest = manifest?.json<SnapshotManifest>();
-    const copy = storedManifest && {
+    const snapshot = storedManifest && {
       ...storedManifest,
       pieces: () => this.#readPieces(storedManifest.first, storedManifest.pieces),
     };
-    const isEntryNewer = last !== undefined && last.seq > (copy?.at ?? 0);
-    const newest = isEntryNewer ? await this.#findLastCompleteEntry(last, copy?.at ?? 0) : copy;
-    return { ...(copy && { copy }), ...(newest && { newest }) };
+    const isEntryNewer = last !== undefined && last.seq > (snapshot?.at ?? 0);
+    const newest = isEntryNewer ? await this.#findLastCompleteEntry(last, snapshot?.at ?? 0) : snapshot;
+    return { ...(snapshot && { copy: snapshot }), ...(newest && { newest }) };
   }
 
   /**
@@ -169,7 +154,7 @@ export class JetStreamLog {
     return last;
   }
 
-  async *read(after: number): AsyncIterable<WrittenEntry> {
+  async *read(after: number): AsyncIterable<LogEntry> {
     let parts: Uint8Array[] = [];
     for await (const message of this.#readMessages('log', Math.max(0, Math.floor(after)) + 1)) {
       const { seq, data } = message;
@@ -177,7 +162,7 @@ export class JetStreamLog {
       // Discard the parts of an unfinished entry, whose writer died before it sent the last part.
       if (flags & firstPartFlag) parts = [];
       parts.push(data.subarray(1));
-      if (flags & lastPartFlag) yield { at: seq, position: positionOf(message), bytes: concatBytes(...parts) };
+      if (flags & lastPartFlag) yield { at: seq, position: readPositionHeader(message), bytes: concatBytes(...parts) };
     }
   }
 
@@ -193,10 +178,10 @@ export class JetStreamLog {
     await this.#publish('copied', JSON.stringify(manifest));
     // Writers of releases up to 0.2 make their appends conditional on the last entry, so that entry stays.
     const { first_seq } = await this.#ensureStreamState();
-    const replacedSeqs = rangeOf(first_seq, Math.floor(at) - first_seq);
+    const replacedSeqs = consecutiveNumbers(first_seq, Math.floor(at) - first_seq);
     await deleteMessages(this.#manager, this.#name, [
       ...replacedSeqs,
-      ...(previousManifest === undefined ? [] : [...pieceSequencesOf(previousManifest), previousManifest.seq]),
+      ...(previousManifest === undefined ? [] : [...listPieceSeqs(previousManifest), previousManifest.seq]),
     ]);
   }
 
@@ -225,15 +210,15 @@ export class JetStreamLog {
       this.#lastSeq = seq;
       return seq;
     };
-    const published = this.#publishing.then(publish);
+    const published = this.#lastPublish.then(publish);
     // The caller receives the error, which must not block later appends.
-    this.#publishing = published.catch(() => undefined);
+    this.#lastPublish = published.catch(() => undefined);
     return published;
   }
 
   /** Returns the last complete entry. A writer may have died in the middle of the next one. */
   async #findLastCompleteEntry(last: StoredMsg, after: number): Promise<LogLocation | undefined> {
-    if ((last.data[0] ?? 0) & lastPartFlag) return { at: last.seq, position: positionOf(last) };
+    if ((last.data[0] ?? 0) & lastPartFlag) return { at: last.seq, position: readPositionHeader(last) };
     let lastEntry: LogLocation | undefined;
     for await (const entry of this.read(after)) lastEntry = entry;
     return lastEntry;
@@ -255,7 +240,7 @@ export class JetStreamLog {
    */
   async *#readMessages(kind: string, from: number): AsyncIterable<LogMessage> {
     let seq = from;
-    for (let count = 0; count < directReadsMax; count++) {
+    for (let count = 0; count < singleFetchesMax; count++) {
       const next = { seq, next_by_subj: this.#subject(kind) };
       const message = await this.#manager.streams.getMessage(this.#name, next);
       if (message === null) return;
@@ -306,12 +291,12 @@ const placementErrorCodes: ReadonlySet<number> = new Set([10_005, 10_023]);
 const isPlacementError = (error: unknown): boolean =>
   error instanceof JetStreamApiError && placementErrorCodes.has(error.code);
 
-const rangeOf = (first: number, count: number): readonly number[] =>
+const consecutiveNumbers = (first: number, count: number): readonly number[] =>
   Array.from({ length: Math.max(0, count) }, (_, at) => first + at);
 
-const pieceSequencesOf = (manifest: StoredMsg): readonly number[] => {
+const listPieceSeqs = (manifest: StoredMsg): readonly number[] => {
   const { first, numbers, pieces } = manifest.json<SnapshotManifest>();
-  return numbers ?? rangeOf(first, pieces);
+  return numbers ?? consecutiveNumbers(first, pieces);
 };
 
-const positionOf = ({ header }: LogMessage): string | undefined => header?.get(positionHeader) || undefined;
+const readPositionHeader = ({ header }: LogMessage): string | undefined => header?.get(positionHeader) || undefined;

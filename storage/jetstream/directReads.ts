@@ -24,17 +24,17 @@ export const readDirect = async (
       throw new BrokerError('unavailable', `a direct read failed: ${code} ${description}`);
     // Each reply carries its predecessor's sequence number. Fail on a gap, or a lost reply would look like an absent
     // record.
-    if (Number(headerOf(reply, 'Last-Sequence')) !== previousSeq) break;
+    if (Number(readNatsHeader(reply, 'Last-Sequence')) !== previousSeq) break;
     if (code === endOfBatchStatus) {
-      if (Number(headerOf(reply, 'Num-Pending')) > 0) break;
-      return { messages, lastSeq: Number(headerOf(reply, 'UpTo-Sequence')) };
+      if (Number(readNatsHeader(reply, 'Num-Pending')) > 0) break;
+      return { messages, lastSeq: Number(readNatsHeader(reply, 'UpTo-Sequence')) };
     }
-    previousSeq = Number(headerOf(reply, 'Sequence'));
-    const subject = headerOf(reply, 'Subject');
-    const storedMs = Date.parse(headerOf(reply, 'Time-Stamp'));
+    previousSeq = Number(readNatsHeader(reply, 'Sequence'));
+    const subject = readNatsHeader(reply, 'Subject');
+    const storedMs = Date.parse(readNatsHeader(reply, 'Time-Stamp'));
     messages.set(subject, toStoredMessage({ seq: previousSeq, subject, data: reply.data }, reply.headers, storedMs));
   }
   throw new BrokerError('timeout', 'the reply to a direct read is missing or incomplete');
 };
 
-const headerOf = ({ headers }: Msg, name: string): string => headers?.last(`Nats-${name}`) ?? '';
+const readNatsHeader = ({ headers }: Msg, name: string): string => headers?.last(`Nats-${name}`) ?? '';

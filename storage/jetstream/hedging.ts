@@ -7,8 +7,6 @@ import { settlesWithin } from '../../timing/waiting.ts';
 import { isBrokerFailure, type StoredMessage } from '../broker.ts';
 import { requestTimeoutMs } from './jetStream.ts';
 
-type Timers = Clock;
-
 /** The interval between the attempts of a read while its stream is electing a leader. */
 const electionHedgeMs = 400;
 /**
@@ -19,7 +17,7 @@ const scanHedgeMs = 250;
 const hedgedScanMax = { messages: 256, bytes: 4_000_000 };
 
 /** Repeats a read at the given interval, without cancelling earlier attempts, and settles with the first to settle. */
-const hedgedRead = <T>(clock: Timers, intervalMs: number, read: () => Promise<T>): Promise<T> => {
+const hedgedRead = <T>(clock: Clock, intervalMs: number, read: () => Promise<T>): Promise<T> => {
   let timer: object;
   return new Promise<T>((resolve, reject) => {
     const attempt = (): void => {
@@ -35,10 +33,10 @@ const hedgedRead = <T>(clock: Timers, intervalMs: number, read: () => Promise<T>
  * that a new leader is found soon after its election. A stream that is merely slow gets no extra load.
  */
 export class HedgedReads {
-  readonly #clock: Timers;
+  readonly #clock: Clock;
   readonly #failingStreams = new Set<string>();
 
-  constructor(clock: Timers) {
+  constructor(clock: Clock) {
     this.#clock = clock;
   }
 
@@ -71,43 +69,44 @@ export interface ScanSources {
 
 /** Visits the messages from a consumer, or from the leader if the consumer fails or is slow to start. */
 export const hedgedScan = async (
-  clock: Timers,
+  clock: Clock,
   { consume, fetch }: ScanSources,
   visit: (message: StoredMessage) => void,
 ): Promise<void> => {
   const consumerAbort = new AbortController();
-  let isNeeded = true;
+  let isFallbackNeeded = true;
   const fetchAll = async (): Promise<readonly StoredMessage[] | undefined> => {
     const messages: StoredMessage[] = [];
     let bytes = 0;
     for await (const message of fetch()) {
       bytes += message.data.length;
-      if (!isNeeded || messages.push(message) > hedgedScanMax.messages || bytes > hedgedScanMax.bytes) return undefined;
+      if (!isFallbackNeeded || messages.push(message) > hedgedScanMax.messages || bytes > hedgedScanMax.bytes)
+        return undefined;
     }
     return messages;
   };
   const receive = (message: StoredMessage): void => {
-    isNeeded = false;
+    isFallbackNeeded = false;
     if (!consumerAbort.signal.aborted) visit(message);
   };
-  const consumed = consume(receive, consumerAbort.signal).then(() => {
-    isNeeded = false;
+  const consumerScan = consume(receive, consumerAbort.signal).then(() => {
+    isFallbackNeeded = false;
   });
-  const hedge = async (): Promise<void> => {
+  const runFallback = async (): Promise<void> => {
     // If this fallback fails, ignore its error and return the consumer's result or error.
-    const messages = isNeeded ? await fetchAll().catch(() => undefined) : undefined;
-    if (messages === undefined || !isNeeded) return consumed;
+    const messages = isFallbackNeeded ? await fetchAll().catch(() => undefined) : undefined;
+    if (messages === undefined || !isFallbackNeeded) return consumerScan;
     consumerAbort.abort();
     for (const message of messages) visit(message);
   };
-  await settlesWithin(clock, scanHedgeMs, consumed);
-  const hedged = hedge();
+  await settlesWithin(clock, scanHedgeMs, consumerScan);
+  const fallbackScan = runFallback();
   // Finish as soon as the consumer succeeds. If it fails or was aborted, the fallback decides the outcome.
   await Promise.race([
-    hedged,
-    consumed.then(
-      () => (consumerAbort.signal.aborted ? hedged : undefined),
-      () => hedged,
+    fallbackScan,
+    consumerScan.then(
+      () => (consumerAbort.signal.aborted ? fallbackScan : undefined),
+      () => fallbackScan,
     ),
   ]);
 };

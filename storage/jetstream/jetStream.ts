@@ -86,7 +86,10 @@ export class LeaderlessStreamReaper {
 
 /** Error codes for which the JetStream client has no constant. */
 const extraErrorCodes = {
+  accountResourcesExceeded: 10_002,
+  insufficientResources: 10_023,
   sequenceMissing: 10_043,
+  storageResourcesExceeded: 10_047,
   deleteFailed: 10_057,
   streamDiffers: 10_058,
   subjectsOverlap: 10_065,
@@ -94,7 +97,12 @@ const extraErrorCodes = {
   idInProcess: 10_158,
 } as const;
 
-const outOfSpaceCodes: ReadonlySet<number> = new Set([10_002, 10_023, 10_047, extraErrorCodes.storeFailed]);
+const outOfSpaceCodes: ReadonlySet<number> = new Set([
+  extraErrorCodes.accountResourcesExceeded,
+  extraErrorCodes.insufficientResources,
+  extraErrorCodes.storageResourcesExceeded,
+  extraErrorCodes.storeFailed,
+]);
 
 /** Whether the server, the account or the stream is out of space, or the disk has failed. */
 export const isOutOfSpace = (error: unknown): error is JetStreamApiError =>

@@ -34,10 +34,10 @@ export const quorumAgeMs = ({ cluster }: StreamInfo): number => {
 };
 
 /** A follower counts as absent after this much silence. A healthy follower answers a heartbeat every second. */
-const absentMs = 1_500;
+const absentAfterMs = 1_500;
 
 export const hasAbsentReplica = ({ cluster }: StreamInfo): boolean =>
-  cluster?.replicas?.some(({ active }) => active <= 0 || active / nanosPerMs > absentMs) === true;
+  cluster?.replicas?.some(({ active }) => active <= 0 || active / nanosPerMs > absentAfterMs) === true;
 
 /** @throws BrokerError `unavailable` if only followers reply, or the errors of the JetStream client */
 export const fetchLeaderInfo = async (
@@ -46,8 +46,8 @@ export const fetchLeaderInfo = async (
   name: string,
   options: { readonly subjects_filter?: string; readonly deleted_details?: boolean } = {},
 ): Promise<StreamInfo> => {
-  const first = await manager.streams.info(name, options);
-  if (isFromLeader(first)) return first;
+  const firstReply = await manager.streams.info(name, options);
+  if (isFromLeader(firstReply)) return firstReply;
   // A nearby follower would always reply first, so all replies are collected.
   const { apiPrefix, timeout: maxWait = 0 } = manager.getOptions();
   const request = JSON.stringify(options);

@@ -11,7 +11,7 @@ export const toNatsHeaders = (fields: MessageHeaders = {}): MsgHdrs => {
   return headers;
 };
 
-const headersOf = (headers: MsgHdrs | undefined): MessageHeaders =>
+const fromNatsHeaders = (headers: MsgHdrs | undefined): MessageHeaders =>
   Object.fromEntries(headers?.keys().map((name) => [name, headers.get(name)]) ?? []);
 
 export const fromLeaderReply = (message: StoredMsg | null): StoredMessage | undefined =>
@@ -27,7 +27,7 @@ export const toStoredMessage = (
   data,
   storedMs,
   header: (name) => headers?.get(name) || undefined,
-  headers: () => headersOf(headers),
+  headers: () => fromNatsHeaders(headers),
 });
 
 /** Wraps a nats.js message and parses its metadata lazily, because a scan may visit millions of messages. */
@@ -59,7 +59,7 @@ export class DeliveredMessage implements StoredMessage, IncomingMessage {
   }
 
   headers(): MessageHeaders {
-    return headersOf(this.#message.headers);
+    return fromNatsHeaders(this.#message.headers);
   }
 
   respond(data?: Uint8Array): void {

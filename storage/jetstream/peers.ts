@@ -62,41 +62,41 @@ const timeoutMs = 5_000;
  * Returns the peer ids of a Raft group as one server sees it. A server omits itself from `replicas`, so it is added
  * here.
  */
-const membersOf = (server: string, { leader, replicas }: RaftGroup): readonly string[] => [
+const listGroupPeerIds = (server: string, { leader, replicas }: RaftGroup): readonly string[] => [
   peerIdOf(server),
   ...(leader === '' ? [] : [peerIdOf(leader)]),
   ...replicas.map(({ peer }) => peer),
 ];
 
-/** @param system a connection to the system account */
-export const findPeers = async (system: NatsConnection): Promise<Peers> => {
-  const answering = new Set<string>();
+/** @param systemConnection a connection to the system account */
+export const findPeers = async (systemConnection: NatsConnection): Promise<Peers> => {
+  const respondingServers = new Set<string>();
   const streams = new Map<string, { ids: Set<string>; last: Map<string, number>; isSure: boolean }>();
   let ids: ReadonlySet<string> | undefined;
   const request = JSON.stringify({ account: storeAccount, streams: true });
   const options = { strategy: 'stall', stall: stallMs, maxWait: timeoutMs } as const;
-  for await (const message of await system.requestMany('$SYS.REQ.SERVER.PING.JSZ', request, options)) {
+  for await (const message of await systemConnection.requestMany('$SYS.REQ.SERVER.PING.JSZ', request, options)) {
     const { server, data } = responseSchema.parse(message.json());
-    answering.add(server.name);
-    if (data?.meta_cluster?.leader === server.name) ids = new Set(membersOf(server.name, data.meta_cluster));
+    respondingServers.add(server.name);
+    if (data?.meta_cluster?.leader === server.name) ids = new Set(listGroupPeerIds(server.name, data.meta_cluster));
     for (const { cluster, name, state } of data?.account_details.flatMap((account) => account.stream_detail) ?? []) {
       const stream = streams.get(name) ?? { ids: new Set(), last: new Map(), isSure: false };
-      const group = membersOf(server.name, cluster ?? { leader: '', replicas: [] });
+      const group = listGroupPeerIds(server.name, cluster ?? { leader: '', replicas: [] });
       if (cluster?.leader === server.name) Object.assign(stream, { ids: new Set(group), isSure: true });
       else if (!stream.isSure) for (const id of group) stream.ids.add(id);
       stream.last.set(peerIdOf(server.name), state.last_seq);
       streams.set(name, stream);
     }
   }
-  return { answering, ids, streams };
+  return { answering: respondingServers, ids, streams };
 };
 
 /**
  * Requests the removal of a peer. A leader that removes itself may not reply, so call `findPeers` to learn the outcome.
  */
-export const removePeer = async (system: NatsConnection, id: string): Promise<void> => {
+export const removePeer = async (systemConnection: NatsConnection, id: string): Promise<void> => {
   const request = JSON.stringify({ peer: '', peer_id: id });
-  await system.request('$JS.API.SERVER.REMOVE', request, { timeout: timeoutMs }).catch(() => undefined);
+  await systemConnection.request('$JS.API.SERVER.REMOVE', request, { timeout: timeoutMs }).catch(() => undefined);
 };
 
 /**
@@ -108,39 +108,41 @@ const attemptsPerReplica = 5;
  * Moves stream replicas off departing servers, one at a time. A new replica starts empty, and two empty replicas could
  * outvote the complete one, so each must catch up before the next step. A replica that the server reports as current
  * may still be empty.
- * @param store a connection to the JetStream account
- * @param leaving the departing servers, by peer id
- * @param before an earlier result of `findPeers`
+ * @param storeConnection a connection to the JetStream account
+ * @param departingServers the departing servers, by peer id
+ * @param earlierPeers an earlier result of `findPeers`
  * @param replicas the replica count for streams that are on only one server
  * @param attempt the number of unsuccessful attempts so far
  * @returns the ids of the departing servers that still hold replicas
  */
 export const moveReplicas = async (
-  store: NatsConnection,
-  leaving: ReadonlyMap<string, { readonly name: string }>,
-  { answering, streams }: Peers,
-  before: Peers,
+  storeConnection: NatsConnection,
+  departingServers: ReadonlyMap<string, { readonly name: string }>,
+  { answering: respondingServers, streams }: Peers,
+  earlierPeers: Peers,
   replicas: number,
   attempt: number,
 ): Promise<ReadonlySet<string>> => {
-  const manager = await jetstreamManager(store, { timeout: timeoutMs });
-  const onlineNames = new Map([...answering].map((name) => [peerIdOf(name), name]));
+  const manager = await jetstreamManager(storeConnection, { timeout: timeoutMs });
+  const onlineNames = new Map([...respondingServers].map((name) => [peerIdOf(name), name]));
   const removeReplica = async (stream: string, peer: string | undefined): Promise<void> => {
-    await store.request(`$JS.API.STREAM.PEER.REMOVE.${stream}`, JSON.stringify({ peer }), { timeout: timeoutMs });
+    await storeConnection.request(`$JS.API.STREAM.PEER.REMOVE.${stream}`, JSON.stringify({ peer }), {
+      timeout: timeoutMs,
+    });
   };
   const neededPeers = new Set<string>();
-  for (const [stream, { ids, last }] of streams) {
-    const departing = [...ids].filter((id) => leaving.has(id));
-    const nextToRemove = departing[attempt % departing.length];
+  for (const [stream, { ids, last: lastSeqByPeer }] of streams) {
+    const departingIds = [...ids].filter((id) => departingServers.has(id));
+    const nextToRemove = departingIds[attempt % departingIds.length];
     if (nextToRemove === undefined) continue;
-    for (const id of departing) neededPeers.add(id);
-    const expectedSeq = Math.max(...(before.streams.get(stream)?.last.values() ?? [Number.POSITIVE_INFINITY]));
+    for (const id of departingIds) neededPeers.add(id);
+    const expectedSeq = Math.max(...(earlierPeers.streams.get(stream)?.last.values() ?? [Number.POSITIVE_INFINITY]));
     const otherReplicas = [...ids].filter((id) => id !== nextToRemove && onlineNames.has(id));
-    const isCaughtUp = (id: string): boolean => (last.get(id) ?? -1) >= expectedSeq;
+    const isCaughtUp = (id: string): boolean => (lastSeqByPeer.get(id) ?? -1) >= expectedSeq;
     const laggingReplica = otherReplicas.find((id) => !isCaughtUp(id));
     if (ids.size === 1) await manager.streams.update(stream, { num_replicas: replicas });
     else if (otherReplicas.length > 0 && laggingReplica === undefined)
-      await removeReplica(stream, leaving.get(nextToRemove)?.name);
+      await removeReplica(stream, departingServers.get(nextToRemove)?.name);
     else if (
       laggingReplica !== undefined &&
       [...ids].some(isCaughtUp) &&

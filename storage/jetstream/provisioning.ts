@@ -72,7 +72,7 @@ export class Provisioner {
   readonly #fullyReplicated = new Set<string>();
   #batch: Batch | undefined;
   #riskCheck: Promise<void> | undefined;
-  #raiseTimer: object | undefined;
+  #replicaRaiseTimer: object | undefined;
 
   /** @param clock without it, replica counts are raised only by `ensure` */
   constructor(
@@ -85,7 +85,7 @@ export class Provisioner {
     this.#settings = settings;
     this.#clock = clock;
     this.#lookupTimeoutMs = lookupMs;
-    void connection.closed().then(() => this.#raiseTimer && clock?.cancel(this.#raiseTimer));
+    void connection.closed().then(() => this.#replicaRaiseTimer && clock?.cancel(this.#replicaRaiseTimer));
   }
 
   /** Registers a stream that this process uses but may never create, so that its replica count is raised too. */
@@ -105,13 +105,13 @@ export class Provisioner {
     const { lookups, limits } = await checked;
     const manager = await this.#createManager(plan.timeoutMs ?? openTimeoutMs);
     const lookupResult = lookups[index];
-    const current = typeof lookupResult === 'object' ? lookupResult : await this.#create(manager, plan, limits);
-    const changes = requiredConfigChanges(current, plan);
-    if (changes !== undefined) await manager.streams.update(current.name, changes);
-    if (current.num_replicas >= this.#settings.replicas) this.#markReplicated(current.name);
-    else if (typeof lookupResult === 'object') await this.#raiseReplicas(manager, current.name);
-    else this.track(current.name);
-    this.#riskCheck ??= this.#reportRisks(current.max_bytes > 0);
+    const currentConfig = typeof lookupResult === 'object' ? lookupResult : await this.#create(manager, plan, limits);
+    const changes = requiredConfigChanges(currentConfig, plan);
+    if (changes !== undefined) await manager.streams.update(currentConfig.name, changes);
+    if (currentConfig.num_replicas >= this.#settings.replicas) this.#markReplicated(currentConfig.name);
+    else if (typeof lookupResult === 'object') await this.#raiseReplicas(manager, currentConfig.name);
+    else this.track(currentConfig.name);
+    this.#riskCheck ??= this.#reportRisks(currentConfig.max_bytes > 0);
     await this.#riskCheck;
     return lookupResult === 'missing';
   }
@@ -178,7 +178,7 @@ export class Provisioner {
     }
   }
 
-  async #reportRisks(isSized: boolean): Promise<void> {
+  async #reportRisks(hasStreamSizeLimit: boolean): Promise<void> {
     const { onServerRisk, replicas } = this.#settings;
     const { version = '', cluster } = this.#connection.info ?? {};
     const isClustered = Boolean(cluster) && replicas > 1;
@@ -186,7 +186,8 @@ export class Provisioner {
     // Without a meta leader the limits are unknown, but existing streams still work, so the next `ensure` asks again.
     const account = await (await this.#createManager(this.#lookupTimeoutMs)).getAccountInfo().catch(() => undefined);
     if (account === undefined) this.#riskCheck = undefined;
-    const hasSizeLimit = isSized || (account !== undefined && Number.isFinite(limitsOf(account, replicas).bytes));
+    const hasSizeLimit =
+      hasStreamSizeLimit || (account !== undefined && Number.isFinite(limitsOf(account, replicas).bytes));
     for (const risk of listServerRisks(version, isClustered, hasSizeLimit)) onServerRisk({ version, ...risk });
   }
 
@@ -203,11 +204,11 @@ export class Provisioner {
   /** Retries until every stream has its replicas, because the missing servers may join at any time. */
   #scheduleReplicaRaise(): void {
     if (this.#settings.replicas === 1 || this.#maybeUnderReplicated.size === 0 || this.#connection.isClosed()) return;
-    this.#raiseTimer ??= this.#clock?.after(replicaRaiseIntervalMs, async () => {
+    this.#replicaRaiseTimer ??= this.#clock?.after(replicaRaiseIntervalMs, async () => {
       const manager = await this.#createManager(openTimeoutMs);
       for (const name of [...this.#maybeUnderReplicated])
         if (!this.#connection.isClosed()) await this.#raiseReplicas(manager, name);
-      this.#raiseTimer = undefined;
+      this.#replicaRaiseTimer = undefined;
       this.#scheduleReplicaRaise();
     });
   }
@@ -227,11 +228,17 @@ const lookUpStream = ({ streams }: JetStreamManager, name: string): Promise<Look
  * Returns the settings to update, or undefined if none differs. Needless updates are avoided because they can fail on a
  * full disk.
  */
-const requiredConfigChanges = (current: StreamConfig, plan: StreamPlan): Partial<StreamUpdateConfig> | undefined => {
+const requiredConfigChanges = (
+  currentConfig: StreamConfig,
+  plan: StreamPlan,
+): Partial<StreamUpdateConfig> | undefined => {
   const { config, maxBytes = 0, updates } = plan;
   const size = Math.min(maxBytes, config.max_bytes ?? maxBytes);
-  const changes = { ...updates, ...(current.max_bytes > 0 && size > current.max_bytes && { max_bytes: size }) };
-  const currentSettings = new Map(Object.entries(current));
+  const changes = {
+    ...updates,
+    ...(currentConfig.max_bytes > 0 && size > currentConfig.max_bytes && { max_bytes: size }),
+  };
+  const currentSettings = new Map(Object.entries(currentConfig));
   const differs = Object.entries(changes).some(
     ([key, value]) => String(value) !== String(currentSettings.get(key) ?? false),
   );

@@ -38,13 +38,13 @@ const defaultTickMs = 500;
  * Probing starts after this many ticks without evidence of a quorum. Even a healthy stream's evidence can be a second
  * old.
  */
-const probeTicks = 3;
-const suspectTicks = 5;
+const probeAfterTicks = 3;
+const suspectAfterTicks = 5;
 /**
  * Reads are rejected after this many ticks without a quorum. Earlier reads are safe, because an election takes longer.
  */
-const distrustReadsTicks = 7;
-const switchServerTicks = 8;
+const rejectReadsAfterTicks = 7;
+const switchServerAfterTicks = 8;
 /** The time that the next server gets to show a quorum. */
 const newServerGraceTicks = 4;
 /**
@@ -60,10 +60,10 @@ export class QuorumWatch {
   /** The streams to probe, with the one that last had a quorum at the end. */
   #streams = new Set<string>();
   /** The tick at which each server was last advertised. */
-  readonly #addresses = new Map<string, number>();
+  readonly #lastSeenTickByAddress = new Map<string, number>();
   #tick = 0;
   #lastQuorumTick = 0;
-  #switchServerTick = 0;
+  #earliestSwitchTick = 0;
   #hasSwitchedServer = false;
   readonly #timeout: Timeout;
 
@@ -76,7 +76,7 @@ export class QuorumWatch {
 
   /** Whether a read may have been answered by a deposed leader. */
   get isInDoubt(): boolean {
-    return this.#tick - this.#lastQuorumTick >= distrustReadsTicks;
+    return this.#tick - this.#lastQuorumTick >= rejectReadsAfterTicks;
   }
 
   /** Adds a stream to probe. It need not exist yet. Nothing is probed unless the server is part of a cluster. */
@@ -94,13 +94,13 @@ export class QuorumWatch {
 
   /** Probes at once, so that reads resume soon after a reconnect. */
   reconnected(): void {
-    this.#switchServerTick = this.#tick + newServerGraceTicks;
+    this.#earliestSwitchTick = this.#tick + newServerGraceTicks;
     this.#probe(probeSampleSize);
   }
 
   #schedule(): void {
     const { connection } = this.#options;
-    for (const address of connection.info?.connect_urls ?? []) this.#addresses.set(address, this.#tick);
+    for (const address of connection.info?.connect_urls ?? []) this.#lastSeenTickByAddress.set(address, this.#tick);
     this.#timeout.start(this.#tickMs, () => {
       this.#tick++;
       this.#check();
@@ -111,8 +111,8 @@ export class QuorumWatch {
   #check(): void {
     if (this.#streams.size === 0) this.committed();
     const silentTicks = this.#tick - this.#lastQuorumTick;
-    if (silentTicks >= probeTicks) this.#probe(silentTicks >= suspectTicks ? probeSampleSize : 1);
-    if (silentTicks >= switchServerTicks && this.#tick >= this.#switchServerTick) this.#switchServer();
+    if (silentTicks >= probeAfterTicks) this.#probe(silentTicks >= suspectAfterTicks ? probeSampleSize : 1);
+    if (silentTicks >= switchServerAfterTicks && this.#tick >= this.#earliestSwitchTick) this.#switchServer();
   }
 
   #probe(count: number): void {
@@ -138,7 +138,7 @@ export class QuorumWatch {
 
   #recordQuorum(tick: number): void {
     this.#lastQuorumTick = Math.max(this.#lastQuorumTick, tick);
-    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= suspectTicks) return;
+    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= suspectAfterTicks) return;
     this.#hasSwitchedServer = false;
     this.#options.onChange?.(true, this.#options.connection.getServer());
   }
@@ -146,14 +146,14 @@ export class QuorumWatch {
   #switchServer(): void {
     const { connection, onChange } = this.#options;
     const server = connection.getServer();
-    this.#switchServerTick = this.#tick + newServerGraceTicks;
+    this.#earliestSwitchTick = this.#tick + newServerGraceTicks;
     // An empty address means that the client is already reconnecting.
     if (server === '') return;
     if (!this.#hasSwitchedServer) onChange?.(false, server);
     this.#hasSwitchedServer = true;
-    for (const [address, tick] of this.#addresses)
-      if (tick < this.#tick - addressRetentionTicks) this.#addresses.delete(address);
-    addServers(connection, [...this.#addresses.keys()]);
+    for (const [address, tick] of this.#lastSeenTickByAddress)
+      if (tick < this.#tick - addressRetentionTicks) this.#lastSeenTickByAddress.delete(address);
+    addServers(connection, [...this.#lastSeenTickByAddress.keys()]);
     switchServer(connection);
   }
 }

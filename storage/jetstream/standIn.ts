@@ -26,8 +26,8 @@ export const connectStandIn = async (credentials: object): Promise<StandInConnec
       connection.publish(heartbeatSubject(standIn), watchdogHeartbeat(standIn.processId, standIn.version)),
     reportHang: async (standIn, { token, eventId }) => {
       const { processId, version, hungSubjects } = standIn;
-      const verdict = utf8(`${processId} ${token} ${eventId}`);
-      await connection.request(hungSubjects[shardOf(token, { shardCount: hungSubjects.length })] ?? '', verdict, {
+      const hangReport = utf8(`${processId} ${token} ${eventId}`);
+      await connection.request(hungSubjects[shardOf(token, { shardCount: hungSubjects.length })] ?? '', hangReport, {
         timeout: reportTimeoutMs,
       });
       connection.publish(heartbeatSubject(standIn), deathNotice(processId, version));

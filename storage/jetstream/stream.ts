@@ -56,12 +56,10 @@ export interface Clients {
   readonly manager: Promise<JetStreamManager>;
 }
 
-export type Timers = Clock;
-
 /** What a stream needs from its broker. */
 export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'streamNames' | 'onReconnect'> {
   readonly connection: NatsConnection;
-  readonly clock: Timers;
+  readonly clock: Clock;
   readonly quorum: QuorumWatch;
   readonly space: AccountSpace;
   readonly reads: HedgedReads;
@@ -149,7 +147,7 @@ export class JetStreamStream implements Stream {
         return undefined;
       });
     try {
-      return await this.#query(read, true);
+      return await this.#query(read, { isDirect: true });
     } catch (error) {
       // Check whether the stream has direct gets disabled, as releases up to 0.5 leave it. No server responds in that
       // case.
@@ -170,7 +168,7 @@ export class JetStreamStream implements Stream {
     return fromLeaderReply(await this.#query(() => streams.getMessage(this.#name, query)));
   }
 
-  async #query<T>(request: () => Promise<T>, isDirect = false): Promise<T> {
+  async #query<T>(request: () => Promise<T>, { isDirect = false } = {}): Promise<T> {
     const { clock, quorum, reads } = this.#broker;
     const attempt = () => request().catch(throwBrokerError);
     const read = () => (this.#isClustered ? reads.run(this.#name, this.#timeoutMs, attempt, isDirect) : attempt());

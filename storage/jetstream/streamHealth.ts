@@ -25,19 +25,21 @@ const nearlyFullFraction = 0.9;
 /** A follower that lags by more than this many operations is reported as catching up. */
 const lagMax = 1_000;
 
-const replicationProblemOf = (
+const findReplicationProblem = (
   { cluster, config }: Pick<StreamInfo, 'cluster' | 'config'>,
   expectedReplicas: number,
 ): string | undefined => {
-  const { num_replicas: configured } = config;
+  const { num_replicas: configuredReplicas } = config;
   if (cluster?.replicas !== undefined && !cluster.leader) return 'no leader; start the missing NATS servers';
-  if (configured < expectedReplicas && !isStandalone({ ...(cluster && { cluster }) }))
-    return `only ${configured} of ${expectedReplicas} replicas configured; a running process adds the rest once the servers and the account allow it, unless nats.replicas is set`;
+  if (configuredReplicas < expectedReplicas && !isStandalone({ ...(cluster && { cluster }) }))
+    return `only ${configuredReplicas} of ${expectedReplicas} replicas configured; a running process adds the rest once the servers and the account allow it, unless nats.replicas is set`;
   const followers = cluster?.replicas ?? [];
   const laggingServers = followers.filter(({ offline, lag = 0 }) => offline || lag > lagMax).map(({ name }) => name);
   if (laggingServers.length > 0)
     return `the replica on ${laggingServers.sort().join(' and ')} is offline or catching up`;
-  return followers.length + 1 < configured ? `${configured - followers.length - 1} replicas have no server` : undefined;
+  return followers.length + 1 < configuredReplicas
+    ? `${configuredReplicas - followers.length - 1} replicas have no server`
+    : undefined;
 };
 
 /** @throws the server's error if the streams cannot be listed */
@@ -54,7 +56,7 @@ export const inspectStreams = async (
     try {
       const info = await manager.streams.info(stream);
       infos.push(info);
-      const problem = replicationProblemOf(info, settings.replicas);
+      const problem = findReplicationProblem(info, settings.replicas);
       return problem === undefined ? [] : [{ stream, problem }];
     } catch (error) {
       return isStreamMissing(error) ? [] : [{ stream, problem: `unavailable (${errorText(error)})` }];

@@ -58,7 +58,8 @@ export const readStream = (options: ReadStreamOptions): Promise<void> => {
 
 const scanUntilComplete = async (options: ReadStreamOptions): Promise<void> => {
   const waitsMs = options.connection.info?.cluster ? [...placementWaitsMs] : [];
-  while (!options.signal?.aborted && !(await new ScanAttempt(options).run(waitsMs.shift())));
+  let isComplete = false;
+  while (!isComplete && !options.signal?.aborted) isComplete = await new ScanAttempt(options).run(waitsMs.shift());
 };
 
 /** One attempt with one consumer. The server pushes messages for as long as this process responds to flow control. */
@@ -68,7 +69,7 @@ class ScanAttempt {
   /** The number of messages that have arrived. `#expectedCount` is the number that existed when the scan began. */
   #receivedCount = 0;
   #expectedCount = Number.POSITIVE_INFINITY;
-  #hasReceived = false;
+  #hasRecentActivity = false;
   #failure: { readonly error: unknown } | undefined;
   #finish: (isComplete: boolean) => void = () => {};
 
@@ -77,12 +78,12 @@ class ScanAttempt {
     this.#inbox = createInbox(inboxPrefixOf(options.connection));
   }
 
-  /** Returns false if some messages were lost, or if the consumer showed no sign of life within `startMs`. */
-  async run(startMs: number | undefined): Promise<boolean> {
+  /** Returns false if some messages were lost, or if the consumer showed no sign of life within `startTimeoutMs`. */
+  async run(startTimeoutMs: number | undefined): Promise<boolean> {
     const { clock, connection, filter, from, headersOnly = false, manager, stream } = this.#options;
     const subscription = connection.subscribe(this.#inbox, { callback: (_, message) => this.#receive(message) });
     try {
-      const created = manager.consumers.add(stream, {
+      const consumerCreation = manager.consumers.add(stream, {
         deliver_subject: this.#inbox,
         flow_control: true,
         idle_heartbeat: idleHeartbeatMs * nanosPerMs,
@@ -96,9 +97,14 @@ class ScanAttempt {
         ...(filter !== undefined && { filter_subject: filter }),
       });
       // Abandon a consumer that is slow to start. The server removes it once it has been inactive.
-      if (startMs !== undefined && !(await settlesWithin(clock, startMs, created)) && !this.#hasReceived) return false;
-      const { name, delivered, num_pending: pendingCount } = await created;
-      this.#hasReceived = true;
+      if (
+        startTimeoutMs !== undefined &&
+        !(await settlesWithin(clock, startTimeoutMs, consumerCreation)) &&
+        !this.#hasRecentActivity
+      )
+        return false;
+      const { name, delivered, num_pending: pendingCount } = await consumerCreation;
+      this.#hasRecentActivity = true;
       // The total includes the messages that the server sent before it confirmed the consumer.
       const expectedCount = delivered.consumer_seq + pendingCount;
       const isComplete = this.#receivedCount >= expectedCount || (await this.#awaitRemaining(expectedCount));
@@ -118,8 +124,8 @@ class ScanAttempt {
     return new Promise((resolve, reject) => {
       const watchSilence = (): object =>
         clock.after(silenceTimeoutMs, () => {
-          if (!this.#hasReceived) return reject(new TimeoutError());
-          this.#hasReceived = false;
+          if (!this.#hasRecentActivity) return reject(new TimeoutError());
+          this.#hasRecentActivity = false;
           timer = watchSilence();
         });
       let timer = watchSilence();
@@ -131,7 +137,7 @@ class ScanAttempt {
   }
 
   #receive(message: Msg): void {
-    this.#hasReceived = true;
+    this.#hasRecentActivity = true;
     if (message.subject === this.#inbox) this.#handleControl(message);
     else {
       this.#visit(message);
@@ -154,9 +160,9 @@ class ScanAttempt {
 
   /** Handles a flow-control request or an idle heartbeat. */
   #handleControl(message: Msg): void {
-    const stalled = message.headers?.get('Nats-Consumer-Stalled');
+    const flowControlSubject = message.headers?.get('Nats-Consumer-Stalled');
     if (message.reply) message.respond();
-    else if (stalled) this.#options.connection.publish(stalled);
+    else if (flowControlSubject) this.#options.connection.publish(flowControlSubject);
     else if (this.#expectedCount < Number.POSITIVE_INFINITY)
       this.#finish(Number(message.headers?.get('Nats-Last-Consumer')) === this.#receivedCount);
   }
@@ -166,15 +172,17 @@ class ScanAttempt {
  * Parses the reply subject `$JS.ACK.….<stream sequence>.<consumer sequence>.<time>.<pending>`. Newer servers append one
  * more token.
  */
-const parseAckSubject = ({ reply = '' }: Msg): readonly number[] => {
+const parseAckSubject = ({ reply = '' }: Msg) => {
   const parts = reply.split('.');
-  return parts.slice(parts.length === 12 ? -5 : -4).map(Number);
+  const hasExtraToken = parts.length === 12;
+  const [streamSeq = 0, consumerSeq = 0, storedNs = 0] = parts.slice(hasExtraToken ? -5 : -4).map(Number);
+  return { streamSeq, consumerSeq, storedNs };
 };
 
 /** Returns the message's position among those delivered to its consumer, starting at 1. */
-const consumerSequenceOf = (message: Msg): number => parseAckSubject(message)[1] ?? 0;
+const consumerSequenceOf = (message: Msg): number => parseAckSubject(message).consumerSeq;
 
-export const sequenceOf = (message: Msg): number => parseAckSubject(message)[0] ?? 0;
+export const sequenceOf = (message: Msg): number => parseAckSubject(message).streamSeq;
 
 /** Returns when the server stored the message, in Unix milliseconds. */
-export const storedMsOf = (message: Msg): number => (parseAckSubject(message)[2] ?? 0) / nanosPerMs;
+export const storedMsOf = (message: Msg): number => parseAckSubject(message).storedNs / nanosPerMs;

@@ -127,7 +127,7 @@ class MapStore implements MemoryStore {
   /** Applies the changes atomically. A key whose entry is undefined is deleted. */
   #write(changes: ReadonlyMap<string, Uint8Array | undefined>): void {
     const previousEntries = new Map([...changes.keys()].map((key) => [key, this.#entries.get(key)]));
-    const bytes = this.#bytes + sizeOf(changes) - sizeOf(previousEntries);
+    const bytes = this.#bytes + totalBytes(changes) - totalBytes(previousEntries);
     if (bytes > this.#bytesMax && bytes > this.#bytes) {
       this.failure = new StoreError('STORE_FULL', this.#name, 'the disk is full; nothing was written');
       throw this.failure;
@@ -150,7 +150,7 @@ const setOrDelete = (map: Map<string, Uint8Array>, key: string, entry: Uint8Arra
   else map.delete(key);
 };
 
-const sizeOf = (changes: ReadonlyMap<string, Uint8Array | undefined>): number => {
+const totalBytes = (changes: ReadonlyMap<string, Uint8Array | undefined>): number => {
   let bytes = 0;
   for (const [key, entry] of changes) if (entry) bytes += key.length + entry.length;
   return bytes;

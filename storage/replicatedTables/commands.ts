@@ -10,7 +10,7 @@ import type { SqlValue, Tables } from '../store.ts';
  * Validates a command before it runs, and may return a second check to run after the whole entry. Either check throws
  * to reject the entry.
  */
-type CommandCheck = (tables: Tables, cells: readonly SqlValue[]) => (() => void) | undefined;
+type CommandCheck = (tables: Tables, parameters: readonly SqlValue[]) => (() => void) | undefined;
 
 export type CommandChecks = Readonly<Record<string, CommandCheck>>;
 
@@ -43,12 +43,12 @@ const normalizeSql = (sql: string): string => sql.replace(/\s+/g, ' ').trim();
 
 export class CommandRegistry {
   readonly #commands: Commands;
-  readonly #names: ReadonlyMap<string, string>;
+  readonly #namesBySql: ReadonlyMap<string, string>;
   readonly #legacySql: ReadonlySet<string>;
 
   constructor(commands: Commands) {
     this.#commands = commands;
-    this.#names = new Map(Object.entries(commands.commands).map(([name, [, sql]]) => [normalizeSql(sql), name]));
+    this.#namesBySql = new Map(Object.entries(commands.commands).map(([name, [, sql]]) => [normalizeSql(sql), name]));
     this.#legacySql = new Set(commands.former.map(normalizeSql));
   }
 
@@ -56,32 +56,32 @@ export class CommandRegistry {
    * Finds the command for an SQL statement.
    * @throws StoreError if the SQL is not a known command or the values have the wrong types
    */
-  findBySql(sql: string, cells: readonly SqlValue[]): SqlCommand {
-    const name = this.#names.get(normalizeSql(sql));
-    if (name !== undefined) return this.findByName(name, cells);
-    if (this.#legacySql.has(normalizeSql(sql))) return { name: '', sql, cells };
+  findBySql(sql: string, parameters: readonly SqlValue[]): SqlCommand {
+    const name = this.#namesBySql.get(normalizeSql(sql));
+    if (name !== undefined) return this.findByName(name, parameters);
+    if (this.#legacySql.has(normalizeSql(sql))) return { name: '', sql, cells: parameters };
     throw invalidEntryError(`this SQL matches no known command: ${normalizeSql(sql)}`);
   }
 
   /** @throws StoreError */
-  findByName(name: string, cells: readonly SqlValue[]): SqlCommand {
+  findByName(name: string, parameters: readonly SqlValue[]): SqlCommand {
     const command = Object.hasOwn(this.#commands.commands, name) ? this.#commands.commands[name] : undefined;
     if (command === undefined) throw invalidEntryError(`there is no command '${name}'`);
     const [types, sql] = command;
     const expectedTypes = types.match(/.\??/g) ?? [];
     const isValid = (type: string, index: number): boolean => {
-      const parameter = cells[index];
+      const parameter = parameters[index];
       return parameter === null
         ? type.endsWith('?')
         : parameter !== undefined && typeChecks[type[0] ?? '']?.(parameter) === true;
     };
-    if (expectedTypes.length !== cells.length || !expectedTypes.every(isValid))
+    if (expectedTypes.length !== parameters.length || !expectedTypes.every(isValid))
       throw invalidEntryError(`command '${name}' has invalid parameters`);
-    return { name, sql, cells };
+    return { name, sql, cells: parameters };
   }
 
-  check({ cells, name }: SqlCommand, tables: Tables): (() => void) | undefined {
-    return Object.hasOwn(this.#commands.checks, name) ? this.#commands.checks[name]?.(tables, cells) : undefined;
+  check({ cells: parameters, name }: SqlCommand, tables: Tables): (() => void) | undefined {
+    return Object.hasOwn(this.#commands.checks, name) ? this.#commands.checks[name]?.(tables, parameters) : undefined;
   }
 }
 

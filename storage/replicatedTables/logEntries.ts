@@ -8,8 +8,8 @@ import { StoreError } from '../errors.ts';
 import type { SqlValue, Tables } from '../store.ts';
 import { CommandRegistry, type Commands, type SqlCommand } from './commands.ts';
 
-/** `what` is a command name or an SQL statement. */
-type Change = readonly [what: string, cells: readonly SqlValue[]];
+/** One statement of a log entry, in its stored form. */
+type Change = readonly [nameOrSql: string, parameters: readonly SqlValue[]];
 type VersionedChanges = readonly [version: number, changes: readonly Change[]];
 
 export interface LogEntriesOptions {
@@ -38,8 +38,8 @@ export class LogEntries {
   }
 
   /** @throws StoreError if the SQL is not a known command */
-  commandOf(sql: string, cells: readonly SqlValue[]): SqlCommand {
-    return this.#registry?.findBySql(sql, cells) ?? { name: '', sql, cells };
+  commandOf(sql: string, parameters: readonly SqlValue[]): SqlCommand {
+    return this.#registry?.findBySql(sql, parameters) ?? { name: '', sql, cells: parameters };
   }
 
   /** Runs a command. Its deferred check, if any, is added to `checks`. */
@@ -51,9 +51,12 @@ export class LogEntries {
   }
 
   encode(changes: readonly SqlCommand[]): Uint8Array {
-    const { areKnown, version } = this.#options;
-    const usesCommands = this.#registry !== undefined && (this.#hasSwitchedToCommands() || areKnown?.() === true);
-    const encodedChanges = changes.map(({ cells, name, sql }): Change => [usesCommands ? name : sql, cells]);
+    const { areKnown: doPeersSupportCommands, version } = this.#options;
+    const usesCommands =
+      this.#registry !== undefined && (this.#hasSwitchedToCommands() || doPeersSupportCommands?.() === true);
+    const encodedChanges = changes.map(
+      ({ cells: parameters, name, sql }): Change => [usesCommands ? name : sql, parameters],
+    );
     return encode([usesCommands ? version + 1 : version, encodedChanges]) as Uint8Array;
   }
 
@@ -65,6 +68,7 @@ export class LogEntries {
   apply(bytes: Uint8Array): IsochronError | undefined {
     const { onRefused, own: localTables, version } = this.#options;
     const entry = this.#decode(bytes);
+    const [entryVersion] = entry;
     let rejection: IsochronError | undefined;
     localTables.change('SAVEPOINT entry');
     try {
@@ -72,7 +76,7 @@ export class LogEntries {
       for (const command of this.#resolveCommands(entry)) this.run(command, checks);
       for (const check of checks) check();
       // Write the marker after the commands, so that none of them can remove it.
-      if (entry[0] > version)
+      if (entryVersion > version)
         localTables.change('INSERT INTO meta VALUES (?, ?) ON CONFLICT DO NOTHING', commandsMarker, 1);
     } catch (error) {
       if (this.#registry === undefined || !(error instanceof IsochronError) || isDiskError(error)) throw error;
@@ -86,15 +90,19 @@ export class LogEntries {
 
   #decode(bytes: Uint8Array): VersionedChanges {
     const entry = decode(bytes) as VersionedChanges;
-    if (entry[0] <= this.#options.version + Number(this.#registry !== undefined)) return entry;
+    const [entryVersion] = entry;
+    // Entries with named commands have a version that is one above the schema version.
+    const versionMax = this.#options.version + (this.#registry === undefined ? 0 : 1);
+    if (entryVersion <= versionMax) return entry;
     const reason = 'it was written by a newer version; update this node';
     throw new StoreError('STORE_UNREADABLE', 'the log', reason);
   }
 
   #resolveCommands([version, changes]: VersionedChanges): readonly SqlCommand[] {
     const registry = this.#registry;
-    if (registry === undefined) return changes.map(([sql, cells]) => ({ name: '', sql, cells }));
-    if (version > this.#options.version) return changes.map(([name, cells]) => registry.findByName(name, cells));
+    if (registry === undefined) return changes.map(([sql, parameters]) => ({ name: '', sql, cells: parameters }));
+    if (version > this.#options.version)
+      return changes.map(([name, parameters]) => registry.findByName(name, parameters));
     if (this.#hasSwitchedToCommands() && changes.length > 0)
       throw new StoreError(
         'STORE_INVALID',
@@ -103,7 +111,7 @@ export class LogEntries {
       );
     // Clear the command names, which skips the checks. Raw SQL comes from releases up to 0.3, which validated it before
     // writing and did not log the data that the checks need.
-    return changes.map(([sql, cells]) => ({ ...registry.findBySql(sql, cells), name: '' }));
+    return changes.map(([sql, parameters]) => ({ ...registry.findBySql(sql, parameters), name: '' }));
   }
 
   #hasSwitchedToCommands(): boolean {

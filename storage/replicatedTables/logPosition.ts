@@ -15,7 +15,7 @@ export interface LogPosition {
 }
 
 const termsMax = 50;
-const termBytes = 6;
+const termIdBytes = 6;
 
 /** Returns the last entry of a term, or 0 if the term is unknown. */
 const lastEntryOfTerm = ({ entry, terms }: LogPosition, id: string): number => {
@@ -25,15 +25,15 @@ const lastEntryOfTerm = ({ entry, terms }: LogPosition, id: string): number => {
   return next === undefined ? entry : next[1] - 1;
 };
 
-/** Whether `local` has every entry that `other` has. */
-export const hasAllEntries = (local: LogPosition, other: LogPosition): boolean =>
+/** Whether `local` has every entry that `remote` has. */
+export const hasAllEntries = (local: LogPosition, remote: LogPosition): boolean =>
   // Entries from before the oldest known term are the same everywhere.
-  other.entry < (local.terms[0]?.[1] ?? 0) || other.entry <= lastEntryOfTerm(local, other.terms.at(-1)?.[0] ?? '');
+  remote.entry < (local.terms[0]?.[1] ?? 0) || remote.entry <= lastEntryOfTerm(local, remote.terms.at(-1)?.[0] ?? '');
 
-/** Returns how many entries `local` has that `other` lacks. */
-export const countEntriesAhead = (local: LogPosition, other: LogPosition): number =>
+/** Returns how many entries `local` has that `remote` lacks. */
+export const countEntriesAhead = (local: LogPosition, remote: LogPosition): number =>
   local.entry -
-  Math.max(0, ...local.terms.map(([id]) => Math.min(lastEntryOfTerm(local, id), lastEntryOfTerm(other, id))));
+  Math.max(0, ...local.terms.map(([id]) => Math.min(lastEntryOfTerm(local, id), lastEntryOfTerm(remote, id))));
 
 /** Returns the name of the most up-to-date replica, if one is ahead of `local`. */
 export const findReplicaAhead = (
@@ -55,7 +55,7 @@ export const nextPosition = (previous: LogPosition | undefined, random?: Pick<Bu
   const { entry, terms } = previous ?? { entry: 0, terms: [] };
   const next = entry + 1;
   if (random === undefined) return { entry: next, terms };
-  return { entry: next, terms: [...terms, [toHex(random.bytes(termBytes)), next] as const].slice(-termsMax) };
+  return { entry: next, terms: [...terms, [toHex(random.bytes(termIdBytes)), next] as const].slice(-termsMax) };
 };
 
 /** Formats a position, for example as `52 9f3a01c2b4d5:1 77aa01c2b4d5:46`. */

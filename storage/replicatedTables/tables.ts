@@ -31,7 +31,7 @@ import {
  * A location in the log. `at` is the stream sequence number, which may be reset. `position` identifies the contents
  * (logPosition.ts).
  */
-interface LogLocation {
+export interface LogLocation {
   readonly at: number;
   readonly position?: string | undefined;
 }
@@ -114,8 +114,8 @@ export class ReplicatedTables implements Tables {
   readonly #entries: LogEntries;
   #changes: SqlCommand[] = [];
   #deferredChecks: (() => void)[] = [];
-  #flushing: Promise<void> | undefined;
-  #catchingUp: Promise<boolean> | undefined;
+  #currentFlush: Promise<void> | undefined;
+  #currentCatchUp: Promise<boolean> | undefined;
   #syncState: SyncState = { lost: 0 };
   /** The term in which this node is writing. */
   #term: string | undefined;
@@ -158,7 +158,7 @@ export class ReplicatedTables implements Tables {
   async write<T>(run: () => T): Promise<T> {
     return await new Promise((resolve, reject) => {
       this.#pendingWrites.push({ run, resolve, reject });
-      this.#flushing ??= this.#flushWrites();
+      this.#currentFlush ??= this.#flushWrites();
     });
   }
 
@@ -170,17 +170,17 @@ export class ReplicatedTables implements Tables {
   async restore(copy: () => AsyncIterable<Uint8Array>): Promise<void> {
     // Validate the snapshot first, because every node will adopt it.
     await this.checkCopy(copy());
-    while (this.#flushing !== undefined) await this.#flushing;
+    while (this.#currentFlush !== undefined) await this.#currentFlush;
     if (this.#syncState === 'behind') await this.catchUp();
     const { assertWriter, log, random } = this.#options;
     assertWriter();
     const position = formatPosition(nextPosition(this.position, random));
     // The fractional sequence number places the snapshot between the last entry and the next one.
-    const restoring = log.putCopy({ at: this.#appliedSeq() + 0.5, position, pieces: copy });
+    const snapshotWrite = log.putCopy({ at: this.#appliedSeq() + 0.5, position, pieces: copy });
     this.#syncState = 'behind';
     // Queued writes resume whether or not the restore succeeds. The next line throws its error.
-    this.#flushing = restoring.catch(() => undefined).then(() => this.#flushWrites());
-    await restoring;
+    this.#currentFlush = snapshotWrite.catch(() => undefined).then(() => this.#flushWrites());
+    await snapshotWrite;
     await this.catchUp();
     if (this.position !== undefined) await this.#options.onStored?.(this.position);
   }
@@ -204,11 +204,11 @@ export class ReplicatedTables implements Tables {
    */
   async catchUp(target?: LogPosition): Promise<boolean> {
     // A catch-up in progress may have started before that entry was written, so another one must follow.
-    if (target !== undefined) await this.#catchingUp?.catch(() => false);
-    this.#catchingUp ??= this.#catchUp(target).finally(() => {
-      this.#catchingUp = undefined;
+    if (target !== undefined) await this.#currentCatchUp?.catch(() => false);
+    this.#currentCatchUp ??= this.#catchUp(target).finally(() => {
+      this.#currentCatchUp = undefined;
     });
-    return this.#catchingUp;
+    return this.#currentCatchUp;
   }
 
   async #catchUp(target: LogPosition | undefined): Promise<boolean> {
@@ -344,29 +344,29 @@ export class ReplicatedTables implements Tables {
       this.#pendingWrites = [];
       try {
         if (this.#syncState === 'behind') await this.catchUp();
-        const { settlers, changes } = await this.#dryRun(writes);
+        const { settlers: settleCallbacks, changes } = await this.#dryRun(writes);
         if (changes.length > 0) await this.#append(changes);
         void this.#waitUntilReplicated(changes).then(() => {
-          for (const settle of settlers) settle();
+          for (const settle of settleCallbacks) settle();
         });
       } catch (error) {
         for (const { reject } of writes) reject(error);
       }
     }
-    this.#flushing = undefined;
+    this.#currentFlush = undefined;
   }
 
   async #dryRun(writes: readonly PendingWrite[]) {
     const changes: SqlCommand[] = [];
-    let settlers: (() => void)[] = [];
+    let settleCallbacks: (() => void)[] = [];
     const runAllAndRollBack = (): never => {
-      settlers = writes.map((work) => this.#runInSavepoint(work, changes));
+      settleCallbacks = writes.map((work) => this.#runInSavepoint(work, changes));
       throw dryRunRollback;
     };
     await this.#options.own.write(runAllAndRollBack).catch((error: unknown) => {
       if (error !== dryRunRollback) throw error;
     });
-    return { settlers, changes };
+    return { settlers: settleCallbacks, changes };
   }
 
   /** Runs one change, and rolls back only that change if it fails. */

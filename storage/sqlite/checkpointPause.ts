@@ -11,9 +11,9 @@ export const checkpointPages = 1_000;
  * While checkpoints are paused, the write-ahead log may grow to this size or to that of the main file, whichever is
  * larger.
  */
-const pausedLogBytes = 256_000_000;
+const pausedWalBytesMax = 256_000_000;
 /** The log shrinks to this size after a pause. */
-const logBytes = 16_000_000;
+const retainedWalBytes = 16_000_000;
 
 export const pauseRequestPath = (file: string): string => `${realpathSync(file)}-copying`;
 
@@ -24,7 +24,7 @@ export const pauseRequestPath = (file: string): string => `${realpathSync(file)}
 const isLogTooLarge = (file: string): boolean => {
   const { bavail, bsize } = statfsSync(file);
   const { size } = statSync(`${file}-wal`);
-  return size > Math.max(pausedLogBytes, statSync(file).size) || size > (bavail * bsize) / 2;
+  return size > Math.max(pausedWalBytesMax, statSync(file).size) || size > (bavail * bsize) / 2;
 };
 
 /** Returns a function that pauses or resumes checkpoints according to the request file. Call it before each write. */
@@ -33,13 +33,13 @@ export const followPauseRequests = (path: string, db: Database.Database): (() =>
   // Resolve the path once, because SQLite keeps its log beside a symbolic link's target, and the working directory may
   // change.
   const file = realpathSync(path);
-  const request = pauseRequestPath(file);
+  const requestPath = pauseRequestPath(file);
   let isPaused = false;
   return () => {
-    if (isPaused && isLogTooLarge(file)) rmSync(request, { force: true });
-    if (existsSync(request) === isPaused) return;
+    if (isPaused && isLogTooLarge(file)) rmSync(requestPath, { force: true });
+    if (existsSync(requestPath) === isPaused) return;
     isPaused = !isPaused;
     db.pragma(`wal_autocheckpoint = ${isPaused ? 0 : checkpointPages}`);
-    db.pragma(`journal_size_limit = ${logBytes}`);
+    db.pragma(`journal_size_limit = ${retainedWalBytes}`);
   };
 };

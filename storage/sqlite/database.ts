@@ -71,8 +71,8 @@ const sqliteCode = (error: unknown): string =>
 export const toStoreError = (file: string, error: unknown): StoreError => {
   if (error instanceof StoreError) return error;
   // Extended codes append details to the primary code, as in SQLITE_IOERR_WRITE and SQLITE_BUSY_SNAPSHOT.
-  const primary = sqliteCode(error).split('_').slice(0, 2).join('_');
-  const code = storeCodeBySqliteCode[primary] ?? 'STORE_FAILED';
+  const primaryCode = sqliteCode(error).split('_').slice(0, 2).join('_');
+  const code = storeCodeBySqliteCode[primaryCode] ?? 'STORE_FAILED';
   return new StoreError(code, file, `${reasonByCode[code]} (${errorText(error)})`, error);
 };
 
@@ -192,7 +192,7 @@ const loadSqlite = (): typeof Database => {
  * Opens a file and takes its lock. This prepares no statement, so `close()` releases the file at once. Otherwise, a
  * failed attempt could keep a shared lock, which would block the next attempt and the other process.
  */
-const lock = (file: string): Database.Database => {
+const openAndLock = (file: string): Database.Database => {
   if (hasLiveOwner(file)) throw new StoreError('STORE_LOCKED', file, reasonByCode.STORE_LOCKED);
   const db = new (loadSqlite())(file, { timeout: lockWaitMs });
   try {
@@ -201,7 +201,7 @@ const lock = (file: string): Database.Database => {
     return db;
   } catch (error) {
     if (isLockError(file, error)) db.close();
-    else closeDatabase(db, false);
+    else closeDatabase(db, { mayModify: false });
     throw error;
   }
 };
@@ -216,7 +216,7 @@ export const isInUse = (file: string): boolean => {
   try {
     // SQLite would turn a missing or emptied file into a valid database, which would hide the loss of its data.
     if (statSync(file).size < pageBytesMin) return false;
-    lock(file).close();
+    openAndLock(file).close();
     return false;
   } catch (error) {
     return isLockError(file, error);
@@ -224,7 +224,7 @@ export const isInUse = (file: string): boolean => {
 };
 
 const connect = (file: string, journal: 'DELETE' | 'WAL', schema: SchemaHooks): Database.Database => {
-  const db = lock(file);
+  const db = openAndLock(file);
   try {
     const isNew = queryValues(db, 'SELECT count(*) FROM sqlite_schema')[0] === 0;
     if (!isNew) schema.check(db);
@@ -236,7 +236,7 @@ const connect = (file: string, journal: 'DELETE' | 'WAL', schema: SchemaHooks): 
     if (journal === 'WAL') claimFile(file, db);
     return db;
   } catch (error) {
-    closeDatabase(db, false);
+    closeDatabase(db, { mayModify: false });
     throw error;
   }
 };
@@ -258,9 +258,9 @@ export const truncateWal = (file: string, db: Database.Database): void => {
 /**
  * Closes the connection. Returns false if the file stays locked until the process exits, because SQLite releases the
  * lock only after a checkpoint, which a full disk prevents.
- * @param mayModify whether the file may be modified to release the lock
+ * @param options.mayModify whether the file may be modified to release the lock
  */
-export const closeDatabase = (db: Database.Database, mayModify = true): boolean => {
+export const closeDatabase = (db: Database.Database, { mayModify = true } = {}): boolean => {
   if (!releaseFile(db)) return false;
   try {
     if (mayModify) db.pragma('journal_mode = DELETE');
@@ -319,19 +319,19 @@ export const openDescriptors = (file: string): SqliteDescriptors | undefined => 
   if (file === ':memory:') return undefined;
   const database = openSync(file, 'r');
   const log = openSync(`${file}-wal`, 'r+');
-  let syncing: Promise<void> | undefined;
+  let lastSync: Promise<void> | undefined;
   return {
     file: database,
     log,
     sync: () => {
-      syncing = syncData(log);
-      return syncing;
+      lastSync = syncData(log);
+      return lastSync;
     },
     close: (isUnlocked) => {
       if (isUnlocked) closeSync(database);
       const closeLog = (): void => closeSync(log);
-      if (syncing === undefined) closeLog();
-      else void syncing.then(closeLog, closeLog);
+      if (lastSync === undefined) closeLog();
+      else void lastSync.then(closeLog, closeLog);
     },
   };
 };

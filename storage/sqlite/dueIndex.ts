@@ -22,26 +22,26 @@ const laterRowsSql = `FROM entry INDEXED BY entry_due WHERE ${isDueTimeSql} AND 
 const floatMarker = 0xfb;
 
 const encodeFloat = (value: number): Buffer => {
-  const bytes = Buffer.alloc(9, floatMarker);
+  const bytes = Buffer.alloc(1 + Float64Array.BYTES_PER_ELEMENT, floatMarker);
   bytes.writeDoubleBE(value, 1);
   return bytes;
 };
 
 /**
  * Returns undefined if the file has no such index.
- * @param guarded runs a query, and translates its errors
+ * @param runQuery runs a query, and translates its errors
  */
-export const openDueIndex = (db: Database.Database, guarded: <T>(query: () => T) => T): DueIndex | undefined => {
+export const openDueIndex = (db: Database.Database, runQuery: <T>(query: () => T) => T): DueIndex | undefined => {
   if (queryValues(db, "SELECT 1 FROM sqlite_schema WHERE name = 'entry_due'").length === 0) return undefined;
-  const between = db.prepare(`SELECT key ${laterRowsSql} AND ${timeSql} <= ?`).raw();
-  const anyLater = db.prepare(`SELECT 1 ${laterRowsSql} LIMIT 1`).raw();
+  const selectBetween = db.prepare(`SELECT key ${laterRowsSql} AND ${timeSql} <= ?`).raw();
+  const selectAnyLater = db.prepare(`SELECT 1 ${laterRowsSql} LIMIT 1`).raw();
   return {
     keysBetween: (prefix, afterMs, untilMs) => {
       const after = afterMs === undefined ? Buffer.alloc(0) : encodeFloat(afterMs);
-      return guarded(() => between.all([prefix, after, encodeFloat(untilMs)]))
+      return runQuery(() => selectBetween.all([prefix, after, encodeFloat(untilMs)]))
         .flat()
         .map(String);
     },
-    hasAfter: (prefix, afterMs) => guarded(() => anyLater.all([prefix, encodeFloat(afterMs)])).length > 0,
+    hasAfter: (prefix, afterMs) => runQuery(() => selectAnyLater.all([prefix, encodeFloat(afterMs)])).length > 0,
   };
 };

@@ -69,31 +69,33 @@ class FileClaim {
   readonly #db: Database.Database;
   readonly #ownerDescriptor: number | undefined;
   readonly #logDescriptor: number;
-  readonly #identities: ReadonlyMap<string, string | undefined>;
-  #loss: StoreError | undefined;
+  readonly #fileIdentityByPath: ReadonlyMap<string, string | undefined>;
+  #lossError: StoreError | undefined;
 
   constructor(file: string, db: Database.Database) {
     this.file = file;
     this.#db = db;
     this.#ownerDescriptor = createOwnerFile(ownerPathOf(file));
     this.#logDescriptor = openSync(`${file}-wal`, 'r+');
-    this.#identities = new Map([file, `${file}-wal`, ownerPathOf(file)].map((path) => [path, readFileIdentity(path)]));
+    this.#fileIdentityByPath = new Map(
+      [file, `${file}-wal`, ownerPathOf(file)].map((path) => [path, readFileIdentity(path)]),
+    );
   }
 
   findLoss(): StoreError | undefined {
-    if (this.#loss !== undefined) return this.#loss;
+    if (this.#lossError !== undefined) return this.#lossError;
     try {
-      const path = [...this.#identities.keys()].find((claimedPath) => !this.#isInPlace(claimedPath));
+      const path = [...this.#fileIdentityByPath.keys()].find((claimedPath) => !this.#isSameFile(claimedPath));
       if (path === undefined) return undefined;
       const reason = `${path} was deleted or replaced while the store was open, so nothing more can be stored`;
       const loss = new StoreError('STORE_FAILED', this.file, `${reason}; restart this process`);
       // Do not make the error permanent, because the disk may only be unmounted. When it returns, the owner file shows
       // whether another process has opened the store.
       if (readFileIdentity(this.file) === undefined && this.#ownerDescriptor !== undefined) return loss;
-      this.#loss = loss;
+      this.#lossError = loss;
       // If only the log is gone, its acknowledged writes can still be saved through the open descriptor.
       if (this.#ownsFile) this.#db.exec('PRAGMA wal_checkpoint(TRUNCATE)');
-      return this.#loss;
+      return this.#lossError;
     } catch (error) {
       return new StoreError('STORE_FAILED', this.file, `its files cannot be accessed (${errorText(error)})`, error);
     }
@@ -104,7 +106,7 @@ class FileClaim {
     if (!ownsFile) abandonedConnections.push(this.#db);
     // Empty a deleted write-ahead log, or SQLite would checkpoint it into the new owner's file when this process exits.
     if (!ownsFile && fstatSync(this.#logDescriptor).nlink === 0) ftruncateSync(this.#logDescriptor);
-    if (this.#isInPlace(ownerPathOf(this.file))) rmSync(ownerPathOf(this.file), { force: true });
+    if (this.#isSameFile(ownerPathOf(this.file))) rmSync(ownerPathOf(this.file), { force: true });
     return ownsFile;
   }
 
@@ -114,11 +116,11 @@ class FileClaim {
   }
 
   get #ownsFile(): boolean {
-    return this.#isInPlace(this.file) && this.#isInPlace(ownerPathOf(this.file));
+    return this.#isSameFile(this.file) && this.#isSameFile(ownerPathOf(this.file));
   }
 
-  #isInPlace(path: string): boolean {
-    return readFileIdentity(path) === this.#identities.get(path);
+  #isSameFile(path: string): boolean {
+    return readFileIdentity(path) === this.#fileIdentityByPath.get(path);
   }
 }
 

@@ -63,7 +63,7 @@ const rowsPerPut = 8;
 const putSql = (rows: number): string =>
   `INSERT INTO entry VALUES ${Array(rows).fill('(?, ?)')} ON CONFLICT (key) DO UPDATE SET value = excluded.value`;
 
-interface Execution {
+interface BoundStatement {
   readonly statement: Database.Statement;
   readonly parameters: readonly unknown[];
 }
@@ -158,16 +158,16 @@ class SqliteStore implements Store {
   writeAll(entries: Readonly<Record<string, StoreValue>>, deletedKeys: readonly string[]): void {
     const { put, putMany, remove } = this.#statements;
     for (const key of deletedKeys) checkKey(this.#file, key);
-    const executions = deletedKeys.map((key): Execution => ({ statement: remove, parameters: [key] }));
+    const boundStatements = deletedKeys.map((key): BoundStatement => ({ statement: remove, parameters: [key] }));
     let parameters: unknown[] = [];
     for (const key of Object.keys(entries)) {
       parameters.push(key, encodeEntry(this.#file, key, entries[key] as StoreValue, valueBytesMax, shortLived));
       if (parameters.length < 2 * rowsPerPut) continue;
-      executions.push({ statement: putMany, parameters });
+      boundStatements.push({ statement: putMany, parameters });
       parameters = [];
     }
-    while (parameters.length > 0) executions.push({ statement: put, parameters: parameters.splice(0, 2) });
-    this.#write(executions);
+    while (parameters.length > 0) boundStatements.push({ statement: put, parameters: parameters.splice(0, 2) });
+    this.#write(boundStatements);
   }
 
   markAsPaged(): void {
@@ -215,14 +215,14 @@ class SqliteStore implements Store {
   }
 
   /** Runs the statements in one transaction, and records whether that failed. */
-  #write(executions: readonly Execution[]): void {
+  #write(boundStatements: readonly BoundStatement[]): void {
     const run = (): number =>
-      executions.reduce((sum, { statement, parameters }) => sum + statement.run(parameters).changes, 0);
+      boundStatements.reduce((sum, { statement, parameters }) => sum + statement.run(parameters).changes, 0);
     try {
       checkFileClaim(this.#db);
       this.#withDatabase(this.#followPauseRequests);
       // A single statement is atomic by itself.
-      const changes = this.#withDatabase(executions.length > 1 ? () => inTransaction(this.#db, run) : run);
+      const changes = this.#withDatabase(boundStatements.length > 1 ? () => inTransaction(this.#db, run) : run);
       checkFileClaim(this.#db);
       // Only a real write proves that the disk has recovered.
       if (changes > 0) this.#writeFailure = undefined;

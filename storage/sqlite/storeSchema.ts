@@ -49,9 +49,9 @@ const checkVersion = (file: string, db: Database.Database): void => {
   const [tableCount] = queryValues(db, "SELECT count(*) FROM sqlite_schema WHERE name IN ('meta', 'entry')");
   if (tableCount !== 2) throwUnusableFile(file, 'the file is a database, but not an Isochron store');
   const version = readMeta(db, 'schema');
-  const readable: readonly unknown[] = Object.values(schemaVersions);
-  if (!readable.includes(version))
-    throwUnusableFile(file, `has schema ${String(version)}; this version reads ${readable.join(' and ')}`);
+  const supportedVersions: readonly unknown[] = Object.values(schemaVersions);
+  if (!supportedVersions.includes(version))
+    throwUnusableFile(file, `has schema ${String(version)}; this version reads ${supportedVersions.join(' and ')}`);
 };
 
 /** Reads the whole file. Unlike `quick_check`, this also compares the table with its indexes. */

@@ -102,10 +102,10 @@ class SqliteTables implements Tables {
     if (this.#latestSnapshot?.isRead || this.#phase === 'syncFailed' || this.#phase === 'recovering')
       throw new StoreError('STORE_LOCKED', this.#file, 'another copy is being written; try again in a moment');
     // With checkpoints disabled, changes go only to the write-ahead log, so the main file can be copied.
-    const connection = this.#withDatabase((result) => {
-      result.db.pragma('wal_autocheckpoint = 0');
-      truncateWal(this.#file, result.db);
-      return result;
+    const connection = this.#withDatabase((openedTables) => {
+      openedTables.db.pragma('wal_autocheckpoint = 0');
+      truncateWal(this.#file, openedTables.db);
+      return openedTables;
     });
     const copy = { isRead: false };
     this.#latestSnapshot = copy;
@@ -146,8 +146,8 @@ class SqliteTables implements Tables {
     // The integrity check blocks this thread, so warm the page cache asynchronously first.
     const { disk } = this.#withDatabase((connection) => connection);
     if (disk !== undefined) for await (const _ of readChunks(disk.file));
-    const [result] = this.rows('PRAGMA integrity_check(1)');
-    return result?.[0] === 'ok' ? undefined : String(result?.[0]);
+    const [openedTables] = this.rows('PRAGMA integrity_check(1)');
+    return openedTables?.[0] === 'ok' ? undefined : String(openedTables?.[0]);
   }
 
   close(): void {

@@ -43,7 +43,7 @@ const erasureIntervalMs = 600_000;
  * The fraction of a stream's size limit reserved for deletions and claims. It is small, because each replaces a
  * message.
  */
-const reservedShare = 0.01;
+const reservedFraction = 0.01;
 
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
@@ -85,11 +85,11 @@ class StreamShard implements ShardStore {
   readonly #subject: string;
   /** A message on this subject means that an erasure is pending. */
   readonly #erasureSubject: string;
-  readonly #time: RecordTime;
+  readonly #clockSkew: RecordTime;
   readonly #eraser: Eraser;
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
-  readonly #unproven: UnprovenStream;
+  readonly #staleReadGuard: UnprovenStream;
   #owner = '';
 
   constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
@@ -104,10 +104,10 @@ class StreamShard implements ShardStore {
     this.#number = number;
     this.#subject = shardSubject(address, number);
     this.#erasureSubject = `${this.#subject}.forgotten`;
-    this.#unproven = new UnprovenStream(stream, () => this.#checkForRollback());
-    this.#time = new RecordTime(clock, claimId);
+    this.#staleReadGuard = new UnprovenStream(stream, () => this.#checkForRollback());
+    this.#clockSkew = new RecordTime(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
-    this.reserve = new SpaceReserve(context, shardStream(address, number), reservedShare);
+    this.reserve = new SpaceReserve(context, shardStream(address, number), reservedFraction);
     this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
@@ -130,7 +130,7 @@ class StreamShard implements ShardStore {
   async get(token: string): Promise<StoredRecord | undefined> {
     const message = await this.#readCurrent(recordSubject(this.#context.address, token));
     if (message === undefined || message.data.length === 0) return undefined;
-    return { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
+    return { data: message.data, aheadMs: this.#clockSkew.aheadMsOf(message) };
   }
 
   async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
@@ -141,7 +141,7 @@ class StreamShard implements ShardStore {
       isCurrent: ({ lastSeq }) => lastSeq >= expectedSeq,
       onOutdated: () => this.#checkForRollback(),
     });
-    return provenMessages === undefined ? this.#unproven.read(subject, expectedSeq) : provenMessages.get(subject);
+    return provenMessages === undefined ? this.#staleReadGuard.read(subject, expectedSeq) : provenMessages.get(subject);
   }
 
   /**
@@ -154,20 +154,20 @@ class StreamShard implements ShardStore {
 
   async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
     const subject = recordSubject(this.#context.address, token);
-    const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
+    const headers = data === undefined ? tombstoneHeaders : this.#clockSkew.recordHeaders(dueMs);
     if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
     if (erases)
       await this.writer.write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(skipMarkerIfFull);
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
-    this.#noteStored(seq);
-    this.#unproven.noteWritten(subject, data && seq);
+    this.#raiseWatermark(seq);
+    this.#staleReadGuard.noteWritten(subject, data && seq);
     if (data === undefined) this.#tombstones.add(1);
     if (erases) this.#eraser.schedule();
   }
 
   /** Raises the watermark after a record was written. Claims do not raise it, because losing a claim loses no data. */
-  #noteStored(seq: number): void {
+  #raiseWatermark(seq: number): void {
     const { watermarks, address } = this.#context;
     if (!this.writer.hasEnded) watermarks.note(shardStream(address, this.#number), seq);
   }
@@ -184,7 +184,7 @@ class StreamShard implements ShardStore {
       if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
       const dueMs = message.header(dueHeader);
       if (dueMs !== undefined)
-        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
+        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#clockSkew.aheadMsOf(message));
     });
     if (reachedSeq < lastSeq) {
       await this.#checkForRollback();
@@ -192,7 +192,7 @@ class StreamShard implements ShardStore {
     }
     // Raise the watermark, because the previous owner may have died before saving it, and releases up to 0.4 saved
     // none.
-    this.#noteStored(lastRecordSeq);
+    this.#raiseWatermark(lastRecordSeq);
     return dueTimes;
   }
 

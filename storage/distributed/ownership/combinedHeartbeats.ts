@@ -13,7 +13,7 @@ import { combinedHeartbeatSubject } from '../layout.ts';
 
 export const heartbeatMs = 500;
 
-interface Member {
+interface HeartbeatParticipant {
   readonly name: string;
   /** Called at each interval, before any member's heartbeat is read. */
   readonly onTick: () => void;
@@ -37,7 +37,7 @@ class CombinedHeartbeats {
   readonly #broker: Broker;
   readonly #address: ActorAddress;
   readonly #timeout: Timeout;
-  readonly #members = new Set<Member>();
+  readonly #members = new Set<HeartbeatParticipant>();
   #subscription: Subscription | undefined;
 
   constructor(broker: Broker, address: ActorAddress, clock: Clock) {
@@ -46,7 +46,7 @@ class CombinedHeartbeats {
     this.#timeout = new Timeout(clock);
   }
 
-  add(member: Member): () => void {
+  add(member: HeartbeatParticipant): () => void {
     this.#members.add(member);
     this.#subscription ??= subscribeToCombined(this.#broker, this.#address, (definition, heartbeat) => {
       for (const { name, receive } of this.#members) if (name === definition) receive(heartbeat);
@@ -55,7 +55,7 @@ class CombinedHeartbeats {
     return () => this.#remove(member);
   }
 
-  #remove(member: Member): void {
+  #remove(member: HeartbeatParticipant): void {
     this.#members.delete(member);
     if (this.#members.size > 0) return;
     this.#timeout.cancel();
@@ -81,7 +81,7 @@ export const joinCombinedHeartbeats = (
   broker: Broker,
   address: ActorAddress,
   clock: Clock,
-  member: Omit<Member, 'name'>,
+  member: Omit<HeartbeatParticipant, 'name'>,
 ): (() => void) => {
   const subject = combinedHeartbeatSubject(address);
   const senders = sendersByBroker.get(broker) ?? new Map<string, CombinedHeartbeats>();

@@ -40,7 +40,7 @@ export const silenceMaxMs = 15_000;
 /** The time that peers get to answer a process that joins. */
 const joinResponseWaitMs = 150;
 /** The event loop time that a process gets to notice a new assignment, and to release or hold the affected shards. */
-const handoverNoticeMs = 3 * heartbeatMs;
+const handoverGraceMs = 3 * heartbeatMs;
 
 type HeartbeatKind = 'joins' | 'lives' | 'leaves';
 
@@ -90,11 +90,11 @@ export class Heartbeats {
   #assignment: { readonly inputs: string; readonly shards: ReadonlySet<number> } | undefined;
   readonly #heldShards = new Set<number>();
   #isRetiring = false;
-  #isAnnouncing = false;
+  #isAnnouncementPending = false;
   /** The subscription to the definition's heartbeats. It is defined only between `join` and `leave`. */
   #subscription: Subscription | undefined;
   readonly #timeout: Timeout;
-  #leaveCombined: (() => void) | undefined;
+  #stopCombinedHeartbeats: (() => void) | undefined;
   #validUntilMs = 0;
   /**
    * The number of heartbeats sent since the last echo. Unlike elapsed time, it does not grow while the event loop is
@@ -102,7 +102,7 @@ export class Heartbeats {
    */
   #heartbeatsSinceEcho = 0;
   #joinedMs = 0;
-  #claimFromMs = 0;
+  #earliestClaimMs = 0;
 
   constructor(options: HeartbeatOptions) {
     this.#options = options;
@@ -112,7 +112,7 @@ export class Heartbeats {
   join(): void {
     const { clock, broker, address } = this.#options;
     this.#joinedMs = clock.elapsed();
-    this.#claimFromMs = this.#joinedMs + joinResponseWaitMs;
+    this.#earliestClaimMs = this.#joinedMs + joinResponseWaitMs;
     void this.#skipWaitIfAlone();
     this.#subscription = broker.subscribe(heartbeatSubject(address), ({ data }) =>
       this.#receive(Buffer.from(data).toString()),
@@ -120,7 +120,7 @@ export class Heartbeats {
     this.#send('joins');
     this.#timeout.start(joinResponseWaitMs, () => this.#sendOwnHeartbeat());
     if (address.storedShardCount !== undefined)
-      this.#leaveCombined = joinCombinedHeartbeats(broker, address, clock, {
+      this.#stopCombinedHeartbeats = joinCombinedHeartbeats(broker, address, clock, {
         onTick: () => this.#onTick(),
         heartbeat: () => this.#format('lives'),
         receive: (heartbeat) => this.#receive(heartbeat),
@@ -133,15 +133,15 @@ export class Heartbeats {
    */
   async #skipWaitIfAlone(): Promise<void> {
     const { broker, address, onChange } = this.#options;
-    const claimFromMs = this.#claimFromMs;
+    const earliestClaimMs = this.#earliestClaimMs;
     const isAlone = await broker
       .request(heartbeatSubject(address), utf8(this.#format('lives')), joinResponseWaitMs)
       .then(
         () => false,
         (error: unknown) => isBrokerFailure(error, 'unavailable'),
       );
-    if (!isAlone || this.#claimFromMs !== claimFromMs || this.#subscription === undefined) return;
-    this.#claimFromMs = this.#joinedMs;
+    if (!isAlone || this.#earliestClaimMs !== earliestClaimMs || this.#subscription === undefined) return;
+    this.#earliestClaimMs = this.#joinedMs;
     onChange();
   }
 
@@ -162,7 +162,7 @@ export class Heartbeats {
 
   /** Whether peers have had time to announce themselves, and to release the shards that this process should own. */
   get mayClaim(): boolean {
-    return this.#options.clock.elapsed() >= this.#claimFromMs;
+    return this.#options.clock.elapsed() >= this.#earliestClaimMs;
   }
 
   hasDied(processId: string): boolean {
@@ -188,7 +188,9 @@ export class Heartbeats {
   }
 
   isHeldByPeer(shard: number): boolean {
-    return [...this.#peers.values()].some(({ held }) => held.split(',').includes(String(shard)));
+    return [...this.#peers.values()].some(({ held: heldShardList }) =>
+      heldShardList.split(',').includes(String(shard)),
+    );
   }
 
   /**
@@ -197,7 +199,7 @@ export class Heartbeats {
    */
   mayTakeFrom(ownerId: string, isConnected: boolean): boolean {
     const peer = this.#peers.get(ownerId);
-    if (peer !== undefined) return peer.responsiveMs >= handoverNoticeMs;
+    if (peer !== undefined) return peer.responsiveMs >= handoverGraceMs;
     // An unknown but connected owner may be blocked, so give its watchdog time to send a heartbeat after this process
     // joins.
     return !isConnected || this.#options.clock.elapsed() >= this.#joinedMs + takeoverMs;
@@ -219,10 +221,10 @@ export class Heartbeats {
 
   /** Sends one heartbeat for all changes that are made together. */
   #announce(): void {
-    if (this.#isAnnouncing) return;
-    this.#isAnnouncing = true;
+    if (this.#isAnnouncementPending) return;
+    this.#isAnnouncementPending = true;
     void Promise.resolve().then(() => {
-      this.#isAnnouncing = false;
+      this.#isAnnouncementPending = false;
       if (this.#subscription !== undefined) this.#send('lives');
     });
   }
@@ -243,7 +245,7 @@ export class Heartbeats {
   /** @param isGraceful whether peers are told, as opposed to noticing the silence */
   leave(isGraceful: boolean): void {
     this.#timeout.cancel();
-    this.#leaveCombined?.();
+    this.#stopCombinedHeartbeats?.();
     this.#subscription?.unsubscribe();
     if (isGraceful && this.#subscription !== undefined) this.#send('leaves');
     this.#subscription = undefined;
@@ -260,7 +262,7 @@ export class Heartbeats {
     this.#onTick();
     if (this.#subscription === undefined) return;
     this.#send('lives');
-    if (this.#leaveCombined === undefined || !this.mayClaim)
+    if (this.#stopCombinedHeartbeats === undefined || !this.mayClaim)
       this.#timeout.start(heartbeatMs, () => this.#sendOwnHeartbeat());
   }
 
@@ -271,14 +273,14 @@ export class Heartbeats {
 
   #format(kind: HeartbeatKind): string {
     const { clock, processId, version } = this.#options;
-    const required = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
+    const requiredVersionList = Array.from(this.#requiredVersions, (entry) => entry.join(':')).join();
     const sentKind = this.#isRetiring && kind !== 'leaves' ? 'retires' : kind;
-    const held = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
-    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${required}${held}`;
+    const heldShardList = this.#heldShards.size === 0 ? '' : ` ${[...this.#heldShards].join()}`;
+    return `${sentKind} ${processId} ${clock.elapsed()} ${version} ${requiredVersionList}${heldShardList}`;
   }
 
   #receive(heartbeat: string): void {
-    const [kind, id = '', sentMs, version, required = '', held = ''] = heartbeat.split(' ');
+    const [kind, id = '', sentMs, version, requiredVersionList = '', heldShardList = ''] = heartbeat.split(' ');
     if (id === this.#options.processId) {
       if (kind === 'joins' || sentMs !== '0') this.#onEcho(Number(sentMs));
       return;
@@ -299,19 +301,20 @@ export class Heartbeats {
         seenMs: nowMs,
         version: version === undefined ? undefined : Number(version),
         isRetiring: kind === 'retires',
-        held,
+        held: heldShardList,
         responsiveMs:
           knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),
         respondedMs: nowMs,
       });
     // A peer exists, so delay the first claims to give it time to release the shards that now belong to this process.
-    if (nowMs < this.#claimFromMs) this.#claimFromMs = this.#joinedMs + heartbeatMs;
-    const newRequirements = required.split(',').filter((entry) => {
+    if (nowMs < this.#earliestClaimMs) this.#earliestClaimMs = this.#joinedMs + heartbeatMs;
+    const newRequirements = requiredVersionList.split(',').filter((entry) => {
       const [shard = Number.NaN, requiredVersion = 0] = entry.split(':').map(Number);
       return this.noteRequired(shard, requiredVersion);
     });
     if (kind === 'joins') this.#send('lives');
-    if (kind !== 'lives' || held !== (knownPeer?.held ?? '') || newRequirements.length > 0) this.#options.onChange();
+    if (kind !== 'lives' || heldShardList !== (knownPeer?.held ?? '') || newRequirements.length > 0)
+      this.#options.onChange();
   }
 
   #onEcho(sentMs: number): void {
@@ -327,7 +330,7 @@ export class Heartbeats {
   /** After an outage, this process does not know which peers are alive, so it waits for their heartbeats. */
   rejoin(): void {
     this.#joinedMs = this.#options.clock.elapsed();
-    this.#claimFromMs = this.#joinedMs + heartbeatMs;
+    this.#earliestClaimMs = this.#joinedMs + heartbeatMs;
     for (const [id, peer] of this.#peers) this.#peers.set(id, { ...peer, seenMs: this.#joinedMs });
     this.#send('joins');
     this.#options.onChange();

@@ -58,7 +58,7 @@ const claimSchema = z.object({
 });
 type Claim = z.infer<typeof claimSchema>;
 
-interface Observation {
+interface ObservedClaim {
   readonly claim: Claim;
   readonly revision: number;
   /** The monotonic time from which this process may take the lease, unless the key changes first. */
@@ -86,7 +86,7 @@ export class Lease {
   readonly #leases: Bucket;
   readonly #successors: Bucket;
   #hasBuckets = false;
-  #lastObservation: Observation | undefined;
+  #lastObservation: ObservedClaim | undefined;
   #term: Term | undefined;
   readonly #timeout: Timeout;
   readonly #termExpiry: Timeout;
@@ -209,7 +209,7 @@ export class Lease {
    * now.
    */
   #extend(claim: Claim): void {
-    if (this.fence === claim.fence) this.#holdTerm(claim);
+    if (this.fence === claim.fence) this.#startOrExtendTerm(claim);
     else this.#endTerm();
   }
 
@@ -225,7 +225,7 @@ export class Lease {
     if (await this.#registerAsSuccessor(claim, ownClaim)) {
       this.followsCrash = claim.holder !== '' && claim.id !== this.id;
       await this.#write(ownClaim);
-      this.#holdTerm(ownClaim);
+      this.#startOrExtendTerm(ownClaim);
     }
     return this.#renewalMs;
   }
@@ -251,7 +251,7 @@ export class Lease {
     return false;
   }
 
-  async #read(): Promise<Observation> {
+  async #read(): Promise<ObservedClaim> {
     const entry = await this.#leases.get(this.#options.key);
     const revision = entry?.revision ?? 0;
     const previousObservation = this.#lastObservation;
@@ -260,7 +260,8 @@ export class Lease {
     // Only an explicit, newer release frees the lease at once. A deleted, damaged or rolled-back key may still have a
     // holder.
     const isReleased = claim.holder === '' && claim.id !== '' && revision > (previousObservation?.revision ?? 0);
-    return this.#observe(claim, revision, isReleased || (entry === undefined && previousObservation === undefined));
+    const wasNeverHeld = entry === undefined && previousObservation === undefined;
+    return this.#observe(claim, revision, isReleased || wasNeverHeld);
   }
 
   async #write(claim: Claim): Promise<void> {
@@ -273,7 +274,7 @@ export class Lease {
     return this.#options.ballast?.spend(put) ?? put();
   }
 
-  #observe(claim: Claim, revision: number, isFree = false): Observation {
+  #observe(claim: Claim, revision: number, isFree = false): ObservedClaim {
     const mustWait = !isFree && claim.id !== this.id;
     const freeAtMs = mustWait ? this.#options.clock.elapsed() + takeoverIntervals * this.#renewalMs : 0;
     this.#lastObservation = { claim, revision, freeAtMs };
@@ -284,7 +285,7 @@ export class Lease {
     return { holder: this.#options.holder, id: this.id, fence, sentMs: this.#options.clock.elapsed() };
   }
 
-  #holdTerm({ fence, sentMs }: Claim): void {
+  #startOrExtendTerm({ fence, sentMs }: Claim): void {
     const { clock, onHeld } = this.#options;
     const previous = this.#term;
     const untilMs = sentMs + validIntervals * this.#renewalMs;

@@ -24,7 +24,7 @@ import { silenceMaxMs } from './heartbeats.ts';
 import type { ServerClock } from './serverClock.ts';
 
 /** The time that the server gets to report that a subject has no subscriber. */
-const noRespondersMs = 500;
+const noRespondersTimeoutMs = 500;
 /**
  * State may be served from memory for this long after an acknowledged write was sent, because peers take over only
  * later.
@@ -73,7 +73,7 @@ export class Shard implements Partition {
    */
   #owner: string;
   #isPreviousOwnerConnected = false;
-  #confirming: Promise<void> | undefined;
+  #pendingConfirmation: Promise<void> | undefined;
 
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
@@ -103,7 +103,7 @@ export class Shard implements Partition {
     if (previousOwner !== '' && claim.hasDied(previousOwner)) await shard.#inspectCrash(previousOwner);
     if (!claim.mayTakeFrom(previousOwner, shard.#isPreviousOwnerConnected))
       throw new LeaseLostError(claim.address.name);
-    shard.fence.number = await shard.#claimAndMeasure();
+    shard.fence.number = await shard.#claimAndMeasureClock();
     await store.load();
     return shard;
   }
@@ -111,7 +111,7 @@ export class Shard implements Partition {
   async #inspectCrash(previousOwner: string): Promise<void> {
     const { broker, address, number } = this.#options;
     // The server closes the connection of a dead process, so a timeout means that the process is paused or cut off.
-    const isConnected = broker.request(requestSubject(address, number), new Uint8Array(), noRespondersMs).then(
+    const isConnected = broker.request(requestSubject(address, number), new Uint8Array(), noRespondersTimeoutMs).then(
       () => true,
       (error: unknown) => isBrokerFailure(error, 'timeout'),
     );
@@ -147,14 +147,14 @@ export class Shard implements Partition {
    * @throws LeaseLostError if it does not
    */
   confirm(): Promise<number> {
-    return this.#write(ballastOf(this.#options).spend(() => this.#store.setOwner(this.#owner)));
+    return this.#trackWrite(ballastOf(this.#options).spend(() => this.#store.setOwner(this.#owner)));
   }
 
   /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
   probe(): Promise<unknown> {
     const store = this.#store;
     const write = store.reserve.admit(0, () => store.setOwner(this.#owner));
-    return this.#write<unknown>(
+    return this.#trackWrite<unknown>(
       write.catch((error: unknown) =>
         isBrokerFailure(error, 'full') ? store.writer.checkNotFenced() : Promise.reject(error),
       ),
@@ -173,20 +173,20 @@ export class Shard implements Partition {
 
   confirmed(): Promise<void> | undefined {
     if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
-    this.#confirming ??= this.probe()
+    this.#pendingConfirmation ??= this.probe()
       .then(() => undefined)
       .finally(() => {
-        this.#confirming = undefined;
+        this.#pendingConfirmation = undefined;
       });
-    return this.#confirming;
+    return this.#pendingConfirmation;
   }
 
   /** Confirms the claim, and measures the server's clock again. */
   async measureClock(): Promise<void> {
-    await this.#store.reserve.admit(0, () => this.#claimAndMeasure());
+    await this.#store.reserve.admit(0, () => this.#claimAndMeasureClock());
   }
 
-  async #claimAndMeasure(): Promise<number> {
+  async #claimAndMeasureClock(): Promise<number> {
     const sentMs = this.clock.elapsed();
     const seq = await this.confirm();
     const ackedMs = this.clock.elapsed();
@@ -236,7 +236,7 @@ export class Shard implements Partition {
       const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
       const bytes = withPages(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
-      return this.#write(
+      return this.#trackWrite(
         isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(bytes, commit),
       );
     });
@@ -264,7 +264,7 @@ export class Shard implements Partition {
    * Awaits a write that has just started. Success confirms the ownership, and a fenced writer reports the shard as
    * lost.
    */
-  async #write<T>(write: Promise<T>): Promise<T> {
+  async #trackWrite<T>(write: Promise<T>): Promise<T> {
     const sentMs = this.clock.elapsed();
     try {
       const result = await write;

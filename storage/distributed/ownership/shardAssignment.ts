@@ -22,13 +22,13 @@ const highestHashFirst = (a: Candidate, b: Candidate): number => (a.hash < b.has
 const rankCandidates = (shard: number, { versions, requiredVersions }: AssignmentInputs): readonly Candidate[] => {
   const toCandidate = (processId: string) => ({ shard, processId, hash: toHex(sha256(utf8(`${processId}/${shard}`))) });
   const candidates = Array.from(versions.keys(), toCandidate).sort(highestHashFirst);
-  const capable = candidates.filter(({ processId }, rank) => {
+  const compatibleCandidates = candidates.filter(({ processId }, rank) => {
     const version = versions.get(processId);
     // A process without a version claims every shard for which it has the highest hash. Competing with it would make
     // the shard move back and forth forever.
     return version === undefined ? rank === 0 : version >= (requiredVersions.get(shard) ?? 1);
   });
-  return capable.length > 0 ? capable : candidates;
+  return compatibleCandidates.length > 0 ? compatibleCandidates : candidates;
 };
 
 /** Gives each shard to the process with the highest hash, as releases up to 0.5 do. */

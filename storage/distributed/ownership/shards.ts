@@ -51,7 +51,7 @@ const probeTimeoutMs = 2_000;
 const clockMeasureIntervalMs = 300_000;
 
 /** During a rolling deployment, processes may outnumber shards for this long without a warning. */
-const surplusGraceMs = 10_000;
+const tooFewShardsGraceMs = 10_000;
 
 interface OwnedShard {
   readonly shard: Shard;
@@ -79,7 +79,7 @@ export class Shards implements Placement {
   readonly #ownedShards = new Map<number, OwnedShard>();
   /** When each of the claims in progress began. */
   readonly #claimStartTimes = new Map<number, number>();
-  #measureAtMs: number;
+  #nextClockMeasurementMs: number;
   #probeAtMs = 0;
   /** When to warn that processes outnumber shards. It is undefined while they do not. */
   #warnAtMs: number | undefined;
@@ -96,7 +96,7 @@ export class Shards implements Placement {
     this.#options = options;
     this.#acks = new AckReceiver(broker, baseSubject(address), processId, clock);
     this.#clock = serverClock;
-    this.#measureAtMs = clock.elapsed() + clockMeasureIntervalMs;
+    this.#nextClockMeasurementMs = clock.elapsed() + clockMeasureIntervalMs;
 
     this.#heartbeats = new Heartbeats({
       broker,
@@ -151,8 +151,8 @@ export class Shards implements Placement {
   }
 
   owned(token: string): Shard | undefined {
-    const owned = this.#ownedShards.get(shardOf(token, this.#options.address));
-    return owned?.phase === 'active' && this.#heartbeats.isValid ? owned.shard : undefined;
+    const ownedShard = this.#ownedShards.get(shardOf(token, this.#options.address));
+    return ownedShard?.phase === 'active' && this.#heartbeats.isValid ? ownedShard.shard : undefined;
   }
 
   partitionOf(token: string): string {
@@ -181,7 +181,7 @@ export class Shards implements Placement {
 
   async handOver(): Promise<void> {
     this.#heartbeats.retire();
-    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#drain(owned)));
+    await Promise.all([...this.#ownedShards.values()].map((ownedShard) => this.#drain(ownedShard)));
   }
 
   async close(): Promise<void> {
@@ -190,7 +190,7 @@ export class Shards implements Placement {
     this.#unsubscribeReconnect?.();
     this.#stopRejectingRequests(() => true);
     await this.#layout.close();
-    await Promise.all([...this.#ownedShards.values()].map((owned) => this.#release(owned)));
+    await Promise.all([...this.#ownedShards.values()].map((ownedShard) => this.#release(ownedShard)));
     this.#heartbeats.leave(true);
     this.#claimSubscription?.unsubscribe();
     this.#acks.close();
@@ -206,7 +206,7 @@ export class Shards implements Placement {
     this.#watermarks.stop();
     this.#unsubscribeReconnect?.();
     this.#stopRejectingRequests(() => true);
-    for (const owned of this.#ownedShards.values()) this.#dropLostShard(owned);
+    for (const ownedShard of this.#ownedShards.values()) this.#dropLostShard(ownedShard);
   }
 
   #rebalance(): void {
@@ -216,9 +216,9 @@ export class Shards implements Placement {
     }
     const assignedShards = this.#heartbeats.assignedShards();
     this.#stopRejectingRequests((number) => !assignedShards.has(number));
-    for (const [number, owned] of this.#ownedShards) {
-      if (owned.phase === 'paused') void this.#confirm(owned);
-      else if (owned.phase === 'active' && !assignedShards.has(number)) void this.#drain(owned);
+    for (const [number, ownedShard] of this.#ownedShards) {
+      if (ownedShard.phase === 'paused') void this.#revalidateAndResume(ownedShard);
+      else if (ownedShard.phase === 'active' && !assignedShards.has(number)) void this.#drain(ownedShard);
     }
     if (this.#isClosed) return;
     void this.#probe();
@@ -232,7 +232,7 @@ export class Shards implements Placement {
     const { address, clock, observer } = this.#options;
     const { processCount } = this.#heartbeats;
     if (processCount <= shardCountOf(address)) this.#warnAtMs = undefined;
-    else if (this.#warnAtMs === undefined) this.#warnAtMs = clock.elapsed() + surplusGraceMs;
+    else if (this.#warnAtMs === undefined) this.#warnAtMs = clock.elapsed() + tooFewShardsGraceMs;
     else if (clock.elapsed() >= this.#warnAtMs) {
       this.#warnAtMs = Number.POSITIVE_INFINITY;
       observer.tooFewShards?.(shardCountOf(address), processCount);
@@ -244,10 +244,10 @@ export class Shards implements Placement {
    * Subscribers also see claims that the stream rejects, so only a write can tell who owns the shard.
    */
   #onPeerClaim({ subject, data }: IncomingMessage): void {
-    const owned = this.#ownedShards.get(Number(subject.split('.').at(-2)));
-    if (owned?.phase !== 'active' || Buffer.from(data).toString() === this.processId) return;
+    const ownedShard = this.#ownedShards.get(Number(subject.split('.').at(-2)));
+    if (ownedShard?.phase !== 'active' || Buffer.from(data).toString() === this.processId) return;
     // A `LeaseLostError` needs no handling here, because the shard has already reported it through `onLost`.
-    owned.shard.confirm().catch((error: unknown) => {
+    ownedShard.shard.confirm().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) this.#options.observer.failed('claim', error);
     });
   }
@@ -261,13 +261,13 @@ export class Shards implements Placement {
     const { clock, observer } = this.#options;
     const shards = [...this.#ownedShards.values()].filter(({ phase }) => phase === 'active').map(({ shard }) => shard);
     const nowMs = clock.elapsed();
-    const isClockMeasurementDue = nowMs >= this.#measureAtMs;
+    const isClockMeasurementDue = nowMs >= this.#nextClockMeasurementMs;
     const [stalestShard] = shards.sort((a, b) => a.confirmedMs - b.confirmedMs);
     if (this.#isProbing || stalestShard === undefined) return;
     if (!isClockMeasurementDue && nowMs < Math.max(this.#probeAtMs, stalestShard.confirmedMs + probeIntervalMs)) return;
     this.#isProbing = true;
     this.#probeAtMs = nowMs + probeIntervalMs;
-    if (isClockMeasurementDue) this.#measureAtMs = nowMs + clockMeasureIntervalMs;
+    if (isClockMeasurementDue) this.#nextClockMeasurementMs = nowMs + clockMeasureIntervalMs;
     let isFenced = false;
     const write = (isClockMeasurementDue ? stalestShard.measureClock() : stalestShard.probe()).catch(
       (error: unknown) => {
@@ -282,35 +282,35 @@ export class Shards implements Placement {
   #pauseAll(): void {
     const { clock, listener } = this.#options;
     const { isCutOff, isValid } = this.#heartbeats;
-    for (const owned of this.#ownedShards.values()) {
-      if (isCutOff || (owned.phase === 'releasing' && !isValid)) this.#dropLostShard(owned);
-      else if (owned.phase === 'active') {
-        owned.phase = 'paused';
-        owned.pausedMs = clock.elapsed();
-        this.#reportOwnership('paused', owned);
-        listener.paused(owned.shard);
+    for (const ownedShard of this.#ownedShards.values()) {
+      if (isCutOff || (ownedShard.phase === 'releasing' && !isValid)) this.#dropLostShard(ownedShard);
+      else if (ownedShard.phase === 'active') {
+        ownedShard.phase = 'paused';
+        ownedShard.pausedMs = clock.elapsed();
+        this.#reportOwnership('paused', ownedShard);
+        listener.paused(ownedShard.shard);
       }
     }
   }
 
-  async #confirm(owned: OwnedShard): Promise<void> {
-    const { shard } = owned;
-    owned.phase = 'confirming';
+  async #revalidateAndResume(ownedShard: OwnedShard): Promise<void> {
+    const { shard } = ownedShard;
+    ownedShard.phase = 'confirming';
     try {
       await shard.revalidate();
     } catch (error) {
       if (!(error instanceof LeaseLostError)) this.#options.observer.failed('claim', error);
-      this.#dropLostShard(owned);
+      this.#dropLostShard(ownedShard);
     }
-    if (this.#ownedShards.get(shard.number) !== owned) return;
-    owned.phase = this.#heartbeats.isValid ? 'active' : 'paused';
-    if (owned.phase !== 'active') return;
+    if (this.#ownedShards.get(shard.number) !== ownedShard) return;
+    ownedShard.phase = this.#heartbeats.isValid ? 'active' : 'paused';
+    if (ownedShard.phase !== 'active') return;
     // Measure the server's clock again, because the connection may have moved to another server.
-    this.#measureAtMs = this.#options.clock.elapsed();
-    this.#reportOwnership('resumed', owned);
+    this.#nextClockMeasurementMs = this.#options.clock.elapsed();
+    this.#reportOwnership('resumed', ownedShard);
     this.#options.listener.resumed(shard);
     // Start a due handover now, because a slow handler could pause the shard again before the next heartbeat.
-    if (!this.#heartbeats.assignedShards().has(shard.number)) void this.#drain(owned);
+    if (!this.#heartbeats.assignedShards().has(shard.number)) void this.#drain(ownedShard);
   }
 
   /** Claims a shard and starts serving its requests. After a failure, the next heartbeat triggers another attempt. */
@@ -318,7 +318,7 @@ export class Shards implements Placement {
     if (this.#claimStartTimes.has(number)) return;
     const { broker, address, clock, random, observer, listener, version } = this.#options;
     this.#claimStartTimes.set(number, clock.elapsed());
-    let owned: OwnedShard | undefined;
+    let ownedShard: OwnedShard | undefined;
     try {
       const shard = await Shard.claim({
         broker,
@@ -332,9 +332,10 @@ export class Shards implements Placement {
         reporter: observer,
         hasDied: (processId) => this.hasDied(processId),
         mayTakeFrom: (ownerId, isConnected) => this.#heartbeats.mayTakeFrom(ownerId, isConnected),
-        isConfirmed: () => this.#heartbeats.isValid && (owned?.phase === 'active' || owned?.phase === 'releasing'),
-        mayWrite: () => this.#mayWrite(number, owned),
-        onLost: () => owned && this.#dropLostShard(owned),
+        isConfirmed: () =>
+          this.#heartbeats.isValid && (ownedShard?.phase === 'active' || ownedShard?.phase === 'releasing'),
+        mayWrite: () => this.#mayWrite(number, ownedShard),
+        onLost: () => ownedShard && this.#dropLostShard(ownedShard),
         onVersionRequired: (required) => this.#heartbeats.announceRequired(number, required),
       });
       observer.succeeded('claim');
@@ -353,10 +354,10 @@ export class Shards implements Placement {
       const requests = broker.subscribe(requestSubject(address, number), (request) => {
         if (shard.isHeld) listener.requested(owner, request.data, (response) => request.respond(response));
       });
-      owned = { shard, requests, phase: 'active', pausedMs: 0 };
-      this.#ownedShards.set(number, owned);
+      ownedShard = { shard, requests, phase: 'active', pausedMs: 0 };
+      this.#ownedShards.set(number, ownedShard);
       this.#heartbeats.noteRequired(number, version);
-      this.#reportOwnership('acquired', owned);
+      this.#reportOwnership('acquired', ownedShard);
       listener.acquired(shard);
     } catch (error) {
       if (error instanceof StorageLostError) this.#rejectRequests(number, error);
@@ -382,40 +383,40 @@ export class Shards implements Placement {
     }
   }
 
-  #mayWrite(number: number, owned: OwnedShard | undefined): boolean {
+  #mayWrite(number: number, ownedShard: OwnedShard | undefined): boolean {
     const { isValid, isCutOff } = this.#heartbeats;
-    const isWithin = (sinceMs = 0): boolean => this.#options.clock.elapsed() < sinceMs + silenceMaxMs;
+    const isWithinSilenceLimit = (sinceMs = 0): boolean => this.#options.clock.elapsed() < sinceMs + silenceMaxMs;
     // Retry a claim only while the shard is assigned here, or a claim delayed by a partition would displace the
     // rightful owner.
     const isAssigned = (): boolean => this.#heartbeats.mayClaim && this.#heartbeats.assignedShards().has(number);
-    if (owned === undefined)
-      return isValid && !this.#isClosed && isWithin(this.#claimStartTimes.get(number)) && isAssigned();
+    if (ownedShard === undefined)
+      return isValid && !this.#isClosed && isWithinSilenceLimit(this.#claimStartTimes.get(number)) && isAssigned();
     // A process that is handing the shard over does not wait for an unreachable server.
-    if (owned.phase === 'releasing') return isValid;
-    return !isCutOff && (owned.phase === 'active' || isWithin(owned.pausedMs));
+    if (ownedShard.phase === 'releasing') return isValid;
+    return !isCutOff && (ownedShard.phase === 'active' || isWithinSilenceLimit(ownedShard.pausedMs));
   }
 
   /** Releases a shard once its running tasks have finished, and keeps peers from claiming it until then. */
-  #drain(owned: OwnedShard): Promise<void> {
-    const { shard } = owned;
+  #drain(ownedShard: OwnedShard): Promise<void> {
+    const { shard } = ownedShard;
     const drain = async (): Promise<void> => {
       this.#heartbeats.hold(shard.number, true);
       await this.#options.listener.finishTasks?.(shard);
-      if (this.#ownedShards.get(shard.number) === owned) await this.#release(owned);
+      if (this.#ownedShards.get(shard.number) === ownedShard) await this.#release(ownedShard);
     };
-    owned.drained ??= drain();
-    return owned.drained;
+    ownedShard.drained ??= drain();
+    return ownedShard.drained;
   }
 
-  async #release(owned: OwnedShard): Promise<void> {
-    if (owned.phase === 'paused' || owned.phase === 'confirming') return this.#dropLostShard(owned);
-    owned.phase = 'releasing';
-    owned.released ??= this.#handOver(owned);
-    await owned.released;
+  async #release(ownedShard: OwnedShard): Promise<void> {
+    if (ownedShard.phase === 'paused' || ownedShard.phase === 'confirming') return this.#dropLostShard(ownedShard);
+    ownedShard.phase = 'releasing';
+    ownedShard.released ??= this.#handOver(ownedShard);
+    await ownedShard.released;
   }
 
-  async #handOver(owned: OwnedShard): Promise<void> {
-    const { shard, requests } = owned;
+  async #handOver(ownedShard: OwnedShard): Promise<void> {
+    const { shard, requests } = ownedShard;
     const { clock, listener, observer } = this.#options;
     // Requests in flight are still answered, because their senders would otherwise wait for the timeout.
     await settlesWithin(clock, requestTimeoutMs, requests.drain());
@@ -423,21 +424,21 @@ export class Shards implements Placement {
     await shard.release().catch((error: unknown) => {
       if (!(error instanceof LeaseLostError)) observer.failed('write', error);
     });
-    if (this.#ownedShards.get(shard.number) !== owned) return;
+    if (this.#ownedShards.get(shard.number) !== ownedShard) return;
     this.#ownedShards.delete(shard.number);
     this.#heartbeats.hold(shard.number, false);
     shard.abandon();
-    this.#reportOwnership('released', owned);
+    this.#reportOwnership('released', ownedShard);
   }
 
-  #dropLostShard(owned: OwnedShard): void {
-    const { shard, requests, phase } = owned;
-    if (this.#ownedShards.get(shard.number) !== owned) return;
+  #dropLostShard(ownedShard: OwnedShard): void {
+    const { shard, requests, phase } = ownedShard;
+    if (this.#ownedShards.get(shard.number) !== ownedShard) return;
     this.#ownedShards.delete(shard.number);
     this.#heartbeats.hold(shard.number, false);
     requests.unsubscribe();
     shard.abandon();
-    this.#reportOwnership(phase === 'releasing' || this.#isClosed ? 'released' : 'lost', owned);
+    this.#reportOwnership(phase === 'releasing' || this.#isClosed ? 'released' : 'lost', ownedShard);
     this.#options.listener.lost(shard);
   }
 

@@ -36,8 +36,8 @@ export class SingletonStandIn {
       hungSubjects,
     };
     this.#heartbeats = broker.subscribe(heartbeatSubject(address), ({ data }) => {
-      const [verb, id = ''] = fromUtf8(data).split(' ');
-      if (verb === 'lives') lease.noteAlive(id);
+      const [heartbeatKind, id = ''] = fromUtf8(data).split(' ');
+      if (heartbeatKind === 'lives') lease.noteAlive(id);
     });
   }
 

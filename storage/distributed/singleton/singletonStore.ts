@@ -98,7 +98,7 @@ export class SingletonStore {
   readonly #inbox: Stream;
   readonly #lease: Lease;
   readonly #trimmer: InboxTrimmer;
-  readonly #hold: CommitHold;
+  readonly #commitHold: CommitHold;
   readonly #processId: string;
   readonly #watermarks: Watermarks;
   /** The keys under which the watermarks of the inbox and the record are stored. */
@@ -144,7 +144,7 @@ export class SingletonStore {
       reporter: observer,
       operation: 'delete',
     });
-    this.#hold = new CommitHold(options);
+    this.#commitHold = new CommitHold(options);
     this.standIn = new SingletonStandIn(broker, address, this.#lease);
     this.#watcher = new SingletonWatcher(this.#bucket, options);
     this.#watcher.start();
@@ -193,7 +193,7 @@ export class SingletonStore {
     };
     const message = { data, headers };
     // Events with an id bypass the queue: an outbox already sends one at a time, and resent dead letters are unordered.
-    if (id !== undefined) return this.#append(message, id, true);
+    if (id !== undefined) return this.#append(message, id, { mayBeDuplicate: true });
     const { clock, random } = this.#options;
     const queuedMs = clock.elapsed();
     // Send one append at a time, because later appends could otherwise overtake one that has to be retried.
@@ -203,7 +203,7 @@ export class SingletonStore {
       // Number the events, so that the actor can drop an append that timed out and then arrived after later events.
       this.#senderId ??= randomId(random);
       const eventId = `${this.#senderId}.${++this.#sendCount}`;
-      return withinMs > 0 ? await this.#append(message, eventId, false, withinMs) : 'unknown';
+      return withinMs > 0 ? await this.#append(message, eventId, { withinMs }) : 'unknown';
     });
     return this.#lastSend;
   }
@@ -211,12 +211,11 @@ export class SingletonStore {
   #append(
     message: Omit<NewMessage, 'subject'>,
     id: string,
-    mayBeStored: boolean,
-    withinMs = enqueueTimeoutMs,
+    { mayBeDuplicate = false, withinMs = enqueueTimeoutMs },
   ): Promise<EnqueueOutcome> {
     const { address, clock, observer } = this.#options;
     const { inbox } = this.#watermarkSources;
-    const mark = this.#watermarks.markOf(inbox);
+    const watermarkSeq = this.#watermarks.markOf(inbox);
     const generation = this.#watermarks.generationOf(inbox);
     const append = async (): Promise<EnqueueOutcome> => {
       if (this.#integrity.state === 'unverified') await this.#integrity.verify();
@@ -224,12 +223,12 @@ export class SingletonStore {
       try {
         const write = () => this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
         const seq = await ballastOf(this.#options).admit(message.data.length, write);
-        const isReused = seq <= mark && generation === this.#watermarks.generationOf(inbox);
+        const isSeqReused = seq <= watermarkSeq && generation === this.#watermarks.generationOf(inbox);
         // A new event with a sequence number at or below the watermark means that the inbox was rolled back, and the
         // actor would skip the event. Raise the watermark beyond it, so that the check below reports the loss. A resent
         // event may have an old number simply because it was deduplicated.
-        this.#watermarks.note(inbox, isReused && !mayBeStored ? mark + 1 : seq);
-        if (isReused) await this.#integrity.verify();
+        this.#watermarks.note(inbox, isSeqReused && !mayBeDuplicate ? watermarkSeq + 1 : seq);
+        if (isSeqReused) await this.#integrity.verify();
         return this.#integrity.isLost ? 'unknown' : seq;
       } catch (error) {
         if (isBrokerFailure(error, 'overflow')) return 'overflow';
@@ -248,10 +247,10 @@ export class SingletonStore {
       const [lastSeq] = await Promise.all([this.#watermarks.verify(inbox), this.#watermarks.verify(record)]);
       const generations = String([inbox, record].map((source) => this.#watermarks.generationOf(source)));
       // A new generation means that an operator has accepted a loss, possibly one that this process never noticed.
-      if (generations !== (this.#generations ?? generations)) this.#integrity.markLost();
+      if (this.#generations !== undefined && generations !== this.#generations) this.#integrity.markLost();
       this.#generations = generations;
       if (lastSeq === undefined) await createInbox(this.#options);
-      if (this.#integrity.state !== 'intact') await this.#rewind();
+      if (this.#integrity.state !== 'intact') await this.#rewindHandledSeq();
       return true;
     } catch (error) {
       if (error instanceof StorageLostError) return false;
@@ -263,7 +262,7 @@ export class SingletonStore {
    * Lowers the record's `handled` number after an accepted loss of the inbox. New events reuse the lost sequence
    * numbers, and would otherwise be skipped as already handled.
    */
-  async #rewind(): Promise<void> {
+  async #rewindHandledSeq(): Promise<void> {
     const key = stateKey(this.#options.address);
     const entry = await this.#bucket.get(key);
     // Leave a damaged record alone: `claim` reports it, and the restore that replaces it also sets `handled`.
@@ -330,7 +329,7 @@ export class SingletonStore {
     const claimedMs = clock.elapsed();
     return {
       record,
-      commit: (next) => this.#hold.run(() => commit(next)),
+      commit: (next) => this.#commitHold.run(() => commit(next)),
       hungDispatch,
       clock,
       processId: this.#processId,
@@ -356,8 +355,8 @@ export class SingletonStore {
    */
   #checkRollback(entry: BucketEntry | undefined): void {
     const { record } = this.#watermarkSources;
-    const isAccepted = this.#watermarks.generationOf(record) > 0 && this.#watermarks.markOf(record) === 0;
-    if (isAccepted) return;
+    const isLossAccepted = this.#watermarks.generationOf(record) > 0 && this.#watermarks.markOf(record) === 0;
+    if (isLossAccepted) return;
     this.#watermarks.note(record, (entry?.revision ?? 0) + 1);
     throw new BrokerError('unavailable', "the singleton's record is older than its inbox");
   }
@@ -413,7 +412,7 @@ export class SingletonStore {
   async close(): Promise<void> {
     this.#integrity.stop();
     this.#watcher.stop();
-    this.#hold.close();
+    this.#commitHold.close();
     this.#unsubscribeReconnect();
     this.standIn.close();
 

@@ -15,7 +15,7 @@ interface WatcherOptions {
 export class SingletonWatcher {
   readonly #bucket: Bucket;
   readonly #options: WatcherOptions;
-  #watching = new AbortController();
+  #abortController = new AbortController();
   #reportedRevision = 0;
 
   constructor(bucket: Bucket, options: WatcherOptions) {
@@ -27,9 +27,9 @@ export class SingletonWatcher {
   start(): void {
     const { address, clock, observer } = this.#options;
     this.stop();
-    this.#watching = new AbortController();
+    this.#abortController = new AbortController();
     this.#reportedRevision = 0;
-    const { signal } = this.#watching;
+    const { signal } = this.#abortController;
     const filter = this.#bucket.subjectOf(stateKey(address));
     void consumeUntilAborted(signal, { clock, reporter: observer, operation: 'watch' }, async () => {
       for await (const message of this.#bucket.stream.follow({ from: 1, filter }, signal)) {
@@ -53,6 +53,6 @@ export class SingletonWatcher {
   }
 
   stop(): void {
-    this.#watching.abort();
+    this.#abortController.abort();
   }
 }

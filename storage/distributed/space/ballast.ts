@@ -21,15 +21,15 @@ export interface BallastContext {
 }
 
 /** The ballast's size as a fraction of the account's storage limit, or of its usage if there is no limit. */
-const accountShare = 1 / 64;
+const accountFraction = 1 / 64;
 const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
 /** Maximum size of one ballast message as a fraction of the storage limit, which matters only in tiny accounts. */
-const pieceShareMax = 1 / 256;
+const pieceFractionMax = 1 / 256;
 /** A process refills the ballast each time it has written this many bytes, so a nearly empty store has no ballast. */
-const checkAfterBytes = { first: 16_000, later: 1_000_000 };
+const refillAfterBytes = { first: 16_000, later: 1_000_000 };
 /** Writes wait this long for the first ballast, because a burst could otherwise fill the store first. */
-const firstCheckWaitMs = 250;
+const firstRefillWaitMs = 250;
 const refillIntervalMs = 250;
 const concurrentWrites = 8;
 /** The size of the write that tests for free space. A claim or a deletion is smaller. */
@@ -41,11 +41,11 @@ export class Ballast {
   /** The server's last "store full" error. Ordinary writes fail with it until the ballast has been refilled. */
   #fullError: BrokerError | undefined;
   #refillAtMs = 0;
-  #bytesUntilCheck = checkAfterBytes.first;
-  #hasChecked = false;
-  #firstCheck: Promise<void> | undefined;
+  #bytesUntilRefill = refillAfterBytes.first;
+  #hasStartedRefill = false;
+  #firstRefill: Promise<void> | undefined;
   #releaseCount = 0;
-  #releasing: Promise<boolean> | undefined;
+  #pendingRelease: Promise<boolean> | undefined;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(context: BallastContext) {
@@ -64,10 +64,10 @@ export class Ballast {
    * @throws BrokerError `full`
    */
   async admit<T>(bytes: number, write: () => Promise<T>): Promise<T> {
-    if (this.#fullError !== undefined) await this.#recover();
-    this.#bytesUntilCheck -= bytes;
-    if (this.#bytesUntilCheck <= 0) this.#check();
-    if (this.#firstCheck !== undefined) await this.#firstCheck;
+    if (this.#fullError !== undefined) await this.#refillOrThrow();
+    this.#bytesUntilRefill -= bytes;
+    if (this.#bytesUntilRefill <= 0) this.#startRefill();
+    if (this.#firstRefill !== undefined) await this.#firstRefill;
     try {
       return await write();
     } catch (error) {
@@ -116,20 +116,20 @@ export class Ballast {
     }
   });
 
-  #check(): void {
-    this.#bytesUntilCheck = checkAfterBytes.later;
-    const checked = this.#runExclusively(() => this.#resize(1)).catch(() => {
+  #startRefill(): void {
+    this.#bytesUntilRefill = refillAfterBytes.later;
+    const refill = this.#runExclusively(() => this.#resize(1)).catch(() => {
       // Retry soon. The error needs no report, because ordinary writes fail too if the server is full or unreachable.
-      this.#bytesUntilCheck = checkAfterBytes.first;
+      this.#bytesUntilRefill = refillAfterBytes.first;
     });
-    if (this.#hasChecked) return;
-    this.#hasChecked = true;
-    this.#firstCheck = settlesWithin(this.#context.clock, firstCheckWaitMs, checked).then(() => {
-      this.#firstCheck = undefined;
+    if (this.#hasStartedRefill) return;
+    this.#hasStartedRefill = true;
+    this.#firstRefill = settlesWithin(this.#context.clock, firstRefillWaitMs, refill).then(() => {
+      this.#firstRefill = undefined;
     });
   }
 
-  readonly #recover = coalesced(async (): Promise<void> => {
+  readonly #refillOrThrow = coalesced(async (): Promise<void> => {
     const { clock } = this.#context;
     const fullError = this.#fullError;
     if (fullError === undefined) return;
@@ -165,10 +165,10 @@ export class Ballast {
     const { bytes, maxBytes } = await broker.accountUsage();
     // A piece must fit into one message together with its headers.
     const data = new Uint8Array(
-      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceShareMax)),
+      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceFractionMax)),
     );
-    const fittingCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * accountShare) / data.length;
-    const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, fittingCount)));
+    const proportionalCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * accountFraction) / data.length;
+    const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, proportionalCount)));
     const storedSubjects = Object.keys(state.subjects);
     for (let count = storedSubjects.length; count > targetCount; count--) await this.#releasePiece();
     const subjects = Array.from({ length: targetCount }, (_, number) => this.#subjectOf(String(number)));
@@ -192,10 +192,10 @@ export class Ballast {
       this.#releaseCount++;
       return true;
     };
-    this.#releasing ??= release().finally(() => {
-      this.#releasing = undefined;
+    this.#pendingRelease ??= release().finally(() => {
+      this.#pendingRelease = undefined;
     });
-    return this.#releasing;
+    return this.#pendingRelease;
   }
 
   /** Returns the subject of a ballast message. The leading equals sign avoids collisions with actors' keys. */

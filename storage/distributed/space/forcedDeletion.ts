@@ -20,7 +20,7 @@ export const forcedDeletion = (
   const ballast = ballastOf(context);
   /** The records that have been removed, but not replaced yet. */
   const removedTokens = new Set<string>();
-  const replace = async (token: string): Promise<void> => {
+  const writePlaceholder = async (token: string): Promise<void> => {
     const { stream, subject } = locate(token);
     const write = () => broker.stream(stream).append({ subject, data: unreadableRecord }, { lastSubjectSeq: 0 });
     await ballast.spend(write).catch((error: unknown) => {
@@ -37,10 +37,10 @@ export const forcedDeletion = (
     if (record === undefined || record.data.length <= unreadableRecord.length || dueMsOf(record) === 0) return;
     removedTokens.add(token);
     await broker.stream(stream).remove(record.seq);
-    await replace(token);
+    await writePlaceholder(token);
   };
   return async (token, deletion) => {
-    if (removedTokens.has(token)) await replace(token);
+    if (removedTokens.has(token)) await writePlaceholder(token);
     try {
       return await deletion();
     } catch (error) {

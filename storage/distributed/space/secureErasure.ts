@@ -29,15 +29,15 @@ export const copyHeader = 'Isochron-Copy';
 const originalTimeHeader = 'Isochron-Stored';
 
 const fillerBytes = 9_000_000;
-const messageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
+const fillerMessageBytes = { min: 16_000, nearLimit: 64_000, max: 1_000_000 };
 /**
  * Maximum size of a filler message as a fraction of the storage limit, so that even a nearly full store can be
  * compacted.
  */
-const fillerShare = 1 / 50;
+const fillerMessageFraction = 1 / 50;
 const headerBytes = 1_000;
 /** How long a deletion waits for its erasure. Its reply must arrive before a forwarded request times out. */
-const waitMs = 1_500;
+const erasureWaitMs = 1_500;
 
 export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'storedMs'>): number =>
   message.header(copyHeader) === undefined ? message.storedMs : Number(message.header(originalTimeHeader));
@@ -82,10 +82,14 @@ export const writeFiller = async (
   const { broker } = context;
   // Use small messages if the store has been full: the server lets one message exceed its limit, and removing ballast
   // must be enough to get below the limit again.
-  const bytesMax = ballastOf(context).hasBeenSpent ? messageBytes.nearLimit : messageBytes.max;
-  const fittingBytes = Math.ceil((await capacityOf(broker, stream)) * fillerShare);
+  const bytesMax = ballastOf(context).hasBeenSpent ? fillerMessageBytes.nearLimit : fillerMessageBytes.max;
+  const proportionalBytes = Math.ceil((await capacityOf(broker, stream)) * fillerMessageFraction);
   let data = new Uint8Array(
-    Math.min(fittingBytes, broker.fileBytes ?? fittingBytes, Math.min(broker.maxPayload, bytesMax) - headerBytes),
+    Math.min(
+      proportionalBytes,
+      broker.fileBytes ?? proportionalBytes,
+      Math.min(broker.maxPayload, bytesMax) - headerBytes,
+    ),
   );
   let firstSeq = 0;
   for (let bytesLeft = broker.fileBytes ?? fillerBytes; ; ) {
@@ -103,7 +107,7 @@ export const writeFiller = async (
         leftover = await stream.next(leftover.seq, subject)
       )
         await stream.remove(leftover.seq);
-      if (data.length <= messageBytes.min) throw error;
+      if (data.length <= fillerMessageBytes.min) throw error;
       data = data.subarray(0, data.length >> 2);
     }
   }
@@ -135,7 +139,7 @@ export const visitBefore = async (
 export class Eraser {
   readonly #options: EraserOptions;
   #nextRunMs = Number.NEGATIVE_INFINITY;
-  #running: Promise<void> | undefined;
+  #currentRun: Promise<void> | undefined;
   readonly #timeout: Timeout;
   #isRequested = false;
   #isClosed = false;
@@ -147,25 +151,25 @@ export class Eraser {
 
   /** Waits briefly for the current run, which usually takes less than a second. */
   async erased(): Promise<void> {
-    if (this.#running !== undefined && !this.#isRequested)
-      await settlesWithin(this.#options.clock, waitMs, this.#running);
+    if (this.#currentRun !== undefined && !this.#isRequested)
+      await settlesWithin(this.#options.clock, erasureWaitMs, this.#currentRun);
   }
 
   /** Waits for the current run. A run that is still scheduled is left to the next owner. */
   async close(): Promise<void> {
     this.#timeout.cancel();
     this.#isClosed = true;
-    await this.#running;
+    await this.#currentRun;
   }
 
   schedule(): void {
     const { clock, reporter, erase, intervalMs } = this.#options;
     this.#isRequested = true;
-    if (this.#isClosed || this.#running !== undefined || this.#timeout.isPending) return;
+    if (this.#isClosed || this.#currentRun !== undefined || this.#timeout.isPending) return;
     const run = (): void => {
       const startMs = clock.elapsed();
       this.#isRequested = false;
-      this.#running = erase()
+      this.#currentRun = erase()
         .then(
           () => reporter.succeeded('erase'),
           (error: unknown) => {
@@ -174,7 +178,7 @@ export class Eraser {
           },
         )
         .then(() => {
-          this.#running = undefined;
+          this.#currentRun = undefined;
           this.#nextRunMs = startMs + intervalMs(clock.elapsed() - startMs);
           if (this.#isRequested) this.schedule();
         });

@@ -12,11 +12,11 @@ import { ballastOf } from './ballast.ts';
  * Between two measurements, a writer may use only this fraction of the free space, because others write to the stream
  * too.
  */
-const allowanceShare = 1 / 8;
+const allowanceFraction = 1 / 8;
 /** The estimated size per message of the subject, the headers and the server's framing. */
 const overheadBytes = 250;
 const measureIntervalMs = { limited: 1_000, unlimited: 30_000 };
-const busyMs = 10;
+const remeasureDelayMs = 10;
 
 export const streamFullError = (stream: string): BrokerError =>
   new BrokerError(
@@ -26,18 +26,18 @@ export const streamFullError = (stream: string): BrokerError =>
 
 export class SpaceReserve {
   readonly #context: LayoutContext;
-  readonly #stream: string;
-  readonly #reservedShare: number;
+  readonly #streamName: string;
+  readonly #reservedFraction: number;
   #freeBytes: number | undefined;
   /** The size of the admitted writes that the last measurement of the stream may not include. */
   #admittedBytes = 0;
   #inFlightBytes = 0;
   #measureAtMs = 0;
 
-  constructor(context: LayoutContext, stream: string, reservedShare: number) {
+  constructor(context: LayoutContext, stream: string, reservedFraction: number) {
     this.#context = context;
-    this.#stream = stream;
-    this.#reservedShare = reservedShare;
+    this.#streamName = stream;
+    this.#reservedFraction = reservedFraction;
   }
 
   /**
@@ -50,8 +50,8 @@ export class SpaceReserve {
     if (clock.elapsed() >= this.#measureAtMs) void this.#measure();
     while (!this.#fits(bytes)) {
       await this.#measure();
-      if (bytes > (this.#freeBytes ?? 0)) throw streamFullError(this.#stream);
-      if (!this.#fits(bytes)) await delay(clock, busyMs);
+      if (bytes > (this.#freeBytes ?? 0)) throw streamFullError(this.#streamName);
+      if (!this.#fits(bytes)) await delay(clock, remeasureDelayMs);
     }
     this.#admittedBytes += bytes;
     this.#inFlightBytes += bytes;
@@ -64,7 +64,9 @@ export class SpaceReserve {
 
   #fits(bytes: number): boolean {
     const freeBytes = this.#freeBytes ?? 0;
-    return this.#admittedBytes + bytes <= (this.#admittedBytes === 0 ? freeBytes : freeBytes * allowanceShare);
+    // A single write may use all of the free space, or a large record could never be admitted.
+    const allowedBytes = this.#admittedBytes === 0 ? freeBytes : freeBytes * allowanceFraction;
+    return this.#admittedBytes + bytes <= allowedBytes;
   }
 
   readonly #measure = coalesced(async (): Promise<void> => {
@@ -72,8 +74,8 @@ export class SpaceReserve {
     const storedBytes = this.#admittedBytes - this.#inFlightBytes;
     this.#measureAtMs = Number.POSITIVE_INFINITY;
     try {
-      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await broker.stream(this.#stream).state();
-      this.#freeBytes = maxBytes * (1 - this.#reservedShare) - bytes;
+      const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await broker.stream(this.#streamName).state();
+      this.#freeBytes = maxBytes * (1 - this.#reservedFraction) - bytes;
     } catch {
       // Keep the last measurement, or admit all writes if there is none. The write itself fails if the stream is
       // unreachable.

@@ -46,7 +46,7 @@ export const dropTombstones = async (
 const tombstonesMin = 5_000;
 const tombstoneBytes = 250;
 /** A compaction starts at the latest when tombstones occupy this fraction of the storage limit. */
-const limitShare = 1 / 20;
+const tombstoneFractionMax = 1 / 20;
 
 /** Requests a compaction once a stream has as many new tombstones as it had messages, so its cost per deletion is constant. */
 export class TombstoneCounter {
@@ -65,7 +65,7 @@ export class TombstoneCounter {
   add(count: number): void {
     if (count === 0) return;
     this.#count += count;
-    this.#threshold ??= this.#measure();
+    this.#threshold ??= this.#computeThreshold();
     this.#threshold.then(
       (threshold) => {
         if (this.#count < threshold) return;
@@ -82,9 +82,9 @@ export class TombstoneCounter {
     this.#threshold = undefined;
   }
 
-  async #measure(): Promise<number> {
+  async #computeThreshold(): Promise<number> {
     const { messages } = await this.#stream.state();
-    const fittingCount = ((await capacityOf(this.#broker, this.#stream)) * limitShare) / tombstoneBytes;
-    return Math.min(Math.max(tombstonesMin, messages - this.#count), fittingCount);
+    const affordableCount = ((await capacityOf(this.#broker, this.#stream)) * tombstoneFractionMax) / tombstoneBytes;
+    return Math.min(Math.max(tombstonesMin, messages - this.#count), affordableCount);
   }
 }
