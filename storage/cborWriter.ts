@@ -8,7 +8,7 @@
  */
 import { encodeCbor } from '../bus/codec.ts';
 import { CborItem } from './cborItem.ts';
-import { longLived, type SlabAllocator } from './slabs.ts';
+import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
 
 const negativeMajor = 0x20;
 const bytesMajor = 0x40;
@@ -185,7 +185,7 @@ const takeResult = (result: Uint8Array, headerBytes: number): Uint8Array => {
  * `CborItem` is copied. The result may be a view of a larger buffer.
  * @param headerBytes the result begins with this many bytes for the caller to fill in
  */
-export const encodePlain = (value: unknown, headerBytes = 0, slabs: SlabAllocator = longLived): Uint8Array => {
+export const encodePlain = (value: unknown, headerBytes = 0, slabs: SlabAllocator = longLivedSlabs): Uint8Array => {
   encodingCount++;
   isStrict = false;
   return takeResult(slabs.allocate(write(headerBytes, value, 0)), headerBytes);
@@ -200,5 +200,5 @@ export const encodeIfPlain = (value: unknown, headerBytes = 0): Uint8Array | und
   isStrict = true;
   const length = write(headerBytes, value, 0);
   if (length === notPlain || encoding !== encodingCount) return undefined;
-  return takeResult(longLived.allocate(length), headerBytes);
+  return takeResult(longLivedSlabs.allocate(length), headerBytes);
 };

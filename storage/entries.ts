@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 import { Decoder } from 'cbor-x';
 import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
-import { longLived, type SlabAllocator } from './slabs.ts';
+import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
 import type { StoreValue } from './store.ts';
 
 /** Maximum size of an encoded value. The store is meant for small state, not for bulk data. */
@@ -82,7 +82,7 @@ export const encodeEntry = (
   key: string,
   value: StoreValue,
   bytesMax = valueBytesMax,
-  slabs: SlabAllocator = longLived,
+  slabs: SlabAllocator = longLivedSlabs,
 ): Uint8Array => {
   checkKey(file, key);
   const problem = findUnstorable(value, 0);
@@ -99,7 +99,7 @@ export const encodeValidEntry = (
   key: string,
   value: StoreValue,
   bytesMax: number,
-  slabs: SlabAllocator = longLived,
+  slabs: SlabAllocator = longLivedSlabs,
 ): Uint8Array => {
   const entry = encodePlain(value, checksumBytes, slabs);
   const bytes = entry.length - checksumBytes;

@@ -26,7 +26,7 @@ export class SlabAllocator {
 }
 
 /** The allocator for bytes that stay in memory. Its slabs are small, because one live array retains its whole slab. */
-export const longLived = new SlabAllocator(4_096);
+export const longLivedSlabs = new SlabAllocator(4_096);
 
 /** The allocator for bytes that are needed only until they have been written. */
 export const shortLived = new SlabAllocator(32_768);

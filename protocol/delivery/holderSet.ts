@@ -14,7 +14,7 @@ import { openCurve } from './curve.ts';
 import { clientName } from './fields.ts';
 import type { Share } from './limits.ts';
 import { DeliveryError, keyBytes, publicKeyBytes, ShareError, sharesMin } from './limits.ts';
-import { keyValueOf, verifyShareValue } from './reshare.ts';
+import { extractKeyShare, verifyShareValue } from './reshare.ts';
 import { fingerprintOf, type SignedHolderSet, verifyDocument } from './signed.ts';
 
 const bytesSchema = z.custom<Uint8Array>((value) => value instanceof Uint8Array);
@@ -85,7 +85,7 @@ const signatureAgeMsMax = 30 * 86_400_000;
  */
 export const readReshareInvitation = (bytes: Uint8Array, share: Share, trust: TrustAnchor): HolderSet => {
   const payload = bytes.subarray(1 + macBytes);
-  const expected = hmacSha256(openCurve().publicKey(keyValueOf(share)), payload);
+  const expected = hmacSha256(openCurve().publicKey(extractKeyShare(share)), payload);
   if (bytes[0] !== invitationVersion || !equalBytes(expected, bytes.subarray(1, 1 + macBytes)))
     throw new ShareError(
       'share',
@@ -130,7 +130,7 @@ const matchesSecret = ({ points, sealed }: SignedHolderSet, share: Share): boole
   const commitments = fromBase64(points);
   if (
     commitments.length !== share.threshold * publicKeyBytes ||
-    !verifyShareValue(commitments, share.index, keyValueOf(share))
+    !verifyShareValue(commitments, share.index, extractKeyShare(share))
   )
     return false;
   return share.isReshared === undefined || equalBytes(fromBase64(sealed), sha256(share.value.subarray(keyBytes)));
@@ -180,7 +180,7 @@ const evidenceMessage = (deliveryId: string): Uint8Array => utf8(`isochron/deliv
 
 /** Proves knowledge of the share's value by signing with it. The signature can be verified against the commitments. */
 export const signShareEvidence = (share: Share, deliveryId: string): Uint8Array =>
-  openCurve().sign(keyValueOf(share), evidenceMessage(deliveryId));
+  openCurve().sign(extractKeyShare(share), evidenceMessage(deliveryId));
 
 /**
  * Verifies the result of `signShareEvidence`.

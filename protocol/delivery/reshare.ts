@@ -184,7 +184,7 @@ export const combineResharedShares = (
   shares: readonly Share[],
   describeShare: (position: number) => string,
 ): Uint8Array => {
-  const values = shares.map(keyValueOf);
+  const values = shares.map(extractKeyShare);
   for (const [position, { bytes, index, threshold }] of shares.entries()) {
     const points = bytes.subarray(headerBytes, headerBytes + threshold * publicKeyBytes);
     // A share that was typed in as mnemonic words has no commitments, so it cannot be verified here.
@@ -201,7 +201,7 @@ export const combineResharedShares = (
 /**
  * Extracts the holder's Shamir share of the encryption key. Backups that predate resharing have a random salt there.
  */
-export const keyValueOf = ({ bytes, isReshared, value }: Share): Uint8Array =>
+export const extractKeyShare = ({ bytes, isReshared, value }: Share): Uint8Array =>
   isReshared ? value.subarray(0, keyBytes) : bytes.subarray(headerBytes, headerBytes + keyBytes);
 
 // ── Parts of new shares ──
@@ -260,7 +260,7 @@ const subShareSealContext = (
 
 /** Splits a holder's share and seals one part for each new holder. */
 export const splitShare = (share: Share, recipients: ReshareRecipients, random: RandomBytes) => {
-  const { points, values } = feldmanSplit(keyValueOf(share), recipients.to.length, recipients.threshold, random);
+  const { points, values } = feldmanSplit(extractKeyShare(share), recipients.to.length, recipients.threshold, random);
   const sealed = recipients.to.map(({ client_id, public_key }, position) => {
     const context = subShareSealContext(recipients, client_id, share.index);
     return sealShare(openCurve(), public_key, values[position] ?? emptyBytes, context, random);

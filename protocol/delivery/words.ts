@@ -58,19 +58,19 @@ const isNumber = (token = ''): boolean => /^\d/.test(token);
  */
 const sortNumberedWords = (tokens: readonly string[]): readonly string[] | undefined => {
   const numbersFollowWords = !isNumber(tokens[0]) && isNumber(tokens.at(-1));
-  const numberedWords: { readonly place: number; readonly word: string }[] = [];
+  const numberedWords: { readonly wordNumber: number; readonly word: string }[] = [];
   let nextWordNumber: number | undefined;
   for (const token of numbersFollowWords ? tokens.toReversed() : tokens) {
     if (isNumber(token)) nextWordNumber = Number(token);
-    else if (nextWordNumber !== undefined) numberedWords.push({ place: nextWordNumber++, word: token });
+    else if (nextWordNumber !== undefined) numberedWords.push({ wordNumber: nextWordNumber++, word: token });
   }
-  numberedWords.sort((a, b) => a.place - b.place);
-  const firstWordNumber = numberedWords[0]?.place === 0 ? 0 : 1;
-  const index = numberedWords.findIndex(({ place: wordNumber }, i) => wordNumber !== firstWordNumber + i);
+  numberedWords.sort((a, b) => a.wordNumber - b.wordNumber);
+  const firstWordNumber = numberedWords[0]?.wordNumber === 0 ? 0 : 1;
+  const index = numberedWords.findIndex(({ wordNumber }, i) => wordNumber !== firstWordNumber + i);
   if (index < 0) return numberedWords.length < wordsMin ? undefined : numberedWords.map(({ word }) => word);
   // If at most half of the words have a number, those are probably line numbers, so treat the words as unnumbered.
   if (2 * tokens.filter(isNumber).length <= numberedWords.length) return undefined;
-  const wordNumber = numberedWords[index]?.place ?? 0;
+  const wordNumber = numberedWords[index]?.wordNumber ?? 0;
   const problem =
     wordNumber < firstWordNumber + index
       ? `word number ${wordNumber} appears twice`
@@ -92,7 +92,7 @@ const decode = (inputWords: readonly string[]): Uint8Array => {
     unknownIndexes.length > 1
       ? undefined
       : findCorrection(wordValues, unknownIndexes.length === 1 ? unknownIndexes : [...wordValues.keys()]);
-  const index = suggestion?.at ?? unknownIndexes[0];
+  const index = suggestion?.index ?? unknownIndexes[0];
   if (index === undefined) {
     const advice = 'check them against the printed sheet, and type each word with its number';
     throw new ShareError(
@@ -128,7 +128,7 @@ const decodeIfChecksumValid = (wordIndexes: readonly number[]): Uint8Array | und
 const findCorrection = (wordIndexes: readonly number[], positions: readonly number[]) => {
   for (const index of positions)
     for (const [number, word] of words.entries())
-      if (decodeIfChecksumValid(wordIndexes.with(index, number)) !== undefined) return { at: index, word };
+      if (decodeIfChecksumValid(wordIndexes.with(index, number)) !== undefined) return { index, word };
   return undefined;
 };
 

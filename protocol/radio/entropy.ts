@@ -185,7 +185,7 @@ class FrequenciesByLength {
     if (isHit) this.#hits[index] = (this.#hits[index] ?? 0) + 1;
   }
 
-  of(length: number): number {
+  probability(length: number): number {
     const index = Math.min(length, runLengthMax);
     return (this.#hits[index] ?? 1) / (this.#totals[index] ?? 2);
   }
@@ -256,8 +256,8 @@ class MaskGuesser {
     const backPointers: (readonly [number, number])[] = [];
     let logLikelihoods: readonly [number, number] = [0, 0];
     for (const { from, to, gap } of runs) {
-      const flipProbability = gap === 0 ? 0.5 : this.#bitFlips.of(gap);
-      const highProbability = this.#highRuns.of(to - from + 1);
+      const flipProbability = gap === 0 ? 0.5 : this.#bitFlips.probability(gap);
+      const highProbability = this.#highRuns.probability(to - from + 1);
       const logStay = Math.log(1 - flipProbability);
       const logFlip = Math.log(flipProbability);
       const best = [

@@ -3,9 +3,9 @@
  * log is trimmed after each round, so commits never wait for the whole of a long checkpoint.
  */
 import type { StoredEntry } from './logEntry.ts';
-import { type LoggedChange, type LogTail, messageBytes } from './logTail.ts';
+import { type LoggedChange, type LogTail, messageOverheadBytes } from './logTail.ts';
 
-export interface Round {
+export interface CheckpointRound {
   readonly changes: readonly (readonly [token: string, change: LoggedChange])[];
   /** The space that the changes take in the record stream. */
   readonly bytes: number;
@@ -19,7 +19,7 @@ export const nextRound = (
   target: StoredEntry,
   recordsMax: number,
   bytesMax = Number.POSITIVE_INFINITY,
-): Round => {
+): CheckpointRound => {
   let lastEntry: StoredEntry | undefined;
   const changes: [string, LoggedChange][] = [];
   let bytes = 0;
@@ -30,7 +30,7 @@ export const nextRound = (
       return { changes, bytes, upTo: { index: entry.index - 1, seq: entry.seq - 1 } };
     lastEntry = entry;
     changes.push([token, change]);
-    bytes += messageBytes + (data?.length ?? 0);
+    bytes += messageOverheadBytes + (data?.length ?? 0);
   }
   return { changes, bytes, upTo: target };
 };

@@ -13,7 +13,7 @@ import { startHistoryExpiry } from './historyExpiry.ts';
 import { LogReader } from './logReader.ts';
 import type { LogObserver } from './logShard.ts';
 import { LogShard } from './logShard.ts';
-import { pairOf, shardNames, shardStreamsOf } from './names.ts';
+import { shardNames, shardStreamConfigs, streamPairNumber } from './names.ts';
 import type { StreamPair } from './streamPair.ts';
 import { createStreamPair } from './streamPair.ts';
 import { createStreams } from './streams.ts';
@@ -33,7 +33,7 @@ export const commitLog = (
 
   const openShard = (options: ShardStoreOptions): Promise<ShardStore> => {
     const { number } = options;
-    const pairNumber = pairOf(number);
+    const pairNumber = streamPairNumber(number);
     const pair = pairs.get(pairNumber) ?? {
       ...createStreamPair(context, pairNumber),
       erasure: new PairErasure(context, pairNumber),
@@ -51,7 +51,7 @@ export const commitLog = (
   return {
     createStreams: async () => {
       // A returned data loss can be ignored here, because claiming a shard detects it again and reports it.
-      await createStreams(context, shardStreamsOf(address));
+      await createStreams(context, shardStreamConfigs(address));
     },
     records,
     hold,

@@ -14,7 +14,7 @@ import { decodeCbor } from '../../bus/codec.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { encodePlain } from '../cborWriter.ts';
 import { inParallel } from '../distributed/readAll.ts';
-import type { RecordTime } from '../distributed/recordTime.ts';
+import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { LogEntry } from './logEntry.ts';
 import type { ShardScan } from './recordScan.ts';
 import type { RecordStream, RecordVersion } from './recordStream.ts';
@@ -43,7 +43,7 @@ interface Page {
 interface DueIndexOptions {
   readonly records: RecordStream;
   readonly subjectPrefix: string;
-  readonly time: RecordTime;
+  readonly time: ClockSkewCorrector;
   readonly maxPayload: number;
   /**
    * The shard's watermark generation, which changes when an operator accepts a data loss. An index from another
@@ -106,7 +106,7 @@ export class DueIndex {
     // Old pages are overwritten even if they stay empty, because they may hold the keys of deleted actors.
     while (this.#pages.length < pageCount) this.#dirtyPages.add(this.#addPage());
     for (const [token, { dueMs, timestamp }] of dueTimes)
-      this.set(token, dueMs - this.#options.time.aheadMsOf(timestamp));
+      this.set(token, dueMs - this.#options.time.writerClockAheadMs(timestamp));
     for (const [token, dueMs] of this.#changesSinceInvalid) this.set(token, dueMs);
     this.#changesSinceInvalid.clear();
   }
@@ -171,7 +171,7 @@ export class DueIndex {
     const page = decodePage(message.data);
     // Correct for the writer's clock only towards earlier times. Older entries of the page may already be right, and
     // activating an actor too early is harmless.
-    const aheadMs = Math.max(0, time.aheadMsOf(message));
+    const aheadMs = Math.max(0, time.writerClockAheadMs(message));
     return page && { ...page, dueTimes: page.dueTimes.map(([token, dueMs]) => [token, dueMs - aheadMs]) };
   }
 

@@ -12,14 +12,20 @@ import { toHex } from '../../protocol/bytes.ts';
 import { BrokerError, isBrokerFailure, type StoredMessage, type Stream } from '../broker.ts';
 import type { ActorAddress } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
-import { dropTombstones, isRedundant, TombstoneCounter } from '../distributed/space/tombstones.ts';
+import {
+  Eraser,
+  skipMarkerIfFull,
+  toMarkedCopy,
+  visitBeforeFillerEnd,
+  writeFiller,
+} from '../distributed/space/secureErasure.ts';
+import { dropTombstones, isObsoleteTombstone, TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { retry } from '../retry.ts';
-import { showsShardCount } from './logEntry.ts';
+import { hasReliableShardCount } from './logEntry.ts';
 import type { ShardErasure } from './logShard.ts';
 import { readHead } from './logTail.ts';
 import { checkpointUnowned } from './maintenanceClaim.ts';
-import { checkpointSubject, logsOf, recordsOf, shardNames } from './names.ts';
+import { checkpointSubject, describeLogStream, describeRecordStream, shardNames } from './names.ts';
 import { LayoutRegistry } from './registry.ts';
 
 const idBytes = 12;
@@ -48,8 +54,8 @@ export class PairErasure implements ShardErasure {
     const { broker, address, clock, reporter } = context;
     this.#context = context;
     this.#pairNumber = pair;
-    this.#logs = broker.stream(logsOf(address, pair).config.name);
-    this.#records = broker.stream(recordsOf(address, pair).config.name);
+    this.#logs = broker.stream(describeLogStream(address, pair).config.name);
+    this.#records = broker.stream(describeRecordStream(address, pair).config.name);
     this.#eraser = new Eraser({ clock, reporter, intervalMs, erase: () => this.#erase() });
     this.tombstones = new TombstoneCounter(broker, this.#records, () => this.#eraser.schedule());
   }
@@ -113,7 +119,7 @@ export class PairErasure implements ShardErasure {
   async #compactLogStream(): Promise<void> {
     const { address } = this.#context;
     const logs = this.#logs;
-    const subject = `${logsOf(address, this.#pairNumber).root}.filler`;
+    const subject = `${describeLogStream(address, this.#pairNumber).root}.filler`;
     let previousSeq = 0;
     const filler = await writeFiller(this.#context, logs, subject, async (message) => {
       const seq = await logs.append(message);
@@ -123,7 +129,7 @@ export class PairErasure implements ShardErasure {
       previousSeq = seq;
       return seq;
     });
-    await visitBefore(logs, filler, async (message) => {
+    await visitBeforeFillerEnd(logs, filler, async (message) => {
       // A run that failed may have left filler behind.
       await (message.subject === subject ? logs.remove(message.seq) : this.#checkpointLog(message));
     });
@@ -137,15 +143,15 @@ export class PairErasure implements ShardErasure {
     const filler = await writeFiller(this.#context, records, subject, (message) => records.append(message));
     const copyToNewFile = async (message: StoredMessage): Promise<void> => {
       this.#throwIfAborted();
-      if (isRedundant(message, filler)) return;
-      await records.append(copyOf(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
+      if (isObsoleteTombstone(message, filler)) return;
+      await records.append(toMarkedCopy(message), { lastSubjectSeq: message.seq }).catch((error: unknown) => {
         // A conflict means that a checkpoint has replaced the message, so it no longer needs to be copied.
         if (!isBrokerFailure(error, 'conflict')) throw error;
       });
     };
-    await visitBefore(records, filler, copyToNewFile, concurrentCopies);
+    await visitBeforeFillerEnd(records, filler, copyToNewFile, concurrentCopies);
     await dropTombstones(broker, records, filler);
-    this.tombstones.remeasure();
+    this.tombstones.resetThreshold();
   }
 
   async #checkpointLog({ subject, seq }: StoredMessage): Promise<void> {
@@ -170,7 +176,7 @@ export class PairErasure implements ShardErasure {
     const { broker, clock } = this.#context;
     const head = await readHead(this.#logs, shardNames(address, number).log);
     // Prefer the shard count in the log to the registry's, so that a log which resharding has sealed can be opened too.
-    const storedShardCount = showsShardCount(head)
+    const storedShardCount = hasReliableShardCount(head)
       ? head.shardCount
       : await new LayoutRegistry(broker, address, clock).storedShardCount();
     const context = { ...this.#context, address: { ...address, storedShardCount } };

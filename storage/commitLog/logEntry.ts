@@ -47,10 +47,10 @@ const entrySchema = z.object({
   changes: z.array(z.tuple([z.string(), recordSchema, dueTimeSchema])),
 });
 /** A special shard count that marks a log as sealed: resharding has retired the log, and no process may claim it. */
-export const sealed = 0;
+export const sealedShardCount = 0;
 
 export interface LogEntry extends z.infer<typeof entrySchema> {
-  /** The stored shard count of the definition, or `sealed`. */
+  /** The stored shard count of the definition, or `sealedShardCount`. */
   readonly shardCount?: number | undefined;
 }
 
@@ -85,8 +85,8 @@ export const summaryHeaders = ({ index, changes }: LogEntry): MessageHeaders => 
   [summaryHeader]: [index, ...changes.map(([token]) => token)].join(' '),
 });
 
-/** Decodes a log message, or returns undefined if it is invalid. `storedEntryOf` also handles damaged messages. */
-export const decodeStored = (message: StoredMessage): StoredEntry | undefined => {
+/** Decodes a log message, or returns undefined if it is invalid. `decodeOrSalvageEntry` also handles damaged messages. */
+export const tryDecodeStoredEntry = (message: StoredMessage): StoredEntry | undefined => {
   try {
     return { ...decodeEntry(message.data), seq: message.seq, bytes: message.data.length, timestamp: message };
   } catch {
@@ -98,8 +98,8 @@ export const decodeStored = (message: StoredMessage): StoredEntry | undefined =>
  * Decodes a log message. A damaged entry is replaced by one that marks its records as unreadable. Returns undefined for
  * a stray message, which another client has published on the log's subject.
  */
-export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): StoredEntry | undefined => {
-  const entry = decodeStored(message);
+export const decodeOrSalvageEntry = (message: StoredMessage, previous: StoredEntry): StoredEntry | undefined => {
+  const entry = tryDecodeStoredEntry(message);
   if (entry !== undefined || message.header(writeIdHeader) === undefined) return entry;
   const { seq, subject, data } = message;
   const [headerIndex, ...tokens] = message.header(summaryHeader)?.split(' ') ?? [];
@@ -123,7 +123,7 @@ export const storedEntryOf = (message: StoredMessage, previous: StoredEntry): St
 };
 
 /** A placeholder for the newest entry of a log that is still empty. */
-export const origin: StoredEntry = {
+export const emptyLogHead: StoredEntry = {
   index: 0,
   owner: '',
   savedIndex: 0,
@@ -137,4 +137,4 @@ export const origin: StoredEntry = {
 };
 
 /** Whether the entry's `shardCount` can be trusted. It cannot for a damaged entry or an empty log's placeholder. */
-export const showsShardCount = ({ index, damage }: StoredEntry): boolean => index > 0 && damage === undefined;
+export const hasReliableShardCount = ({ index, damage }: StoredEntry): boolean => index > 0 && damage === undefined;

@@ -9,7 +9,7 @@
 import { coalesced } from '../../timing/promises.ts';
 import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { BrokerError, type Subscription, undefinedIfMissing } from '../broker.ts';
-import { dueMsOf, shardNumbersOf, shardOf } from '../distributed/layout.ts';
+import { readDueMs, shardNumbersOf, shardOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { currentView, listSubjects, outdatedError } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
@@ -18,15 +18,15 @@ import { decodeEntry } from './logEntry.ts';
 import type { LogObserver } from './logShard.ts';
 import { LogTail } from './logTail.ts';
 import {
+  describeRecordStream,
   indexHeader,
   isRecordSubject,
   pairNumbers,
-  pairOf,
   recordFilter,
-  recordsOf,
   type ShardNames,
   shardNames,
-  tokenIn,
+  streamPairNumber,
+  tokenFromSubject,
 } from './names.ts';
 import { adoptCheckpoint, readCheckpointed } from './readCheckpointed.ts';
 import { checkShardCount } from './registry.ts';
@@ -178,14 +178,14 @@ export class LogReader implements RecordSource {
       if (recordsGeneration !== shardGeneration(watermarks, names)) lastReads.clear();
       recordsGeneration = shardGeneration(watermarks, names);
       generation = watermarks.generationOf(names.logSource);
-      const expectedSeq = Math.max(watermarks.markOf(names.logSource), tail.head.seq);
+      const expectedSeq = Math.max(watermarks.acknowledgedSeq(names.logSource), tail.head.seq);
       await catchUp({ needsProof });
       const mayHaveLostEntries = tail.head.seq < Math.max(expectedSeq, 1);
       if (mayHaveLostEntries && ((await watermarks.verify(names.logSource)) ?? 0) > tail.head.seq)
         await catchUp({ needsProof: true });
       checkShardCount(address, tail.head);
       await adoptCheckpoint(this.#context, names, tail.head);
-      if (watermarks.lossOf(names.savedSource) !== undefined) await watermarks.verify(names.savedSource);
+      if (watermarks.knownLoss(names.checkpointSource) !== undefined) await watermarks.verify(names.checkpointSource);
     });
     const refresh = ({ needsProof }: ReadOptions): Promise<void> => {
       isProofRequested ||= needsProof;
@@ -228,13 +228,13 @@ export class LogReader implements RecordSource {
     const message = await readCheckpointed(this.#context, names, subject, readUnproven).catch(
       async (error: unknown) => {
         undefinedIfMissing(error);
-        if ((await watermarks.verify(names.savedSource)) !== undefined) throw error;
+        if ((await watermarks.verify(names.checkpointSource)) !== undefined) throw error;
         return undefined;
       },
     );
     if (message === undefined || message.data.length === 0) return undefined;
     const version = Number(message.header(indexHeader) ?? 0);
-    if (version < seenVersion) await watermarks.verify(names.savedSource);
+    if (version < seenVersion) await watermarks.verify(names.checkpointSource);
     return { data: message.data, version };
   }
 
@@ -273,24 +273,24 @@ export class LogReader implements RecordSource {
   /** Scans the shards of one log stream and record stream. Returns whether the record stream had any new messages. */
   async #scanPair(pair: number, visitor: RecordVisitor): Promise<boolean> {
     const { broker, address, clock, watermarks } = this.#context;
-    const { name } = recordsOf(address, pair).config;
+    const { name } = describeRecordStream(address, pair).config;
     const stream = broker.stream(name, scanTimeoutMs);
     const shards = shardNumbersOf(address)
-      .filter((number) => pairOf(number) === pair)
+      .filter((number) => streamPairNumber(number) === pair)
       .map((number) => this.#shard(number));
     await Promise.all(shards.map(({ refresh }) => refresh({ needsProof: true })));
     // Copy the tails, because concurrent reads of single records may advance them during the scan.
     const tails = new Map(
       shards.map((shard) => [shard, { head: shard.tail.head, changes: new Map(shard.tail.changes) }]),
     );
-    const savedSeq = Math.max(0, ...shards.map(({ names }) => watermarks.markOf(names.savedSource)));
-    const expectedSeq = watermarks.markOf(name);
+    const savedSeq = Math.max(0, ...shards.map(({ names }) => watermarks.acknowledgedSeq(names.checkpointSource)));
+    const expectedSeq = watermarks.acknowledgedSeq(name);
     const { lastSeq = 0 } = (await stream.state().catch(undefinedIfMissing)) ?? {};
     if (lastSeq < expectedSeq) {
       await watermarks.verify(name);
       throw new BrokerError('unavailable', `the stream ${name} changed while it was read`);
     }
-    const sources = shards.flatMap(({ names }) => [names.logSource, names.savedSource]);
+    const sources = shards.flatMap(({ names }) => [names.logSource, names.checkpointSource]);
     const generations = sources.map((source) => watermarks.generationOf(source)).join();
     const position = this.#scanPositions.get(pair);
     // Scan from the start if a stream was recreated or rolled back, because its sequence numbers are then reused.
@@ -310,17 +310,17 @@ export class LogReader implements RecordSource {
     const endSeq = isIncremental && savedSeq < from ? 0 : lastSeq;
     const reachedSeq = await readAll(stream, { clock, from, lastSeq: endSeq, filter }, (message) => {
       if (!isRecordSubject(message.subject)) return;
-      const token = tokenIn(message.subject);
+      const token = tokenFromSubject(message.subject);
       const shard = this.#shard(shardOf(token, this.#context.address));
       const change = tails.get(shard)?.changes.get(token);
-      if (change === undefined) reportRecord(visitor, shard, token, message.data, dueMsOf(message));
+      if (change === undefined) reportRecord(visitor, shard, token, message.data, readDueMs(message));
       // The stored record is newer than the logged change, because a checkpoint ran during this scan or a log was lost.
       // The logged change is valid in both cases, but the next scan must read this record again.
       else if (Number(message.header(indexHeader) ?? 0) > change.entry.index)
         scannedSeq = Math.min(scannedSeq, message.seq - 1);
     });
     if (reachedSeq < savedSeq) {
-      await Promise.all(shards.map(({ names }) => watermarks.verify(names.savedSource)));
+      await Promise.all(shards.map(({ names }) => watermarks.verify(names.checkpointSource)));
       throw outdatedError();
     }
     for (const [shard, { head, changes }] of tails) {

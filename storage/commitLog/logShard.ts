@@ -14,9 +14,9 @@ import { BrokerError, isBrokerFailure, type Stream, type Subscription } from '..
 import { claimSubject, shardCountOf, slotsPerShard } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
-import { RecordTime } from '../distributed/recordTime.ts';
+import { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
-import { ballastOf } from '../distributed/space/ballast.ts';
+import { getBallast } from '../distributed/space/ballast.ts';
 import type { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import type { TombstoneCounter } from '../distributed/space/tombstones.ts';
 import { StorageLostError } from '../distributed/watermarks.ts';
@@ -24,11 +24,11 @@ import { FencedWriter } from '../distributed/writer.ts';
 import type { CheckpointExtent } from './checkpointer.ts';
 import { Checkpointer } from './checkpointer.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
-import { sealed } from './logEntry.ts';
+import { sealedShardCount } from './logEntry.ts';
 import { LogTail, readHead } from './logTail.ts';
 import type { LogWriterOptions } from './logWriter.ts';
 import { LogWriter } from './logWriter.ts';
-import { checkpointSubject, pairOf, type ShardNames, shardNames } from './names.ts';
+import { checkpointSubject, type ShardNames, shardNames, streamPairNumber } from './names.ts';
 import { adoptCheckpoint } from './readCheckpointed.ts';
 import { checkShardCount, LayoutRegistry } from './registry.ts';
 import { ShardRecords, shardGeneration } from './shardRecords.ts';
@@ -106,7 +106,7 @@ export class LogShard implements ShardStore {
     const names = shardNames(address, number);
     const stream = broker.stream(names.logs.name);
     const subject = names.log;
-    const time = new RecordTime(clock, claimId);
+    const time = new ClockSkewCorrector(clock, claimId);
     this.stream = stream;
     this.writer = new FencedWriter(
       { ...options, stream, subject, clock, reporter, id: claimId, name: address.name },
@@ -128,7 +128,10 @@ export class LogShard implements ShardStore {
       limiter: pair.limiter,
       hashSlotCount: slotsPerShard(address),
       onAppended: (entry) => this.#onAppended(entry),
-      lastCheckpoint: () => [watermarks.generationOf(names.savedSource), watermarks.markOf(names.savedSource)],
+      lastCheckpoint: () => [
+        watermarks.generationOf(names.checkpointSource),
+        watermarks.acknowledgedSeq(names.checkpointSource),
+      ],
     };
     this.#log = new LogWriter(writerOptions, head, this.#tail);
     this.#records = new ShardRecords(context, {
@@ -156,18 +159,18 @@ export class LogShard implements ShardStore {
     const { broker, address, watermarks } = context;
     const names = shardNames(address, options.number);
     await watermarks.refresh();
-    const sources = [names.logs.name, names.records.name, names.savedSource, names.logSource];
+    const sources = [names.logs.name, names.records.name, names.checkpointSource, names.logSource];
     const [logStreamSeq, recordStreamSeq, checkpointSeq] = await Promise.all(
-      sources.map((source) => watermarks.verifyKnown(source)),
+      sources.map((source) => watermarks.verifyWithoutRefresh(source)),
     );
     if (logStreamSeq === undefined || recordStreamSeq === undefined) {
       const loss = await createStreams(context, [names.logs, names.records]);
       if (loss !== undefined) throw loss;
     }
     // A recreated first log stream lacks the guard subjects that lock out releases up to 0.4, so add them again.
-    if (logStreamSeq === undefined && pairOf(options.number) === 0)
+    if (logStreamSeq === undefined && streamPairNumber(options.number) === 0)
       await new LayoutRegistry(broker, address, context.clock).restoreGuards();
-    const expectedSeq = watermarks.markOf(names.logSource);
+    const expectedSeq = watermarks.acknowledgedSeq(names.logSource);
     const head = await readHead(broker.stream(names.logs.name), names.log);
     // Check the watermark again: after a rollback since the check above, the claim would succeed on the shortened log.
     if (head.seq < expectedSeq) {
@@ -184,11 +187,11 @@ export class LogShard implements ShardStore {
     // This head may be stale, but the claim's compare-and-set then fails, so its checkpoint can be adopted without a
     // proof.
     await adoptCheckpoint(context, names, head);
-    if (watermarks.markOf(names.savedSource) > (checkpointSeq ?? 0)) await shard.verify();
+    if (watermarks.acknowledgedSeq(names.checkpointSource) > (checkpointSeq ?? 0)) await shard.verify();
     return shard;
   }
 
-  async readHung(): Promise<Uint8Array | undefined> {
+  async readHangReport(): Promise<Uint8Array | undefined> {
     return (await this.#records.stream.last(this.#names.hung))?.data;
   }
 
@@ -210,7 +213,7 @@ export class LogShard implements ShardStore {
     await Promise.all([this.#tail.load(head), this.#applyStreamSizeLimit()]);
     if (this.#isSizeLimited) await this.#purge();
     this.#isLoaded = true;
-    for (const damage of this.#tail.damages) reporter.failed('replay', damage);
+    for (const damage of this.#tail.decodeErrors) reporter.failed('replay', damage);
     this.#checkpointRequests = broker.subscribe(checkpointSubject(address, number), (request) => {
       // Respond even after a failure: the requester reads the log to learn the outcome, and the error is already
       // reported.
@@ -248,7 +251,7 @@ export class LogShard implements ShardStore {
 
   async #rebuildHints(): Promise<void> {
     const { pair, number } = this.#options;
-    const expectedSeq = this.#context.watermarks.markOf(this.#names.savedSource);
+    const expectedSeq = this.#context.watermarks.acknowledgedSeq(this.#names.checkpointSource);
     const { shard, reachedSeq } = await pair.scanRecords();
     await this.verify();
     if (reachedSeq < expectedSeq) throw outdatedError();
@@ -256,7 +259,7 @@ export class LogShard implements ShardStore {
     const tombstones = { ...(await this.#records.countTombstones(0)), count: scan.tombstoneCount };
     // The rebuild moves tokens between pages, so mark the stored index as invalid first, in case the rebuild is
     // interrupted.
-    await ballastOf(this.#context).spend(() => this.#log.update({ dueIndex: undefined, tombstones }));
+    await getBallast(this.#context).writeUsingReserve(() => this.#log.update({ dueIndex: undefined, tombstones }));
     this.#records.dueIndex.rebuild(scan);
     if (!this.#isStopped) void this.#checkpointer.run('all');
   }
@@ -287,12 +290,12 @@ export class LogShard implements ShardStore {
 
   /** Moves everything that is logged now to the record stream, and purges it from the log. */
   checkpoint(): Promise<void> {
-    return this.#records.unproven.withoutWaiting(() => this.#checkpointer.run('all'));
+    return this.#records.staleReadGuard.runUrgently(() => this.#checkpointer.run('all'));
   }
 
   /** Takes a checkpointed log out of use, so that no process with the current shard count can claim it. */
   async seal(): Promise<void> {
-    this.#raiseLogWatermarks(await this.#log.update({ shardCount: sealed, dueIndex: undefined }));
+    this.#raiseLogWatermarks(await this.#log.update({ shardCount: sealedShardCount, dueIndex: undefined }));
   }
 
   get #isStopped(): boolean {
@@ -308,7 +311,7 @@ export class LogShard implements ShardStore {
   async #applyStreamSizeLimit(): Promise<void> {
     const state = await this.stream.state();
     this.#isSizeLimited = state.maxBytes !== undefined;
-    this.#log.fitInto(state);
+    this.#log.applySizeLimit(state);
   }
 
   #onCheckpointFailed(error: unknown): void {
@@ -343,12 +346,12 @@ export class LogShard implements ShardStore {
 
   #raiseLogWatermarks(seq: number): void {
     if (this.writer.hasEnded) return;
-    for (const source of [this.#names.logSource, this.#names.logs.name]) this.#context.watermarks.note(source, seq);
+    for (const source of [this.#names.logSource, this.#names.logs.name]) this.#context.watermarks.raise(source, seq);
   }
 
   #raiseCheckpointWatermarks(seq: number): void {
     if (this.writer.hasEnded) return;
-    for (const source of [this.#names.savedSource, this.#names.records.name])
-      this.#context.watermarks.note(source, seq);
+    for (const source of [this.#names.checkpointSource, this.#names.records.name])
+      this.#context.watermarks.raise(source, seq);
   }
 }

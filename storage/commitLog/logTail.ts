@@ -3,7 +3,7 @@
  * entry is called the head, and its `savedIndex` is the last entry before the tail.
  */
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
-import { decodeStored, origin, type StoredEntry, storedEntryOf } from './logEntry.ts';
+import { decodeOrSalvageEntry, emptyLogHead, type StoredEntry, tryDecodeStoredEntry } from './logEntry.ts';
 
 /**
  * Reads a log's newest entry. If the last message is damaged or stray, the head is reconstructed by replaying the log.
@@ -14,16 +14,16 @@ export const readHead = async (
   source: Pick<Stream, 'last'> = stream,
 ): Promise<StoredEntry> => {
   const message = await source.last(subject).catch(undefinedIfMissing);
-  if (message === undefined) return origin;
-  const head = decodeStored(message);
+  if (message === undefined) return emptyLogHead;
+  const head = tryDecodeStoredEntry(message);
   if (head !== undefined) return head;
-  let last = origin;
+  let last = emptyLogHead;
   let first: StoredEntry | undefined;
   for (let seq = 0; seq < message.seq; ) {
     const next = await stream.next(seq, subject);
     if (next === undefined || next.seq > message.seq)
       throw new BrokerError('unavailable', `the commit log ${subject} changed while it was read`);
-    const entry = storedEntryOf(next, last);
+    const entry = decodeOrSalvageEntry(next, last);
     first ??= entry;
     last = entry ?? last;
     seq = next.seq;
@@ -45,12 +45,12 @@ export interface LoggedChange {
 /** Up to this many entries are fetched one by one, which is faster than starting a scan. */
 const singleFetchesMax = 4;
 /** The estimated storage overhead of one message, for its subject and headers. */
-export const messageBytes = 250;
+export const messageOverheadBytes = 250;
 
 export class LogTail {
   /** The newest change of each record, oldest first. */
   readonly changes = new Map<string, LoggedChange>();
-  head = origin;
+  head = emptyLogHead;
   /** The space that the entries of the tail take on the server. */
   bytes = 0;
   readonly #stream: Stream;
@@ -62,7 +62,7 @@ export class LogTail {
     this.#subject = subject;
   }
 
-  get damages(): readonly Error[] {
+  get decodeErrors(): readonly Error[] {
     return this.#entries.flatMap(({ damage }) => damage ?? []);
   }
 
@@ -75,7 +75,7 @@ export class LogTail {
   add(entry: StoredEntry): void {
     this.head = entry;
     this.#entries.push(entry);
-    this.bytes += entry.bytes + messageBytes;
+    this.bytes += entry.bytes + messageOverheadBytes;
     for (const [token, data, dueMs] of entry.changes) {
       this.changes.delete(token);
       this.changes.set(token, { data: data ?? undefined, dueMs: dueMs ?? undefined, entry });
@@ -85,26 +85,26 @@ export class LogTail {
 
   /** Discards the entries, so that the next refresh reads the whole tail. */
   clear(): void {
-    this.head = origin;
+    this.head = emptyLogHead;
     this.#dropUpTo(Number.POSITIVE_INFINITY);
   }
 
   #dropUpTo(index: number): void {
     const firstKeptIndex = this.#entries.findIndex((entry) => entry.index > index);
     for (const entry of this.#entries.splice(0, firstKeptIndex < 0 ? this.#entries.length : firstKeptIndex)) {
-      this.bytes -= entry.bytes + messageBytes;
+      this.bytes -= entry.bytes + messageOverheadBytes;
       for (const [token] of entry.changes) if (this.changes.get(token)?.entry === entry) this.changes.delete(token);
     }
   }
 
   /** Catches up with the leader. Calls must not overlap. @throws BrokerError */
   async refresh(source?: Pick<Stream, 'last'>): Promise<void> {
-    for (let previous = origin; ; ) {
+    for (let previous = emptyLogHead; ; ) {
       const head = await readHead(this.#stream, this.#subject, source);
       if (await this.#catchUp(head)) return;
       // A concurrent checkpoint may have purged the missing entries, so retry. If `savedIndex` has not advanced, no
       // checkpoint explains the gap.
-      if (head.savedIndex === previous.savedIndex && previous !== origin) throw this.#incompleteError();
+      if (head.savedIndex === previous.savedIndex && previous !== emptyLogHead) throw this.#incompleteError();
       previous = head;
     }
   }
@@ -125,7 +125,7 @@ export class LogTail {
     // Keep the cached entries only if the new head continues them. A recreated or rolled-back log moves backwards.
     const isContinuation =
       head.seq > previousHead.seq && head.index > previousHead.index && previousHead.index >= head.savedIndex;
-    const start = isContinuation ? previousHead : { ...origin, index: head.savedIndex, seq: head.savedSeq };
+    const start = isContinuation ? previousHead : { ...emptyLogHead, index: head.savedIndex, seq: head.savedSeq };
     const entriesBetween = await this.#readBetween(start, head);
     if (entriesBetween === undefined) return false;
     if (!isContinuation) this.#dropUpTo(Number.POSITIVE_INFINITY);
@@ -138,7 +138,7 @@ export class LogTail {
     const last = () => entries.at(-1) ?? start;
     const missingCount = (): number => head.index - last().index - 1;
     const accept = (message: StoredMessage): boolean => {
-      const entry = missingCount() > 0 && message.seq > last().seq ? storedEntryOf(message, last()) : undefined;
+      const entry = missingCount() > 0 && message.seq > last().seq ? decodeOrSalvageEntry(message, last()) : undefined;
       if (entry?.index !== last().index + 1) return false;
       entries.push(entry);
       return true;
@@ -150,7 +150,7 @@ export class LogTail {
       const next = await this.#stream.next(after, this.#subject);
       if (next === undefined) return undefined;
       // A stray message is skipped, but an entry with an unexpected index means that an earlier entry is missing.
-      if (!accept(next) && storedEntryOf(next, last()) !== undefined) return undefined;
+      if (!accept(next) && decodeOrSalvageEntry(next, last()) !== undefined) return undefined;
       after = next.seq;
     }
     return entries;

@@ -9,7 +9,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { atEndOfTurn } from '../../timing/waiting.ts';
 import type { RecordChange } from '../actorStorage.ts';
 import { BrokerError, type StreamState } from '../broker.ts';
-import type { RecordTime } from '../distributed/recordTime.ts';
+import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { Watermark } from '../distributed/watermarks.ts';
 import type { FencedWriter } from '../distributed/writer.ts';
 import { withPages } from '../tokens.ts';
@@ -21,7 +21,7 @@ export interface LogWriterOptions {
   readonly writer: FencedWriter;
   readonly subject: string;
   readonly clock: Clock;
-  readonly time: RecordTime;
+  readonly time: ClockSkewCorrector;
   readonly maxPayload: number;
   readonly limiter: CommitLimiter;
   readonly hashSlotCount: number;
@@ -96,7 +96,7 @@ export class LogWriter {
    * Limits the tail so that all logs together use at most half of the stream's size limit. A full stream could not be
    * trimmed, because a checkpoint appends an entry before it purges.
    */
-  fitInto({ maxBytes = Number.POSITIVE_INFINITY, subjectCount }: StreamState): void {
+  applySizeLimit({ maxBytes = Number.POSITIVE_INFINITY, subjectCount }: StreamState): void {
     const streamShareBytes = maxBytes / 2 / Math.max(assumedLogCountMin, subjectCount);
     this.#tailBytesMax = Math.min(tailLimits.bytesPerSlot * this.#options.hashSlotCount, streamShareBytes);
   }

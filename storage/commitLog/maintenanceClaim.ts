@@ -4,7 +4,7 @@ import { randomId } from '../../protocol/bytes.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { LogShard } from './logShard.ts';
-import { pairOf } from './names.ts';
+import { streamPairNumber } from './names.ts';
 import { createStreamPair } from './streamPair.ts';
 
 interface MaintenanceOptions {
@@ -29,7 +29,7 @@ export const checkpointUnowned = async (
   try {
     shard = await LogShard.open(context, {
       number,
-      pair: createStreamPair(context, pairOf(number)),
+      pair: createStreamPair(context, streamPairNumber(number)),
       keepMs: 0,
       claimId: randomId(random),
       mayWrite: () => clock.elapsed() < endMs,

@@ -19,16 +19,16 @@ import {
   type ActorAddress,
   dueHeader,
   hashSlots,
+  type LegacyStream,
   namespaceOf,
-  type OldStream,
   parseStreamName,
 } from '../distributed/layout.ts';
-import { inParallel, pagesOf } from '../distributed/readAll.ts';
-import { copyOf } from '../distributed/space/secureErasure.ts';
+import { inParallel, readInPages } from '../distributed/readAll.ts';
+import { toMarkedCopy } from '../distributed/space/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { splitWithToken } from '../tokens.ts';
-import { historyOf, lettersOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
+import { historyOf, lettersOf, shardNames, shardStreamConfigs, tokenFromSubject } from './names.ts';
 import { LayoutRegistry, LayoutUnavailableError, registeredStates, unsafeServerText } from './registry.ts';
 import { createStreams } from './streams.ts';
 
@@ -39,7 +39,7 @@ export interface MigrationOptions {
 }
 
 /** The numbers of records, history segments and dead letters that were copied and verified. */
-export type MigratedCounts = Record<OldStream['kind'], number>;
+export type MigratedCounts = Record<LegacyStream['kind'], number>;
 
 /** This header of a copied message holds the original's sequence number, so that a repeated migration can skip it. */
 const sourceHeader = 'Isochron-Source';
@@ -55,7 +55,7 @@ export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
     isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
   });
 
-const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly OldStream[]> =>
+const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly LegacyStream[]> =>
   (await broker.streamNames()).flatMap((name) => parseStreamName(cluster, name) ?? []);
 
 /** Returns the qualified names of the definitions that still have to be migrated, or whose migration has not finished. */
@@ -103,11 +103,11 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
 };
 
 /** Checks the server and creates the new streams. This runs first, so that a failure leaves the old layout usable. */
-const prepare = async (options: MigrationOptions, streams: readonly OldStream[]): Promise<void> => {
+const prepare = async (options: MigrationOptions, streams: readonly LegacyStream[]): Promise<void> => {
   const { broker, address } = options;
   if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
   const [ownLoss] = await new Watermarks(options).findLosses();
-  const loss = ownLoss ?? (await createStreams(options, shardStreamsOf(address)));
+  const loss = ownLoss ?? (await createStreams(options, shardStreamConfigs(address)));
   if (loss !== undefined) throw loss;
   if (streams.some(({ kind }) => kind === 'past')) await broker.createStream(historyOf(address).config);
   const letters = streams.find(({ kind }) => kind === 'letter');
@@ -129,26 +129,26 @@ const prepare = async (options: MigrationOptions, streams: readonly OldStream[])
 };
 const copyOverheadBytes = 200;
 
-const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: OldStream): Promise<void> => {
+const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: LegacyStream): Promise<void> => {
   await broker.editSubjects(name, () => [`iso.v1.${address.cluster}.frozen.${name}`]);
 };
 
 /** Returns where a message of an old stream goes, or undefined if it is not needed any more. */
-const targetSubject = (address: ActorAddress, { kind, shard }: OldStream, { subject, data }: StoredMessage) => {
-  if (kind !== 'record') return newLocations[kind](address).prefix + tokenIn(subject);
+const targetSubject = (address: ActorAddress, { kind, shard }: LegacyStream, { subject, data }: StoredMessage) => {
+  if (kind !== 'record') return newLocations[kind](address).prefix + tokenFromSubject(subject);
   const isRecord = splitWithToken(subject).at(-2) === 'of' && data.length > 0;
-  return isRecord ? shardNames(address, shard).record(tokenIn(subject)) : undefined;
+  return isRecord ? shardNames(address, shard).record(tokenFromSubject(subject)) : undefined;
 };
 
 /** Copies one stream, verifies the copy, and returns the number of messages. */
-const copyStream = async (options: MigrationOptions, oldStream: OldStream): Promise<number> => {
+const copyStream = async (options: MigrationOptions, oldStream: LegacyStream): Promise<number> => {
   const { broker, address, clock } = options;
   const { kind, shard } = oldStream;
   const { name } = kind === 'record' ? shardNames(address, shard).records : newLocations[kind](address).config;
   const source = broker.stream(oldStream.name);
   const target = broker.stream(name);
   let count = 0;
-  for await (const messages of pagesOf(source)) {
+  for await (const messages of readInPages(source)) {
     // Stop if a concurrent migration has finished, because further copies could overwrite live data.
     if ((await new LayoutRegistry(broker, address, clock).state()) !== 'migrating') return count;
     const copies = messages.flatMap((message) => {
@@ -180,7 +180,7 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
       while (copy !== undefined && sourceSeq(copy) < message.seq) copy = await target.next(copy.seq, subject);
       return copy;
     }
-    const { data, headers } = copyOf(message);
+    const { data, headers } = toMarkedCopy(message);
     const copy = { subject, data, headers: { ...headers, [sourceHeader]: String(message.seq) } };
     try {
       return await target.get(await target.append(copy, { lastSubjectSeq: last?.seq ?? 0 }));
@@ -195,8 +195,8 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
 const setInitialWatermarks = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
   await watermarks.refresh();
   for (const shard of hashSlots) {
-    const { records, saved, savedSource } = shardNames(address, shard);
-    const seq = await broker.stream(records.name).append({ subject: saved, data: new Uint8Array() });
-    for (const source of [savedSource, records.name]) watermarks.note(source, seq);
+    const { records, checkpointMarker, checkpointSource } = shardNames(address, shard);
+    const seq = await broker.stream(records.name).append({ subject: checkpointMarker, data: new Uint8Array() });
+    for (const source of [checkpointSource, records.name]) watermarks.raise(source, seq);
   }
 };

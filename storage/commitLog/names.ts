@@ -20,7 +20,7 @@ import { splitWithToken } from '../tokens.ts';
 /** The shards of all definitions in a namespace are spread over this many pairs of a log stream and a record stream. */
 const pairCount = 2;
 export const pairNumbers: readonly number[] = Array.from({ length: pairCount }, (_, number) => number);
-export const pairOf = (shard: number): number => shard % pairCount;
+export const streamPairNumber = (shard: number): number => shard % pairCount;
 
 /** The index of the log entry that a checkpointed record comes from. A migrated record has none. */
 export const indexHeader = 'Isochron-Index';
@@ -47,9 +47,9 @@ const describeStream = (
  */
 const accountShares = { log: 0.04, records: 0.1, letters: 0.02, history: 0.05 } as const;
 
-export const logsOf = (address: ActorAddress, pair: number): NamespaceStream =>
+export const describeLogStream = (address: ActorAddress, pair: number): NamespaceStream =>
   describeStream(address, `log-${pair}`, { share: accountShares.log, allowsProvenReads: true });
-export const recordsOf = (address: ActorAddress, pair: number): NamespaceStream =>
+export const describeRecordStream = (address: ActorAddress, pair: number): NamespaceStream =>
   describeStream(address, `records-${pair}`, {
     maxPerSubject: 1,
     share: accountShares.records,
@@ -67,21 +67,22 @@ export const isLogStream = (cluster: string, stream: string): boolean =>
   stream.startsWith(`isochron-${cluster}-store-`) && /[-=]log-\d+$/.test(stream);
 
 /** The streams that must exist before a shard can be claimed. */
-export const shardStreamsOf = (address: ActorAddress): readonly StreamConfig[] =>
-  pairNumbers.flatMap((pair) => [logsOf(address, pair).config, recordsOf(address, pair).config]);
+export const shardStreamConfigs = (address: ActorAddress): readonly StreamConfig[] =>
+  pairNumbers.flatMap((pair) => [describeLogStream(address, pair).config, describeRecordStream(address, pair).config]);
 
 /** The owner of a shard checkpoints its log when it receives a request on this subject. */
 export const checkpointSubject = (address: ActorAddress, shard: number): string =>
   `${baseSubject(address)}.checkpoint.${shard}`;
 
 /** Returns a subject filter for one definition's messages in a record stream, including its checkpoint markers. */
-export const recordFilter = (address: ActorAddress, pair: number): string => `${recordsOf(address, pair).prefix}>`;
+export const recordFilter = (address: ActorAddress, pair: number): string =>
+  `${describeRecordStream(address, pair).prefix}>`;
 export const isRecordSubject = (subject: string): boolean => splitWithToken(subject).at(-2) === 'of';
-export const tokenIn = (subject: string): string => splitWithToken(subject).at(-1) ?? '';
+export const tokenFromSubject = (subject: string): string => splitWithToken(subject).at(-1) ?? '';
 
 export const shardNames = (address: ActorAddress, shard: number) => {
-  const logs = logsOf(address, pairOf(shard));
-  const records = recordsOf(address, pairOf(shard));
+  const logs = describeLogStream(address, streamPairNumber(shard));
+  const records = describeRecordStream(address, streamPairNumber(shard));
   const log = logs.prefix + shard;
   const prefix = `${records.prefix}${shard}.`;
   return {
@@ -98,13 +99,13 @@ export const shardNames = (address: ActorAddress, shard: number) => {
     /** A message on this subject means that a secure erasure is pending. */
     erasure: `${prefix}forgotten`,
     /** Each checkpoint ends with an empty message on this subject. */
-    saved: `${prefix}saved`,
+    checkpointMarker: `${prefix}saved`,
     /**
      * The keys of the shard's watermarks. They track subjects, because other shards' writes could hide a stream's
      * rollback.
      */
     logSource: `${logs.config.name} ${log}`,
-    savedSource: `${records.config.name} ${prefix}saved`,
+    checkpointSource: `${records.config.name} ${prefix}saved`,
   };
 };
 export type ShardNames = ReturnType<typeof shardNames>;

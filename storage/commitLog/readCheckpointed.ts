@@ -16,13 +16,13 @@ type ReadContext = Pick<LayoutContext, 'broker' | 'clock' | 'watermarks'>;
  */
 export const adoptCheckpoint = async (
   { broker, clock, watermarks }: ReadContext,
-  { records, saved, savedSource }: ShardNames,
+  { records, checkpointMarker, checkpointSource }: ShardNames,
   { checkpoint, changedIndex }: LogEntry,
 ): Promise<void> => {
-  if (checkpoint !== undefined || changedIndex === 0) return watermarks.adopt(savedSource, checkpoint);
-  const generation = watermarks.generationOf(savedSource);
-  const marker = await currentLast(broker.stream(records.name), clock, saved).catch(undefinedIfMissing);
-  watermarks.adopt(savedSource, [generation, marker?.seq ?? 0]);
+  if (checkpoint !== undefined || changedIndex === 0) return watermarks.adopt(checkpointSource, checkpoint);
+  const generation = watermarks.generationOf(checkpointSource);
+  const marker = await currentLast(broker.stream(records.name), clock, checkpointMarker).catch(undefinedIfMissing);
+  watermarks.adopt(checkpointSource, [generation, marker?.seq ?? 0]);
 };
 
 /**
@@ -31,15 +31,15 @@ export const adoptCheckpoint = async (
  */
 export const readCheckpointed = async (
   { broker, clock, watermarks }: ReadContext,
-  { records, saved, savedSource }: ShardNames,
+  { records, checkpointMarker, checkpointSource }: ShardNames,
   subject: string,
   fallback: () => Promise<StoredMessage | undefined>,
 ): Promise<StoredMessage | undefined> => {
-  const checkpointSeq = watermarks.markOf(savedSource);
+  const checkpointSeq = watermarks.acknowledgedSeq(checkpointSource);
   const provenMessages = await readProven(broker.stream(records.name), clock, {
-    subjects: [subject, saved],
-    isCurrent: ({ messages }) => (messages.get(saved)?.seq ?? 0) >= checkpointSeq,
-    onOutdated: () => watermarks.verify(savedSource),
+    subjects: [subject, checkpointMarker],
+    isCurrent: ({ messages }) => (messages.get(checkpointMarker)?.seq ?? 0) >= checkpointSeq,
+    onOutdated: () => watermarks.verify(checkpointSource),
   });
   return provenMessages === undefined ? fallback() : provenMessages.get(subject);
 };

@@ -1,13 +1,13 @@
 /** Reads the headers of all checkpointed records, for shards whose due index has to be rebuilt. */
 
-import { dueMsOf, shardCountOf } from '../distributed/layout.ts';
+import { readDueMs, shardCountOf } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { readAll } from '../distributed/readAll.ts';
 import type { Timestamp } from '../distributed/recordTime.ts';
-import { timestampOf } from '../distributed/recordTime.ts';
+import { copyTimestamp } from '../distributed/recordTime.ts';
 import { tombstoneHeader } from '../distributed/space/tombstones.ts';
 import { splitWithToken } from '../tokens.ts';
-import { recordFilter, recordsOf } from './names.ts';
+import { describeRecordStream, recordFilter } from './names.ts';
 
 export interface ShardScan {
   readonly dueTimes: Map<string, { readonly dueMs: number; readonly timestamp: Timestamp }>;
@@ -28,7 +28,7 @@ export const scanRecords = async ({ broker, address, clock }: LayoutContext, pai
     scans.set(number, scan);
     return scan;
   };
-  const { config, prefix } = recordsOf(address, pair);
+  const { config, prefix } = describeRecordStream(address, pair);
   const options = { clock, from: 1, filter: recordFilter(address, pair), headersOnly: true };
   const reachedSeq = await readAll(broker.stream(config.name), options, (message) => {
     const [number, kind, tokenOrPage = ''] = splitWithToken(message.subject.slice(prefix.length));
@@ -38,8 +38,8 @@ export const scanRecords = async ({ broker, address, clock }: LayoutContext, pai
       scan.pageCount = Math.max(scan.pageCount, Number(tokenOrPage) + 1);
     } else if (kind === 'of') {
       const scan = shard(Number(number) % shardCountOf(address));
-      const dueMs = dueMsOf(message);
-      if (dueMs !== undefined) scan.dueTimes.set(tokenOrPage, { dueMs, timestamp: timestampOf(message) });
+      const dueMs = readDueMs(message);
+      if (dueMs !== undefined) scan.dueTimes.set(tokenOrPage, { dueMs, timestamp: copyTimestamp(message) });
       if (message.header(tombstoneHeader) !== undefined) scan.tombstoneCount++;
     }
   });

@@ -18,9 +18,9 @@ import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { defaultShardCount } from '../shardCounts.ts';
 import type { StoredEntry } from './logEntry.ts';
-import { sealed, showsShardCount } from './logEntry.ts';
+import { hasReliableShardCount, sealedShardCount } from './logEntry.ts';
 import { readHead } from './logTail.ts';
-import { guardSubject, isLogStream, logsOf, pairNumbers, shardStreamsOf } from './names.ts';
+import { describeLogStream, guardSubject, isLogStream, pairNumbers, shardStreamConfigs } from './names.ts';
 import { createStreams } from './streams.ts';
 
 export type LayoutName = 'commit-log' | 'stream-per-shard';
@@ -81,19 +81,19 @@ const parseReadyState = (name: string, state: string): number | undefined => {
  * @throws LayoutUnavailableError
  */
 export const checkShardCount = ({ name, storedShardCount }: ActorAddress, head: StoredEntry): void => {
-  if (showsShardCount(head) && head.shardCount !== storedShardCount)
+  if (hasReliableShardCount(head) && head.shardCount !== storedShardCount)
     throw new LayoutUnavailableError(name, 'its shard count has changed. Restart this process');
 };
 
 /** Reads a definition's state from its logs, because the registry may have been deleted with its bucket. */
 const recoverState = async (broker: Broker, address: ActorAddress, clock: Clock): Promise<string | undefined> => {
   for (const pair of pairNumbers) {
-    const { config, prefix } = logsOf(address, pair);
+    const { config, prefix } = describeLogStream(address, pair);
     const stream = broker.stream(config.name);
     const { subjects = {} } = (await currentState(stream, clock, `${prefix}*`).catch(undefinedIfMissing)) ?? {};
     for (const subject of Object.keys(subjects)) {
       const head = await readHead(stream, subject);
-      if (showsShardCount(head) && head.shardCount !== sealed) return readyState(head.shardCount);
+      if (hasReliableShardCount(head) && head.shardCount !== sealedShardCount) return readyState(head.shardCount);
     }
   }
   return undefined;
@@ -184,7 +184,7 @@ export class LayoutRegistry {
 
   #addGuards(names: readonly string[]): Promise<boolean> {
     const guards = names.map((name) => guardSubject({ ...this.#address, name }));
-    return this.#broker.editSubjects(logsOf(this.#address, 0).config.name, (subjects) => [
+    return this.#broker.editSubjects(describeLogStream(this.#address, 0).config.name, (subjects) => [
       ...new Set([...subjects, ...guards]),
     ]);
   }
@@ -208,10 +208,10 @@ export class LayoutRegistry {
     // A watermark without its stream means that the old data was lost, which must not look like a new definition.
     const oldDefinitions = definitionsWithShardStreams([...streams, ...watermarks.sources]);
     const isOldNamespace =
-      !streams.includes(logsOf(address, 0).config.name) &&
+      !streams.includes(describeLogStream(address, 0).config.name) &&
       oldDefinitions.some((actor) => namespaceOf(actor) === namespaceOf(address.name));
     if (isOldNamespace || oldDefinitions.includes(address.name)) return false;
-    const loss = await createStreams({ broker, address, clock: this.#clock }, shardStreamsOf(address));
+    const loss = await createStreams({ broker, address, clock: this.#clock }, shardStreamConfigs(address));
     if (loss !== undefined) throw loss;
     return this.addGuard().then(
       () => true,

@@ -15,7 +15,7 @@ import { currentView, outdatedError } from '../distributed/provenRead.ts';
 import { inParallel } from '../distributed/readAll.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
-import { encodeEntry, sealed } from './logEntry.ts';
+import { encodeEntry, sealedShardCount } from './logEntry.ts';
 import { readHead } from './logTail.ts';
 import { checkpointUnowned } from './maintenanceClaim.ts';
 import type { MigrationOptions } from './migration.ts';
@@ -99,7 +99,7 @@ const replaceLogs = async (options: ReshardOptions, shardCount: number): Promise
     if (head.index === 0 || head.shardCount === shardCount) return;
     // Stop if a concurrent run has finished the resharding, because the log may be in use again.
     if ((await registry.state()) !== reshardingState(shardCount)) return;
-    if (head.shardCount !== sealed)
+    if (head.shardCount !== sealedShardCount)
       await checkpointUnowned(contextFor(options, head.shardCount), {
         number,
         timeoutMs: checkpointTimeoutMs,
@@ -154,17 +154,19 @@ const startLog = async (
   const names = shardNames(address, number);
   const head = await readCurrentHead(options, number);
   if (head.shardCount === shardCount) return;
-  if (head.index > 0 && head.shardCount !== sealed) throw outdatedError();
+  if (head.index > 0 && head.shardCount !== sealedShardCount) throw outdatedError();
   await watermarks.refresh();
   // This marker follows the last checkpoints of all old shards, so it proves that a read of their records is current.
-  const savedSeq = await broker.stream(names.records.name).append({ subject: names.saved, data: emptyPayload });
+  const savedSeq = await broker
+    .stream(names.records.name)
+    .append({ subject: names.checkpointMarker, data: emptyPayload });
   const entry: LogEntry = {
     shardCount,
     index: highestIndex + 1,
     owner: head.owner,
     savedIndex: highestIndex,
     savedSeq: head.seq,
-    checkpoint: [watermarks.generationOf(names.savedSource), savedSeq],
+    checkpoint: [watermarks.generationOf(names.checkpointSource), savedSeq],
     changedIndex: highestIndex,
     deletedIndex: 0,
     changes: [],
@@ -175,6 +177,6 @@ const startLog = async (
     // Make a conflict retryable: it means that an earlier attempt arrived late, or that a secure erasure wrote to the
     // log.
     .catch((error: unknown) => Promise.reject(isBrokerFailure(error, 'conflict') ? outdatedError() : error));
-  for (const source of [names.savedSource, names.records.name]) watermarks.note(source, savedSeq);
-  for (const source of [names.logSource, names.logs.name]) watermarks.note(source, logSeq);
+  for (const source of [names.checkpointSource, names.records.name]) watermarks.raise(source, savedSeq);
+  for (const source of [names.logSource, names.logs.name]) watermarks.raise(source, logSeq);
 };

@@ -8,20 +8,20 @@ import { coalesced } from '../../timing/promises.ts';
 import type { StoredRecord } from '../actorStorage.ts';
 import type { Stream } from '../broker.ts';
 import { type BrokerError, isBrokerFailure } from '../broker.ts';
-import { UnprovenRecords } from '../distributed/deposedLeader.ts';
+import { StaleRecordGuard } from '../distributed/deposedLeader.ts';
 import { slotsPerShard } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
-import type { RecordTime } from '../distributed/recordTime.ts';
-import { ballastOf } from '../distributed/space/ballast.ts';
+import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
+import { getBallast } from '../distributed/space/ballast.ts';
 import { streamFullError } from '../distributed/space/spaceReserve.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
-import type { Round } from './checkpointRound.ts';
+import type { CheckpointRound } from './checkpointRound.ts';
 import { nextRound } from './checkpointRound.ts';
 import { DueIndex } from './dueIndex.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
 import type { LoggedChange } from './logTail.ts';
-import { type LogTail, messageBytes } from './logTail.ts';
+import { type LogTail, messageOverheadBytes } from './logTail.ts';
 import type { LogWriter } from './logWriter.ts';
 import type { ShardNames } from './names.ts';
 import { indexHeader } from './names.ts';
@@ -40,7 +40,7 @@ interface ShardRecordsOptions {
   readonly names: ShardNames;
   readonly log: LogWriter;
   readonly tail: LogTail;
-  readonly time: RecordTime;
+  readonly time: ClockSkewCorrector;
   readonly isStopped: () => boolean;
   /** Called with the sequence number of the message that ends a checkpoint. */
   readonly onSaved: (seq: number) => void;
@@ -50,12 +50,12 @@ interface ShardRecordsOptions {
 }
 
 /** Returns a number that changes whenever an operator accepts a data loss in the shard's log or record stream. */
-export const shardGeneration = (watermarks: Watermarks, { logSource, savedSource }: ShardNames): number =>
-  watermarks.generationOf(logSource) + watermarks.generationOf(savedSource);
+export const shardGeneration = (watermarks: Watermarks, { logSource, checkpointSource }: ShardNames): number =>
+  watermarks.generationOf(logSource) + watermarks.generationOf(checkpointSource);
 
 export class ShardRecords {
   readonly stream: Stream;
-  readonly unproven: UnprovenRecords;
+  readonly staleReadGuard: StaleRecordGuard;
   readonly tokens: TokenFilter;
   readonly dueIndex: DueIndex;
   readonly #context: LayoutContext;
@@ -72,10 +72,10 @@ export class ShardRecords {
     this.#context = context;
     this.#options = options;
     this.stream = stream;
-    this.unproven = new UnprovenRecords(stream, context, verify);
+    this.staleReadGuard = new StaleRecordGuard(stream, context, verify);
     this.tokens = new TokenFilter({ stream, names, tail, context, verify });
     this.#records = new RecordStream(stream, slotsPerShard(address), (subject, knownSeq) =>
-      readCheckpointed(context, names, subject, () => this.unproven.read(subject, knownSeq)),
+      readCheckpointed(context, names, subject, () => this.staleReadGuard.read(subject, knownSeq)),
     );
     this.dueIndex = new DueIndex({
       records: this.#records,
@@ -93,10 +93,10 @@ export class ShardRecords {
    */
   async verify(): Promise<void> {
     const { watermarks } = this.#context;
-    const { saved, savedSource } = this.#options.names;
-    const expectedSeq = watermarks.markOf(savedSource);
-    if (expectedSeq === 0 || ((await this.stream.last(saved))?.seq ?? 0) >= expectedSeq) return;
-    await watermarks.verify(savedSource);
+    const { checkpointMarker, checkpointSource } = this.#options.names;
+    const expectedSeq = watermarks.acknowledgedSeq(checkpointSource);
+    if (expectedSeq === 0 || ((await this.stream.last(checkpointMarker))?.seq ?? 0) >= expectedSeq) return;
+    await watermarks.verify(checkpointSource);
     throw outdatedError();
   }
 
@@ -110,7 +110,7 @@ export class ShardRecords {
     }
     const message = await this.#records.get(names.record(token));
     if (message === undefined) this.tokens.noteMiss();
-    return message && { data: message.data, aheadMs: time.aheadMsOf(message) };
+    return message && { data: message.data, aheadMs: time.writerClockAheadMs(message) };
   }
 
   /** Returns the indexed due times, updated with the changes in the log. The index must have been loaded or rebuilt. */
@@ -150,7 +150,7 @@ export class ShardRecords {
     }
   }
 
-  #nextRound(target: StoredEntry, bytesMax?: number): Round {
+  #nextRound(target: StoredEntry, bytesMax?: number): CheckpointRound {
     return nextRound(this.#options.tail, target, roundRecordsPerSlot * slotsPerShard(this.#context.address), bytesMax);
   }
 
@@ -160,23 +160,24 @@ export class ShardRecords {
    */
   async #saveInFullStore(target: StoredEntry, fullError: BrokerError): Promise<void> {
     const { names, log, tail } = this.#options;
-    const ballast = ballastOf(this.#context);
+    const ballast = getBallast(this.#context);
     await this.#records.removeDeleted(
       new Map(Array.from(tail.changes, ([token, change]) => [names.record(token), change])),
     );
     const emptyRound = this.#nextRound(target, 0);
-    if (emptyRound.upTo.index > log.head.savedIndex) return ballast.spend(() => this.#saveRound(emptyRound));
+    if (emptyRound.upTo.index > log.head.savedIndex)
+      return ballast.writeUsingReserve(() => this.#saveRound(emptyRound));
     const round = this.#nextRound(target, smallRoundBytes);
     const save = async (): Promise<void> => {
       const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.stream.state();
-      if (bytes + round.bytes + messageBytes > maxBytes) throw streamFullError(names.records.name);
+      if (bytes + round.bytes + messageOverheadBytes > maxBytes) throw streamFullError(names.records.name);
       await this.#saveRound(round);
     };
     const hasOnlyDeletions = round.changes.every(([, { data }]) => data === undefined);
-    await (hasOnlyDeletions ? ballast.spend(save) : ballast.lend(fullError, save));
+    await (hasOnlyDeletions ? ballast.writeUsingReserve(save) : ballast.runWithHalfReserve(fullError, save));
   }
 
-  async #saveRound({ changes, upTo }: Round): Promise<void> {
+  async #saveRound({ changes, upTo }: CheckpointRound): Promise<void> {
     const { names, log, isStopped, onSaved, onTombstones, purgeLog } = this.#options;
     for (const [token, change] of changes) this.dueIndex.set(token, this.#correctedDueMs(change));
     const indexUpdate = this.dueIndex.prepareUpdate(this.#fullError === undefined);
@@ -189,9 +190,9 @@ export class ShardRecords {
       onTombstones(deletionCount);
       // Check for a rollback again, because the new checkpoint marker would make the stream look complete.
       await this.verify();
-      const savedSeq = await this.stream.append({ subject: names.saved, data: new Uint8Array() });
+      const savedSeq = await this.stream.append({ subject: names.checkpointMarker, data: new Uint8Array() });
       onSaved(savedSeq);
-      await this.unproven.awaitStepDown(savedSeq, log, () => !isStopped());
+      await this.staleReadGuard.awaitStepDown(savedSeq, log, () => !isStopped());
       // A stop cuts the wait short, so the log must not be trimmed. The next owner repeats this checkpoint.
       if (isStopped()) return;
     }
@@ -223,6 +224,6 @@ export class ShardRecords {
   }
 
   #writerClockAheadMs({ dueMs, entry }: LoggedChange): number {
-    return dueMs === undefined ? 0 : this.#options.time.aheadMsOf(entry.timestamp);
+    return dueMs === undefined ? 0 : this.#options.time.writerClockAheadMs(entry.timestamp);
   }
 }

@@ -4,7 +4,7 @@ import { coalesced } from '../../timing/promises.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import { CommitLimiter } from './commitLimiter.ts';
-import { logsOf } from './names.ts';
+import { describeLogStream } from './names.ts';
 import type { RecordScan } from './recordScan.ts';
 import { scanRecords } from './recordScan.ts';
 
@@ -21,7 +21,7 @@ export interface StreamPair {
 }
 
 export const createStreamPair = (context: LayoutContext, pair: number): StreamPair => ({
-  reserve: new SpaceReserve(context, logsOf(context.address, pair).config.name, reservedFraction),
+  reserve: new SpaceReserve(context, describeLogStream(context.address, pair).config.name, reservedFraction),
   limiter: new CommitLimiter(context.clock),
   // The server reads the whole stream for each scan, so the shards that are claimed together share one scan.
   scanRecords: coalesced(() => scanRecords(context, pair)),

@@ -21,7 +21,7 @@ const planCreation = async (
   if (exists === true) return 'create';
   for (const watermarks of (await loadAllWatermarks(broker, address.cluster, clock)).values()) {
     await watermarks.refresh();
-    const mark = watermarks.markOf(name);
+    const mark = watermarks.acknowledgedSeq(name);
     if (mark > 0) return exists === false ? new StorageLostError(name, mark, undefined) : 'skip';
   }
   return 'create';

@@ -10,7 +10,7 @@ import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { listSubjects } from '../distributed/provenRead.ts';
 import type { LogTail } from './logTail.ts';
 import type { ShardNames } from './names.ts';
-import { pairNumbers, tokenIn } from './names.ts';
+import { pairNumbers, tokenFromSubject } from './names.ts';
 
 /** A read costs about as much as listing this many subjects. */
 const subjectsPerRead = 32;
@@ -86,12 +86,12 @@ export class TokenFilter {
     this.#setBitCount = 0;
     // No token is missed: each is in the log's tail, or in the listing below, or is added by a later commit.
     for (const token of tail.changes.keys()) this.add(token);
-    const checkpointSeq = context.watermarks.markOf(names.savedSource);
+    const checkpointSeq = context.watermarks.acknowledgedSeq(names.checkpointSource);
     await verify();
     for (const filter of names.recordFilters) {
       const subjects = await listSubjects(stream, context.clock, filter, checkpointSeq);
       if (subjects.length >= listedSubjectsMax) return false;
-      for (const subject of subjects) this.add(tokenIn(subject));
+      for (const subject of subjects) this.add(tokenFromSubject(subject));
     }
     await verify();
     return true;

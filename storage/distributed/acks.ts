@@ -32,7 +32,7 @@ export class AckReceiver {
   }
 
   /** Resolves with the sequence number of the write. @throws BrokerError as `Stream.append` does */
-  async stored(name: string, timeoutMs: number): Promise<number> {
+  async waitForAck(name: string, timeoutMs: number): Promise<number> {
     const ack = this.#earlyAcks.get(name) ?? (await this.#wait(name, timeoutMs));
     this.#earlyAcks.delete(name);
     return this.#broker.readAck(ack);

@@ -11,7 +11,7 @@ export interface BucketEntry {
   readonly storedMs: number;
 }
 
-export const entryOf = (message: StoredMessage): BucketEntry => ({
+export const toBucketEntry = (message: StoredMessage): BucketEntry => ({
   value: message.header('KV-Operation') === undefined ? message.data : undefined,
   revision: message.seq,
   storedMs: message.storedMs,
@@ -35,7 +35,7 @@ export class Bucket {
 
   async get(key: string): Promise<BucketEntry | undefined> {
     const message = await this.stream.last(this.subjectOf(key));
-    return message && entryOf(message);
+    return message && toBucketEntry(message);
   }
 
   /**
@@ -43,7 +43,7 @@ export class Bucket {
    */
   async getCurrent(key: string, clock: Clock): Promise<BucketEntry | undefined> {
     const message = await currentLast(this.stream, clock, this.subjectOf(key));
-    return message && entryOf(message);
+    return message && toBucketEntry(message);
   }
 
   /**

@@ -29,7 +29,7 @@ interface ReadContext {
 }
 
 /** Waits until a deposed leader has stepped down, before a read that looks outdated is repeated. */
-export const outwaitDeposedLeader = async ({ broker, clock }: ReadContext): Promise<void> => {
+export const waitForLeaderStepDown = async ({ broker, clock }: ReadContext): Promise<void> => {
   if (!broker.provesReads) await delay(clock, stepDownMs);
 };
 
@@ -41,12 +41,12 @@ export const rereadIfOutdated = async <T>(
 ): Promise<T> => {
   const result = await read();
   if (!isOutdated(result)) return result;
-  await outwaitDeposedLeader(context);
+  await waitForLeaderStepDown(context);
   return read();
 };
 
 /** Guards a shard's checkpointed records against stale reads, on servers that cannot prove that a read is current. */
-export class UnprovenRecords {
+export class StaleRecordGuard {
   readonly #stream: Stream;
   readonly #context: ReadContext;
   readonly #checkCurrent: () => Promise<unknown>;
@@ -79,7 +79,7 @@ export class UnprovenRecords {
    * Runs a checkpoint during which `awaitStepDown` does not wait, because another operation is blocked on the
    * checkpoint.
    */
-  withoutWaiting(checkpoint: () => Promise<void>): Promise<void> {
+  runUrgently(checkpoint: () => Promise<void>): Promise<void> {
     this.#urgentCheckpointCount++;
     return checkpoint().finally(() => this.#urgentCheckpointCount--);
   }
@@ -108,7 +108,7 @@ export class UnprovenRecords {
  * cached sequence numbers. Records with a due time are verified with extra reads, because their outbox events and tasks
  * run before any write could reveal that they are stale.
  */
-export class UnprovenStream {
+export class StaleStreamGuard {
   readonly #stream: Stream;
   readonly #onOutdated: () => Promise<unknown>;
   /** The sequence numbers of the records that were written last, by subject and oldest first. */

@@ -67,7 +67,7 @@ export const recordSubject = (address: ActorAddress, token: string): string =>
 /** When the actor must be activated, in Unix milliseconds. */
 export const dueHeader = 'Isochron-Due';
 
-export const dueMsOf = (message: StoredMessage): number | undefined => {
+export const readDueMs = (message: StoredMessage): number | undefined => {
   const due = message.header(dueHeader);
   return due === undefined ? undefined : Number(due);
 };
@@ -112,7 +112,7 @@ export const historyOf = (address: ActorAddress): MessageLocation =>
   locationOf(`isochron-${address.cluster}-past-${address.name}`, `${baseSubject(address)}.past.`);
 
 /** A stream of the stream-per-shard layout. */
-export interface OldStream {
+export interface LegacyStream {
   readonly name: string;
   readonly kind: 'record' | 'past' | 'letter';
   readonly actor: string;
@@ -120,7 +120,7 @@ export interface OldStream {
   readonly shard: number;
 }
 
-export const parseStreamName = (cluster: string, name: string): OldStream | undefined => {
+export const parseStreamName = (cluster: string, name: string): LegacyStream | undefined => {
   const prefix = `isochron-${cluster}-`;
   const pattern = /^(?:past-(\S+)|keyed-(\S+)-(\d+|letters))$/;
   const [, historyActor, actor, part] = (name.startsWith(prefix) && pattern.exec(name.slice(prefix.length))) || [];

@@ -3,7 +3,7 @@
  * after which the applications continue without the lost data.
  */
 import type { Broker } from '../broker.ts';
-import { shardStreamsOf } from '../commitLog/names.ts';
+import { shardStreamConfigs } from '../commitLog/names.ts';
 import { loadAllWatermarks, type StorageLostError, type Watermarks, type WatermarksOptions } from './watermarks.ts';
 
 export interface DataLoss {
@@ -51,13 +51,13 @@ const resetSharedStreamWatermarks = async (
   acceptedLosses: readonly DataLoss[],
 ) => {
   const sharedStreams = acceptedLosses.flatMap(({ actor, error }) => {
-    const streams = shardStreamsOf({ cluster, name: actor }).map(({ name }) => name);
+    const streams = shardStreamConfigs({ cluster, name: actor }).map(({ name }) => name);
     return streams.includes(error.source) ? streams : [];
   });
   if (sharedStreams.length === 0) return;
   for (const watermarks of watermarksByActor.values()) {
     await watermarks.refresh();
-    if (!sharedStreams.some((stream) => watermarks.markOf(stream) > 0)) continue;
+    if (!sharedStreams.some((stream) => watermarks.acknowledgedSeq(stream) > 0)) continue;
     const lostSources = (await watermarks.findLosses()).map(({ source }) => source);
     await watermarks.reset(lostSources.filter((source) => sharedStreams.includes(source)));
   }

@@ -121,7 +121,7 @@ const pageMessages = 1_000;
  * Yields the messages of a stream that nothing writes to, in pages that fit into memory. Each message is read from the
  * leader, because a replica that lags may still hold removed messages.
  */
-export async function* pagesOf(stream: Stream): AsyncGenerator<readonly StoredMessage[]> {
+export async function* readInPages(stream: Stream): AsyncGenerator<readonly StoredMessage[]> {
   let page: StoredMessage[] = [];
   let bytes = 0;
   for (let next = await stream.next(0, '>'); next !== undefined; next = await stream.next(next.seq, '>')) {

@@ -20,14 +20,14 @@ const ownClockHeader = 'Isochron-Own-Clock';
 export type Timestamp = Pick<StoredMessage, 'header' | 'storedMs'>;
 
 /** Copies a message's timestamps, so that its payload can be garbage-collected. */
-export const timestampOf = (message: StoredMessage): Timestamp => {
+export const copyTimestamp = (message: StoredMessage): Timestamp => {
   const headers: MessageHeaders = Object.fromEntries(
     [clockHeader, ownClockHeader].map((name) => [name, message.header(name) ?? '']),
   );
   return { storedMs: originalStoredMs(message), header: (name) => headers[name] || undefined };
 };
 
-export class RecordTime {
+export class ClockSkewCorrector {
   readonly #clock: Clock;
   readonly #claimId: string;
 
@@ -53,7 +53,7 @@ export class RecordTime {
    * Returns how far the writer's clock was ahead of this clock. Returns 0 without clock headers, as in records of
    * release 0.3.
    */
-  aheadMsOf(message: Timestamp): number {
+  writerClockAheadMs(message: Timestamp): number {
     const [writer, writerOffsetMs] = message.header(ownClockHeader)?.split(' ') ?? [];
     if (writer === this.#claimId) return Number(writerOffsetMs) - (this.#clock.now() - this.#clock.elapsed());
     const aheadMs = Number(message.header(clockHeader)) - originalStoredMs(message);

@@ -10,7 +10,7 @@ import { Timeout } from '../../timing/timeout.ts';
 import { delay } from '../../timing/waiting.ts';
 import type { Broker } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
-import { outwaitDeposedLeader } from './deposedLeader.ts';
+import { waitForLeaderStepDown } from './deposedLeader.ts';
 
 /** Maximum number of reads after a write was seen. If the write has not appeared by then, it counts as refused. */
 const pollsMax = 10;
@@ -23,7 +23,7 @@ interface Watcher {
   readonly onChange: (data: Uint8Array) => void;
   reportedVersion?: number;
   /** The newest write that has not been seen in the stream yet. */
-  expected: Uint8Array | undefined;
+  pendingWrite: Uint8Array | undefined;
   pollsLeft: number;
   isPolling: boolean;
 }
@@ -58,9 +58,9 @@ export class RecordWatchers {
   }
 
   watch(token: string, onChange: (data: Uint8Array) => void): () => void {
-    const watcher: Watcher = { token, onChange, expected: undefined, pollsLeft: 0, isPolling: false };
+    const watcher: Watcher = { token, onChange, pendingWrite: undefined, pollsLeft: 0, isPolling: false };
     const unsubscribe = this.#options.subscribe(token, (data) => {
-      watcher.expected = data;
+      watcher.pendingWrite = data;
       void this.#poll(watcher, pollsMax);
     });
     const watchers = this.#watchers.get(token) ?? new Set();
@@ -123,7 +123,7 @@ export class RecordWatchers {
     const { read } = this.#options;
     const storedVersion = await read(token, reportedVersion, false);
     if (storedVersion === undefined || storedVersion.version >= reportedVersion) return storedVersion;
-    await outwaitDeposedLeader(this.#options);
+    await waitForLeaderStepDown(this.#options);
     return read(token, reportedVersion, true);
   }
 
@@ -135,22 +135,22 @@ export class RecordWatchers {
     watcher.isPolling = true;
     try {
       while (watcher.pollsLeft > 0 && isWanted()) {
-        const { expected, reportedVersion } = watcher;
+        const { pendingWrite: expected, reportedVersion } = watcher;
         watcher.pollsLeft--;
         const storedVersion = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
         // Discard the result if a local commit has reported a newer version during the read.
         const isSuperseded =
           watcher.reportedVersion !== reportedVersion && (storedVersion?.version ?? 0) < (watcher.reportedVersion ?? 0);
         if (storedVersion !== undefined && !isSuperseded) this.#notify(watcher, storedVersion);
-        if (storedVersion && watcher.expected && compareBytes(storedVersion.data, watcher.expected) === 0)
+        if (storedVersion && watcher.pendingWrite && compareBytes(storedVersion.data, watcher.pendingWrite) === 0)
           watcher.pollsLeft = 0;
-        else if (watcher.expected === expected && watcher.pollsLeft > 0) await delay(clock, pollMs);
+        else if (watcher.pendingWrite === expected && watcher.pollsLeft > 0) await delay(clock, pollMs);
       }
     } catch (error) {
       if (isWanted()) reporter.failed('watch', error);
     } finally {
       watcher.isPolling = false;
-      watcher.expected = undefined;
+      watcher.pendingWrite = undefined;
     }
   }
 }

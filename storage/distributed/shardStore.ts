@@ -46,7 +46,7 @@ export interface ShardStore {
   /** The id of the previous owner. It is empty after a graceful release. */
   readonly previousOwner: string;
   /** Returns the last message on the shard's subject in `Layout.hungSubjects`. */
-  readHung(): Promise<Uint8Array | undefined>;
+  readHangReport(): Promise<Uint8Array | undefined>;
   /**
    * Stores the owner's id by compare-and-set, and returns the sequence number. The first call fences all earlier
    * owners.

@@ -40,7 +40,7 @@ export interface StateCopy {
 /** Discards failure reports. Readers report only the failures of watchers, which a backup does not use. */
 const reporter = { failed: () => {}, succeeded: () => {} };
 
-export const keyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool): StateCopy => {
+export const createKeyedCopy = (context: CopyContext, layout: LayoutName, spool: Spool): StateCopy => {
   const { broker, address, clock } = context;
   const watermarks = new Watermarks(context);
   const log = layout === 'commit-log' ? new LogReader({ ...context, reporter, watermarks }) : undefined;
@@ -90,7 +90,7 @@ const decodeOrWrapDamaged = ({ name }: ActorAddress, entry: BucketEntry | undefi
   }
 };
 
-export const singletonCopy = ({ broker, address, clock }: CopyContext): StateCopy => {
+export const createSingletonCopy = ({ broker, address, clock }: CopyContext): StateCopy => {
   let entry: BucketEntry | undefined;
   let inbox: SingletonItem['inbox'] | undefined;
   return {

@@ -19,7 +19,7 @@ import { findDataLosses } from './losses.ts';
 import { subscribeToCombined } from './ownership/combinedHeartbeats.ts';
 import { inParallel, readMessages } from './readAll.ts';
 import { inboxStream, stateKey } from './singleton/singletonRecord.ts';
-import { keyedCopy, type Spool, type StateCopy, singletonCopy } from './stateCopies.ts';
+import { createKeyedCopy, createSingletonCopy, type Spool, type StateCopy } from './stateCopies.ts';
 
 export interface ReadItemsOptions {
   /**
@@ -64,15 +64,17 @@ const copyStates = async (
   const findDefinitions = async (): Promise<readonly StateCopy[]> => {
     const shardCounts = await commitLogDefinitions(broker, cluster, clock);
     for (const name of [...shardCounts.keys()].sort())
-      addIfAbsent(`keyed ${name}`, () => keyedCopy(createContext(name, shardCounts.get(name)), 'commit-log', spool));
+      addIfAbsent(`keyed ${name}`, () =>
+        createKeyedCopy(createContext(name, shardCounts.get(name)), 'commit-log', spool),
+      );
     for (const stream of [...(await broker.streamNames())].sort()) {
       const oldStream = parseStreamName(cluster, stream);
       if (oldStream?.kind === 'record')
         addIfAbsent(`keyed ${oldStream.actor}`, () =>
-          keyedCopy(createContext(oldStream.actor), 'stream-per-shard', spool),
+          createKeyedCopy(createContext(oldStream.actor), 'stream-per-shard', spool),
         );
       if (stream.startsWith(inboxPrefix))
-        addIfAbsent(stream, () => singletonCopy(createContext(stream.slice(inboxPrefix.length))));
+        addIfAbsent(stream, () => createSingletonCopy(createContext(stream.slice(inboxPrefix.length))));
     }
     return [...copies.values()];
   };
@@ -132,7 +134,12 @@ export async function* readSharedItems(
   // Dead letters and history segments are read last, so they include all that the states refer to.
   const read = async (kind: StoredItem['kind'], actor: string, stream: string, filter?: string) => {
     const messages = await readMessages(broker.stream(stream), { clock, filter }).catch(undefinedIfMissing);
-    return (messages ?? []).map(({ subject, data }) => ({ kind, actor, name: commitLogNames.tokenIn(subject), data }));
+    return (messages ?? []).map(({ subject, data }) => ({
+      kind,
+      actor,
+      name: commitLogNames.tokenFromSubject(subject),
+      data,
+    }));
   };
   const migratedDefinitions = await commitLogDefinitions(broker, cluster, clock);
   for (const stream of [...(await broker.streamNames())].sort()) {

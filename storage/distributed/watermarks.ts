@@ -19,7 +19,7 @@ import { delay, settlesWithin } from '../../timing/waiting.ts';
 import { type Broker, isBrokerFailure, undefinedIfMissing } from '../broker.ts';
 import { type FailureReporter, retry } from '../retry.ts';
 import { Bucket, escapeKeyPart } from './bucket.ts';
-import { outwaitDeposedLeader, stepDownMs } from './deposedLeader.ts';
+import { stepDownMs, waitForLeaderStepDown } from './deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from './layout.ts';
 import { currentView } from './provenRead.ts';
 
@@ -102,7 +102,7 @@ export class Watermarks {
     return [...this.#marks.keys()];
   }
 
-  markOf(source: string): number {
+  acknowledgedSeq(source: string): number {
     const [, seq] = this.#marks.get(source) ?? noWatermark;
     return seq;
   }
@@ -117,7 +117,7 @@ export class Watermarks {
   }
 
   /** Returns the loss that the last `verify` of this source found. */
-  lossOf(source: string): StorageLostError | undefined {
+  knownLoss(source: string): StorageLostError | undefined {
     return this.#losses.get(source);
   }
 
@@ -127,8 +127,8 @@ export class Watermarks {
   }
 
   /** Raises a source's watermark to the sequence number of an acknowledged write, and schedules a save. */
-  note(source: string, seq: number): void {
-    if (seq <= this.markOf(source)) return;
+  raise(source: string, seq: number): void {
+    if (seq <= this.acknowledgedSeq(source)) return;
     this.#marks.set(source, [this.generationOf(source), seq]);
     this.#scheduleSave();
   }
@@ -145,7 +145,7 @@ export class Watermarks {
   /** Whether a stream may be passed to `createStream`. A deleted one stays missing, so that it can be restored. */
   async mayCreate(stream: string): Promise<boolean> {
     await this.refresh();
-    return this.markOf(stream) === 0 || (await streamExists(this.#options, stream)) === true;
+    return this.acknowledgedSeq(stream) === 0 || (await streamExists(this.#options, stream)) === true;
   }
 
   /**
@@ -155,11 +155,11 @@ export class Watermarks {
    */
   async verify(source: string): Promise<number | undefined> {
     await this.refresh();
-    return this.verifyKnown(source);
+    return this.verifyWithoutRefresh(source);
   }
 
   /** Like `verify`, for a caller that has just called `refresh`. */
-  async verifyKnown(source: string): Promise<number | undefined> {
+  async verifyWithoutRefresh(source: string): Promise<number | undefined> {
     const { broker, reporter } = this.#options;
     // Read the watermark before the stream. In the other order, a write in between would look like lost data.
     const [generation, expectedSeq] = this.#marks.get(source) ?? noWatermark;
@@ -168,12 +168,12 @@ export class Watermarks {
       // Save the watermark so that other processes detect the loss too. On a server without a quorum, the save throws,
       // which prevents a false report.
       await this.#save();
-      await outwaitDeposedLeader(this.#options);
+      await waitForLeaderStepDown(this.#options);
       foundSeq = await this.#readLastSeq(source, { needsProof: true });
       if ((foundSeq ?? 0) < expectedSeq && !broker.fencesSubjects)
         foundSeq = await this.#readFromOtherLeaders(source, expectedSeq);
     }
-    if (generation !== this.generationOf(source)) return this.verifyKnown(source);
+    if (generation !== this.generationOf(source)) return this.verifyWithoutRefresh(source);
     if ((foundSeq ?? 0) >= expectedSeq) {
       if (this.#losses.delete(source) && this.#losses.size === 0) reporter?.succeeded('verify');
       return foundSeq;
@@ -188,7 +188,7 @@ export class Watermarks {
   async findLosses(): Promise<readonly StorageLostError[]> {
     await this.refresh();
     const find = (source: string) =>
-      this.verifyKnown(source).then(
+      this.verifyWithoutRefresh(source).then(
         () => [],
         (error: unknown) => (error instanceof StorageLostError ? [error] : Promise.reject(error)),
       );

@@ -135,7 +135,7 @@ export class FencedWriter {
     const name = `${processId}.${waiter.processId}.${id}-${this.#writeCount}`;
     waiter.onSent(name);
     stream.appendAndNotify(message, condition, acks.subjectOf(name));
-    return acks.stored(name, ackTimeoutMs);
+    return acks.waitForAck(name, ackTimeoutMs);
   }
 
   /** Returns the sequence number of an unacknowledged write, or undefined if nothing has been stored since. */

@@ -12,7 +12,7 @@ const lookAheadMs = 2 * dueScanIntervalMs;
 
 export class DueEntries {
   /** Whether the store has due times beyond those that `scan` has returned. */
-  hasLater = false;
+  hasUnreadDueTimes = false;
   readonly #store: Store;
   readonly #prefix: string;
   #scannedUntilMs: number | undefined;
@@ -45,7 +45,7 @@ export class DueEntries {
     if (dueIndex === undefined) return readEntries(this.#store, this.#prefix);
     const keys = dueIndex.keysBetween(this.#prefix, this.#scannedUntilMs, untilMs);
     const entries = keys.map((key): StoreEntry => [key, this.#read(key)]);
-    this.hasLater = dueIndex.hasAfter(this.#prefix, untilMs);
+    this.hasUnreadDueTimes = dueIndex.hasAfter(this.#prefix, untilMs);
     this.#scannedUntilMs = untilMs;
     return entries;
   }
@@ -68,7 +68,8 @@ export class DueEntries {
    * clear.
    */
   onLoaded(token: string): void {
-    if (this.hasLater && typeof this.#read(this.keyOf(token)) === 'number') this.#tokensWithDueTime?.add(token);
+    if (this.hasUnreadDueTimes && typeof this.#read(this.keyOf(token)) === 'number')
+      this.#tokensWithDueTime?.add(token);
   }
 
   /** Returns whether a commit with this due time has to write the actor's entry. */

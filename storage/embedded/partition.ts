@@ -28,7 +28,7 @@ export const recordPrefix = 'keyed.';
 const pagePrefix = 'pg.';
 
 /** Returns the store key of a record or of a page. */
-export const storeKeyOf = (name: string, token: string): string =>
+export const toStoreKey = (name: string, token: string): string =>
   `${isPageToken(token) ? pagePrefix : recordPrefix}${name}.${token}`;
 
 export interface LocalPartitionOptions extends OwnerOptions {
@@ -78,7 +78,7 @@ export class LocalPartition implements Partition, Placement {
   }
 
   get hasLaterDueTimes(): boolean {
-    return this.#dueEntries.hasLater;
+    return this.#dueEntries.hasUnreadDueTimes;
   }
 
   get followsCrash(): boolean {
@@ -95,7 +95,7 @@ export class LocalPartition implements Partition, Placement {
 
   async get(token: string): Promise<StoredRecord | undefined> {
     const { store, name } = this.#options;
-    const data = readRecord(store, storeKeyOf(name, token));
+    const data = readRecord(store, toStoreKey(name, token));
     if (data !== undefined && !isPageToken(token)) this.#dueEntries.onLoaded(token);
     const offsetMs = this.#clockOffsetMs;
     return data && { data, aheadMs: (this.#clockOffsetsAtWrite.get(token) ?? offsetMs) - offsetMs };
@@ -126,7 +126,7 @@ export class LocalPartition implements Partition, Placement {
   };
 
   #storeKeysOf(change: RecordChange): readonly string[] {
-    const keys = withPages(change).map(({ token }) => storeKeyOf(this.#options.name, token));
+    const keys = withPages(change).map(({ token }) => toStoreKey(this.#options.name, token));
     return [...keys, this.#dueEntries.keyOf(change.token)];
   }
 
@@ -139,8 +139,8 @@ export class LocalPartition implements Partition, Placement {
     for (const update of updates) {
       if (update.pages !== undefined) store.markAsPaged?.();
       for (const { token, data } of withPages(update)) {
-        if (data === undefined) deletedKeys.push(storeKeyOf(name, token));
-        else entries[storeKeyOf(name, token)] = data;
+        if (data === undefined) deletedKeys.push(toStoreKey(name, token));
+        else entries[toStoreKey(name, token)] = data;
       }
       // The due time is committed with the record, because a timer that was lost would never fire.
       const { token, dueMs } = update;

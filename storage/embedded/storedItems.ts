@@ -8,7 +8,7 @@ import { duePrefix } from '../store.ts';
 import { pageToken, splitWithToken } from '../tokens.ts';
 import { deadLetterPrefix } from './deadLetterLog.ts';
 import { historyPrefix } from './historyLog.ts';
-import { recordPrefix, storeKeyOf } from './partition.ts';
+import { recordPrefix, toStoreKey } from './partition.ts';
 import { getOr } from './storeAccess.ts';
 
 type ReadableStore = Pick<Store, 'get' | 'getOr' | 'keys'>;
@@ -34,7 +34,7 @@ export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
     const data = store.get(key);
     const dueEntry = getOr(store, `${duePrefix}${actor}.${name}`, 0);
     const item = { kind: 'record', actor, name, dueMs: typeof dueEntry === 'number' ? dueEntry : undefined } as const;
-    const readPage = (slot: number) => store.get(storeKeyOf(actor, pageToken(name, slot))) as Uint8Array | undefined;
+    const readPage = (slot: number) => store.get(toStoreKey(actor, pageToken(name, slot))) as Uint8Array | undefined;
     if (data instanceof Uint8Array) yield { ...item, data, readPage };
     else yield { ...item, data: unreadableRecord, damage: 'its record is damaged' };
   }

@@ -19,7 +19,7 @@ export type StreamSize = Pick<StreamConfig, 'name' | 'max_bytes' | 'num_replicas
 
 const orInfinite = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
 
-export const limitsOf = (account: JetStreamAccountStats, replicas: number): AccountLimits => {
+export const parseAccountLimits = (account: JetStreamAccountStats, replicas: number): AccountLimits => {
   const tiers = new Map(Object.entries(account.tiers ?? {}));
   const tier = [replicas, 1].find((count) => tiers.has(`R${count}`));
   const { limits } = tiers.get(`R${tier}`) ?? account;
@@ -49,7 +49,7 @@ export const defaultMaxBytes = (limits: AccountLimits, replicas: number, share =
 };
 
 export interface ExceededLimit {
-  readonly of: 'streams' | 'bytes';
+  readonly resource: 'streams' | 'bytes';
   readonly reason: string;
 }
 
@@ -66,7 +66,7 @@ export const findExceededLimit = (
   if (newStreams.length === 0) return undefined;
   if (streamsInTier.length + newStreams.length > limits.streams) {
     const counts = `the account allows ${limits.streams} streams and has ${streamsInTier.length}, but needs ${newStreams.length} more`;
-    return { of: 'streams', reason: `maximum number of streams reached: ${counts}` };
+    return { resource: 'streams', reason: `maximum number of streams reached: ${counts}` };
   }
   const sumReservations = (streams: readonly StreamSize[]): number =>
     streams.reduce(
@@ -77,7 +77,7 @@ export const findExceededLimit = (
   const neededBytes = sumReservations(newStreams);
   if (neededBytes === 0 || reservedBytes + neededBytes <= limits.bytes) return undefined;
   const sizes = `the account allows ${limits.bytes} bytes and has reserved ${reservedBytes}, but needs ${neededBytes} more`;
-  return { of: 'bytes', reason: `insufficient storage resources available: ${sizes}` };
+  return { resource: 'bytes', reason: `insufficient storage resources available: ${sizes}` };
 };
 
 export interface ServerRisk {

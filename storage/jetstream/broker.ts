@@ -109,7 +109,7 @@ export class JetStreamBroker implements Broker, StreamHost {
     return sharedFetch();
   }
 
-  directReadsDenied(): void {
+  onDirectReadsDenied(): void {
     this.#areDirectReadsDenied = true;
     this.#warnOfUnprovenReads();
   }
@@ -193,7 +193,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   }
 
   /** Returns the subject to publish to. Leaf nodes forward key-value writes only if they name the domain. */
-  routeOf(subject: string): string {
+  toPublishSubject(subject: string): string {
     const { domain } = this.#settings;
     return domain !== undefined && subject.startsWith('$KV.') ? `$JS.${domain}.API.${subject}` : subject;
   }

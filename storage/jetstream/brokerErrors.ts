@@ -33,7 +33,7 @@ export const throwBrokerError = (error: unknown): never => {
  * Rethrows a failed append as a `BrokerError`. nats.js reports "jetstream is not enabled" whenever nothing responds,
  * which is normal during an election.
  */
-export const translateAppend = (error: unknown): never => {
+export const throwAppendError = (error: unknown): never => {
   if (error instanceof Error && error.name === 'JetStreamNotEnabled')
     throw new BrokerError('unavailable', noStreamText, error);
   return throwBrokerError(error);

@@ -14,7 +14,7 @@ const attemptsMax = 4;
 const retryMs = 100;
 
 /** @throws BrokerError `missing` only if `isListed` confirms it, and otherwise `unavailable` */
-export const confirmingMissing = async <T>(
+export const readConfirmingAbsence = async <T>(
   clock: Clock,
   read: () => Promise<T>,
   isListed: () => Promise<boolean>,

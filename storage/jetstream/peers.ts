@@ -23,7 +23,7 @@ export const peerIdOf = (server: string): string =>
 interface StreamReplicas {
   readonly ids: ReadonlySet<string>;
   /** The last sequence number on each server that responded. */
-  readonly last: ReadonlyMap<string, number>;
+  readonly lastSeqByPeer: ReadonlyMap<string, number>;
 }
 
 export interface Peers {
@@ -71,7 +71,7 @@ const listGroupPeerIds = (server: string, { leader, replicas }: RaftGroup): read
 /** @param systemConnection a connection to the system account */
 export const findPeers = async (systemConnection: NatsConnection): Promise<Peers> => {
   const respondingServers = new Set<string>();
-  const streams = new Map<string, { ids: Set<string>; last: Map<string, number>; isSure: boolean }>();
+  const streams = new Map<string, { ids: Set<string>; lastSeqByPeer: Map<string, number>; isFromLeader: boolean }>();
   let ids: ReadonlySet<string> | undefined;
   const request = JSON.stringify({ account: storeAccount, streams: true });
   const options = { strategy: 'stall', stall: stallMs, maxWait: timeoutMs } as const;
@@ -80,11 +80,11 @@ export const findPeers = async (systemConnection: NatsConnection): Promise<Peers
     respondingServers.add(server.name);
     if (data?.meta_cluster?.leader === server.name) ids = new Set(listGroupPeerIds(server.name, data.meta_cluster));
     for (const { cluster, name, state } of data?.account_details.flatMap((account) => account.stream_detail) ?? []) {
-      const stream = streams.get(name) ?? { ids: new Set(), last: new Map(), isSure: false };
+      const stream = streams.get(name) ?? { ids: new Set(), lastSeqByPeer: new Map(), isFromLeader: false };
       const group = listGroupPeerIds(server.name, cluster ?? { leader: '', replicas: [] });
-      if (cluster?.leader === server.name) Object.assign(stream, { ids: new Set(group), isSure: true });
-      else if (!stream.isSure) for (const id of group) stream.ids.add(id);
-      stream.last.set(peerIdOf(server.name), state.last_seq);
+      if (cluster?.leader === server.name) Object.assign(stream, { ids: new Set(group), isFromLeader: true });
+      else if (!stream.isFromLeader) for (const id of group) stream.ids.add(id);
+      stream.lastSeqByPeer.set(peerIdOf(server.name), state.last_seq);
       streams.set(name, stream);
     }
   }
@@ -131,12 +131,14 @@ export const moveReplicas = async (
     });
   };
   const neededPeers = new Set<string>();
-  for (const [stream, { ids, last: lastSeqByPeer }] of streams) {
+  for (const [stream, { ids, lastSeqByPeer }] of streams) {
     const departingIds = [...ids].filter((id) => departingServers.has(id));
     const nextToRemove = departingIds[attempt % departingIds.length];
     if (nextToRemove === undefined) continue;
     for (const id of departingIds) neededPeers.add(id);
-    const expectedSeq = Math.max(...(earlierPeers.streams.get(stream)?.last.values() ?? [Number.POSITIVE_INFINITY]));
+    const expectedSeq = Math.max(
+      ...(earlierPeers.streams.get(stream)?.lastSeqByPeer.values() ?? [Number.POSITIVE_INFINITY]),
+    );
     const otherReplicas = [...ids].filter((id) => id !== nextToRemove && onlineNames.has(id));
     const isCaughtUp = (id: string): boolean => (lastSeqByPeer.get(id) ?? -1) >= expectedSeq;
     const laggingReplica = otherReplicas.find((id) => !isCaughtUp(id));

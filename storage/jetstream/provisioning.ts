@@ -17,8 +17,8 @@ import {
   type AccountLimits,
   defaultMaxBytes,
   findExceededLimit,
-  limitsOf,
   listServerRisks,
+  parseAccountLimits,
   type StreamSize,
 } from './accountLimits.ts';
 import { type JetStreamSettings, jetStreamOptions } from './connection.ts';
@@ -135,7 +135,7 @@ export class Provisioner {
     const manager = await this.#createManager(
       Math.max(...missingPlans.map(({ timeoutMs = openTimeoutMs }) => timeoutMs)),
     );
-    const limits = limitsOf(await manager.getAccountInfo(), this.#settings.replicas);
+    const limits = parseAccountLimits(await manager.getAccountInfo(), this.#settings.replicas);
     const plannedStreams = missingPlans.map((plan) => ({
       max_bytes: -1,
       ...this.#withSizeLimit(plan, limits),
@@ -187,7 +187,7 @@ export class Provisioner {
     const account = await (await this.#createManager(this.#lookupTimeoutMs)).getAccountInfo().catch(() => undefined);
     if (account === undefined) this.#riskCheck = undefined;
     const hasSizeLimit =
-      hasStreamSizeLimit || (account !== undefined && Number.isFinite(limitsOf(account, replicas).bytes));
+      hasStreamSizeLimit || (account !== undefined && Number.isFinite(parseAccountLimits(account, replicas).bytes));
     for (const risk of listServerRisks(version, isClustered, hasSizeLimit)) onServerRisk({ version, ...risk });
   }
 

@@ -7,7 +7,7 @@ import type { ExceededLimit } from './accountLimits.ts';
 
 const maxBytesOption = '`nats.maxBytes` (--max-bytes)';
 
-const limitRemedies: Readonly<Record<ExceededLimit['of'], string>> = {
+const limitRemedies: Readonly<Record<ExceededLimit['resource'], string>> = {
   streams: "delete unused streams, or raise the account's max_streams",
   bytes: `raise the storage limit of the account or the server, or reserve less with ${maxBytesOption}`,
 };
@@ -67,8 +67,8 @@ export const messageWithRemedy = (error: unknown): string =>
 const refusedError = (text: string, cause?: unknown): IsochronError =>
   new IsochronError('JETSTREAM_REFUSED', 503, `the NATS server cannot provide the streams: ${text}`, { cause });
 
-export const limitExceededError = ({ of, reason }: ExceededLimit): IsochronError =>
-  refusedError(`${reason}; ${limitRemedies[of]}`);
+export const limitExceededError = ({ resource, reason }: ExceededLimit): IsochronError =>
+  refusedError(`${reason}; ${limitRemedies[resource]}`);
 
 /** Explains why storage could not be opened. */
 export const openError = (cause: unknown): IsochronError => {

@@ -27,13 +27,13 @@ import {
 } from '../broker.ts';
 import { retry } from '../retry.ts';
 import type { AccountSpace } from './accountSpace.ts';
-import { encodeRejectionAck, throwBrokerError, translateAppend } from './brokerErrors.ts';
+import { encodeRejectionAck, throwAppendError, throwBrokerError } from './brokerErrors.ts';
 import { readDirect } from './directReads.ts';
 import { type HedgedReads, hedgedScan } from './hedging.ts';
 import { ignoreMissing } from './jetStream.ts';
 import { fetchLeaderInfo, hasAbsentReplica } from './leaderInfo.ts';
 import { DeliveredMessage, fromLeaderReply, toNatsHeaders, toStoredMessage } from './messages.ts';
-import { confirmingMissing } from './missingStreams.ts';
+import { readConfirmingAbsence } from './missingStreams.ts';
 import type { QuorumWatch } from './quorumWatch.ts';
 import { fetchConfirmedInfo } from './readIndex.ts';
 import { isConsumerLimit, isDenied } from './refusals.ts';
@@ -65,12 +65,12 @@ export interface StreamHost extends Pick<Broker, 'publish' | 'request' | 'stream
   readonly reads: HedgedReads;
   readonly mayBeClustered: boolean;
   readonly provesReads: boolean;
-  directReadsDenied(): void;
+  onDirectReadsDenied(): void;
   readIndex(stream: string, fetch: () => Promise<number>): Promise<number>;
   /** Whether this user may purge streams. It is true until the server denies a purge. */
   mayPurge: boolean;
   clients(timeoutMs: number): Clients;
-  routeOf(subject: string): string;
+  toPublishSubject(subject: string): string;
 }
 
 export class JetStreamStream implements Stream {
@@ -99,7 +99,9 @@ export class JetStreamStream implements Stream {
     const options = { headers: toNatsHeaders(headers), expect, ...(id !== undefined && { msgID: id }) };
     const admission = this.#broker.space.admit(data.length);
     if (admission !== undefined) await admission;
-    const { seq } = await this.#clients.js.publish(this.#broker.routeOf(subject), data, options).catch(translateAppend);
+    const { seq } = await this.#clients.js
+      .publish(this.#broker.toPublishSubject(subject), data, options)
+      .catch(throwAppendError);
     // While the first message with this id is in flight and may still be lost, nats-server 2.10.14 to 2.10.29
     // acknowledge the second one with the sequence number 0.
     if (seq === 0) throw new BrokerError('unavailable', 'a message with the same id is still in flight');
@@ -117,7 +119,7 @@ export class JetStreamStream implements Stream {
     if (lastSubjectSeq !== undefined)
       natsHeaders.set(PubHeaders.ExpectedLastSubjectSequenceHdr, String(lastSubjectSeq));
     const send = (): void =>
-      this.#broker.connection.publish(this.#broker.routeOf(subject), data, { headers: natsHeaders, reply });
+      this.#broker.connection.publish(this.#broker.toPublishSubject(subject), data, { headers: natsHeaders, reply });
     const refuse = (error: unknown): void => this.#broker.publish(reply, encodeRejectionAck(error));
     try {
       const admission = this.#broker.space.admit(data.length);
@@ -143,7 +145,7 @@ export class JetStreamStream implements Stream {
     const read = () =>
       readDirect(this.#broker.connection, apiSubject, subjects, this.#timeoutMs).catch((error: unknown) => {
         if (!isDenied(error)) throw error;
-        this.#broker.directReadsDenied();
+        this.#broker.onDirectReadsDenied();
         return undefined;
       });
     try {
@@ -173,7 +175,7 @@ export class JetStreamStream implements Stream {
     const attempt = () => request().catch(throwBrokerError);
     const read = () => (this.#isClustered ? reads.run(this.#name, this.#timeoutMs, attempt, isDirect) : attempt());
     const isListed = async () => (await this.#broker.streamNames()).includes(this.#name);
-    const reply = await (this.#broker.mayBeClustered ? confirmingMissing(clock, read, isListed) : read());
+    const reply = await (this.#broker.mayBeClustered ? readConfirmingAbsence(clock, read, isListed) : read());
     if (quorum.isInDoubt)
       throw new BrokerError('unavailable', 'the NATS server cannot reach a quorum, so its data may be outdated');
     return reply;

@@ -38,7 +38,7 @@ const nanosPerMs = 1e6;
 const concurrentScansMax = 3;
 interface ScanQueues {
   count: number;
-  readonly ends: Promise<unknown>[];
+  readonly lastScans: Promise<unknown>[];
 }
 const scanQueuesByConnection = new WeakMap<NatsConnection, ScanQueues>();
 
@@ -47,12 +47,12 @@ const scanQueuesByConnection = new WeakMap<NatsConnection, ScanQueues>();
  * @throws TimeoutError
  */
 export const readStream = (options: ReadStreamOptions): Promise<void> => {
-  const queues = scanQueuesByConnection.get(options.connection) ?? { count: 0, ends: [] };
+  const queues = scanQueuesByConnection.get(options.connection) ?? { count: 0, lastScans: [] };
   scanQueuesByConnection.set(options.connection, queues);
   const queueIndex = queues.count++ % concurrentScansMax;
-  const read = Promise.resolve(queues.ends[queueIndex]).then(() => scanUntilComplete(options));
+  const read = Promise.resolve(queues.lastScans[queueIndex]).then(() => scanUntilComplete(options));
   // The caller receives the error, which must not block the next scan in this queue.
-  queues.ends[queueIndex] = read.catch(() => undefined);
+  queues.lastScans[queueIndex] = read.catch(() => undefined);
   return read;
 };
 

@@ -38,7 +38,7 @@ export class LogEntries {
   }
 
   /** @throws StoreError if the SQL is not a known command */
-  commandOf(sql: string, parameters: readonly SqlValue[]): SqlCommand {
+  resolveCommand(sql: string, parameters: readonly SqlValue[]): SqlCommand {
     return this.#registry?.findBySql(sql, parameters) ?? { name: '', sql, cells: parameters };
   }
 

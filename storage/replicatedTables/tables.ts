@@ -150,7 +150,7 @@ export class ReplicatedTables implements Tables {
   }
 
   change(sql: string, ...parameters: readonly SqlValue[]): number {
-    const command = this.#entries.commandOf(sql, parameters);
+    const command = this.#entries.resolveCommand(sql, parameters);
     this.#changes.push(command);
     return this.#entries.run(command, this.#deferredChecks);
   }

@@ -107,7 +107,7 @@ export interface SchemaHooks {
    */
   readonly check: (db: Database.Database) => void;
   /** Creates the tables of a new file, or migrates an older one. */
-  readonly complete: (db: Database.Database, isNew: boolean) => void;
+  readonly createOrMigrate: (db: Database.Database, isNew: boolean) => void;
 }
 
 /**
@@ -232,7 +232,7 @@ const connect = (file: string, journal: 'DELETE' | 'WAL', schema: SchemaHooks): 
     db.pragma('synchronous = FULL');
     // On macOS, only this setting flushes the disk's write cache. It has no effect elsewhere.
     db.pragma('fullfsync = ON');
-    schema.complete(db, isNew);
+    schema.createOrMigrate(db, isNew);
     if (journal === 'WAL') claimFile(file, db);
     return db;
   } catch (error) {

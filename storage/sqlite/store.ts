@@ -246,12 +246,12 @@ const openWithSchema = (file: string, schema: SchemaHooks, { onDamage = () => {}
   if (bytesMax !== undefined && !(bytesMax >= fileBytesMin)) {
     throw new RangeError(`bytesMax must be at least ${fileBytesMin}; got ${bytesMax}`);
   }
-  const complete: SchemaHooks['complete'] = (db, isNew) => {
+  const createOrMigrate: SchemaHooks['createOrMigrate'] = (db, isNew) => {
     if (bytesMax !== undefined)
       db.pragma(`max_page_count = ${Math.floor(bytesMax / Number(queryValues(db, 'PRAGMA page_size')[0]))}`);
-    schema.complete(db, isNew);
+    schema.createOrMigrate(db, isNew);
   };
-  return new SqliteStore(file, openSqlite(file, { check: schema.check, complete }), onDamage);
+  return new SqliteStore(file, openSqlite(file, { check: schema.check, createOrMigrate }), onDamage);
 };
 
 /**

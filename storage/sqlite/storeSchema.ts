@@ -106,7 +106,7 @@ export const checkedSchema = (file: string): SchemaHooks => ({
     checkVersion(file, db);
     checkIntegrity(file, db);
   },
-  complete: (db, isNew) => {
+  createOrMigrate: (db, isNew) => {
     if (isNew) createTables(db, `CREATE TABLE entry ${entryColumns} WITHOUT ROWID`);
   },
 });
@@ -117,7 +117,7 @@ export const applicationSchema = (file: string, onPostponed: (error: StoreError)
     // Check before migrating, because the copy of a damaged table could lack rows and still look intact.
     if (hasNodeLayout(db)) checkIntegrity(file, db);
   },
-  complete: (db, isNew) => {
+  createOrMigrate: (db, isNew) => {
     db.pragma(`cache_size = -${applicationCacheKib}`);
     if (isNew) createTables(db, `CREATE TABLE entry ${entryColumns}; ${createDueIndexSql}`);
     else migrateIfPossible(file, db, onPostponed);

@@ -66,7 +66,7 @@ class SqliteTables implements Tables {
   #isDirty = false;
   #phase: TablesPhase = 'healthy';
   /** The snapshot that `copy` last returned. It is cleared once that snapshot has been streamed. */
-  #latestSnapshot: { isRead: boolean } | undefined;
+  #latestSnapshot: { isBeingRead: boolean } | undefined;
   #isTruncationScheduled = false;
   readonly #tempCopies: TempCopies;
 
@@ -99,7 +99,7 @@ class SqliteTables implements Tables {
   }
 
   copy(): AsyncIterable<Uint8Array> {
-    if (this.#latestSnapshot?.isRead || this.#phase === 'syncFailed' || this.#phase === 'recovering')
+    if (this.#latestSnapshot?.isBeingRead || this.#phase === 'syncFailed' || this.#phase === 'recovering')
       throw new StoreError('STORE_LOCKED', this.#file, 'another copy is being written; try again in a moment');
     // With checkpoints disabled, changes go only to the write-ahead log, so the main file can be copied.
     const connection = this.#withDatabase((openedTables) => {
@@ -107,17 +107,17 @@ class SqliteTables implements Tables {
       truncateWal(this.#file, openedTables.db);
       return openedTables;
     });
-    const copy = { isRead: false };
+    const copy = { isBeingRead: false };
     this.#latestSnapshot = copy;
     return this.#readChunks(connection, copy);
   }
 
-  async *#readChunks(connection: OpenedTables, copy: { isRead: boolean }): AsyncIterable<Uint8Array> {
+  async *#readChunks(connection: OpenedTables, copy: { isBeingRead: boolean }): AsyncIterable<Uint8Array> {
     if (this.#latestSnapshot !== copy)
       throw new StoreError('STORE_LOCKED', this.#file, 'this copy was superseded by a newer one');
-    copy.isRead = true;
+    copy.isBeingRead = true;
     try {
-      yield* readChunks(connection.disk?.file);
+      yield* readChunks(connection.descriptors?.file);
       if (this.#connection !== connection) throw closedError(this.#file);
     } finally {
       this.#latestSnapshot = undefined;
@@ -144,8 +144,8 @@ class SqliteTables implements Tables {
 
   async findDamage(): Promise<string | undefined> {
     // The integrity check blocks this thread, so warm the page cache asynchronously first.
-    const { disk } = this.#withDatabase((connection) => connection);
-    if (disk !== undefined) for await (const _ of readChunks(disk.file));
+    const { descriptors } = this.#withDatabase((connection) => connection);
+    if (descriptors !== undefined) for await (const _ of readChunks(descriptors.file));
     const [openedTables] = this.rows('PRAGMA integrity_check(1)');
     return openedTables?.[0] === 'ok' ? undefined : String(openedTables?.[0]);
   }
@@ -160,12 +160,12 @@ class SqliteTables implements Tables {
 
   #closeFile(): void {
     if (this.#connection === undefined) return;
-    const { db, disk } = this.#connection;
+    const { db, descriptors } = this.#connection;
     this.#connection = undefined;
     const loss = findFileLoss(db);
     // Closing flushes the whole write-ahead log to disk, so every change is durable.
     const isUnlocked = closeDatabase(db);
-    disk?.close(isUnlocked);
+    descriptors?.close(isUnlocked);
     settleAll(this.#unsyncedChanges, loss);
     this.#unsyncedChanges = [];
   }
@@ -198,7 +198,7 @@ class SqliteTables implements Tables {
       const isChanged = this.#isDirty;
       this.#isDirty = false;
       try {
-        if (isChanged) await this.#connection?.disk?.sync();
+        if (isChanged) await this.#connection?.descriptors?.sync();
         settleAll(changes, this.#connection && findFileLoss(this.#connection.db));
         if (isChanged) this.#scheduleWalTruncation();
       } catch (error) {
@@ -210,7 +210,7 @@ class SqliteTables implements Tables {
 
   /** Schedules a truncation, because deleted secret shares must not stay readable in the write-ahead log. */
   #scheduleWalTruncation(): void {
-    if (this.#isTruncationScheduled || this.#connection?.disk === undefined) return;
+    if (this.#isTruncationScheduled || this.#connection?.descriptors === undefined) return;
     this.#isTruncationScheduled = true;
     this.#options.clock.after(walTruncateDelayMs, () => {
       this.#isTruncationScheduled = false;
@@ -243,8 +243,8 @@ class SqliteTables implements Tables {
     this.#phase = 'recovering';
     let nextPhase: TablesPhase = 'syncFailed';
     try {
-      const { disk } = this.#withDatabase((connection) => connection);
-      const parts = { '': readChunks(disk?.file), '-wal': readChunks(disk?.log) };
+      const { descriptors } = this.#withDatabase((connection) => connection);
+      const parts = { '': readChunks(descriptors?.file), '-wal': readChunks(descriptors?.log) };
       await this.#tempCopies.use(parts, (tempFile) => this.#replaceWith(tempFile));
       nextPhase = 'healthy';
       this.#options.log?.info('store_recovered', { file: this.#file });

@@ -23,7 +23,7 @@ const cacheKib = 16_384;
 
 export interface OpenedTables {
   readonly db: Database.Database;
-  readonly disk: SqliteDescriptors | undefined;
+  readonly descriptors: SqliteDescriptors | undefined;
   readonly statements: Map<string, Database.Statement>;
 }
 
@@ -48,7 +48,7 @@ const createSchemaHooks = (file: string, schema: readonly string[]): SchemaHooks
     if (version > schema.length)
       throwUnusableFile(file, `has version ${version}; this release reads up to ${schema.length}`);
   },
-  complete: (db, isNew) => {
+  createOrMigrate: (db, isNew) => {
     db.pragma(`cache_size = -${cacheKib}`);
     // Deleted secret shares must not stay readable in the file.
     db.pragma('secure_delete = ON');
@@ -66,7 +66,7 @@ const createSchemaHooks = (file: string, schema: readonly string[]): SchemaHooks
 export const openTablesFile = (file: string, schema: readonly string[]): OpenedTables => {
   const db = openSqlite(file, createSchemaHooks(file, schema));
   try {
-    return { db, disk: openDescriptors(file), statements: new Map() };
+    return { db, descriptors: openDescriptors(file), statements: new Map() };
   } catch (error) {
     closeDatabase(db);
     throw toStoreError(file, error);

@@ -10,7 +10,7 @@ import type { RecordSource, RecordVisitor } from '../actorStorage.ts';
 import { type Broker, BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
 import {
   type ActorAddress,
-  dueMsOf,
+  readDueMs,
   readRecord,
   recordPrefix,
   recordSubject,
@@ -109,7 +109,7 @@ export class RecordReader implements RecordSource {
     const stream = this.#broker.stream(name);
     const read = async () =>
       readRecord(needsProof ? await currentView(stream, this.#clock) : stream, this.#address, token);
-    if (this.#watermarks.lossOf(name) === undefined) {
+    if (this.#watermarks.knownLoss(name) === undefined) {
       const result = await read().then((message) => ({ message }), undefinedIfMissing);
       if (result !== undefined && (result.message?.seq ?? seenSeq) >= seenSeq) return result.message;
     }
@@ -119,7 +119,7 @@ export class RecordReader implements RecordSource {
   async #scanShard(shard: ScannedShard, visitor: RecordVisitor): Promise<void> {
     const { number, stream, subjects } = shard;
     const name = shardStream(this.#address, number);
-    const expectedSeq = this.#watermarks.markOf(name);
+    const expectedSeq = this.#watermarks.acknowledgedSeq(name);
     const generation = this.#watermarks.generationOf(name);
     const view = await currentView(stream, this.#clock).catch(undefinedIfMissing);
     const { lastSeq = 0, subjectCount = 0 } = (await view?.state().catch(undefinedIfMissing)) ?? {};
@@ -136,7 +136,7 @@ export class RecordReader implements RecordSource {
       subjects.add(subject);
       if (!subject.startsWith(prefix)) return;
       if (data.length === 0) visitor.remove(subject.slice(prefix.length));
-      else visitor.set(subject.slice(prefix.length), data, dueMsOf(message));
+      else visitor.set(subject.slice(prefix.length), data, readDueMs(message));
     };
     const reachedSeq = await readAll(stream, { clock: this.#clock, from: shard.lastSeq + 1, lastSeq }, visit);
     const listSubjects = () => currentState(stream, this.#clock, `${shardSubject(this.#address, number)}.>`);

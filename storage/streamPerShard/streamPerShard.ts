@@ -9,7 +9,7 @@ import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import type { StoredMessage, Stream } from '../broker.ts';
 import { CommitHold } from '../distributed/commitHold.ts';
-import { UnprovenStream } from '../distributed/deposedLeader.ts';
+import { StaleStreamGuard } from '../distributed/deposedLeader.ts';
 import {
   claimSubject,
   dueHeader,
@@ -24,13 +24,19 @@ import {
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError, readProven } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
-import { RecordTime } from '../distributed/recordTime.ts';
+import { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
+import {
+  Eraser,
+  skipMarkerIfFull,
+  toMarkedCopy,
+  visitBeforeFillerEnd,
+  writeFiller,
+} from '../distributed/space/secureErasure.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import {
   dropTombstones,
-  isRedundant,
+  isObsoleteTombstone,
   TombstoneCounter,
   tombstoneHeader,
   tombstoneHeaders,
@@ -85,11 +91,11 @@ class StreamShard implements ShardStore {
   readonly #subject: string;
   /** A message on this subject means that an erasure is pending. */
   readonly #erasureSubject: string;
-  readonly #clockSkew: RecordTime;
+  readonly #clockSkew: ClockSkewCorrector;
   readonly #eraser: Eraser;
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
-  readonly #staleReadGuard: UnprovenStream;
+  readonly #staleReadGuard: StaleStreamGuard;
   #owner = '';
 
   constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
@@ -104,14 +110,14 @@ class StreamShard implements ShardStore {
     this.#number = number;
     this.#subject = shardSubject(address, number);
     this.#erasureSubject = `${this.#subject}.forgotten`;
-    this.#staleReadGuard = new UnprovenStream(stream, () => this.#checkForRollback());
-    this.#clockSkew = new RecordTime(clock, claimId);
+    this.#staleReadGuard = new StaleStreamGuard(stream, () => this.#checkForRollback());
+    this.#clockSkew = new ClockSkewCorrector(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
     this.reserve = new SpaceReserve(context, shardStream(address, number), reservedFraction);
     this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
-  async readHung(): Promise<Uint8Array | undefined> {
+  async readHangReport(): Promise<Uint8Array | undefined> {
     return (await this.stream.last(hungSubject(this.#context.address, this.#number)))?.data;
   }
 
@@ -130,7 +136,7 @@ class StreamShard implements ShardStore {
   async get(token: string): Promise<StoredRecord | undefined> {
     const message = await this.#readCurrent(recordSubject(this.#context.address, token));
     if (message === undefined || message.data.length === 0) return undefined;
-    return { data: message.data, aheadMs: this.#clockSkew.aheadMsOf(message) };
+    return { data: message.data, aheadMs: this.#clockSkew.writerClockAheadMs(message) };
   }
 
   async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
@@ -169,7 +175,7 @@ class StreamShard implements ShardStore {
   /** Raises the watermark after a record was written. Claims do not raise it, because losing a claim loses no data. */
   #raiseWatermark(seq: number): void {
     const { watermarks, address } = this.#context;
-    if (!this.writer.hasEnded) watermarks.note(shardStream(address, this.#number), seq);
+    if (!this.writer.hasEnded) watermarks.raise(shardStream(address, this.#number), seq);
   }
 
   async dueTimes(): Promise<ReadonlyMap<string, number>> {
@@ -184,7 +190,7 @@ class StreamShard implements ShardStore {
       if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
       const dueMs = message.header(dueHeader);
       if (dueMs !== undefined)
-        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#clockSkew.aheadMsOf(message));
+        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#clockSkew.writerClockAheadMs(message));
     });
     if (reachedSeq < lastSeq) {
       await this.#checkForRollback();
@@ -229,16 +235,16 @@ class StreamShard implements ShardStore {
       writer.write(message),
     );
     const copies: number[] = [];
-    await visitBefore(stream, filler, async (oldMessage) => {
-      if (isRedundant(oldMessage, filler) && broker.fencesSubjects) return;
+    await visitBeforeFillerEnd(stream, filler, async (oldMessage) => {
+      if (isObsoleteTombstone(oldMessage, filler) && broker.fencesSubjects) return;
       const seq = await writer.writeComputed(async () => {
         const current = await this.#readCurrent(oldMessage.subject);
-        return current?.seq === oldMessage.seq ? copyOf(oldMessage) : undefined;
+        return current?.seq === oldMessage.seq ? toMarkedCopy(oldMessage) : undefined;
       });
-      if (seq !== undefined && isRedundant(oldMessage, filler)) copies.push(seq);
+      if (seq !== undefined && isObsoleteTombstone(oldMessage, filler)) copies.push(seq);
     });
     await dropTombstones(broker, stream, filler, copies);
-    this.#tombstones.remeasure();
+    this.#tombstones.resetThreshold();
     return copies.length;
   }
 }

@@ -60,7 +60,7 @@ interface Peer {
   readonly version: number | undefined;
   readonly isRetiring: boolean;
   /** The shards that the peer is still draining and that must not be claimed yet, as comma-separated numbers. */
-  readonly held: string;
+  readonly heldShardList: string;
   /** For how long the peer's event loop has been seen running since the assignment last changed. */
   responsiveMs: number;
   /** When the peer's event loop, as opposed to its watchdog thread, last sent a heartbeat. */
@@ -188,9 +188,7 @@ export class Heartbeats {
   }
 
   isHeldByPeer(shard: number): boolean {
-    return [...this.#peers.values()].some(({ held: heldShardList }) =>
-      heldShardList.split(',').includes(String(shard)),
-    );
+    return [...this.#peers.values()].some(({ heldShardList }) => heldShardList.split(',').includes(String(shard)));
   }
 
   /**
@@ -206,7 +204,7 @@ export class Heartbeats {
   }
 
   /** Asks peers not to claim a shard, or allows them to again. */
-  hold(shard: number, isHeld: boolean): void {
+  setHeld(shard: number, isHeld: boolean): void {
     if (isHeld === this.#heldShards.has(shard)) return;
     if (isHeld) this.#heldShards.add(shard);
     else this.#heldShards.delete(shard);
@@ -230,14 +228,14 @@ export class Heartbeats {
   }
 
   /** Records that a shard requires a version, and returns whether that is new information. */
-  noteRequired(shard: number, version: number): boolean {
+  recordRequiredVersion(shard: number, version: number): boolean {
     if (!(shard >= 0 && shard < hashSlotCount && version > (this.#requiredVersions.get(shard) ?? 1))) return false;
     this.#requiredVersions.set(shard, version);
     return true;
   }
 
-  announceRequired(shard: number, version: number): void {
-    if (!this.noteRequired(shard, version)) return;
+  announceRequiredVersion(shard: number, version: number): void {
+    if (!this.recordRequiredVersion(shard, version)) return;
     this.#send('lives');
     this.#options.onChange();
   }
@@ -301,7 +299,7 @@ export class Heartbeats {
         seenMs: nowMs,
         version: version === undefined ? undefined : Number(version),
         isRetiring: kind === 'retires',
-        held: heldShardList,
+        heldShardList,
         responsiveMs:
           knownPeer === undefined ? 0 : knownPeer.responsiveMs + Math.min(nowMs - knownPeer.respondedMs, heartbeatMs),
         respondedMs: nowMs,
@@ -310,10 +308,10 @@ export class Heartbeats {
     if (nowMs < this.#earliestClaimMs) this.#earliestClaimMs = this.#joinedMs + heartbeatMs;
     const newRequirements = requiredVersionList.split(',').filter((entry) => {
       const [shard = Number.NaN, requiredVersion = 0] = entry.split(':').map(Number);
-      return this.noteRequired(shard, requiredVersion);
+      return this.recordRequiredVersion(shard, requiredVersion);
     });
     if (kind === 'joins') this.#send('lives');
-    if (kind !== 'lives' || heldShardList !== (knownPeer?.held ?? '') || newRequirements.length > 0)
+    if (kind !== 'lives' || heldShardList !== (knownPeer?.heldShardList ?? '') || newRequirements.length > 0)
       this.#options.onChange();
   }
 

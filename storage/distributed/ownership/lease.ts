@@ -271,7 +271,7 @@ export class Lease {
 
   #put(bucket: Bucket, key: string, claim: Claim, revision: number): Promise<number> {
     const put = () => bucket.put(key, utf8(JSON.stringify(claim)), revision);
-    return this.#options.ballast?.spend(put) ?? put();
+    return this.#options.ballast?.writeUsingReserve(put) ?? put();
   }
 
   #observe(claim: Claim, revision: number, isFree = false): ObservedClaim {

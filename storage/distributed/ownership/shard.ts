@@ -18,7 +18,7 @@ import { withPages } from '../../tokens.ts';
 import type { AckReceiver } from '../acks.ts';
 import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
 import type { Layout, ShardStore } from '../shardStore.ts';
-import { ballastOf } from '../space/ballast.ts';
+import { getBallast } from '../space/ballast.ts';
 import { StorageLostError } from '../watermarks.ts';
 import { silenceMaxMs } from './heartbeats.ts';
 import type { ServerClock } from './serverClock.ts';
@@ -115,7 +115,7 @@ export class Shard implements Partition {
       () => true,
       (error: unknown) => isBrokerFailure(error, 'timeout'),
     );
-    const hangReport = Buffer.from((await this.#store.readHung()) ?? []).toString();
+    const hangReport = Buffer.from((await this.#store.readHangReport()) ?? []).toString();
     const [processId, token = '', eventId = ''] = hangReport.split(' ');
     if (processId === previousOwner) this.hungDispatch = { token, eventId };
     this.#isPreviousOwnerConnected = await isConnected;
@@ -147,7 +147,7 @@ export class Shard implements Partition {
    * @throws LeaseLostError if it does not
    */
   confirm(): Promise<number> {
-    return this.#trackWrite(ballastOf(this.#options).spend(() => this.#store.setOwner(this.#owner)));
+    return this.#trackWrite(getBallast(this.#options).writeUsingReserve(() => this.#store.setOwner(this.#owner)));
   }
 
   /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
@@ -237,7 +237,7 @@ export class Shard implements Partition {
       const bytes = withPages(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
       return this.#trackWrite(
-        isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(bytes, commit),
+        isDeletion ? getBallast(this.#options).writeUsingReserve(commit) : this.#store.reserve.admit(bytes, commit),
       );
     });
   }

@@ -172,7 +172,7 @@ export class Shards implements Placement {
 
   async committed(name: string): Promise<void> {
     // Whatever the cause, the owner has already run the event, so the sender must treat the outcome as unknown.
-    await this.#acks.stored(name, requestTimeoutMs).catch(() => Promise.reject(this.#timeoutError));
+    await this.#acks.waitForAck(name, requestTimeoutMs).catch(() => Promise.reject(this.#timeoutError));
   }
 
   get #timeoutError(): Error {
@@ -336,7 +336,7 @@ export class Shards implements Placement {
           this.#heartbeats.isValid && (ownedShard?.phase === 'active' || ownedShard?.phase === 'releasing'),
         mayWrite: () => this.#mayWrite(number, ownedShard),
         onLost: () => ownedShard && this.#dropLostShard(ownedShard),
-        onVersionRequired: (required) => this.#heartbeats.announceRequired(number, required),
+        onVersionRequired: (required) => this.#heartbeats.announceRequiredVersion(number, required),
       });
       observer.succeeded('claim');
       this.#stopRejectingRequests((refusedShard) => refusedShard === number);
@@ -356,7 +356,7 @@ export class Shards implements Placement {
       });
       ownedShard = { shard, requests, phase: 'active', pausedMs: 0 };
       this.#ownedShards.set(number, ownedShard);
-      this.#heartbeats.noteRequired(number, version);
+      this.#heartbeats.recordRequiredVersion(number, version);
       this.#reportOwnership('acquired', ownedShard);
       listener.acquired(shard);
     } catch (error) {
@@ -400,7 +400,7 @@ export class Shards implements Placement {
   #drain(ownedShard: OwnedShard): Promise<void> {
     const { shard } = ownedShard;
     const drain = async (): Promise<void> => {
-      this.#heartbeats.hold(shard.number, true);
+      this.#heartbeats.setHeld(shard.number, true);
       await this.#options.listener.finishTasks?.(shard);
       if (this.#ownedShards.get(shard.number) === ownedShard) await this.#release(ownedShard);
     };
@@ -426,7 +426,7 @@ export class Shards implements Placement {
     });
     if (this.#ownedShards.get(shard.number) !== ownedShard) return;
     this.#ownedShards.delete(shard.number);
-    this.#heartbeats.hold(shard.number, false);
+    this.#heartbeats.setHeld(shard.number, false);
     shard.abandon();
     this.#reportOwnership('released', ownedShard);
   }
@@ -435,7 +435,7 @@ export class Shards implements Placement {
     const { shard, requests, phase } = ownedShard;
     if (this.#ownedShards.get(shard.number) !== ownedShard) return;
     this.#ownedShards.delete(shard.number);
-    this.#heartbeats.hold(shard.number, false);
+    this.#heartbeats.setHeld(shard.number, false);
     requests.unsubscribe();
     shard.abandon();
     this.#reportOwnership(phase === 'releasing' || this.#isClosed ? 'released' : 'lost', ownedShard);

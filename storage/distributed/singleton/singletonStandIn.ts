@@ -42,7 +42,7 @@ export class SingletonStandIn {
   }
 
   /** Returns the last dispatch that hung. Event ids are unique, so an outdated report cannot affect a later event. */
-  async readHung(): Promise<HungDispatch | undefined> {
+  async readHungDispatch(): Promise<HungDispatch | undefined> {
     const { value } = (await this.#bucket.get(this.#hungKey)) ?? {};
     const [, token = '', eventId = ''] = value === undefined ? [] : fromUtf8(value).split(' ');
     return eventId === '' ? undefined : { token, eventId };

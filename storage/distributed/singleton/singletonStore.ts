@@ -28,7 +28,7 @@ import { rereadIfOutdated } from '../deposedLeader.ts';
 import { type ActorAddress, actorsBucket } from '../layout.ts';
 import { Lease } from '../ownership/lease.ts';
 import { currentState } from '../provenRead.ts';
-import { ballastOf } from '../space/ballast.ts';
+import { getBallast } from '../space/ballast.ts';
 import { StorageLostError, Watermarks } from '../watermarks.ts';
 import { FencedWriter } from '../writer.ts';
 import { InboxTrimmer, trimBatchSize } from './inboxTrimmer.ts';
@@ -134,7 +134,7 @@ export class SingletonStore {
       clock,
       random,
       reporter: observer,
-      ballast: ballastOf(options),
+      ballast: getBallast(options),
       onHeld: options.onAcquired,
       onLost: options.onLost,
     });
@@ -215,19 +215,19 @@ export class SingletonStore {
   ): Promise<EnqueueOutcome> {
     const { address, clock, observer } = this.#options;
     const { inbox } = this.#watermarkSources;
-    const watermarkSeq = this.#watermarks.markOf(inbox);
+    const watermarkSeq = this.#watermarks.acknowledgedSeq(inbox);
     const generation = this.#watermarks.generationOf(inbox);
     const append = async (): Promise<EnqueueOutcome> => {
       if (this.#integrity.state === 'unverified') await this.#integrity.verify();
       if (this.#integrity.isLost) return 'lost';
       try {
         const write = () => this.#inbox.append({ subject: inboxSubject(address), ...message }, { id });
-        const seq = await ballastOf(this.#options).admit(message.data.length, write);
+        const seq = await getBallast(this.#options).admit(message.data.length, write);
         const isSeqReused = seq <= watermarkSeq && generation === this.#watermarks.generationOf(inbox);
         // A new event with a sequence number at or below the watermark means that the inbox was rolled back, and the
         // actor would skip the event. Raise the watermark beyond it, so that the check below reports the loss. A resent
         // event may have an old number simply because it was deduplicated.
-        this.#watermarks.note(inbox, isSeqReused && !mayBeDuplicate ? watermarkSeq + 1 : seq);
+        this.#watermarks.raise(inbox, isSeqReused && !mayBeDuplicate ? watermarkSeq + 1 : seq);
         if (isSeqReused) await this.#integrity.verify();
         return this.#integrity.isLost ? 'unknown' : seq;
       } catch (error) {
@@ -300,7 +300,7 @@ export class SingletonStore {
     // compare-and-set rejects the commit if another process has taken over.
     const mayWrite = (): boolean => this.#lease.isInTerm(fence) && !this.#integrity.isLost;
     await this.#integrity.verify();
-    const hungDispatch = followsCrash ? await this.standIn.readHung() : undefined;
+    const hungDispatch = followsCrash ? await this.standIn.readHungDispatch() : undefined;
     if (!isHeld()) throw new LeaseLostError(address.name);
     const entry = await this.#bucket.getCurrent(stateKey(address), clock);
     const { entries = {}, handled = 0 } = decodeSingleton(purpose === 'resume' ? entry : undefined) ?? {};
@@ -317,10 +317,10 @@ export class SingletonStore {
       const data = encodeCbor({ fence, handled: next.handled, entries: next.entries });
       // Commits may use the reserved space, because a full inbox can be trimmed only after its events are committed as
       // handled.
-      const seq = await ballastOf(this.#options).spend(() => writer.write({ subject, data }));
-      this.#watermarks.note(this.#watermarkSources.record, seq);
+      const seq = await getBallast(this.#options).writeUsingReserve(() => writer.write({ subject, data }));
+      this.#watermarks.raise(this.#watermarkSources.record, seq);
       this.#trimmer.noteCommitted(next.handled);
-      this.#watermarks.note(this.#watermarkSources.inbox, next.handled);
+      this.#watermarks.raise(this.#watermarkSources.inbox, next.handled);
     };
     this.#trimmer.reset((await this.#inbox.state()).bytes);
     // Rewrite the record to fence earlier holders. A restore skips this, because its empty record would erase the
@@ -355,9 +355,9 @@ export class SingletonStore {
    */
   #checkRollback(entry: BucketEntry | undefined): void {
     const { record } = this.#watermarkSources;
-    const isLossAccepted = this.#watermarks.generationOf(record) > 0 && this.#watermarks.markOf(record) === 0;
+    const isLossAccepted = this.#watermarks.generationOf(record) > 0 && this.#watermarks.acknowledgedSeq(record) === 0;
     if (isLossAccepted) return;
-    this.#watermarks.note(record, (entry?.revision ?? 0) + 1);
+    this.#watermarks.raise(record, (entry?.revision ?? 0) + 1);
     throw new BrokerError('unavailable', "the singleton's record is older than its inbox");
   }
 
@@ -400,7 +400,7 @@ export class SingletonStore {
   /** Reads the record from the bucket's leader, and reports it if it is new. @throws StorageLostError, BrokerError */
   async refresh(): Promise<void> {
     const { address, clock } = this.#options;
-    const loss = this.#watermarks.lossOf(this.#watermarkSources.record);
+    const loss = this.#watermarks.knownLoss(this.#watermarkSources.record);
     if (loss !== undefined) throw loss;
     const read = () => this.#bucket.getCurrent(stateKey(address), clock).catch(undefinedIfMissing);
     this.#watcher.report(

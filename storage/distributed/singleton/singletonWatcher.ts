@@ -1,7 +1,7 @@
 /** Reports each committed record of a singleton, whichever process wrote it. */
 import type { Clock } from '../../../timing/clock.ts';
 import { consumeUntilAborted, type FailureReporter } from '../../retry.ts';
-import { type Bucket, type BucketEntry, entryOf } from '../bucket.ts';
+import { type Bucket, type BucketEntry, toBucketEntry } from '../bucket.ts';
 import type { ActorAddress } from '../layout.ts';
 import { decodeSingleton, type SingletonRecord, stateKey } from './singletonRecord.ts';
 
@@ -34,7 +34,7 @@ export class SingletonWatcher {
     void consumeUntilAborted(signal, { clock, reporter: observer, operation: 'watch' }, async () => {
       for await (const message of this.#bucket.stream.follow({ from: 1, filter }, signal)) {
         try {
-          this.report(entryOf(message));
+          this.report(toBucketEntry(message));
         } catch (error) {
           // Report the error and keep watching: a later release may have written a record that this release cannot
           // decode.

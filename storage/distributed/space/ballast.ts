@@ -54,7 +54,7 @@ export class Ballast {
   }
 
   /** Whether this process has had to remove ballast. */
-  get hasBeenSpent(): boolean {
+  get hasReleasedSpace(): boolean {
     return this.#releaseCount > 0;
   }
 
@@ -77,7 +77,7 @@ export class Ballast {
   }
 
   /** Runs a small write that is needed to free space, such as a deletion. Removes ballast until the write succeeds. */
-  async spend<T>(write: () => Promise<T>): Promise<T> {
+  async writeUsingReserve<T>(write: () => Promise<T>): Promise<T> {
     for (let attempt = 0; ; attempt++) {
       const releaseCount = this.#releaseCount;
       try {
@@ -95,7 +95,7 @@ export class Ballast {
    * Halves the ballast, and runs one task at a time in the freed space. The other half stays reserved for deletions.
    * @throws BrokerError `full`
    */
-  lend(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
+  runWithHalfReserve(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
     return this.#runExclusively(async () => {
       this.#fullError = fullError;
       await this.#resize(1 / 2);
@@ -108,7 +108,7 @@ export class Ballast {
     const { stream } = this.#bucket;
     const probe = { subject: this.#subjectOf('probe'), data: new Uint8Array(probeBytes) };
     try {
-      await stream.remove(await this.spend(() => stream.append(probe)));
+      await stream.remove(await this.writeUsingReserve(() => stream.append(probe)));
       return false;
     } catch (error) {
       if (!isBrokerFailure(error, 'full')) throw error;
@@ -207,7 +207,7 @@ export class Ballast {
 const ballasts = new WeakMap<Broker, Ballast>();
 
 /** All definitions on a connection share one ballast, so that they notice a full store together. */
-export const ballastOf = (context: BallastContext): Ballast => {
+export const getBallast = (context: BallastContext): Ballast => {
   const ballast = ballasts.get(context.broker) ?? new Ballast(context);
   ballasts.set(context.broker, ballast);
   return ballast;

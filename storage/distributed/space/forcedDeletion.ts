@@ -7,8 +7,8 @@
 import type { ActorStorage } from '../../actorStorage.ts';
 import { isBrokerFailure } from '../../broker.ts';
 import type { FailureReporter } from '../../retry.ts';
-import { dueMsOf, unreadableRecord } from '../layout.ts';
-import { type BallastContext, ballastOf } from './ballast.ts';
+import { readDueMs, unreadableRecord } from '../layout.ts';
+import { type BallastContext, getBallast } from './ballast.ts';
 
 type LocateRecord = (token: string) => { readonly stream: string; readonly subject: string };
 
@@ -17,13 +17,13 @@ export const forcedDeletion = (
   locate: LocateRecord,
 ): NonNullable<ActorStorage['withRoomToDelete']> => {
   const { broker, observer } = context;
-  const ballast = ballastOf(context);
+  const ballast = getBallast(context);
   /** The records that have been removed, but not replaced yet. */
   const removedTokens = new Set<string>();
   const writePlaceholder = async (token: string): Promise<void> => {
     const { stream, subject } = locate(token);
     const write = () => broker.stream(stream).append({ subject, data: unreadableRecord }, { lastSubjectSeq: 0 });
-    await ballast.spend(write).catch((error: unknown) => {
+    await ballast.writeUsingReserve(write).catch((error: unknown) => {
       // A conflict means that the subject has a message again, so no placeholder is needed.
       if (!isBrokerFailure(error, 'conflict')) throw error;
     });
@@ -34,7 +34,7 @@ export const forcedDeletion = (
     const { stream, subject } = locate(token);
     const record = await broker.stream(stream).last(subject);
     // Skip a record that would free nothing, or whose due time of 0 shows that it has unsent outbox events.
-    if (record === undefined || record.data.length <= unreadableRecord.length || dueMsOf(record) === 0) return;
+    if (record === undefined || record.data.length <= unreadableRecord.length || readDueMs(record) === 0) return;
     removedTokens.add(token);
     await broker.stream(stream).remove(record.seq);
     await writePlaceholder(token);

@@ -13,7 +13,7 @@ import { type Broker, isBrokerFailure, type NewMessage, type StoredMessage, type
 import type { FailureReporter } from '../../retry.ts';
 import { outdatedError } from '../provenRead.ts';
 import { inParallel } from '../readAll.ts';
-import { type BallastContext, ballastOf } from './ballast.ts';
+import { type BallastContext, getBallast } from './ballast.ts';
 
 export interface EraserOptions {
   readonly erase: () => Promise<void>;
@@ -42,7 +42,7 @@ const erasureWaitMs = 1_500;
 export const originalStoredMs = (message: Pick<StoredMessage, 'header' | 'storedMs'>): number =>
   message.header(copyHeader) === undefined ? message.storedMs : Number(message.header(originalTimeHeader));
 
-export const copyOf = (message: StoredMessage): NewMessage => {
+export const toMarkedCopy = (message: StoredMessage): NewMessage => {
   const headers = Object.fromEntries(Object.entries(message.headers()).filter(([name]) => !name.startsWith('Nats-')));
   const copyHeaders = { [originalTimeHeader]: String(originalStoredMs(message)), [copyHeader]: 'true' };
   return { subject: message.subject, data: message.data, headers: { ...headers, ...copyHeaders } };
@@ -57,7 +57,7 @@ export const skipMarkerIfFull = (error: unknown): void => {
 };
 
 /** Returns the lower of a stream's and its account's size limits. */
-export const capacityOf = async (broker: Broker, stream: Stream): Promise<number> => {
+export const fetchCapacityBytes = async (broker: Broker, stream: Stream): Promise<number> => {
   const [state, account] = await Promise.all([stream.state(), broker.accountUsage()]);
   return Math.min(state.maxBytes ?? account.maxBytes, account.maxBytes);
 };
@@ -82,8 +82,8 @@ export const writeFiller = async (
   const { broker } = context;
   // Use small messages if the store has been full: the server lets one message exceed its limit, and removing ballast
   // must be enough to get below the limit again.
-  const bytesMax = ballastOf(context).hasBeenSpent ? fillerMessageBytes.nearLimit : fillerMessageBytes.max;
-  const proportionalBytes = Math.ceil((await capacityOf(broker, stream)) * fillerMessageFraction);
+  const bytesMax = getBallast(context).hasReleasedSpace ? fillerMessageBytes.nearLimit : fillerMessageBytes.max;
+  const proportionalBytes = Math.ceil((await fetchCapacityBytes(broker, stream)) * fillerMessageFraction);
   let data = new Uint8Array(
     Math.min(
       proportionalBytes,
@@ -117,7 +117,7 @@ export const writeFiller = async (
  * Visits all messages before the end of the filler. A stale replica may end early but never skips a message, so the
  * walk throws unless it reaches that end.
  */
-export const visitBefore = async (
+export const visitBeforeFillerEnd = async (
   stream: Stream,
   { endSeq }: Filler,
   visit: (message: StoredMessage) => Promise<unknown>,

@@ -6,7 +6,7 @@ import { coalesced } from '../../../timing/promises.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { BrokerError } from '../../broker.ts';
 import type { LayoutContext } from '../layoutContext.ts';
-import { ballastOf } from './ballast.ts';
+import { getBallast } from './ballast.ts';
 
 /**
  * Between two measurements, a writer may use only this fraction of the free space, because others write to the stream
@@ -56,7 +56,7 @@ export class SpaceReserve {
     this.#admittedBytes += bytes;
     this.#inFlightBytes += bytes;
     try {
-      return await ballastOf(this.#context).admit(bytes, write);
+      return await getBallast(this.#context).admit(bytes, write);
     } finally {
       this.#inFlightBytes -= bytes;
     }

@@ -9,7 +9,7 @@
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
 import { splitWithToken } from '../../tokens.ts';
 import { removeAll } from '../readAll.ts';
-import { capacityOf, type Filler, visitBefore } from './secureErasure.ts';
+import { type Filler, fetchCapacityBytes, visitBeforeFillerEnd } from './secureErasure.ts';
 
 /** This header marks a tombstone, so that a scan can count tombstones without reading message bodies. */
 export const tombstoneHeader = 'Isochron-Deleted';
@@ -19,7 +19,7 @@ export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
  * Whether a compaction may drop a message: an empty record (a tombstone or placeholder) from before the compaction
  * began.
  */
-export const isRedundant = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
+export const isObsoleteTombstone = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
   data.length === 0 && splitWithToken(subject).at(-2) === 'of' && seq < firstSeq;
 
 /**
@@ -32,8 +32,8 @@ export const dropTombstones = async (
   filler: Filler,
   copies: readonly number[] = [],
 ): Promise<void> => {
-  await visitBefore(stream, filler, async (message) => {
-    if (!fencesSubjects || !isRedundant(message, filler))
+  await visitBeforeFillerEnd(stream, filler, async (message) => {
+    if (!fencesSubjects || !isObsoleteTombstone(message, filler))
       throw new BrokerError('unavailable', 'the compaction has not moved all older messages');
   });
   if (fencesSubjects) await stream.purge('>', filler.endSeq - 1);
@@ -73,18 +73,19 @@ export class TombstoneCounter {
         this.#compact();
       },
       // The next deletion measures again, and commits report an unreachable stream.
-      () => this.remeasure(),
+      () => this.resetThreshold(),
     );
   }
 
   /** Discards the cached threshold, so that the next deletion computes it from the stream's current size. */
-  remeasure(): void {
+  resetThreshold(): void {
     this.#threshold = undefined;
   }
 
   async #computeThreshold(): Promise<number> {
     const { messages } = await this.#stream.state();
-    const affordableCount = ((await capacityOf(this.#broker, this.#stream)) * tombstoneFractionMax) / tombstoneBytes;
+    const affordableCount =
+      ((await fetchCapacityBytes(this.#broker, this.#stream)) * tombstoneFractionMax) / tombstoneBytes;
     return Math.min(Math.max(tombstonesMin, messages - this.#count), affordableCount);
   }
 }

@@ -14,8 +14,8 @@ import {
   assembleShare,
   commitmentAt,
   encodeSubShareBundle,
+  extractKeyShare,
   feldmanSplit,
-  keyValueOf,
   type SubShare,
   sealSecret,
   splitShare,
@@ -96,10 +96,10 @@ test('an invalid part is detected before it is used, and its sender is identifie
   const { kept, shares } = await shared(3, 2);
   // A holder cannot produce valid commitments for any value other than its own.
   for (const { index, bytes } of shares) {
-    const { points } = feldmanSplit(keyValueOf(readShare(bytes)), 3, 2, random);
+    const { points } = feldmanSplit(extractKeyShare(readShare(bytes)), 3, 2, random);
     expect(points.subarray(0, 33)).toEqual(commitmentAt(kept.points, index));
   }
-  expect(verifyShareValue(kept.points, 1, keyValueOf(shares[1]!))).toBe(false);
+  expect(verifyShareValue(kept.points, 1, extractKeyShare(shares[1]!))).toBe(false);
   const forged = (part: SubShare) => (part.place === 3 ? { ...part, sealed: random(32) } : part);
   const [first] = reshare(shares.slice(1), kept.sealed, 3, 2, forged);
   expect(first).toThrow('the part from old-3 is invalid');

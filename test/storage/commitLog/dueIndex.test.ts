@@ -52,7 +52,7 @@ const causes: Record<string, (network: MemoryNetwork, olderPage: Uint8Array) => 
   'a damaged page': ({ server }) => server.log(names.records.name).append({ subject: firstPage, data: utf8('damage') }),
   'an outdated page': ({ server }, data) => server.log(names.records.name).append({ subject: firstPage, data }),
   'an accepted loss': ({ connect, clock }) =>
-    new Watermarks({ broker: connect(), address, clock }).reset([names.savedSource]),
+    new Watermarks({ broker: connect(), address, clock }).reset([names.checkpointSource]),
   'an owner of release 0.5': async ({ connect }) => {
     const logs = connect().stream(names.logs.name);
     const { index, seq, changedIndex } = await readHead(logs, names.log);

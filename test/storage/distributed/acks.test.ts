@@ -25,7 +25,7 @@ test('the sender receives an acknowledgement that arrived before it began to wai
   const onSent = vi.fn();
   expect(await settled(writer.write(message, { processId: 'sender', onSent }))).toBe(1);
   await clock.advance(10);
-  expect(await senderAcks.stored(onSent.mock.lastCall?.[0], 1_000)).toBe(1);
+  expect(await senderAcks.waitForAck(onSent.mock.lastCall?.[0], 1_000)).toBe(1);
 });
 
 test('a write that cannot be sent leaves no timer, whose timeout would be an unhandled rejection', async () => {

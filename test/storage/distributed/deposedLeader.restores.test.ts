@@ -1,7 +1,7 @@
 /** Reads of checkpointed records. */
 import { expect, test } from 'vitest';
 import { BrokerError } from '../../../storage/broker.ts';
-import { UnprovenRecords } from '../../../storage/distributed/deposedLeader.ts';
+import { StaleRecordGuard } from '../../../storage/distributed/deposedLeader.ts';
 import { delay } from '../../../timing/waiting.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
@@ -16,7 +16,7 @@ test('a read fails if the stream was found to be outdated while the read waited 
     await delay(clock, 1_000 * number);
     if (number === 1) throw new BrokerError('unavailable', 'outdated');
   };
-  const records = new UnprovenRecords(broker.stream('records'), { broker, clock }, check);
+  const records = new StaleRecordGuard(broker.stream('records'), { broker, clock }, check);
   const results = await settled(Promise.allSettled([records.read('records.a'), records.read('records.b')]));
   expect(results.map(({ status }) => status)).toEqual(['rejected', 'rejected']);
   expect(await settled(records.read('records.b'))).toBeUndefined();

@@ -11,7 +11,7 @@ const setUp = () => {
   for (const subject of ['log.a', 'log.b']) server.log('log').append({ subject, data: new Uint8Array(1) });
   const start = () => new Watermarks({ broker: connect(), address: { cluster: 'local', name: 'order' }, clock });
   const acknowledge = async (source: string, numbers: readonly number[], watermarks = start()) => {
-    for (const seq of numbers) watermarks.note(source, seq);
+    for (const seq of numbers) watermarks.raise(source, seq);
     await settled(watermarks.close());
   };
   const verify = (source: string, watermarks = start()) => verdictOf(() => settled(watermarks.verify(source)));
@@ -46,9 +46,9 @@ test.each([
 test('a mark is saved within 5 s without a graceful stop', async () => {
   const { clock, start, verify } = setUp();
   const watermarks = start();
-  watermarks.note('log', 2);
+  watermarks.raise('log', 2);
   await clock.advance(100);
-  watermarks.note('log', 3);
+  watermarks.raise('log', 3);
   await clock.advance(5_000);
   watermarks.stop();
   expect(await verify('log')).toBe('STORAGE_LOST');

@@ -6,7 +6,7 @@ import { keyed } from '../../../runtime/durable/keyed/keyed.ts';
 import { tokenOf } from '../../../runtime/durable/record.ts';
 import { singleton } from '../../../runtime/durable/singleton/singleton.ts';
 import { BrokerError } from '../../../storage/broker.ts';
-import { guardSubject, logsOf, shardNames } from '../../../storage/commitLog/names.ts';
+import { describeLogStream, guardSubject, shardNames } from '../../../storage/commitLog/names.ts';
 import { shardOf, shardStream } from '../../../storage/distributed/layout.ts';
 import { findDataLosses } from '../../../storage/distributed/losses.ts';
 import { readSharedItems } from '../../../storage/distributed/storedItems.ts';
@@ -143,14 +143,14 @@ describe('after an accepted loss of the commit log', () => {
   test('listings show new events, and the guard against earlier releases is back', async () => {
     const { clock, server, accept, send, sums } = await startCounting();
     expect(await sums()).toEqual([20]);
-    for (const pair of [0, 1]) server.streams.delete(logsOf(address, pair).config.name);
+    for (const pair of [0, 1]) server.streams.delete(describeLogStream(address, pair).config.name);
     await clock.advance(noticeMs);
     await accept();
     await send('a', 1);
     expect(await sums()).toEqual([21]);
     await clock.advance(noticeMs);
     expect(await sums()).toEqual([21]);
-    expect(server.log(logsOf(address, 0).config.name).subjects).toContain(guardSubject(address));
+    expect(server.log(describeLogStream(address, 0).config.name).subjects).toContain(guardSubject(address));
   });
 });
 

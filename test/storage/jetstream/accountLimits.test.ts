@@ -4,8 +4,8 @@ import { expect, test } from 'vitest';
 import {
   defaultMaxBytes,
   findExceededLimit,
-  limitsOf,
   listServerRisks,
+  parseAccountLimits,
 } from '../../../storage/jetstream/accountLimits.ts';
 
 const tier = (max_streams: number, max_storage: number) => ({
@@ -15,17 +15,17 @@ const accountWith = (tiers: object) => ({ ...tier(0, 0), tiers }) as unknown as 
 
 test('the limits come from the tier of the replica count, or from the tier that the streams fall back to', () => {
   const [R1, R3] = [tier(10, 1_000), tier(2, 500)];
-  expect(limitsOf(accountWith({ R1, R3 }), 3)).toMatchObject({ tier: 3, streams: 2 });
-  const limits = limitsOf(accountWith({ R1 }), 3);
+  expect(parseAccountLimits(accountWith({ R1, R3 }), 3)).toMatchObject({ tier: 3, streams: 2 });
+  const limits = parseAccountLimits(accountWith({ R1 }), 3);
   expect(limits).toMatchObject({ tier: 1, streams: 10 });
   expect([defaultMaxBytes(limits, 3), defaultMaxBytes(limits, 3, 0.5)]).toEqual([25, 300]);
 });
 
 test('streams of other tiers, and those that another process has just created, do not count twice', () => {
-  const limits = limitsOf(accountWith({ R3: tier(2, 500) }), 3);
+  const limits = parseAccountLimits(accountWith({ R3: tier(2, 500) }), 3);
   const stream = (name: string, num_replicas = 3) => ({ name, num_replicas, max_bytes: 200 });
   expect(findExceededLimit(limits, [stream('other', 1), stream('a')], [stream('a'), stream('b')])).toBeUndefined();
-  expect(findExceededLimit(limits, [stream('other')], [stream('a'), stream('b')])?.of).toBe('streams');
+  expect(findExceededLimit(limits, [stream('other')], [stream('a'), stream('b')])?.resource).toBe('streams');
 });
 
 test.for([

@@ -1,7 +1,7 @@
 /** A server with an empty disk denies that its streams exist. */
 import { expect, test } from 'vitest';
 import { BrokerError } from '../../../storage/broker.ts';
-import { confirmingMissing } from '../../../storage/jetstream/missingStreams.ts';
+import { readConfirmingAbsence } from '../../../storage/jetstream/missingStreams.ts';
 import { memoryNetwork } from '../../support/durable/memoryBroker.ts';
 
 const readAfterDenials = (denials: number, isListed: boolean): Promise<string> => {
@@ -11,7 +11,7 @@ const readAfterDenials = (denials: number, isListed: boolean): Promise<string> =
     if (++reads <= denials) throw new BrokerError('missing', 'stream not found');
     return 'data';
   };
-  return settled(confirmingMissing(clock, read, async () => isListed));
+  return settled(readConfirmingAbsence(clock, read, async () => isListed));
 };
 
 test('a stream is missing only if the metadata leader does not list it', async () => {

@@ -88,7 +88,7 @@ test('a shard goes to a process that can read its records, unless an older relea
   await clock.advance(2_000);
   const byHash = [...updated.held];
   expect(byHash.length).toBeLessThan(hashSlotCount);
-  for (let number = 0; number < hashSlotCount; number++) updated.heartbeats.announceRequired(number, 2);
+  for (let number = 0; number < hashSlotCount; number++) updated.heartbeats.announceRequiredVersion(number, 2);
   await clock.advance(1_000);
   expect([old.held.size, updated.held.size]).toEqual([0, hashSlotCount]);
   old.heartbeats.leave(true);

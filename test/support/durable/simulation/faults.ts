@@ -1,5 +1,5 @@
 /** The faults that the simulation injects. Each one lasts for a given time and then undoes itself. */
-import { pairOf } from '../../../../storage/commitLog/names.ts';
+import { streamPairNumber } from '../../../../storage/commitLog/names.ts';
 import { stepDownMs } from '../../../../storage/distributed/deposedLeader.ts';
 import { shardNumbersOf } from '../../../../storage/distributed/layout.ts';
 import type { BrokerFaults } from '../../broker/brokerServer.ts';
@@ -140,7 +140,7 @@ const fullyMarked: typeof savedMarks = (server) => {
     const [, pair] = /^isochron-local-store-\w+-(\d)$/.exec(name) ?? [];
     if (pair === undefined) return [];
     const ofShards = marks.filter(([source]) => source.startsWith(`${name} `)).map(([, seq]) => seq);
-    const shards = shardNumbersOf(server).filter((shard) => pairOf(shard) === Number(pair));
+    const shards = shardNumbersOf(server).filter((shard) => streamPairNumber(shard) === Number(pair));
     // The accounts and the statements share the stream.
     return ofShards.length === 2 * shards.length ? [[name, Math.min(...ofShards)] as const] : [];
   });

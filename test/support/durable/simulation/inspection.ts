@@ -1,7 +1,7 @@
 /** Reads the state of the simulated bank. */
 import type { ActorSystem } from '../../../../runtime/system/createSystem.ts';
 import { decodeEntry } from '../../../../storage/commitLog/logEntry.ts';
-import { entryOf } from '../../../../storage/distributed/bucket.ts';
+import { toBucketEntry } from '../../../../storage/distributed/bucket.ts';
 import { dueHeader } from '../../../../storage/distributed/layout.ts';
 import { decodeSingleton } from '../../../../storage/distributed/singleton/singletonRecord.ts';
 import type { MemoryBrokerServer } from '../../broker/brokerServer.ts';
@@ -25,7 +25,7 @@ const dueTimesOn = (server: MemoryBrokerServer): ReadonlyMap<string, number> => 
 
 export const auditorRecordOn = (server: MemoryBrokerServer) => {
   const record = server.log('KV_isochron-local-actors').last('$KV.isochron-local-actors.auditor.state');
-  return decodeSingleton(record && entryOf(record));
+  return decodeSingleton(record && toBucketEntry(record));
 };
 
 /** This looks at the server directly, because a call to an actor would activate it and hide a lost wake-up. */
