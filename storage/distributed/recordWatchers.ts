@@ -135,7 +135,7 @@ export class RecordWatchers {
     watcher.isPolling = true;
     try {
       while (watcher.pollsLeft > 0 && isWanted()) {
-        const { pendingWrite: expected, reportedVersion } = watcher;
+        const { pendingWrite, reportedVersion } = watcher;
         watcher.pollsLeft--;
         const storedVersion = await retry(() => this.#read(watcher), { clock, isWanted, reporter, operation: 'watch' });
         // Discard the result if a local commit has reported a newer version during the read.
@@ -144,7 +144,7 @@ export class RecordWatchers {
         if (storedVersion !== undefined && !isSuperseded) this.#notify(watcher, storedVersion);
         if (storedVersion && watcher.pendingWrite && compareBytes(storedVersion.data, watcher.pendingWrite) === 0)
           watcher.pollsLeft = 0;
-        else if (watcher.pendingWrite === expected && watcher.pollsLeft > 0) await delay(clock, pollMs);
+        else if (watcher.pendingWrite === pendingWrite && watcher.pollsLeft > 0) await delay(clock, pollMs);
       }
     } catch (error) {
       if (isWanted()) reporter.failed('watch', error);
