@@ -18,7 +18,7 @@ import { createClock } from '../runtime/clock/clock.ts';
 import { deadline } from '../timing/waiting.ts';
 import { NoServiceError, ReplyError } from './errors.ts';
 
-/** The default timeout is longer than the node's own deadline for replying. */
+/** The default timeout exceeds the node's own deadline, so that the caller receives the node's more specific error. */
 const timeoutMsDefault = 15_000;
 
 /** Lets byte fields be passed as `Uint8Array`, such as the keys that a `Client` returns. */
@@ -64,9 +64,10 @@ export const askService = async <M extends ServiceMethodName>(
   const { status, text } = await deadline(createClock(), timeoutMs, sendRequest, deadlineOptions);
   const reply: unknown = JSON.parse(text);
   if (status !== 200) throw remoteError(status, reply as ErrorBody);
-  const parsed = serviceMethods[method].reply.safeParse(reply);
-  if (!parsed.success) throw new ReplyError(method, parsed.error.issues[0]?.message ?? 'invalid', parsed.error);
-  return parsed.data as ServiceReply<M>;
+  const parseResult = serviceMethods[method].reply.safeParse(reply);
+  if (!parseResult.success)
+    throw new ReplyError(method, parseResult.error.issues[0]?.message ?? 'invalid', parseResult.error);
+  return parseResult.data as ServiceReply<M>;
 };
 
 type ErrorBody = { readonly error: Pick<RemoteError, 'code' | 'message' | 'details'> };

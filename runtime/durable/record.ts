@@ -22,11 +22,11 @@ export const hashPrefix = '==';
 const hashedTokenPattern = /^==[\w-]{43}$/;
 /** In an id, this marks a long key that would otherwise be read as a token. No token contains a space. */
 const literalPrefix = '== ';
-const safePattern = /^[\w:@+~!-]+$/;
+const safeKeyPattern = /^[\w:@+~!-]+$/;
 
-/** Most keys need no escaping. */
+/** Whether a key can be used as a token without escaping, which is true of most keys. */
 const isTokenSafe = (key: string): boolean =>
-  typeof key === 'string' && key.length <= tokenLengthMax && safePattern.test(key);
+  typeof key === 'string' && key.length <= tokenLengthMax && safeKeyPattern.test(key);
 
 /**
  * Returns the form of a key that is safe in subjects and store keys.
@@ -38,7 +38,7 @@ export const tokenOf = (actor: string, key: string): string => {
     throw new DefinitionError(actor, 'key', `must be a string of 1 to ${keyLengthMax} characters`);
   const token = escapeKey(key);
   if (token.length <= tokenLengthMax) return token;
-  return isOwnToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');
+  return isLegacyToken(key) ? key : hashPrefix + Buffer.from(sha256(utf8(key))).toString('base64url');
 };
 
 const escapeKey = (key: string): string =>
@@ -59,7 +59,7 @@ const looksLikeToken = (text: string): boolean =>
  * Releases up to 0.5 mistook some long keys for tokens, and stored their actors under the key itself. Those actors stay
  * where they are, unless that token belongs to another key or is not valid in a subject (keyed/legacyTokens.ts).
  */
-const isOwnToken = (key: string): boolean => {
+const isLegacyToken = (key: string): boolean => {
   if (escapeKey(key).length <= tokenLengthMax) return false;
   if (key.startsWith(hashPrefix)) return key.split('.').every(isLiteralSubjectPart);
   return looksLikeToken(key) && escapeKey(unescapeToken(key)) !== key;
@@ -91,7 +91,7 @@ export const resolveIdPart = (actor: string, part: string): { readonly token: st
 
 /** The inverse of `tokenOf`. A hashed token is returned unchanged, because only the record holds its key. */
 export const keyOf = (token: string): string =>
-  token.startsWith(hashPrefix) || !token.includes('=') || isOwnToken(token) ? token : unescapeToken(token);
+  token.startsWith(hashPrefix) || !token.includes('=') || isLegacyToken(token) ? token : unescapeToken(token);
 
 /** The stored form of one actor. */
 export interface KeyedRecord {
@@ -102,7 +102,7 @@ export interface KeyedRecord {
   readonly senders: Readonly<Record<string, HandledBatch>>;
   /** The final state, once the actor has reached it. */
   readonly done?: FinalState | undefined;
-  /** It increases with each stored state. Releases up to 0.4 drop it. */
+  /** A counter that increases with each stored state. Releases up to 0.4 drop it. */
   readonly version?: number | undefined;
 }
 
@@ -128,7 +128,7 @@ interface FinalState {
   readonly atMs?: number | undefined;
   /** The version of the definition. */
   readonly version?: number | undefined;
-  /** See `PersistedState.fields`. */
+  /** The signature of the machine's context fields (see `PersistedState.fields`). */
   readonly fields?: string | undefined;
 }
 
@@ -168,16 +168,17 @@ const recordSchema = z.object({
 /** The entry of a durable job that lists the processes that have attempted it. */
 export const triedByKey = 'triedBy';
 
-/** A message on the server has at most 1 MiB, including its headers. */
+/** The size limit of a record. It leaves space for headers within the default NATS message limit of 1 MiB. */
 export const recordBytesMax = 1_000_000;
 
 /** The space in a message for its headers and for the framing of a record. */
 const framingBytes = 2_048;
+const defaultMaxPayload = 2 ** 20;
 
 /** Returns the size limit of a record, which is lower than usual on a server with a small `max_payload`. */
 export const recordLimitOf = ({ jetStream }: Pick<World, 'jetStream'>, defaultLimit = recordBytesMax): number => {
   const { maxPayload = Number.POSITIVE_INFINITY } = jetStream ?? {};
-  return maxPayload >= 2 ** 20 ? defaultLimit : Math.min(defaultLimit, maxPayload - framingBytes);
+  return maxPayload >= defaultMaxPayload ? defaultLimit : Math.min(defaultLimit, maxPayload - framingBytes);
 };
 
 export class RecordTooLargeError extends IsochronError {
@@ -229,7 +230,7 @@ export class UnreadableRecordError extends IsochronError {
   /** Whether another process may be able to read the state and take over. */
   readonly isTemporary: boolean;
 
-  constructor(id: string, reason: string, isTemporary: boolean) {
+  constructor(id: string, reason: string, { isTemporary }: { readonly isTemporary: boolean }) {
     super('STATE_UNREADABLE', 409, `'${id}' is waiting for a process that can read its state: ${reason}`, {
       details: { id, why: reason },
     });

@@ -87,9 +87,11 @@ const readCurrentView = async (
     const view = await actors.reading.peek(token);
     if (view !== undefined || !isRequired) return view;
   } catch {
+    // The stored state is unavailable. An optional view is omitted, and a required view is requested from the owner.
     if (!isRequired) return undefined;
   }
-  // The owner is asked with retries. If it does not reply either, the caller must repeat the request.
+  // Ask the owner, with retries. If that fails too, the outcome is reported as `unknown`, and the caller repeats the
+  // request.
   return actors.lookAt(token, key).catch(() => undefined);
 };
 
@@ -100,7 +102,10 @@ interface LazyView {
   view?: unknown;
 }
 
-/** All outcomes share this getter. V8 would keep a getter of their own, and its state, alive until a full collection. */
+/**
+ * One `view` getter for all outcomes. With a closure per outcome, V8 would retain each state until a full garbage
+ * collection.
+ */
 const viewProperty = {
   get(this: { readonly [lazyView]: LazyView }): unknown {
     const lazy = this[lazyView];
@@ -123,11 +128,11 @@ export class LetterNotFoundError extends IsochronError {
 
 export interface ResendAllOptions extends Pick<DeadLettersQuery, 'key'> {
   /** Returns the event to send in place of the stored one. By default, the stored event is sent. */
-  readonly mend?: Mend;
+  readonly mend?: EventTransform;
 }
 
-type Mend = (event: AnyEventObject) => AnyEventObject;
-const identityTransform: Mend = (event) => event;
+type EventTransform = (event: AnyEventObject) => AnyEventObject;
+const identityTransform: EventTransform = (event) => event;
 
 /**
  * The stored dead letters of a keyed actor definition, a singleton or a pool of durable jobs. Up to 10,000 dead letters
@@ -138,7 +143,7 @@ export class DeadLetterQueue {
 
   /** @internal Use `system.deadLettersOf`. */
   constructor(find: () => KeyedActors);
-  /** @internal The form for singletons. */
+  /** @internal The overload for singletons. */
   constructor(find: () => DeadLetterSource);
   constructor(find: () => DeadLetterSource) {
     this.#getSource = find;
@@ -157,7 +162,7 @@ export class DeadLetterQueue {
    * inbox, and another failure creates a new dead letter. For a failed task, it means that the task has started again.
    * @throws an error with the code `NOT_FOUND`
    */
-  async resend(number: number, mend: Mend = identityTransform): Promise<ResendOutcome> {
+  async resend(number: number, mend: EventTransform = identityTransform): Promise<ResendOutcome> {
     const { letters, definition } = this.#getSource();
     const letter = await letters.find(number);
     if (letter === undefined) throw new LetterNotFoundError(definition.name, number);
@@ -183,11 +188,11 @@ export class DeadLetterQueue {
     checkOptions('resendAll', options, optionTable.resendAll);
     const { key, mend = identityTransform } = options;
     let handledCount = 0;
-    // A task that fails again adds a new dead letter, which must not prolong this loop.
-    let remaining = (await this.list({ key, limit: 1 })).total;
+    // Resend only as many dead letters as exist now, because a task that fails again adds a new one.
+    let remainingCount = (await this.list({ key, limit: 1 })).total;
     for (let after = 0; ; ) {
-      const letters = (await this.list({ key, after })).letters.slice(0, remaining);
-      remaining -= letters.length;
+      const letters = (await this.list({ key, after })).letters.slice(0, remainingCount);
+      remainingCount -= letters.length;
       for (const letter of letters) {
         const { outcome } = await this.#resend(letter, mend(letter.event));
         if (outcome === 'handled') handledCount++;

@@ -25,7 +25,10 @@ import { StorageMonitor } from '../openStorage.ts';
 import { RecordTooLargeError } from '../record.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
-/** A restart by the supervisor is no crash of the process, so all incarnations on one store share a process id. */
+/**
+ * The process id for each store. Incarnations share it, so that a supervisor's restart is not mistaken for a process
+ * crash.
+ */
 const processIds = new WeakMap<Store, string>();
 
 export class LocalSingleton implements ChildHandle {
@@ -40,13 +43,16 @@ export class LocalSingleton implements ChildHandle {
   #batchCount = 0;
   /** The mailbox events that have been taken but are not committed yet. */
   readonly #uncommittedEvents: { readonly event: AnyEventObject }[] = [];
-  /** The outbox events that have arrived, until their senders have committed that. */
+  /**
+   * The origins of received outbox events. Each is held until its sender has committed the acknowledgement, and then
+   * reported as settled.
+   */
   #receivedOrigins: readonly StoredEvent['origin'][] = [];
   #isKilled = false;
 
   constructor(settings: SingletonSettings) {
-    const { site, definition, hooks } = settings;
-    const { id, world } = site;
+    const { context, definition, hooks } = settings;
+    const { id, world } = context;
     const { store, clock, random } = world;
     const name = singletonNameOf(id);
     this.id = id;
@@ -63,15 +69,19 @@ export class LocalSingleton implements ChildHandle {
       isHeld: true,
       followsCrash: false,
     };
-    const letters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
-    this.deadLetters = { letters, definition, request: (_token, _key, event, sender) => this.#resend(event, sender) };
+    const deadLetters = new DeadLetterStore(new LocalDeadLetterLog(store, name), world, definition.name);
+    this.deadLetters = {
+      letters: deadLetters,
+      definition,
+      request: (_token, _key, event, sender) => this.#resend(event, sender),
+    };
     this.#actor = new SingletonActor({
       ...settings,
       ownership,
-      deadLetters: letters,
+      deadLetters,
       stored: { key: name, entries: this.#store.read(), senders: {} },
       write: (pending) => this.#write(pending),
-      worldFor: (recordStore) => ({ store: routedStore(id, recordStore, store) }),
+      createWorldOverrides: (recordStore) => ({ store: createRoutedStore(id, recordStore, store) }),
       onStarted: () => hooks.started(),
       onEnding: () => hooks.ending?.(),
     });
@@ -80,9 +90,10 @@ export class LocalSingleton implements ChildHandle {
   start(): void {
     const { hooks } = this.#settings;
     void this.#actor.ended.then(async (reason) => {
-      // The handlers of the committed events run first, and remove them from the list.
+      // Yield, so that the callbacks in `deliver` remove the events that were committed. The rest return to the
+      // mailbox.
       if (this.#uncommittedEvents.length > 0)
-        await new Promise<void>((resolve) => this.#settings.site.world.clock.soon(resolve));
+        await new Promise<void>((resolve) => this.#settings.context.world.clock.soon(resolve));
       this.deadLetters.letters.close();
       if (this.#uncommittedEvents.length > 0)
         hooks.returned?.(this.#uncommittedEvents.splice(0).map(({ event }) => event));
@@ -93,7 +104,7 @@ export class LocalSingleton implements ChildHandle {
   }
 
   get machine(): ChildHandle | undefined {
-    return this.#actor.unit;
+    return this.#actor.machine;
   }
 
   view(): ChildView {
@@ -114,14 +125,14 @@ export class LocalSingleton implements ChildHandle {
   #waitForUncommitted(): Awaitable<unknown> {
     if (this.#uncommittedEvents.length === 0) return undefined;
     // The empty batch is rejected only if the activation has ended, which `start` reports as this child's exit.
-    return this.#actor.handle(this.#batchOf()).catch(() => undefined);
+    return this.#actor.handle(this.#createBatch()).catch(() => undefined);
   }
 
   watch(observer: Observer | undefined): void {
     this.machine?.watch?.(observer);
   }
 
-  /** The mailbox keeps further events while this many are waiting for a commit or for another thread. */
+  /** The number of events that are waiting for a commit or another thread. The mailbox uses it for backpressure. */
   get inFlight(): number {
     return this.#uncommittedEvents.length;
   }
@@ -131,14 +142,14 @@ export class LocalSingleton implements ChildHandle {
     const actor = this.#actor;
     const pendingEvent = { event };
     actor.lastOutcome = undefined;
-    const handled = actor.handle(this.#batchOf(event));
+    const handling = actor.handle(this.#createBatch(event));
     if (actor.lastOutcome !== undefined && !this.#store.isFailing) {
       // A failure after the dispatch ends the activation, and is reported as its exit.
-      handled.catch(() => undefined);
+      handling.catch(() => undefined);
       return actor.lastOutcome === true;
     }
     this.#uncommittedEvents.push(pendingEvent);
-    handled.then(
+    handling.then(
       () => {
         this.#uncommittedEvents.splice(this.#uncommittedEvents.indexOf(pendingEvent), 1);
         this.#settings.hooks.handled?.();
@@ -150,17 +161,19 @@ export class LocalSingleton implements ChildHandle {
   }
 
   async receive({ event, origin, traceparent = '' }: StoredEvent): Promise<boolean | undefined> {
-    if (this.#actor.hasFinished && this.#settings.site.completion !== 'repeat') {
+    if (this.#actor.hasFinished && this.#settings.context.completion !== 'repeat') {
       this.#settings.hooks.undelivered?.(event, 'stopped');
       return false;
     }
-    // The events that a backup had queued come before the later events of their senders, which retry.
+    // Events restored from a backup wait in the singleton's own outbox, and must be handled first. Until then, other
+    // senders have to retry.
     const [, firstSender = ''] = this.#actor.record.outbox.serialize()?.[0] ?? [];
     if (firstSender.startsWith(restoredSenderPrefix) && firstSender !== origin.from) return undefined;
     const settled = this.#receivedOrigins.filter(({ isSettled }) => isSettled);
-    // A poison message is delivered again after the restart, and soon becomes an incarnation's first event.
+    // Treat an incarnation's first event as a possible poison message (`isRepeated`), because such a message is
+    // redelivered after the restart.
     const batch = {
-      ...this.#batchOf(event),
+      ...this.#createBatch(event),
       origins: [origin],
       settled,
       traces: [traceparent],
@@ -179,22 +192,22 @@ export class LocalSingleton implements ChildHandle {
     return this.#actor.handle({ sender, number: 1, events: [event] }).catch(() => 'away');
   }
 
-  #batchOf(...events: AnyEventObject[]): Batch {
+  #createBatch(...events: AnyEventObject[]): Batch {
     return { sender: this.#sender, number: ++this.#batchCount, events };
   }
 
   /** While the store fails, the machine keeps its state in memory, and nothing is acknowledged or sent. */
   #write({ record }: PendingRecord): Awaitable<void> {
     const entries = record?.entries ?? {};
-    const oversized = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);
-    if (oversized !== undefined)
-      throw new RecordTooLargeError(singletonNameOf(this.id), oversized.length, valueBytesMax);
+    const oversizedEntry = Object.values(entries).find(({ length }) => length > valueBytesMax + checksumBytes);
+    if (oversizedEntry !== undefined)
+      throw new RecordTooLargeError(singletonNameOf(this.id), oversizedEntry.length, valueBytesMax);
     const write = (): void => this.#store.write(entries);
     try {
       return write();
     } catch (error) {
       this.#monitor.failed('write', error);
-      const { clock } = this.#settings.site.world;
+      const { clock } = this.#settings.context.world;
       return retry(async () => write(), {
         clock,
         isWanted: () => !this.#isKilled,
@@ -214,8 +227,11 @@ export class LocalSingleton implements ChildHandle {
   }
 }
 
-/** Keys that effects choose themselves stay in the process's store, where other actors can read them at once. */
-const routedStore = (id: string, record: Store, process: Store): Store => {
+/**
+ * Routes the actor's own keys to its record. All other keys go to the process's store, where other actors can read them
+ * at once.
+ */
+const createRoutedStore = (id: string, record: Store, process: Store): Store => {
   const storeOf = (key: string): Store => (isOwnKey(id, key) ? record : process);
   return {
     get: (key) => storeOf(key).get(key),

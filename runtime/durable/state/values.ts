@@ -23,11 +23,14 @@ type Path = readonly (string | number)[];
 
 const typeField = '$isochron';
 export const undefinedField = '$undefined';
-/** The store's own limit is slightly higher. The limit also ends cycles. */
+/** The maximum nesting depth, which is slightly below the store's own limit. It also stops circular values. */
 const depthMax = 28;
-/** A context or an output is a field of its state, and that level does not count towards the limit. */
+/** The starting depth for a whole state, so that the context inside it can use the full nesting limit. */
 export const stateDepth = -1;
-/** Further `undefined` fields are left out, which reads the same and keeps the list of paths small. */
+/**
+ * At most this many `undefined` fields are recorded. Any others are restored as missing fields, which also read as
+ * `undefined`.
+ */
 const undefinedPathsMax = 1_000;
 const encodedUndefined = { [typeField]: 'undefined' };
 
@@ -60,26 +63,35 @@ const tagBytesMax = 40;
 
 const loneSurrogatePattern = /[\ud800-\udfff]/gu;
 
-/** Node.js 20 has this method, which is much faster than a pattern, but the ES2023 types do not. */
+/**
+ * Calls the native method, which is much faster than a regular expression. Node.js 20 has it, but the ES2023 types lack
+ * it.
+ */
 const isWellFormed = (text: string): boolean => (text as string & { isWellFormed(): boolean }).isWellFormed();
 
 const withoutLoneSurrogates = (text: string): string => text.replace(loneSurrogatePattern, '\ufffd');
 
-const refinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
+const createRefinement = (as: string, value: unknown): Fields => ({ [typeField]: 'Object', as, value });
 
 export const isRefinement = (value: object): boolean => (value as Fields)[typeField] === 'Object' && 'as' in value;
 
-/** `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this class would change or reject. */
+/**
+ * Copies a value to plain data. The fast path `encodeIfPlain` (storage/cborWriter.ts) must refuse every value that this
+ * class would change or reject.
+ */
 class Encoder {
   /** An upper bound of the copy's size in CBOR. It is infinite if the size is unknown. */
   bytesMax = 0;
   readonly #path: (string | number)[];
   /** Collects the paths of `undefined` fields. Without it, they stay in the copy. */
   readonly #undefinedPaths: Path[] | undefined;
-  /** Whether the value is inside a tagged object, which no release up to 0.4 reads. */
+  /**
+   * Whether the current value is inside a tagged object. There, `undefined` can be tagged too, because releases up to
+   * 0.4 cannot read it anyway.
+   */
   #isTagged = false;
   /** The errors that enclose the current value. */
-  #errors: readonly Error[] | undefined;
+  #enclosingErrors: readonly Error[] | undefined;
 
   constructor(root: Path, undefinedPaths?: Path[]) {
     this.#path = [...root];
@@ -103,21 +115,21 @@ class Encoder {
   #encodeIllFormedText(text: string): Fields {
     this.bytesMax = Number.POSITIVE_INFINITY;
     const units = [...text.matchAll(loneSurrogatePattern)].flatMap(({ index }) => [index, text.charCodeAt(index)]);
-    return { ...refinement('String', withoutLoneSurrogates(text)), units };
+    return { ...createRefinement('String', withoutLoneSurrogates(text)), units };
   }
 
   /** The bytes are copied, so that a sender and its receivers never share them. */
   #encodeBytes(bytes: Uint8Array): unknown {
     this.bytesMax += bytes.length;
     const copy = new Uint8Array(bytes);
-    return Buffer.isBuffer(bytes) ? refinement('Buffer', copy) : copy;
+    return Buffer.isBuffer(bytes) ? createRefinement('Buffer', copy) : copy;
   }
 
   #encodeSpecial(value: unknown, depth: number): unknown {
     this.bytesMax += tagBytesMax;
     if (value === undefined) return encodedUndefined;
     if (typeof value === 'function' || typeof value === 'symbol') throw this.#unstorableError(`is a ${typeof value}`);
-    if (Object.is(value, -0)) return refinement('-0', 0);
+    if (Object.is(value, -0)) return createRefinement('-0', 0);
     if (value instanceof Uint8Array) return this.#encodeBytes(value);
     // A bigint can have any size.
     if (typeof value === 'bigint') this.bytesMax = Number.POSITIVE_INFINITY;
@@ -179,7 +191,7 @@ class Encoder {
       [typeField]: 'Object',
       value: this.#encodeFields(object, names.filter(isWellFormed), depth),
     };
-    // Events are validated and routed by their type before they are decoded.
+    // Repeat `type` on the wrapper, because events are validated and routed by their type before they are decoded.
     if (typeof object.type === 'string') tagged.type = withoutLoneSurrogates(object.type);
     const entries = Object.entries(object).filter(([name]) => !isWellFormed(name));
     if (entries.length > 0) tagged.entries = this.#encodeList(entries, depth);
@@ -187,23 +199,23 @@ class Encoder {
   }
 
   #encodeError(error: Error, depth: number): Fields {
-    const enclosingErrors = this.#errors ?? [];
+    const enclosingErrors = this.#enclosingErrors ?? [];
     // The depth limit would end this cycle too, but only after a time that grows exponentially with the fields.
     if (enclosingErrors.includes(error)) throw this.#unstorableError('is circular');
-    this.#errors = [...enclosingErrors, error];
+    this.#enclosingErrors = [...enclosingErrors, error];
     const [type = 'Error'] = Object.entries(errorClasses).find(([, errorClass]) => error instanceof errorClass) ?? [];
     this.bytesMax = Number.POSITIVE_INFINITY;
     const fields: Fields = {};
-    const hidden: Fields = {};
+    const hiddenFields: Fields = {};
     for (const name of Object.getOwnPropertyNames(error)) {
       const value = name === 'message' || name === '__proto__' ? undefined : this.#encodeErrorField(error, name, depth);
-      const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hidden;
+      const group = Object.prototype.propertyIsEnumerable.call(error, name) ? fields : hiddenFields;
       if (value !== undefined) group[name] = value;
     }
-    this.#errors = enclosingErrors;
+    this.#enclosingErrors = enclosingErrors;
     const message = String(error.message);
-    if (!isWellFormed(message)) hidden.message = this.#encodeChild('message', message, depth);
-    return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden };
+    if (!isWellFormed(message)) hiddenFields.message = this.#encodeChild('message', message, depth);
+    return { [typeField]: 'Error', type, name: String(error.name), message, fields, hidden: hiddenFields };
   }
 
   /** Errors of client libraries refer to sockets and requests. Such a field is left out, so that every error can be stored. */
@@ -314,7 +326,8 @@ const decodeTagged = (tagged: Fields): unknown => {
     case 'Error':
       return decodeError(tagged as unknown as EncodedError);
     default:
-      // Release 0.4 or earlier stored the user's own object with such a field.
+      // This is not a type tag, but a user's object with a field of the same name, which releases up to 0.4 stored
+      // unescaped.
       return mapChildren(tagged, decodeValue);
   }
 };
@@ -345,12 +358,12 @@ interface EncodedError {
   readonly hidden: Fields;
 }
 
-const decodeError = ({ type, name, message, fields, hidden }: EncodedError): Error => {
+const decodeError = ({ type, name, message, fields, hidden: hiddenFields }: EncodedError): Error => {
   const error: Error =
     type === 'DOMException'
       ? new DOMException(message, name)
       : Object.setPrototypeOf(new Error(message), (errorClasses[type] ?? Error).prototype);
-  const define = (group: Fields, enumerable: boolean): void => {
+  const defineFields = (group: Fields, enumerable: boolean): void => {
     for (const [field, value] of Object.entries(group))
       Object.defineProperty(error, field, {
         value: decodeValue(value),
@@ -359,8 +372,8 @@ const decodeError = ({ type, name, message, fields, hidden }: EncodedError): Err
         configurable: true,
       });
   };
-  define(error.name === name ? hidden : { name, ...hidden }, false);
-  define(fields, true);
+  defineFields(error.name === name ? hiddenFields : { name, ...hiddenFields }, false);
+  defineFields(fields, true);
   return error;
 };
 
