@@ -7,7 +7,7 @@ import { crc32 } from 'node:zlib';
 import { Decoder } from 'cbor-x';
 import { encodeIfPlain, encodePlain } from './cborWriter.ts';
 import { StoreError } from './errors.ts';
-import { longLived, type SlabAllocator } from './slabs.ts';
+import { longLivedSlabs, type SlabAllocator } from './slabs.ts';
 import type { StoreValue } from './store.ts';
 
 /** Maximum size of an encoded value. The store is meant for small state, not for bulk data. */
@@ -82,11 +82,11 @@ export const encodeEntry = (
   key: string,
   value: StoreValue,
   bytesMax = valueBytesMax,
-  slabs: SlabAllocator = longLived,
+  slabs: SlabAllocator = longLivedSlabs,
 ): Uint8Array => {
   checkKey(file, key);
-  const unstorable = findUnstorable(value, 0);
-  if (unstorable) throw new StoreError('STORE_INVALID', file, `${key}: value${unstorable}`);
+  const problem = findUnstorable(value, 0);
+  if (problem) throw new StoreError('STORE_INVALID', file, `${key}: value${problem}`);
   return encodeValidEntry(file, key, value, bytesMax, slabs);
 };
 
@@ -99,7 +99,7 @@ export const encodeValidEntry = (
   key: string,
   value: StoreValue,
   bytesMax: number,
-  slabs: SlabAllocator = longLived,
+  slabs: SlabAllocator = longLivedSlabs,
 ): Uint8Array => {
   const entry = encodePlain(value, checksumBytes, slabs);
   const bytes = entry.length - checksumBytes;
@@ -122,7 +122,7 @@ export const entryFromCbor = (key: string, body: Uint8Array): Uint8Array => {
   return withChecksum(key, entry);
 };
 
-/** Fills in the first bytes of an entry. */
+/** Writes the checksum into the bytes reserved for it at the start of an entry. */
 const withChecksum = (key: string, entry: Uint8Array): Uint8Array => {
   const crc = checksum(key, entry.subarray(checksumBytes));
   for (let i = 0; i < checksumBytes; i++) entry[i] = crc >>> (8 * (checksumBytes - 1 - i));
@@ -150,6 +150,6 @@ export const decodeEntryInPlace = (
 
 const findCorruption = (key: string, entry: Uint8Array): string | undefined => {
   if (entry.length <= checksumBytes) return `only ${entry.length} bytes`;
-  const stored = new DataView(entry.buffer, entry.byteOffset).getUint32(0);
-  return stored === checksum(key, entry.subarray(checksumBytes)) ? undefined : 'the checksum does not match';
+  const storedChecksum = new DataView(entry.buffer, entry.byteOffset).getUint32(0);
+  return storedChecksum === checksum(key, entry.subarray(checksumBytes)) ? undefined : 'the checksum does not match';
 };

@@ -1,36 +1,42 @@
-/** The entries of a shard's log that no checkpoint covers yet, held in memory. */
+/**
+ * An in-memory copy of a log's tail: the entries that no checkpoint has copied to the record stream yet. The newest
+ * entry is called the head, and its `savedIndex` is the last entry before the tail.
+ */
 import { BrokerError, type StoredMessage, type Stream, undefinedIfMissing } from '../broker.ts';
-import { decodeStored, origin, type StoredEntry, storedEntryOf } from './logEntry.ts';
+import { decodeOrSalvageEntry, emptyLogHead, type StoredEntry, tryDecodeStoredEntry } from './logEntry.ts';
 
+/**
+ * Reads a log's newest entry. If the last message is damaged or stray, the head is reconstructed by replaying the log.
+ */
 export const readHead = async (
   stream: Stream,
   subject: string,
   source: Pick<Stream, 'last'> = stream,
 ): Promise<StoredEntry> => {
   const message = await source.last(subject).catch(undefinedIfMissing);
-  if (message === undefined) return origin;
-  const head = decodeStored(message);
+  if (message === undefined) return emptyLogHead;
+  const head = tryDecodeStoredEntry(message);
   if (head !== undefined) return head;
-  let last = origin;
+  let last = emptyLogHead;
   let first: StoredEntry | undefined;
   for (let seq = 0; seq < message.seq; ) {
     const next = await stream.next(seq, subject);
     if (next === undefined || next.seq > message.seq)
       throw new BrokerError('unavailable', `the commit log ${subject} changed while it was read`);
-    const entry = storedEntryOf(next, last);
+    const entry = decodeOrSalvageEntry(next, last);
     first ??= entry;
     last = entry ?? last;
     seq = next.seq;
   }
-  // A damaged head may have been the one that allowed the purge of the earlier entries.
+  // The damaged entry may have recorded a checkpoint, so treat the entries that were already purged as checkpointed.
   if (last.damage !== undefined && first !== undefined && first.index - 1 > last.savedIndex)
     last = { ...last, savedIndex: first.index - 1, savedSeq: first.seq - 1 };
-  // The next compare-and-set must name a stray message.
+  // Use the last message's sequence number even if that message is stray, because the next compare-and-set expects it.
   return { ...last, seq: message.seq };
 };
 
 export interface LoggedChange {
-  /** It is undefined if the record was deleted. */
+  /** The new record, or undefined if the record was deleted. */
   readonly data: Uint8Array | undefined;
   readonly dueMs: number | undefined;
   readonly entry: StoredEntry;
@@ -38,13 +44,13 @@ export interface LoggedChange {
 
 /** Up to this many entries are fetched one by one, which is faster than starting a scan. */
 const singleFetchesMax = 4;
-/** About this much is stored for the subject and the headers of an entry. */
-export const messageBytes = 250;
+/** The estimated storage overhead of one message, for its subject and headers. */
+export const messageOverheadBytes = 250;
 
 export class LogTail {
   /** The newest change of each record, oldest first. */
   readonly changes = new Map<string, LoggedChange>();
-  head = origin;
+  head = emptyLogHead;
   /** The space that the entries of the tail take on the server. */
   bytes = 0;
   readonly #stream: Stream;
@@ -56,7 +62,7 @@ export class LogTail {
     this.#subject = subject;
   }
 
-  get damages(): readonly Error[] {
+  get decodeErrors(): readonly Error[] {
     return this.#entries.flatMap(({ damage }) => damage ?? []);
   }
 
@@ -69,7 +75,7 @@ export class LogTail {
   add(entry: StoredEntry): void {
     this.head = entry;
     this.#entries.push(entry);
-    this.bytes += entry.bytes + messageBytes;
+    this.bytes += entry.bytes + messageOverheadBytes;
     for (const [token, data, dueMs] of entry.changes) {
       this.changes.delete(token);
       this.changes.set(token, { data: data ?? undefined, dueMs: dueMs ?? undefined, entry });
@@ -79,25 +85,26 @@ export class LogTail {
 
   /** Discards the entries, so that the next refresh reads the whole tail. */
   clear(): void {
-    this.head = origin;
+    this.head = emptyLogHead;
     this.#dropUpTo(Number.POSITIVE_INFINITY);
   }
 
   #dropUpTo(index: number): void {
     const firstKeptIndex = this.#entries.findIndex((entry) => entry.index > index);
     for (const entry of this.#entries.splice(0, firstKeptIndex < 0 ? this.#entries.length : firstKeptIndex)) {
-      this.bytes -= entry.bytes + messageBytes;
+      this.bytes -= entry.bytes + messageOverheadBytes;
       for (const [token] of entry.changes) if (this.changes.get(token)?.entry === entry) this.changes.delete(token);
     }
   }
 
   /** Catches up with the leader. Calls must not overlap. @throws BrokerError */
   async refresh(source?: Pick<Stream, 'last'>): Promise<void> {
-    for (let previous = origin; ; ) {
+    for (let previous = emptyLogHead; ; ) {
       const head = await readHead(this.#stream, this.#subject, source);
       if (await this.#catchUp(head)) return;
-      // A checkpoint removes entries only after it has logged that they are saved.
-      if (head.savedIndex === previous.savedIndex && previous !== origin) throw this.#incompleteError();
+      // A concurrent checkpoint may have purged the missing entries, so retry. If `savedIndex` has not advanced, no
+      // checkpoint explains the gap.
+      if (head.savedIndex === previous.savedIndex && previous !== emptyLogHead) throw this.#incompleteError();
       previous = head;
     }
   }
@@ -111,14 +118,14 @@ export class LogTail {
     return new BrokerError('unavailable', `entries are missing from the commit log ${this.#subject}`);
   }
 
-  /** Returns false, and changes nothing, if an entry is missing. */
+  /** Reads and adds the entries up to `head`. Returns false, and changes nothing, if an entry is missing. */
   async #catchUp(head: StoredEntry): Promise<boolean> {
     const previousHead = this.head;
     if (head.seq === previousHead.seq && head.index === previousHead.index) return true;
-    // The log moves backwards if its stream has been recreated or rolled back.
+    // Keep the cached entries only if the new head continues them. A recreated or rolled-back log moves backwards.
     const isContinuation =
       head.seq > previousHead.seq && head.index > previousHead.index && previousHead.index >= head.savedIndex;
-    const start = isContinuation ? previousHead : { ...origin, index: head.savedIndex, seq: head.savedSeq };
+    const start = isContinuation ? previousHead : { ...emptyLogHead, index: head.savedIndex, seq: head.savedSeq };
     const entriesBetween = await this.#readBetween(start, head);
     if (entriesBetween === undefined) return false;
     if (!isContinuation) this.#dropUpTo(Number.POSITIVE_INFINITY);
@@ -131,15 +138,19 @@ export class LogTail {
     const last = () => entries.at(-1) ?? start;
     const missingCount = (): number => head.index - last().index - 1;
     const accept = (message: StoredMessage): boolean => {
-      const entry = missingCount() > 0 && message.seq > last().seq ? storedEntryOf(message, last()) : undefined;
-      return entry?.index === last().index + 1 && entries.push(entry) > 0;
+      const entry = missingCount() > 0 && message.seq > last().seq ? decodeOrSalvageEntry(message, last()) : undefined;
+      if (entry?.index !== last().index + 1) return false;
+      entries.push(entry);
+      return true;
     };
     if (missingCount() > singleFetchesMax)
       await this.#stream.scan({ from: start.seq + 1, filter: this.#subject }, accept);
     // A lagging replica may have served the scan, so the leader supplies the rest.
     for (let after = last().seq; missingCount() > 0; ) {
       const next = await this.#stream.next(after, this.#subject);
-      if (next === undefined || (!accept(next) && storedEntryOf(next, last()) !== undefined)) return undefined;
+      if (next === undefined) return undefined;
+      // A stray message is skipped, but an entry with an unexpected index means that an earlier entry is missing.
+      if (!accept(next) && decodeOrSalvageEntry(next, last()) !== undefined) return undefined;
       after = next.seq;
     }
     return entries;

@@ -1,9 +1,10 @@
 /**
- * Moves a definition from the stream-per-shard layout to the commit log. Every step can be repeated, so a migration that
- * was killed continues when it is run again.
+ * Moves a definition from the stream-per-shard layout to the commit log. Every step can be repeated, so a migration
+ * that was killed continues when it is run again.
  *
  * 1. The registry says `migrating`, so this version refuses to open the definition.
- * 2. The old streams stop listening on their subjects and the guard is added, so no release can write to them.
+ * 2. The old streams stop listening on their subjects and the guard subject (`registry.ts`) is added, so no release can
+ *   write to them.
  * 3. Every message is copied, and then compared with its copy.
  * 4. The registry says `ready`, and the old streams are deleted.
  */
@@ -18,16 +19,16 @@ import {
   type ActorAddress,
   dueHeader,
   hashSlots,
+  type LegacyStream,
   namespaceOf,
-  type OldStream,
   parseStreamName,
 } from '../distributed/layout.ts';
-import { inParallel, pagesOf } from '../distributed/readAll.ts';
-import { copyOf } from '../distributed/space/secureErasure.ts';
+import { inParallel, readInPages } from '../distributed/readAll.ts';
+import { toMarkedCopy } from '../distributed/space/secureErasure.ts';
 import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { splitWithToken } from '../tokens.ts';
-import { historyOf, lettersOf, shardNames, shardStreamsOf, tokenIn } from './names.ts';
+import { historyOf, lettersOf, shardNames, shardStreamConfigs, tokenFromSubject } from './names.ts';
 import { LayoutRegistry, LayoutUnavailableError, registeredStates, unsafeServerText } from './registry.ts';
 import { createStreams } from './streams.ts';
 
@@ -38,31 +39,38 @@ export interface MigrationOptions {
 }
 
 /** The numbers of records, history segments and dead letters that were copied and verified. */
-export type MigratedCounts = Record<OldStream['kind'], number>;
+export type MigratedCounts = Record<LegacyStream['kind'], number>;
 
-/** The sequence number of a copy's original. */
+/** This header of a copied message holds the original's sequence number, so that a repeated migration can skip it. */
 const sourceHeader = 'Isochron-Source';
 const newLocations = { past: historyOf, letter: lettersOf };
 const concurrentCopies = 32;
-/** This outlasts the election of a stream leader. */
-const retryMs = 30_000;
+/** How long each step is retried. Electing a stream leader takes less time. */
+const stepTimeoutMs = 30_000;
 
 export const retryStep = <T>(clock: Clock, run: () => Promise<T>): Promise<T> =>
-  retry(run, { clock, withinMs: retryMs, isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable') });
+  retry(run, {
+    clock,
+    withinMs: stepTimeoutMs,
+    isTransient: (error) => isBrokerFailure(error, 'timeout', 'unavailable'),
+  });
 
-const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly OldStream[]> =>
+const listOldStreams = async (broker: Broker, cluster: string): Promise<readonly LegacyStream[]> =>
   (await broker.streamNames()).flatMap((name) => parseStreamName(cluster, name) ?? []);
 
 /** Returns the qualified names of the definitions that still have to be migrated, or whose migration has not finished. */
 export const findUnmigrated = async (broker: Broker, cluster: string): Promise<readonly string[]> => {
   const [streams, states] = await Promise.all([listOldStreams(broker, cluster), registeredStates(broker, cluster)]);
-  // A singleton has only a dead-letter stream, which stays where it is.
+  // Skip singletons, which have a dead-letter stream but no record streams, and are not migrated.
   const names = streams.filter(({ kind, actor }) => kind === 'record' || states.has(actor)).map(({ actor }) => actor);
   const unfinished = [...states].filter(([, state]) => state === 'migrating').map(([name]) => name);
   return [...new Set([...names, ...unfinished])].sort();
 };
 
-/** No process may be running the definition. @throws StorageLostError, LayoutUnavailableError, BrokerError */
+/**
+ * Migrates one definition, which no process may be running.
+ * @throws StorageLostError, LayoutUnavailableError, BrokerError
+ */
 export const migrate = async (options: MigrationOptions): Promise<MigratedCounts> => {
   const { broker, address, clock } = options;
   const registry = new LayoutRegistry(broker, address, clock);
@@ -75,14 +83,14 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
     if ((await step(() => registry.state())) === undefined)
       await step(async () => prepare(options, await listOwnStreams()));
     if ((await step(() => registry.replaceState(undefined, 'migrating'))) === 'migrating') {
-      await step(async () => Promise.all((await listOwnStreams()).map((stream) => freeze(options, stream))));
+      await step(async () => Promise.all((await listOwnStreams()).map((stream) => makeReadOnly(options, stream))));
       await step(() => registry.addGuard());
       for (const stream of await step(listOwnStreams))
         counts[stream.kind] += await step(() => copyStream(options, stream));
-      await step(() => markShards(options, watermarks));
+      await step(() => setInitialWatermarks(options, watermarks));
       await step(() => registry.replaceState('migrating', 'ready'));
     }
-    // This refuses the state of a later release.
+    // Called only for its check: it throws if a later release has written an unknown registry state.
     await step(() => registry.storedShardCount());
     await step(() => registry.restoreGuards());
     await step(() => watermarks.refresh());
@@ -94,12 +102,12 @@ export const migrate = async (options: MigrationOptions): Promise<MigratedCounts
   }
 };
 
-/** Does everything that is likely to fail while the definition can still run on its old streams. */
-const prepare = async (options: MigrationOptions, streams: readonly OldStream[]): Promise<void> => {
+/** Checks the server and creates the new streams. This runs first, so that a failure leaves the old layout usable. */
+const prepare = async (options: MigrationOptions, streams: readonly LegacyStream[]): Promise<void> => {
   const { broker, address } = options;
   if (!broker.fencesSubjects) throw new LayoutUnavailableError(address.name, unsafeServerText);
   const [ownLoss] = await new Watermarks(options).findLosses();
-  const loss = ownLoss ?? (await createStreams(options, shardStreamsOf(address)));
+  const loss = ownLoss ?? (await createStreams(options, shardStreamConfigs(address)));
   if (loss !== undefined) throw loss;
   if (streams.some(({ kind }) => kind === 'past')) await broker.createStream(historyOf(address).config);
   const letters = streams.find(({ kind }) => kind === 'letter');
@@ -121,33 +129,33 @@ const prepare = async (options: MigrationOptions, streams: readonly OldStream[])
 };
 const copyOverheadBytes = 200;
 
-const freeze = async ({ broker, address }: MigrationOptions, { name }: OldStream): Promise<void> => {
+const makeReadOnly = async ({ broker, address }: MigrationOptions, { name }: LegacyStream): Promise<void> => {
   await broker.editSubjects(name, () => [`iso.v1.${address.cluster}.frozen.${name}`]);
 };
 
 /** Returns where a message of an old stream goes, or undefined if it is not needed any more. */
-const targetSubject = (address: ActorAddress, { kind, shard }: OldStream, { subject, data }: StoredMessage) => {
-  if (kind !== 'record') return newLocations[kind](address).prefix + tokenIn(subject);
+const targetSubject = (address: ActorAddress, { kind, shard }: LegacyStream, { subject, data }: StoredMessage) => {
+  if (kind !== 'record') return newLocations[kind](address).prefix + tokenFromSubject(subject);
   const isRecord = splitWithToken(subject).at(-2) === 'of' && data.length > 0;
-  return isRecord ? shardNames(address, shard).record(tokenIn(subject)) : undefined;
+  return isRecord ? shardNames(address, shard).record(tokenFromSubject(subject)) : undefined;
 };
 
 /** Copies one stream, verifies the copy, and returns the number of messages. */
-const copyStream = async (options: MigrationOptions, oldStream: OldStream): Promise<number> => {
+const copyStream = async (options: MigrationOptions, oldStream: LegacyStream): Promise<number> => {
   const { broker, address, clock } = options;
   const { kind, shard } = oldStream;
   const { name } = kind === 'record' ? shardNames(address, shard).records : newLocations[kind](address).config;
   const source = broker.stream(oldStream.name);
   const target = broker.stream(name);
   let count = 0;
-  for await (const messages of pagesOf(source)) {
-    // Another migration may have finished first, after which the copies are live data.
+  for await (const messages of readInPages(source)) {
+    // Stop if a concurrent migration has finished, because further copies could overwrite live data.
     if ((await new LayoutRegistry(broker, address, clock).state()) !== 'migrating') return count;
     const copies = messages.flatMap((message) => {
       const subject = targetSubject(address, oldStream, message);
       return subject === undefined ? [] : [{ subject, message }];
     });
-    // Dead letters and history segments keep their order.
+    // Copy dead letters and history segments one at a time, to preserve their order.
     await inParallel(copies, kind === 'record' ? concurrentCopies : 1, async ({ subject, message }) => {
       const copy = await copyOnce(target, subject, message);
       const isEqual = copy && compareBytes(copy.data, message.data) === 0;
@@ -172,23 +180,23 @@ const copyOnce = async (target: Stream, subject: string, message: StoredMessage)
       while (copy !== undefined && sourceSeq(copy) < message.seq) copy = await target.next(copy.seq, subject);
       return copy;
     }
-    const { data, headers } = copyOf(message);
+    const { data, headers } = toMarkedCopy(message);
     const copy = { subject, data, headers: { ...headers, [sourceHeader]: String(message.seq) } };
     try {
       return await target.get(await target.append(copy, { lastSubjectSeq: last?.seq ?? 0 }));
     } catch (error) {
-      // The write of an earlier attempt has arrived late.
+      // A conflict means that an earlier attempt's write has arrived late. The next iteration finds that copy.
       if (!isBrokerFailure(error, 'conflict')) throw error;
     }
   }
 };
 
 /** Sets the watermarks by which a loss of the copies is detected. */
-const markShards = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
+const setInitialWatermarks = async ({ broker, address }: MigrationOptions, watermarks: Watermarks): Promise<void> => {
   await watermarks.refresh();
   for (const shard of hashSlots) {
-    const { records, saved, savedSource } = shardNames(address, shard);
-    const seq = await broker.stream(records.name).append({ subject: saved, data: new Uint8Array() });
-    for (const source of [savedSource, records.name]) watermarks.note(source, seq);
+    const { records, checkpointMarker, checkpointSource } = shardNames(address, shard);
+    const seq = await broker.stream(records.name).append({ subject: checkpointMarker, data: new Uint8Array() });
+    for (const source of [checkpointSource, records.name]) watermarks.raise(source, seq);
   }
 };

@@ -2,8 +2,9 @@
  * Decides which layout a definition uses. A key in the actors bucket lists the definitions of a namespace that use the
  * commit log. A new definition joins that list, unless its namespace already has data in the stream-per-shard layout.
  *
- * The server is the final arbiter: it refuses the guard subject of a definition that has streams of the old layout, and
- * refuses those streams once the guard exists. No definition can therefore be written in both layouts.
+ * Each listed definition has a guard: an unused subject of the log stream that overlaps the subjects of its old
+ * streams. The server allows no overlap, so it refuses the guard subject of a definition that has streams of the old
+ * layout, and refuses those streams once the guard exists. No definition can therefore be written in both layouts.
  */
 import { z } from 'zod';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
@@ -17,21 +18,21 @@ import { Watermarks } from '../distributed/watermarks.ts';
 import { retry } from '../retry.ts';
 import { defaultShardCount } from '../shardCounts.ts';
 import type { StoredEntry } from './logEntry.ts';
-import { sealed, showsShardCount } from './logEntry.ts';
+import { hasReliableShardCount, sealedShardCount } from './logEntry.ts';
 import { readHead } from './logTail.ts';
-import { guardSubject, isLogStream, logsOf, pairNumbers, shardStreamsOf } from './names.ts';
+import { describeLogStream, guardSubject, isLogStream, pairNumbers, shardStreamConfigs } from './names.ts';
 import { createStreams } from './streams.ts';
 
 export type LayoutName = 'commit-log' | 'stream-per-shard';
 
 /** The state of each definition, by its qualified name. A later version may add states. */
 const statesSchema = z.record(z.string(), z.string());
-type States = ReadonlyMap<string, string>;
+type StatesByDefinition = ReadonlyMap<string, string>;
 
 const keyPrefix = 'layout.=';
-const contentionMs = 30_000;
+const conflictRetryTimeoutMs = 30_000;
 
-const decodeStates = (data: Uint8Array | undefined): States =>
+const decodeStates = (data: Uint8Array | undefined): StatesByDefinition =>
   new Map(data?.length ? Object.entries(statesSchema.parse(JSON.parse(fromUtf8(data)))) : []);
 
 export class LayoutUnavailableError extends IsochronError {
@@ -47,7 +48,7 @@ const laterVersionText = 'it was written by a later version of Isochron';
 
 const unfinishedMigrationText = 'its migration has not finished. Run `isochron migrate` again';
 
-/** Release 0.5 opens only the state `ready`, which implies 32 shards. */
+/** Returns the registry state of a usable definition. Release 0.5 knows only `ready`, which implies 32 shards. */
 export const readyState = (shardCount: number | undefined): string =>
   shardCount === undefined ? 'ready' : `shards-${shardCount}`;
 export const reshardingState = (shardCount: number): string => `resharding-${shardCount}`;
@@ -63,7 +64,10 @@ export const reshardingTarget = (state: string | undefined): number | undefined 
 /** Whether the data is in the commit log, as opposed to the old layout or the middle of its migration. */
 export const usesCommitLog = (state: string | undefined): boolean => state !== undefined && state !== 'migrating';
 
-/** @throws LayoutUnavailableError unless the definition can be opened */
+/**
+ * Returns the shard count in a registry state, or undefined for `ready`.
+ * @throws LayoutUnavailableError unless the definition can be opened
+ */
 const parseReadyState = (name: string, state: string): number | undefined => {
   const shardCount = parseCount('shards-', state);
   if (state === readyState(shardCount)) return shardCount;
@@ -71,21 +75,25 @@ const parseReadyState = (name: string, state: string): number | undefined => {
   throw new LayoutUnavailableError(name, isUnfinished ? unfinishedMigrationText : laterVersionText);
 };
 
-/** A process that outlives a migration would read and write the wrong logs. @throws LayoutUnavailableError */
+/**
+ * Checks that a log has the shard count that this process started with. After resharding, the process would otherwise
+ * use the wrong logs.
+ * @throws LayoutUnavailableError
+ */
 export const checkShardCount = ({ name, storedShardCount }: ActorAddress, head: StoredEntry): void => {
-  if (showsShardCount(head) && head.shardCount !== storedShardCount)
+  if (hasReliableShardCount(head) && head.shardCount !== storedShardCount)
     throw new LayoutUnavailableError(name, 'its shard count has changed. Restart this process');
 };
 
 /** Reads a definition's state from its logs, because the registry may have been deleted with its bucket. */
 const recoverState = async (broker: Broker, address: ActorAddress, clock: Clock): Promise<string | undefined> => {
   for (const pair of pairNumbers) {
-    const { config, prefix } = logsOf(address, pair);
+    const { config, prefix } = describeLogStream(address, pair);
     const stream = broker.stream(config.name);
     const { subjects = {} } = (await currentState(stream, clock, `${prefix}*`).catch(undefinedIfMissing)) ?? {};
     for (const subject of Object.keys(subjects)) {
       const head = await readHead(stream, subject);
-      if (showsShardCount(head) && head.shardCount !== sealed) return readyState(head.shardCount);
+      if (hasReliableShardCount(head) && head.shardCount !== sealedShardCount) return readyState(head.shardCount);
     }
   }
   return undefined;
@@ -131,15 +139,15 @@ export class LayoutRegistry {
     if (state === undefined) return { layout: 'stream-per-shard' };
     const storedShardCount = parseReadyState(name, state);
     if (!this.#broker.fencesSubjects) throw new LayoutUnavailableError(name, unsafeServerText);
-    // A missing stream is reported as lost data when a shard is claimed.
+    // A missing stream can be ignored here, because claiming a shard reports it as lost data.
     await this.restoreGuards().catch(undefinedIfMissing);
     return { layout: 'commit-log', storedShardCount };
   }
 
   async #register(shardCount: number): Promise<string | undefined> {
     if (!(await this.#tryAddGuard())) return undefined;
-    const recovered = await recoverState(this.#broker, this.#address, this.#clock);
-    return this.replaceState(undefined, recovered ?? readyState(shardCount));
+    const recoveredState = await recoverState(this.#broker, this.#address, this.#clock);
+    return this.replaceState(undefined, recoveredState ?? readyState(shardCount));
   }
 
   /** Sets the state if it is the expected one or missing, and returns the resulting state. */
@@ -155,7 +163,7 @@ export class LayoutRegistry {
       return state;
     };
     const isTransient = (error: unknown): boolean => isBrokerFailure(error, 'conflict');
-    return retry(attempt, { clock: this.#clock, withinMs: contentionMs, isTransient });
+    return retry(attempt, { clock: this.#clock, withinMs: conflictRetryTimeoutMs, isTransient });
   }
 
   /** @throws BrokerError `conflict` if a stream of the old layout still listens on the definition's subjects */
@@ -163,25 +171,29 @@ export class LayoutRegistry {
     await this.#addGuards([this.#address.name]);
   }
 
-  /** A stream's configuration has no compare-and-set, so a process that adds a guard may drop one that was just added. */
+  /**
+   * Adds the missing guard subjects of all registered definitions. It repeats until none is missing, because updates of
+   * a stream's configuration have no compare-and-set and may overwrite each other.
+   */
   async restoreGuards(): Promise<void> {
     const listGuarded = async () =>
       [...(await this.#read())].flatMap(([name, state]) => (usesCommitLog(state) ? [name] : []));
-    while (await this.#addGuards(await listGuarded()));
+    let hasAddedGuards = true;
+    while (hasAddedGuards) hasAddedGuards = await this.#addGuards(await listGuarded());
   }
 
   #addGuards(names: readonly string[]): Promise<boolean> {
     const guards = names.map((name) => guardSubject({ ...this.#address, name }));
-    return this.#broker.editSubjects(logsOf(this.#address, 0).config.name, (subjects) => [
+    return this.#broker.editSubjects(describeLogStream(this.#address, 0).config.name, (subjects) => [
       ...new Set([...subjects, ...guards]),
     ]);
   }
 
-  async #read(): Promise<States> {
+  async #read(): Promise<StatesByDefinition> {
     return decodeStates((await this.#bucket.get(this.#key).catch(undefinedIfMissing))?.value);
   }
 
-  /** Returns whether a definition that is not registered now has its guard. */
+  /** Creates the streams and the guard subject of a new definition. Returns false if it has to use the old layout. */
   async #tryAddGuard(): Promise<boolean> {
     const broker = this.#broker;
     const address = this.#address;
@@ -196,10 +208,10 @@ export class LayoutRegistry {
     // A watermark without its stream means that the old data was lost, which must not look like a new definition.
     const oldDefinitions = definitionsWithShardStreams([...streams, ...watermarks.sources]);
     const isOldNamespace =
-      !streams.includes(logsOf(address, 0).config.name) &&
+      !streams.includes(describeLogStream(address, 0).config.name) &&
       oldDefinitions.some((actor) => namespaceOf(actor) === namespaceOf(address.name));
     if (isOldNamespace || oldDefinitions.includes(address.name)) return false;
-    const loss = await createStreams({ broker, address, clock: this.#clock }, shardStreamsOf(address));
+    const loss = await createStreams({ broker, address, clock: this.#clock }, shardStreamConfigs(address));
     if (loss !== undefined) throw loss;
     return this.addGuard().then(
       () => true,
@@ -209,7 +221,7 @@ export class LayoutRegistry {
 }
 
 /** Returns the state of every registered definition in all namespaces. */
-export const registeredStates = async (broker: Broker, cluster: string): Promise<States> => {
+export const registeredStates = async (broker: Broker, cluster: string): Promise<StatesByDefinition> => {
   const bucket = new Bucket(broker, actorsBucket(cluster));
   const { subjects = {} } = (await bucket.stream.state(bucket.subjectOf('layout.*')).catch(undefinedIfMissing)) ?? {};
   const keys = Object.keys(subjects).map((subject) => subject.slice(bucket.subjectOf('').length));

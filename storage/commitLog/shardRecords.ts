@@ -1,23 +1,27 @@
-/** The records of an owned shard. It reads them from the tail or the record stream, and moves them from one to the other. */
+/**
+ * Reads and checkpoints the records of a shard that this process owns. A record's current version is in the tail (the
+ * log entries since the last checkpoint), or else in the record stream. A checkpoint copies the tail to the record
+ * stream in batches called rounds. In a full store, it borrows reserved space from `distributed/space/ballast.ts`.
+ */
 
 import { coalesced } from '../../timing/promises.ts';
 import type { StoredRecord } from '../actorStorage.ts';
 import type { Stream } from '../broker.ts';
 import { type BrokerError, isBrokerFailure } from '../broker.ts';
-import { UnprovenRecords } from '../distributed/deposedLeader.ts';
+import { StaleRecordGuard } from '../distributed/deposedLeader.ts';
 import { slotsPerShard } from '../distributed/layout.ts';
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError } from '../distributed/provenRead.ts';
-import type { RecordTime } from '../distributed/recordTime.ts';
-import { ballastOf } from '../distributed/space/ballast.ts';
+import type { ClockSkewCorrector } from '../distributed/recordTime.ts';
+import { getBallast } from '../distributed/space/ballast.ts';
 import { streamFullError } from '../distributed/space/spaceReserve.ts';
 import type { Watermarks } from '../distributed/watermarks.ts';
-import type { Round } from './checkpointRound.ts';
+import type { CheckpointRound } from './checkpointRound.ts';
 import { nextRound } from './checkpointRound.ts';
 import { DueIndex } from './dueIndex.ts';
 import type { LogEntry, StoredEntry } from './logEntry.ts';
 import type { LoggedChange } from './logTail.ts';
-import { type LogTail, messageBytes } from './logTail.ts';
+import { type LogTail, messageOverheadBytes } from './logTail.ts';
 import type { LogWriter } from './logWriter.ts';
 import type { ShardNames } from './names.ts';
 import { indexHeader } from './names.ts';
@@ -27,14 +31,16 @@ import { RecordStream } from './recordStream.ts';
 import { TokenFilter } from './tokenFilter.ts';
 
 const roundRecordsPerSlot = 64;
-/** The size of a round in a full store, which has to fit into the space that the ballast lends. */
+/**
+ * Size limit of a checkpoint round in a full store, where the round must fit into the space freed by removing ballast.
+ */
 const smallRoundBytes = 16_000;
 
 interface ShardRecordsOptions {
   readonly names: ShardNames;
   readonly log: LogWriter;
   readonly tail: LogTail;
-  readonly time: RecordTime;
+  readonly time: ClockSkewCorrector;
   readonly isStopped: () => boolean;
   /** Called with the sequence number of the message that ends a checkpoint. */
   readonly onSaved: (seq: number) => void;
@@ -43,19 +49,19 @@ interface ShardRecordsOptions {
   readonly purgeLog: () => Promise<void>;
 }
 
-/** It changes whenever a loss is accepted for one of the shard's two streams. */
-export const shardGeneration = (watermarks: Watermarks, { logSource, savedSource }: ShardNames): number =>
-  watermarks.generationOf(logSource) + watermarks.generationOf(savedSource);
+/** Returns a number that changes whenever an operator accepts a data loss in the shard's log or record stream. */
+export const shardGeneration = (watermarks: Watermarks, { logSource, checkpointSource }: ShardNames): number =>
+  watermarks.generationOf(logSource) + watermarks.generationOf(checkpointSource);
 
 export class ShardRecords {
   readonly stream: Stream;
-  readonly unproven: UnprovenRecords;
+  readonly staleReadGuard: StaleRecordGuard;
   readonly tokens: TokenFilter;
   readonly dueIndex: DueIndex;
   readonly #context: LayoutContext;
   readonly #options: ShardRecordsOptions;
   readonly #records: RecordStream;
-  /** It is set from the time that a checkpoint finds the store full until one succeeds. */
+  /** The error of a checkpoint that found the store full. Until a checkpoint succeeds, later ones use small rounds. */
   #fullError: BrokerError | undefined;
 
   constructor(context: LayoutContext, options: ShardRecordsOptions) {
@@ -66,10 +72,10 @@ export class ShardRecords {
     this.#context = context;
     this.#options = options;
     this.stream = stream;
-    this.unproven = new UnprovenRecords(stream, context, verify);
+    this.staleReadGuard = new StaleRecordGuard(stream, context, verify);
     this.tokens = new TokenFilter({ stream, names, tail, context, verify });
     this.#records = new RecordStream(stream, slotsPerShard(address), (subject, knownSeq) =>
-      readCheckpointed(context, names, subject, () => this.unproven.read(subject, knownSeq)),
+      readCheckpointed(context, names, subject, () => this.staleReadGuard.read(subject, knownSeq)),
     );
     this.dueIndex = new DueIndex({
       records: this.#records,
@@ -81,30 +87,33 @@ export class ShardRecords {
     });
   }
 
-  /** The two streams are flushed independently, so a power cut may roll back the records and leave the log intact. */
+  /**
+   * Checks that the record stream still has the last checkpoint. A power cut may roll back that stream and leave the
+   * log intact, because the server flushes them independently.
+   */
   async verify(): Promise<void> {
     const { watermarks } = this.#context;
-    const { saved, savedSource } = this.#options.names;
-    const expectedSeq = watermarks.markOf(savedSource);
-    if (expectedSeq === 0 || ((await this.stream.last(saved))?.seq ?? 0) >= expectedSeq) return;
-    await watermarks.verify(savedSource);
+    const { checkpointMarker, checkpointSource } = this.#options.names;
+    const expectedSeq = watermarks.acknowledgedSeq(checkpointSource);
+    if (expectedSeq === 0 || ((await this.stream.last(checkpointMarker))?.seq ?? 0) >= expectedSeq) return;
+    await watermarks.verify(checkpointSource);
     throw outdatedError();
   }
 
   async get(token: string): Promise<StoredRecord | undefined> {
     const { names, tail, time } = this.#options;
     const change = tail.changes.get(token);
-    if (change !== undefined) return change.data && { data: change.data, aheadMs: this.#aheadMsOf(change) };
+    if (change !== undefined) return change.data && { data: change.data, aheadMs: this.#writerClockAheadMs(change) };
     if (!this.tokens.mayContain(token)) {
       this.#records.noteAbsent(names.record(token));
       return undefined;
     }
     const message = await this.#records.get(names.record(token));
     if (message === undefined) this.tokens.noteMiss();
-    return message && { data: message.data, aheadMs: time.aheadMsOf(message) };
+    return message && { data: message.data, aheadMs: time.writerClockAheadMs(message) };
   }
 
-  /** The due index must be valid. */
+  /** Returns the indexed due times, updated with the changes in the log. The index must have been loaded or rebuilt. */
   dueTimes(): ReadonlyMap<string, number> {
     const dueTimes = this.dueIndex.toMap();
     for (const [token, change] of this.#options.tail.changes) {
@@ -115,7 +124,10 @@ export class ShardRecords {
     return dueTimes;
   }
 
-  /** Returns the log's tombstone count with some added. The count restarts after a compaction by any process. */
+  /**
+   * Returns the tombstone count stored in the log, plus `added`. The stored count is ignored if a compaction has run
+   * since.
+   */
   async countTombstones(added: number): Promise<NonNullable<LogEntry['tombstones']>> {
     const { names, log } = this.#options;
     const compactionSeq = (await this.stream.last(names.filler))?.seq ?? 0;
@@ -138,30 +150,34 @@ export class ShardRecords {
     }
   }
 
-  #nextRound(target: StoredEntry, bytesMax?: number): Round {
+  #nextRound(target: StoredEntry, bytesMax?: number): CheckpointRound {
     return nextRound(this.#options.tail, target, roundRecordsPerSlot * slotsPerShard(this.#context.address), bytesMax);
   }
 
-  /** Frees what needs no copying, and then saves a round only if it can finish, because each attempt grows the log. */
+  /**
+   * Runs one checkpoint round in a full store. It first removes deleted records and superseded entries, which needs no
+   * copying. Records are copied only if they fit, because even a failed attempt appends to the log.
+   */
   async #saveInFullStore(target: StoredEntry, fullError: BrokerError): Promise<void> {
     const { names, log, tail } = this.#options;
-    const ballast = ballastOf(this.#context);
+    const ballast = getBallast(this.#context);
     await this.#records.removeDeleted(
       new Map(Array.from(tail.changes, ([token, change]) => [names.record(token), change])),
     );
     const emptyRound = this.#nextRound(target, 0);
-    if (emptyRound.upTo.index > log.head.savedIndex) return ballast.spend(() => this.#saveRound(emptyRound));
+    if (emptyRound.upTo.index > log.head.savedIndex)
+      return ballast.writeUsingReserve(() => this.#saveRound(emptyRound));
     const round = this.#nextRound(target, smallRoundBytes);
     const save = async (): Promise<void> => {
       const { bytes, maxBytes = Number.POSITIVE_INFINITY } = await this.stream.state();
-      if (bytes + round.bytes + messageBytes > maxBytes) throw streamFullError(names.records.name);
+      if (bytes + round.bytes + messageOverheadBytes > maxBytes) throw streamFullError(names.records.name);
       await this.#saveRound(round);
     };
     const hasOnlyDeletions = round.changes.every(([, { data }]) => data === undefined);
-    await (hasOnlyDeletions ? ballast.spend(save) : ballast.lend(fullError, save));
+    await (hasOnlyDeletions ? ballast.writeUsingReserve(save) : ballast.runWithHalfReserve(fullError, save));
   }
 
-  async #saveRound({ changes, upTo }: Round): Promise<void> {
+  async #saveRound({ changes, upTo }: CheckpointRound): Promise<void> {
     const { names, log, isStopped, onSaved, onTombstones, purgeLog } = this.#options;
     for (const [token, change] of changes) this.dueIndex.set(token, this.#correctedDueMs(change));
     const indexUpdate = this.dueIndex.prepareUpdate(this.#fullError === undefined);
@@ -172,12 +188,12 @@ export class ShardRecords {
       await this.verify();
       await this.#records.save(versions, () => log.update());
       onTombstones(deletionCount);
-      // The next message would hide a rollback that has happened in the meantime.
+      // Check for a rollback again, because the new checkpoint marker would make the stream look complete.
       await this.verify();
-      const savedSeq = await this.stream.append({ subject: names.saved, data: new Uint8Array() });
+      const savedSeq = await this.stream.append({ subject: names.checkpointMarker, data: new Uint8Array() });
       onSaved(savedSeq);
-      await this.unproven.awaitStepDown(savedSeq, log, () => !isStopped());
-      // The next owner repeats the checkpoint, and waits for the replica in turn.
+      await this.staleReadGuard.awaitStepDown(savedSeq, log, () => !isStopped());
+      // A stop cuts the wait short, so the log must not be trimmed. The next owner repeats this checkpoint.
       if (isStopped()) return;
     }
     await log.update({
@@ -197,17 +213,17 @@ export class ShardRecords {
       data: change.data,
       headers: () => ({
         [indexHeader]: String(change.entry.index),
-        ...time.recordHeaders(change.dueMs, this.#aheadMsOf(change)),
+        ...time.recordHeaders(change.dueMs, this.#writerClockAheadMs(change)),
       }),
     };
   }
 
-  /** The due time 0 means at once, on any clock. */
+  /** Converts a change's due time to this process's clock. The time 0 means "immediately", and is left unchanged. */
   #correctedDueMs(change: LoggedChange): number | undefined {
-    return change.dueMs && change.dueMs - this.#aheadMsOf(change);
+    return change.dueMs && change.dueMs - this.#writerClockAheadMs(change);
   }
 
-  #aheadMsOf({ dueMs, entry }: LoggedChange): number {
-    return dueMs === undefined ? 0 : this.#options.time.aheadMsOf(entry.timestamp);
+  #writerClockAheadMs({ dueMs, entry }: LoggedChange): number {
+    return dueMs === undefined ? 0 : this.#options.time.writerClockAheadMs(entry.timestamp);
   }
 }

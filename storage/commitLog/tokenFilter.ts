@@ -1,6 +1,7 @@
 /**
- * A Bloom filter of a shard's tokens, with which its owner creates a record without first asking the server for it. The
- * filter is built from a listing of subjects, and only once reads of absent records have cost as much as that listing.
+ * A Bloom filter of the tokens (encoded actor keys) in a shard. It lets the shard's owner create a new record without
+ * first asking the server whether the record exists. Building the filter requires a listing of subjects, so it is built
+ * only after misses (reads of absent records) have cost as much as that listing.
  */
 import { crc32 } from 'node:zlib';
 import type { Stream } from '../broker.ts';
@@ -9,14 +10,14 @@ import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { listSubjects } from '../distributed/provenRead.ts';
 import type { LogTail } from './logTail.ts';
 import type { ShardNames } from './names.ts';
-import { pairNumbers, tokenIn } from './names.ts';
+import { pairNumbers, tokenFromSubject } from './names.ts';
 
 /** A read costs about as much as listing this many subjects. */
 const subjectsPerRead = 32;
 const missesMin = 16;
-/** The server splits a longer listing into pages, between which a subject could be skipped. */
-const listingMax = 100_000;
-/** With one hash function, these sizes give between 3% and 12% of false positives. A fuller filter is built again. */
+/** The server's page size for subject listings. Longer listings are not used, because paging could skip a subject. */
+const listedSubjectsMax = 100_000;
+/** Bits per token in a new filter (3% false positives), and the minimum before the filter is rebuilt (12%). */
 const bitsPerToken = { first: 32, min: 8 };
 const tokensMin = 8_192;
 
@@ -34,7 +35,7 @@ export class TokenFilter {
   #state: 'absent' | 'building' | 'ready' = 'absent';
   #bits = new Uint8Array();
   #setBitCount = 0;
-  #misses = 0;
+  #missCount = 0;
   #buildAtMisses = missesMin;
 
   constructor(options: TokenFilterOptions) {
@@ -42,13 +43,13 @@ export class TokenFilter {
   }
 
   mayContain(token: string): boolean {
-    return this.#state !== 'ready' || this.#isSet(this.#bitOf(token));
+    return this.#state !== 'ready' || this.#isSet(this.#bitIndex(token));
   }
 
   /** Must be called with every token that is committed. */
   add(token: string): void {
     if (this.#bits.length === 0) return;
-    const bit = this.#bitOf(token);
+    const bit = this.#bitIndex(token);
     if (this.#isSet(bit)) return;
     this.#bits[bit >> 3] = (this.#bits[bit >> 3] ?? 0) | (1 << (bit & 7));
     this.#setBitCount++;
@@ -57,11 +58,11 @@ export class TokenFilter {
   /** Reports that the server was asked for a record that does not exist. */
   noteMiss(): void {
     const { reporter } = this.#options.context;
-    const isCrowded = this.#setBitCount * bitsPerToken.min > 8 * this.#bits.length;
-    const needsBuild = this.#state === 'absent' || (this.#state === 'ready' && isCrowded);
-    if (++this.#misses < this.#buildAtMisses || !needsBuild) return;
+    const isSaturated = this.#setBitCount * bitsPerToken.min > 8 * this.#bits.length;
+    const needsBuild = this.#state === 'absent' || (this.#state === 'ready' && isSaturated);
+    if (++this.#missCount < this.#buildAtMisses || !needsBuild) return;
     this.#state = 'building';
-    this.#buildAtMisses = 2 * this.#misses;
+    this.#buildAtMisses = 2 * this.#missCount;
     this.#build().then(
       (isComplete) => {
         this.#state = isComplete ? 'ready' : 'absent';
@@ -74,30 +75,33 @@ export class TokenFilter {
     );
   }
 
-  /** Returns false if the stream is too large. */
+  /** Fills the filter from a listing of subjects. Returns false if the listing would be too long. */
   async #build(): Promise<boolean> {
     const { stream, names, tail, context, verify } = this.#options;
     const { subjectCount } = await stream.state();
     const tokensPerSlot = Math.ceil((subjectCount * pairNumbers.length) / hashSlotCount);
     const tokenCount = tokensPerSlot * names.recordFilters.length;
-    if (tokenCount > this.#misses * subjectsPerRead || tokensPerSlot > listingMax / 2) return false;
+    if (tokenCount > this.#missCount * subjectsPerRead || tokensPerSlot > listedSubjectsMax / 2) return false;
     this.#bits = new Uint8Array((Math.max(tokensMin, tokenCount + tail.changes.size) * bitsPerToken.first) / 8);
     this.#setBitCount = 0;
-    // Each record is in the tail, or in a checkpoint up to this one, or will be committed and added later.
+    // No token is missed: each is in the log's tail, or in the listing below, or is added by a later commit.
     for (const token of tail.changes.keys()) this.add(token);
-    const checkpointSeq = context.watermarks.markOf(names.savedSource);
+    const checkpointSeq = context.watermarks.acknowledgedSeq(names.checkpointSource);
     await verify();
     for (const filter of names.recordFilters) {
       const subjects = await listSubjects(stream, context.clock, filter, checkpointSeq);
-      if (subjects.length >= listingMax) return false;
-      for (const subject of subjects) this.add(tokenIn(subject));
+      if (subjects.length >= listedSubjectsMax) return false;
+      for (const subject of subjects) this.add(tokenFromSubject(subject));
     }
     await verify();
     return true;
   }
 
-  /** The lowest bits of the checksum choose the shard, so they are the same for many of its tokens. */
-  #bitOf(token: string): number {
+  /**
+   * Hashes a token to a bit index. The checksum's lowest bits are dropped, because they select the shard and vary
+   * little.
+   */
+  #bitIndex(token: string): number {
     return Math.floor(crc32(token) / hashSlotCount) % (8 * this.#bits.length);
   }
 

@@ -6,7 +6,7 @@
 import type { Clock } from '../../timing/clock.ts';
 import { type Broker, BrokerError, type IncomingMessage, type Subscription } from '../broker.ts';
 
-/** The number of acknowledgements that are kept if they arrive before anything waits for them. */
+/** Maximum number of buffered acknowledgements that arrived before a caller began to wait for them. */
 const earlyAcksMax = 256;
 
 export class AckReceiver {
@@ -32,7 +32,7 @@ export class AckReceiver {
   }
 
   /** Resolves with the sequence number of the write. @throws BrokerError as `Stream.append` does */
-  async stored(name: string, timeoutMs: number): Promise<number> {
+  async waitForAck(name: string, timeoutMs: number): Promise<number> {
     const ack = this.#earlyAcks.get(name) ?? (await this.#wait(name, timeoutMs));
     this.#earlyAcks.delete(name);
     return this.#broker.readAck(ack);

@@ -1,8 +1,11 @@
-/** The JetStream limits of a NATS account: what fits into them, and which ones an old server enforces unsafely. */
+/**
+ * Checks whether new streams fit into a NATS account's JetStream limits, and lists the data risks of old server
+ * versions.
+ */
 import type { JetStreamAccountStats, StreamConfig } from '@nats-io/jetstream';
 import { isAtLeast, limitsVersionMin, replicatedVersionMin } from '../../bus/nats/versions.ts';
 
-/** A limit that the account does not have is infinite. */
+/** An account's JetStream limits. A limit that is not set is `Infinity`. */
 export interface AccountLimits {
   readonly streams: number;
   readonly bytes: number;
@@ -16,7 +19,7 @@ export type StreamSize = Pick<StreamConfig, 'name' | 'max_bytes' | 'num_replicas
 
 const orInfinite = (limit: number): number => (limit > 0 ? limit : Number.POSITIVE_INFINITY);
 
-export const limitsOf = (account: JetStreamAccountStats, replicas: number): AccountLimits => {
+export const parseAccountLimits = (account: JetStreamAccountStats, replicas: number): AccountLimits => {
   const tiers = new Map(Object.entries(account.tiers ?? {}));
   const tier = [replicas, 1].find((count) => tiers.has(`R${count}`));
   const { limits } = tiers.get(`R${tier}`) ?? account;
@@ -31,20 +34,22 @@ export const limitsOf = (account: JetStreamAccountStats, replicas: number): Acco
 
 /** The storage that is divided among the streams if the account requires sizes but has no total limit. */
 const assumedAccountBytes = 4 * 2 ** 30;
-/** Most streams hold little. This share also fits the 32 shard streams of a definition in the older layout. */
-const defaultShare = 1 / 40;
+/**
+ * The default fraction of the account's storage per stream. It is small enough for the 32 streams of the older layout.
+ */
+const defaultStorageFraction = 1 / 40;
 
 /**
  * Chooses `max_bytes` for an account that requires it. The server reserves that much space, so a stream takes only a
  * share and leaves the rest for the streams that are created later.
  */
-export const defaultMaxBytes = (limits: AccountLimits, replicas: number, share = defaultShare): number => {
+export const defaultMaxBytes = (limits: AccountLimits, replicas: number, share = defaultStorageFraction): number => {
   const total = Number.isFinite(limits.bytes) ? limits.bytes / (limits.tier ?? replicas) : assumedAccountBytes;
   return Math.floor(Math.min(total * share, limits.bytesPerStream));
 };
 
 export interface ExceededLimit {
-  readonly of: 'streams' | 'bytes';
+  readonly resource: 'streams' | 'bytes';
   readonly reason: string;
 }
 
@@ -56,12 +61,12 @@ export const findExceededLimit = (
 ): ExceededLimit | undefined => {
   const { tier } = limits;
   const streamsInTier = accountStreams.filter(({ num_replicas }) => tier === undefined || num_replicas === tier);
-  // Another process may be creating the same streams.
+  // Do not count a planned stream twice if another process has just created it.
   const newStreams = plannedStreams.filter(({ name }) => !accountStreams.some((stream) => stream.name === name));
   if (newStreams.length === 0) return undefined;
   if (streamsInTier.length + newStreams.length > limits.streams) {
     const counts = `the account allows ${limits.streams} streams and has ${streamsInTier.length}, but needs ${newStreams.length} more`;
-    return { of: 'streams', reason: `maximum number of streams reached: ${counts}` };
+    return { resource: 'streams', reason: `maximum number of streams reached: ${counts}` };
   }
   const sumReservations = (streams: readonly StreamSize[]): number =>
     streams.reduce(
@@ -72,7 +77,7 @@ export const findExceededLimit = (
   const neededBytes = sumReservations(newStreams);
   if (neededBytes === 0 || reservedBytes + neededBytes <= limits.bytes) return undefined;
   const sizes = `the account allows ${limits.bytes} bytes and has reserved ${reservedBytes}, but needs ${neededBytes} more`;
-  return { of: 'bytes', reason: `insufficient storage resources available: ${sizes}` };
+  return { resource: 'bytes', reason: `insufficient storage resources available: ${sizes}` };
 };
 
 export interface ServerRisk {

@@ -7,12 +7,14 @@ import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import { BrokerError, isBrokerFailure } from '../broker.ts';
 
-/** A stream that another process has just created is also listed, so the read is repeated before it fails. */
+/**
+ * Maximum attempts to read a stream that is listed but not found, as happens just after another process has created it.
+ */
 const attemptsMax = 4;
 const retryMs = 100;
 
 /** @throws BrokerError `missing` only if `isListed` confirms it, and otherwise `unavailable` */
-export const confirmingMissing = async <T>(
+export const readConfirmingAbsence = async <T>(
   clock: Clock,
   read: () => Promise<T>,
   isListed: () => Promise<boolean>,

@@ -20,23 +20,36 @@ export interface QuorumWatchOptions {
   readonly connection: NatsConnection;
   readonly manager: Promise<JetStreamManager>;
   readonly clock: Clock;
-  /** The unit of all periods, 500 ms by default. A longer one suits a connection whose replies queue behind bulk data. */
+  /**
+   * The duration of a tick, in which all timeouts are counted. Default: 500 ms. Use more if replies queue behind bulk
+   * data.
+   */
   readonly tickMs?: number;
   /** Called once when the quorum is lost, and once when it is reachable again. */
   readonly onChange?: ((hasQuorum: boolean, server: string) => void) | undefined;
 }
 
-/** Silence is counted in ticks rather than in time, which excuses a blocked event loop. */
+/**
+ * Timeouts are counted in timer ticks instead of elapsed time, so that a blocked event loop does not look like a lost
+ * quorum.
+ */
 const defaultTickMs = 500;
-/** Leaders contact their followers once a second, so evidence from a healthy stream can be that old. */
-const probeTicks = 3;
-const suspectTicks = 5;
-/** The other servers cannot elect a new leader sooner, so until then no read is stale. */
-const distrustReadsTicks = 7;
-const switchServerTicks = 8;
+/**
+ * Probing starts after this many ticks without evidence of a quorum. Even a healthy stream's evidence can be a second
+ * old.
+ */
+const probeAfterTicks = 3;
+const suspectAfterTicks = 5;
+/**
+ * Reads are rejected after this many ticks without a quorum. Earlier reads are safe, because an election takes longer.
+ */
+const rejectReadsAfterTicks = 7;
+const switchServerAfterTicks = 8;
 /** The time that the next server gets to show a quorum. */
 const newServerGraceTicks = 4;
-/** With this many streams, it is unlikely that one server led them all. */
+/**
+ * The number of streams to probe when a lost quorum is suspected. One failed server is unlikely to have led them all.
+ */
 const probeSampleSize = 12;
 /** A server stops advertising the peers that it cannot reach, so their addresses are remembered for this long. */
 const addressRetentionTicks = 120;
@@ -47,10 +60,10 @@ export class QuorumWatch {
   /** The streams to probe, with the one that last had a quorum at the end. */
   #streams = new Set<string>();
   /** The tick at which each server was last advertised. */
-  readonly #addresses = new Map<string, number>();
+  readonly #lastSeenTickByAddress = new Map<string, number>();
   #tick = 0;
   #lastQuorumTick = 0;
-  #switchServerTick = 0;
+  #earliestSwitchTick = 0;
   #hasSwitchedServer = false;
   readonly #timeout: Timeout;
 
@@ -63,7 +76,7 @@ export class QuorumWatch {
 
   /** Whether a read may have been answered by a deposed leader. */
   get isInDoubt(): boolean {
-    return this.#tick - this.#lastQuorumTick >= distrustReadsTicks;
+    return this.#tick - this.#lastQuorumTick >= rejectReadsAfterTicks;
   }
 
   /** Adds a stream to probe. It need not exist yet. Nothing is probed unless the server is part of a cluster. */
@@ -81,13 +94,13 @@ export class QuorumWatch {
 
   /** Probes at once, so that reads resume soon after a reconnect. */
   reconnected(): void {
-    this.#switchServerTick = this.#tick + newServerGraceTicks;
+    this.#earliestSwitchTick = this.#tick + newServerGraceTicks;
     this.#probe(probeSampleSize);
   }
 
   #schedule(): void {
     const { connection } = this.#options;
-    for (const address of connection.info?.connect_urls ?? []) this.#addresses.set(address, this.#tick);
+    for (const address of connection.info?.connect_urls ?? []) this.#lastSeenTickByAddress.set(address, this.#tick);
     this.#timeout.start(this.#tickMs, () => {
       this.#tick++;
       this.#check();
@@ -98,8 +111,8 @@ export class QuorumWatch {
   #check(): void {
     if (this.#streams.size === 0) this.committed();
     const silentTicks = this.#tick - this.#lastQuorumTick;
-    if (silentTicks >= probeTicks) this.#probe(silentTicks >= suspectTicks ? probeSampleSize : 1);
-    if (silentTicks >= switchServerTicks && this.#tick >= this.#switchServerTick) this.#switchServer();
+    if (silentTicks >= probeAfterTicks) this.#probe(silentTicks >= suspectAfterTicks ? probeSampleSize : 1);
+    if (silentTicks >= switchServerAfterTicks && this.#tick >= this.#earliestSwitchTick) this.#switchServer();
   }
 
   #probe(count: number): void {
@@ -113,18 +126,19 @@ export class QuorumWatch {
       const info = await fetchLeaderInfo(connection, await manager, stream);
       const ageMs = quorumAgeMs(info);
       this.#streams.delete(stream);
-      // A stream with one replica says nothing about the other servers.
+      // Stop probing a stream with one replica, because it cannot show whether other servers are reachable.
       if (info.config.num_replicas > 1) this.#streams.add(stream);
       this.#recordQuorum(sentTick - Math.floor(ageMs / this.#tickMs));
     } catch (error) {
-      // The metadata leader reports missing streams. Any other failure is the silence that this class counts.
+      // Only a metadata leader reports a missing stream, which proves a quorum. Other errors just leave the timeout
+      // running.
       if (isStreamMissing(error)) this.#recordQuorum(sentTick);
     }
   }
 
   #recordQuorum(tick: number): void {
     this.#lastQuorumTick = Math.max(this.#lastQuorumTick, tick);
-    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= suspectTicks) return;
+    if (!this.#hasSwitchedServer || this.#tick - this.#lastQuorumTick >= suspectAfterTicks) return;
     this.#hasSwitchedServer = false;
     this.#options.onChange?.(true, this.#options.connection.getServer());
   }
@@ -132,14 +146,14 @@ export class QuorumWatch {
   #switchServer(): void {
     const { connection, onChange } = this.#options;
     const server = connection.getServer();
-    this.#switchServerTick = this.#tick + newServerGraceTicks;
-    // The client is already looking for another server.
+    this.#earliestSwitchTick = this.#tick + newServerGraceTicks;
+    // An empty address means that the client is already reconnecting.
     if (server === '') return;
     if (!this.#hasSwitchedServer) onChange?.(false, server);
     this.#hasSwitchedServer = true;
-    for (const [address, tick] of this.#addresses)
-      if (tick < this.#tick - addressRetentionTicks) this.#addresses.delete(address);
-    addServers(connection, [...this.#addresses.keys()]);
+    for (const [address, tick] of this.#lastSeenTickByAddress)
+      if (tick < this.#tick - addressRetentionTicks) this.#lastSeenTickByAddress.delete(address);
+    addServers(connection, [...this.#lastSeenTickByAddress.keys()]);
     switchServer(connection);
   }
 }

@@ -1,12 +1,15 @@
 /**
  * The layout of versions 0.3 and 0.4: each shard is one stream, which holds one message for each record and has one
  * fenced writer. Namespaces keep this layout until they are migrated.
+ *
+ * `distributed/space/secureErasure.ts` explains erasure and its filler, and `distributed/space/tombstones.ts`
+ * compaction.
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { RecordChange, StoredRecord } from '../actorStorage.ts';
 import type { StoredMessage, Stream } from '../broker.ts';
 import { CommitHold } from '../distributed/commitHold.ts';
-import { UnprovenStream } from '../distributed/deposedLeader.ts';
+import { StaleStreamGuard } from '../distributed/deposedLeader.ts';
 import {
   claimSubject,
   dueHeader,
@@ -21,13 +24,19 @@ import {
 import type { LayoutContext } from '../distributed/layoutContext.ts';
 import { outdatedError, readProven } from '../distributed/provenRead.ts';
 import { readAll } from '../distributed/readAll.ts';
-import { RecordTime } from '../distributed/recordTime.ts';
+import { ClockSkewCorrector } from '../distributed/recordTime.ts';
 import type { Layout, ShardStore, ShardStoreOptions } from '../distributed/shardStore.ts';
-import { copyOf, Eraser, skipMarkerIfFull, visitBefore, writeFiller } from '../distributed/space/secureErasure.ts';
+import {
+  Eraser,
+  skipMarkerIfFull,
+  toMarkedCopy,
+  visitBeforeFillerEnd,
+  writeFiller,
+} from '../distributed/space/secureErasure.ts';
 import { SpaceReserve } from '../distributed/space/spaceReserve.ts';
 import {
   dropTombstones,
-  isRedundant,
+  isObsoleteTombstone,
   TombstoneCounter,
   tombstoneHeader,
   tombstoneHeaders,
@@ -36,8 +45,11 @@ import { FencedWriter } from '../distributed/writer.ts';
 import { RecordReader } from './recordReader.ts';
 
 const erasureIntervalMs = 600_000;
-/** A tombstone and a claim each replace a message, so they need very little room. */
-const reservedShare = 0.01;
+/**
+ * The fraction of a stream's size limit reserved for deletions and claims. It is small, because each replaces a
+ * message.
+ */
+const reservedFraction = 0.01;
 
 export const streamPerShard = (context: LayoutContext): Layout => {
   const { broker, address, clock, reporter, watermarks } = context;
@@ -79,11 +91,11 @@ class StreamShard implements ShardStore {
   readonly #subject: string;
   /** A message on this subject means that an erasure is pending. */
   readonly #erasureSubject: string;
-  readonly #time: RecordTime;
+  readonly #clockSkew: ClockSkewCorrector;
   readonly #eraser: Eraser;
   readonly #tombstones: TombstoneCounter;
   #erasureCount = 0;
-  readonly #unproven: UnprovenStream;
+  readonly #staleReadGuard: StaleStreamGuard;
   #owner = '';
 
   constructor(context: LayoutContext, options: ShardStoreOptions, lastSeq: number, previousOwner: string) {
@@ -98,14 +110,14 @@ class StreamShard implements ShardStore {
     this.#number = number;
     this.#subject = shardSubject(address, number);
     this.#erasureSubject = `${this.#subject}.forgotten`;
-    this.#unproven = new UnprovenStream(stream, () => this.#checkForRollback());
-    this.#time = new RecordTime(clock, claimId);
+    this.#staleReadGuard = new StaleStreamGuard(stream, () => this.#checkForRollback());
+    this.#clockSkew = new ClockSkewCorrector(clock, claimId);
     this.#eraser = new Eraser({ clock, reporter, erase: () => this.#erase(), intervalMs: () => erasureIntervalMs });
-    this.reserve = new SpaceReserve(context, shardStream(address, number), reservedShare);
+    this.reserve = new SpaceReserve(context, shardStream(address, number), reservedFraction);
     this.#tombstones = new TombstoneCounter(broker, stream, () => this.#eraser.schedule());
   }
 
-  async readHung(): Promise<Uint8Array | undefined> {
+  async readHangReport(): Promise<Uint8Array | undefined> {
     return (await this.stream.last(hungSubject(this.#context.address, this.#number)))?.data;
   }
 
@@ -124,7 +136,7 @@ class StreamShard implements ShardStore {
   async get(token: string): Promise<StoredRecord | undefined> {
     const message = await this.#readCurrent(recordSubject(this.#context.address, token));
     if (message === undefined || message.data.length === 0) return undefined;
-    return { data: message.data, aheadMs: this.#time.aheadMsOf(message) };
+    return { data: message.data, aheadMs: this.#clockSkew.writerClockAheadMs(message) };
   }
 
   async #readCurrent(subject: string): Promise<StoredMessage | undefined> {
@@ -135,32 +147,35 @@ class StreamShard implements ShardStore {
       isCurrent: ({ lastSeq }) => lastSeq >= expectedSeq,
       onOutdated: () => this.#checkForRollback(),
     });
-    return provenMessages === undefined ? this.#unproven.read(subject, expectedSeq) : provenMessages.get(subject);
+    return provenMessages === undefined ? this.#staleReadGuard.read(subject, expectedSeq) : provenMessages.get(subject);
   }
 
-  /** If the stream was rolled back, this write is fenced, and the next claim reports the loss. */
+  /**
+   * Rewrites the claim. After a rollback its compare-and-set fails, so the shard is claimed again and the loss is
+   * reported.
+   */
   #checkForRollback(): Promise<unknown> {
     return this.setOwner(this.#owner);
   }
 
   async commit({ token, data, dueMs, erases = false, waiter }: RecordChange): Promise<void> {
     const subject = recordSubject(this.#context.address, token);
-    const headers = data === undefined ? tombstoneHeaders : this.#time.recordHeaders(dueMs);
+    const headers = data === undefined ? tombstoneHeaders : this.#clockSkew.recordHeaders(dueMs);
     if (erases) this.#erasureCount++;
     // The marker comes first, so that the next owner finishes the erasure if this process dies after the write.
     if (erases)
       await this.writer.write({ subject: this.#erasureSubject, data: new Uint8Array() }).catch(skipMarkerIfFull);
     const seq = await this.writer.write({ subject, data: data ?? new Uint8Array(), headers }, waiter);
-    this.#noteStored(seq);
-    this.#unproven.noteWritten(subject, data && seq);
+    this.#raiseWatermark(seq);
+    this.#staleReadGuard.noteWritten(subject, data && seq);
     if (data === undefined) this.#tombstones.add(1);
     if (erases) this.#eraser.schedule();
   }
 
-  /** Only records raise the mark, because a stream that has lost nothing but claims is complete. */
-  #noteStored(seq: number): void {
+  /** Raises the watermark after a record was written. Claims do not raise it, because losing a claim loses no data. */
+  #raiseWatermark(seq: number): void {
     const { watermarks, address } = this.#context;
-    if (!this.writer.hasEnded) watermarks.note(shardStream(address, this.#number), seq);
+    if (!this.writer.hasEnded) watermarks.raise(shardStream(address, this.#number), seq);
   }
 
   async dueTimes(): Promise<ReadonlyMap<string, number>> {
@@ -175,14 +190,15 @@ class StreamShard implements ShardStore {
       if (message.header(tombstoneHeader) !== undefined) this.#tombstones.add(1);
       const dueMs = message.header(dueHeader);
       if (dueMs !== undefined)
-        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#time.aheadMsOf(message));
+        dueTimes.set(message.subject.slice(prefix.length), Number(dueMs) - this.#clockSkew.writerClockAheadMs(message));
     });
     if (reachedSeq < lastSeq) {
       await this.#checkForRollback();
       throw outdatedError();
     }
-    // The previous owner may have died before it saved its mark, and releases up to 0.4 saved none.
-    this.#noteStored(lastRecordSeq);
+    // Raise the watermark, because the previous owner may have died before saving it, and releases up to 0.4 saved
+    // none.
+    this.#raiseWatermark(lastRecordSeq);
     return dueTimes;
   }
 
@@ -202,10 +218,12 @@ class StreamShard implements ShardStore {
   async #erase(): Promise<void> {
     const erasureCount = this.#erasureCount;
     const copiedTombstoneCount = await this.#compact();
-    // Copied tombstones have put the keys of erased actors into the new files.
+    // Compact again if tombstones were copied, because their subjects have put the erased actors' keys into the new
+    // files.
     if (copiedTombstoneCount > 0 && (await this.stream.last(this.#erasureSubject)) !== undefined) await this.#compact();
     const marker = await this.stream.last(this.#erasureSubject);
-    // A marker that was set during this run stays, because its record may be in one of the new files.
+    // Keep the marker if another erasure was requested during this run, because that record may be in one of the new
+    // files.
     if (marker !== undefined && erasureCount === this.#erasureCount) await this.stream.remove(marker.seq);
   }
 
@@ -217,16 +235,16 @@ class StreamShard implements ShardStore {
       writer.write(message),
     );
     const copies: number[] = [];
-    await visitBefore(stream, filler, async (oldMessage) => {
-      if (isRedundant(oldMessage, filler) && broker.fencesSubjects) return;
+    await visitBeforeFillerEnd(stream, filler, async (oldMessage) => {
+      if (isObsoleteTombstone(oldMessage, filler) && broker.fencesSubjects) return;
       const seq = await writer.writeComputed(async () => {
         const current = await this.#readCurrent(oldMessage.subject);
-        return current?.seq === oldMessage.seq ? copyOf(oldMessage) : undefined;
+        return current?.seq === oldMessage.seq ? toMarkedCopy(oldMessage) : undefined;
       });
-      if (seq !== undefined && isRedundant(oldMessage, filler)) copies.push(seq);
+      if (seq !== undefined && isObsoleteTombstone(oldMessage, filler)) copies.push(seq);
     });
     await dropTombstones(broker, stream, filler, copies);
-    this.#tombstones.remeasure();
+    this.#tombstones.resetThreshold();
     return copies.length;
   }
 }

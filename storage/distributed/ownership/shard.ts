@@ -1,4 +1,8 @@
-/** The partition port on one claimed shard. It handles the claim, and leaves the records to the layout's store. */
+/**
+ * Implements `Partition` for one shard that this process has claimed. A claim is a compare-and-set write of the owner's
+ * id, which fences all earlier owners. Repeating that write confirms the ownership. Reads and commits of records are
+ * delegated to the layout's `ShardStore`.
+ */
 import { LeaseLostError } from '../../../bus/errors.ts';
 import {
   crashWindowMs,
@@ -14,31 +18,34 @@ import { withPages } from '../../tokens.ts';
 import type { AckReceiver } from '../acks.ts';
 import { type ActorAddress, requestSubject, slotsPerShard } from '../layout.ts';
 import type { Layout, ShardStore } from '../shardStore.ts';
-import { ballastOf } from '../space/ballast.ts';
+import { getBallast } from '../space/ballast.ts';
 import { StorageLostError } from '../watermarks.ts';
 import { silenceMaxMs } from './heartbeats.ts';
 import type { ServerClock } from './serverClock.ts';
 
 /** The time that the server gets to report that a subject has no subscriber. */
-const noRespondersMs = 500;
-/** For this long after an acknowledged write was sent, no peer can have taken this process for dead. */
+const noRespondersTimeoutMs = 500;
+/**
+ * State may be served from memory for this long after an acknowledged write was sent, because peers take over only
+ * later.
+ */
 const readLeaseMs = 1_500;
 
 export interface ClaimOptions extends Liveness {
   readonly broker: Broker;
   readonly address: ActorAddress;
   readonly number: number;
-  /** An id for this claim alone. */
+  /** A unique id, which differs even between two claims by the same process. */
   readonly claimId: string;
   readonly clock: ServerClock;
   readonly acks: AckReceiver;
   readonly layout: Layout;
   readonly reporter: FailureReporter;
-  /** It returns false while a peer may have taken the shard unnoticed. */
+  /** Returns false while a peer may have taken the shard unnoticed. */
   readonly isConfirmed: () => boolean;
   /** Whether the shard may be taken from an owner that has not released it. */
   readonly mayTakeFrom: (ownerId: string, isConnected: boolean) => boolean;
-  /** Whether an unacknowledged write is retried. */
+  /** Whether writes may still be sent or retried. */
   readonly mayWrite: () => boolean;
   /** Called when the shard has to be claimed again. */
   readonly onLost: () => void;
@@ -60,15 +67,19 @@ export class Shard implements Partition {
   readonly #store: ShardStore;
   /** When this process took over from an owner that had not released the shard. */
   #crashSeenMs = Number.NEGATIVE_INFINITY;
-  /** It is empty after a release, which a write that has waited for space must not undo. */
+  /**
+   * The owner id that confirmations write. A release empties it, so that a delayed confirmation cannot reclaim the
+   * shard.
+   */
   #owner: string;
   #isPreviousOwnerConnected = false;
-  #confirming: Promise<void> | undefined;
+  #pendingConfirmation: Promise<void> | undefined;
 
   private constructor(claim: ClaimOptions, store: ShardStore) {
     const { number, clock, processId } = claim;
     this.number = number;
-    // Release 0.5 would not read the pages, and it refuses a definition with a stored shard count.
+    // Only definitions with a stored shard count use pages, because release 0.5, which ignores pages, cannot open
+    // those.
     this.hasPages = claim.address.storedShardCount !== undefined;
     this.hashSlotCount = slotsPerShard(claim.address);
     this.processId = processId;
@@ -92,7 +103,7 @@ export class Shard implements Partition {
     if (previousOwner !== '' && claim.hasDied(previousOwner)) await shard.#inspectCrash(previousOwner);
     if (!claim.mayTakeFrom(previousOwner, shard.#isPreviousOwnerConnected))
       throw new LeaseLostError(claim.address.name);
-    shard.fence.number = await shard.#claimAndMeasure();
+    shard.fence.number = await shard.#claimAndMeasureClock();
     await store.load();
     return shard;
   }
@@ -100,11 +111,11 @@ export class Shard implements Partition {
   async #inspectCrash(previousOwner: string): Promise<void> {
     const { broker, address, number } = this.#options;
     // The server closes the connection of a dead process, so a timeout means that the process is paused or cut off.
-    const isConnected = broker.request(requestSubject(address, number), new Uint8Array(), noRespondersMs).then(
+    const isConnected = broker.request(requestSubject(address, number), new Uint8Array(), noRespondersTimeoutMs).then(
       () => true,
       (error: unknown) => isBrokerFailure(error, 'timeout'),
     );
-    const hangReport = Buffer.from((await this.#store.readHung()) ?? []).toString();
+    const hangReport = Buffer.from((await this.#store.readHangReport()) ?? []).toString();
     const [processId, token = '', eventId = ''] = hangReport.split(' ');
     if (processId === previousOwner) this.hungDispatch = { token, eventId };
     this.#isPreviousOwnerConnected = await isConnected;
@@ -136,14 +147,14 @@ export class Shard implements Partition {
    * @throws LeaseLostError if it does not
    */
   confirm(): Promise<number> {
-    return this.#write(ballastOf(this.#options).spend(() => this.#store.setOwner(this.#owner)));
+    return this.#trackWrite(getBallast(this.#options).writeUsingReserve(() => this.#store.setOwner(this.#owner)));
   }
 
   /** Like `confirm`, for routine checks, which must not use up the space that is kept for deletions. */
   probe(): Promise<unknown> {
     const store = this.#store;
     const write = store.reserve.admit(0, () => store.setOwner(this.#owner));
-    return this.#write<unknown>(
+    return this.#trackWrite<unknown>(
       write.catch((error: unknown) =>
         isBrokerFailure(error, 'full') ? store.writer.checkNotFenced() : Promise.reject(error),
       ),
@@ -162,20 +173,20 @@ export class Shard implements Partition {
 
   confirmed(): Promise<void> | undefined {
     if (this.clock.elapsed() < this.confirmedMs + readLeaseMs) return undefined;
-    this.#confirming ??= this.probe()
+    this.#pendingConfirmation ??= this.probe()
       .then(() => undefined)
       .finally(() => {
-        this.#confirming = undefined;
+        this.#pendingConfirmation = undefined;
       });
-    return this.#confirming;
+    return this.#pendingConfirmation;
   }
 
   /** Confirms the claim, and measures the server's clock again. */
   async measureClock(): Promise<void> {
-    await this.#store.reserve.admit(0, () => this.#claimAndMeasure());
+    await this.#store.reserve.admit(0, () => this.#claimAndMeasureClock());
   }
 
-  async #claimAndMeasure(): Promise<number> {
+  async #claimAndMeasureClock(): Promise<number> {
     const sentMs = this.clock.elapsed();
     const seq = await this.confirm();
     const ackedMs = this.clock.elapsed();
@@ -185,7 +196,10 @@ export class Shard implements Partition {
     return seq;
   }
 
-  /** After a power cut, the server may hand out lower sequence numbers than a receiver has already seen. */
+  /**
+   * Raises the fencing token beyond one that a receiver has seen, which is needed if a power cut reset sequence
+   * numbers.
+   */
   async #renewFence(above: number): Promise<void> {
     try {
       this.fence.number = Math.max(await this.confirm(), above + 1);
@@ -222,8 +236,8 @@ export class Shard implements Partition {
       const commit = () => this.#options.layout.hold.run(() => this.#store.commit(change));
       const bytes = withPages(change).reduce((sum, row) => sum + (row.data?.length ?? 0), 0);
       const isDeletion = data === undefined || erases;
-      return this.#write(
-        isDeletion ? ballastOf(this.#options).spend(commit) : this.#store.reserve.admit(bytes, commit),
+      return this.#trackWrite(
+        isDeletion ? getBallast(this.#options).writeUsingReserve(commit) : this.#store.reserve.admit(bytes, commit),
       );
     });
   }
@@ -246,8 +260,11 @@ export class Shard implements Partition {
     });
   }
 
-  /** Waits for a fenced write that has just been started. */
-  async #write<T>(write: Promise<T>): Promise<T> {
+  /**
+   * Awaits a write that has just started. Success confirms the ownership, and a fenced writer reports the shard as
+   * lost.
+   */
+  async #trackWrite<T>(write: Promise<T>): Promise<T> {
     const sentMs = this.clock.elapsed();
     try {
       const result = await write;

@@ -1,7 +1,7 @@
 /** Reports each committed record of a singleton, whichever process wrote it. */
 import type { Clock } from '../../../timing/clock.ts';
 import { consumeUntilAborted, type FailureReporter } from '../../retry.ts';
-import { type Bucket, type BucketEntry, entryOf } from '../bucket.ts';
+import { type Bucket, type BucketEntry, toBucketEntry } from '../bucket.ts';
 import type { ActorAddress } from '../layout.ts';
 import { decodeSingleton, type SingletonRecord, stateKey } from './singletonRecord.ts';
 
@@ -15,7 +15,7 @@ interface WatcherOptions {
 export class SingletonWatcher {
   readonly #bucket: Bucket;
   readonly #options: WatcherOptions;
-  #watching = new AbortController();
+  #abortController = new AbortController();
   #reportedRevision = 0;
 
   constructor(bucket: Bucket, options: WatcherOptions) {
@@ -27,16 +27,17 @@ export class SingletonWatcher {
   start(): void {
     const { address, clock, observer } = this.#options;
     this.stop();
-    this.#watching = new AbortController();
+    this.#abortController = new AbortController();
     this.#reportedRevision = 0;
-    const { signal } = this.#watching;
+    const { signal } = this.#abortController;
     const filter = this.#bucket.subjectOf(stateKey(address));
     void consumeUntilAborted(signal, { clock, reporter: observer, operation: 'watch' }, async () => {
       for await (const message of this.#bucket.stream.follow({ from: 1, filter }, signal)) {
         try {
-          this.report(entryOf(message));
+          this.report(toBucketEntry(message));
         } catch (error) {
-          // A later version may have written a record that this one cannot decode.
+          // Report the error and keep watching: a later release may have written a record that this release cannot
+          // decode.
           observer.failed('watch', error);
         }
       }
@@ -52,6 +53,6 @@ export class SingletonWatcher {
   }
 
   stop(): void {
-    this.#watching.abort();
+    this.#abortController.abort();
   }
 }

@@ -9,19 +9,22 @@
 import { type Broker, BrokerError, type StoredMessage, type Stream } from '../../broker.ts';
 import { splitWithToken } from '../../tokens.ts';
 import { removeAll } from '../readAll.ts';
-import { capacityOf, type Filler, visitBefore } from './secureErasure.ts';
+import { type Filler, fetchCapacityBytes, visitBeforeFillerEnd } from './secureErasure.ts';
 
-/** It lets a scan of headers count the tombstones. */
+/** This header marks a tombstone, so that a scan can count tombstones without reading message bodies. */
 export const tombstoneHeader = 'Isochron-Deleted';
 export const tombstoneHeaders = { [tombstoneHeader]: 'true' };
 
-/** Whether a message is a tombstone or a placeholder whose earlier versions are all in files that precede the filler's end. */
-export const isRedundant = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
+/**
+ * Whether a compaction may drop a message: an empty record (a tombstone or placeholder) from before the compaction
+ * began.
+ */
+export const isObsoleteTombstone = ({ subject, data, seq }: StoredMessage, { firstSeq }: Filler): boolean =>
   data.length === 0 && splitWithToken(subject).at(-2) === 'of' && seq < firstSeq;
 
 /**
- * Ends a compaction, after checking that it has moved every live message.
- * @param copies where a purge is not safe, the tombstones were moved too, and these copies hide nothing
+ * Ends a compaction by deleting the tombstones, after checking that every live message has been copied to a new file.
+ * @param copies the sequence numbers of tombstones that were copied too, on servers where a purge is unsafe
  */
 export const dropTombstones = async (
   { fencesSubjects }: Broker,
@@ -29,19 +32,21 @@ export const dropTombstones = async (
   filler: Filler,
   copies: readonly number[] = [],
 ): Promise<void> => {
-  await visitBefore(stream, filler, async (message) => {
-    if (!fencesSubjects || !isRedundant(message, filler))
+  await visitBeforeFillerEnd(stream, filler, async (message) => {
+    if (!fencesSubjects || !isObsoleteTombstone(message, filler))
       throw new BrokerError('unavailable', 'the compaction has not moved all older messages');
   });
   if (fencesSubjects) await stream.purge('>', filler.endSeq - 1);
   await removeAll(stream, copies);
 };
 
-/** Fewer tombstones are not worth the filler of a compaction, unless space is limited. */
+/**
+ * Minimum number of tombstones for a compaction, which writes megabytes of padding. A low storage limit overrides it.
+ */
 const tombstonesMin = 5_000;
 const tombstoneBytes = 250;
-/** Tombstones take at most about this share of a size limit. */
-const limitShare = 1 / 20;
+/** A compaction starts at the latest when tombstones occupy this fraction of the storage limit. */
+const tombstoneFractionMax = 1 / 20;
 
 /** Requests a compaction once a stream has as many new tombstones as it had messages, so its cost per deletion is constant. */
 export class TombstoneCounter {
@@ -60,7 +65,7 @@ export class TombstoneCounter {
   add(count: number): void {
     if (count === 0) return;
     this.#count += count;
-    this.#threshold ??= this.#measure();
+    this.#threshold ??= this.#computeThreshold();
     this.#threshold.then(
       (threshold) => {
         if (this.#count < threshold) return;
@@ -68,18 +73,19 @@ export class TombstoneCounter {
         this.#compact();
       },
       // The next deletion measures again, and commits report an unreachable stream.
-      () => this.remeasure(),
+      () => this.resetThreshold(),
     );
   }
 
-  /** Called after a compaction, when the stream holds only live records. */
-  remeasure(): void {
+  /** Discards the cached threshold, so that the next deletion computes it from the stream's current size. */
+  resetThreshold(): void {
     this.#threshold = undefined;
   }
 
-  async #measure(): Promise<number> {
+  async #computeThreshold(): Promise<number> {
     const { messages } = await this.#stream.state();
-    const fittingCount = ((await capacityOf(this.#broker, this.#stream)) * limitShare) / tombstoneBytes;
-    return Math.min(Math.max(tombstonesMin, messages - this.#count), fittingCount);
+    const affordableCount =
+      ((await fetchCapacityBytes(this.#broker, this.#stream)) * tombstoneFractionMax) / tombstoneBytes;
+    return Math.min(Math.max(tombstonesMin, messages - this.#count), affordableCount);
   }
 }
