@@ -2,6 +2,8 @@
  * A simulated, seeded radio channel between a device and a validator. It models multipath fading caused by a person
  * walking through a room: Clarke's model as a sum of sinusoids, with an exponential power delay profile as in the IEEE
  * 802.11n channel models. Both ends measure the same channel, apart from their receiver noise.
+ *
+ * A *tone* is an OFDM subcarrier, and a *tap* is one delayed path of the signal.
  */
 import { fftIndex, symbolTones, usedTones } from './iq/preamble.ts';
 import { type CsiFrame, frameDefaults } from './ports.ts';
@@ -63,8 +65,9 @@ export const createChannel = ({
   streams = Number.POSITIVE_INFINITY,
   isReciprocal = true,
 }: ChannelOptions): SimulatedChannel => {
-  let noiseCount = 0;
-  const createNoise = (): Noise => new Noise((seed * noiseSeedsPerChannel + noiseCount++) % Number.MAX_SAFE_INTEGER);
+  let generatorCount = 0;
+  const createNoise = (): Noise =>
+    new Noise((seed * noiseSeedsPerChannel + generatorCount++) % Number.MAX_SAFE_INTEGER);
   const createPaths = (noise: Noise): FadingPaths =>
     Array.from({ length: validatorAntennas }, () =>
       Array.from({ length: deviceAntennas }, () => new Fading(noise, dopplerHz)),
@@ -72,11 +75,11 @@ export const createChannel = ({
   const paths = createPaths(createNoise());
   const reversePaths = isReciprocal ? paths : createPaths(createNoise());
   return {
-    device: new SimulatedEnd({ paths: reversePaths, isDevice: true, streams, noise: createNoise(), snrDb }),
-    validator: new SimulatedEnd({ paths, isDevice: false, streams, noise: createNoise(), snrDb }),
+    device: new SimulatedChannelEnd({ paths: reversePaths, isDevice: true, streams, noise: createNoise(), snrDb }),
+    validator: new SimulatedChannelEnd({ paths, isDevice: false, streams, noise: createNoise(), snrDb }),
     eavesdropper: (correlation) => {
       const eavesdropper = { paths: createPaths(createNoise()), correlation };
-      return new SimulatedEnd({ paths, eavesdropper, isDevice: false, streams, noise: createNoise(), snrDb });
+      return new SimulatedChannelEnd({ paths, eavesdropper, isDevice: false, streams, noise: createNoise(), snrDb });
     },
   };
 };
@@ -84,7 +87,7 @@ export const createChannel = ({
 /** The fading process for each antenna pair, indexed by validator antenna and then by device antenna. */
 type FadingPaths = readonly (readonly Fading[])[];
 
-interface EndOptions {
+interface ChannelEndOptions {
   readonly paths: FadingPaths;
   /** Set for an eavesdropper, whose channel mixes the legitimate paths (weighted by `correlation`) with its own. */
   readonly eavesdropper?: { readonly paths: FadingPaths; readonly correlation: number };
@@ -94,12 +97,12 @@ interface EndOptions {
   readonly snrDb: number;
 }
 
-class SimulatedEnd implements ChannelEnd {
+class SimulatedChannelEnd implements ChannelEnd {
   readonly receivers: number;
   readonly transmitters: number;
-  readonly #options: EndOptions;
+  readonly #options: ChannelEndOptions;
 
-  constructor(options: EndOptions) {
+  constructor(options: ChannelEndOptions) {
     const validatorAntennas = options.paths.length;
     const deviceAntennas = options.paths[0]?.length ?? 0;
     this.receivers = options.isDevice ? deviceAntennas : validatorAntennas;
@@ -111,25 +114,25 @@ class SimulatedEnd implements ChannelEnd {
     const { paths, eavesdropper, isDevice } = this.#options;
     const validator = isDevice ? transmitter : receiver;
     const device = isDevice ? receiver : transmitter;
-    const sum = new Float64Array(2 * symbolTones);
+    const response = new Float64Array(2 * symbolTones);
     const correlation = eavesdropper?.correlation ?? 1;
-    paths[validator]?.[device]?.addAt(elapsedMs, correlation, sum);
-    eavesdropper?.paths[validator]?.[device]?.addAt(elapsedMs, Math.sqrt(1 - correlation ** 2), sum);
-    return sum;
+    paths[validator]?.[device]?.addAt(elapsedMs, correlation, response);
+    eavesdropper?.paths[validator]?.[device]?.addAt(elapsedMs, Math.sqrt(1 - correlation ** 2), response);
+    return response;
   }
 
   frameAt(elapsedMs: number): CsiFrame {
     const { receivers, transmitters } = this;
     const { snrDb, noise } = this.#options;
     const csi = new Float64Array(2 * usedTones.length * receivers * transmitters);
-    const sigma = Math.sqrt(10 ** (-snrDb / 10) / 2);
+    const noiseStdDev = Math.sqrt(10 ** (-snrDb / 10) / 2);
     let outputIndex = 0;
     for (let pair = 0; pair < receivers * transmitters; pair++) {
       const response = this.responseAt(elapsedMs, Math.floor(pair / transmitters), pair % transmitters);
       for (const tone of usedTones) {
         const index = 2 * fftIndex(tone);
-        csi[outputIndex++] = (response[index] ?? 0) + sigma * noise.gaussian();
-        csi[outputIndex++] = (response[index + 1] ?? 0) + sigma * noise.gaussian();
+        csi[outputIndex++] = (response[index] ?? 0) + noiseStdDev * noise.gaussian();
+        csi[outputIndex++] = (response[index + 1] ?? 0) + noiseStdDev * noise.gaussian();
       }
     }
     return {
@@ -159,38 +162,38 @@ class Fading {
 
   constructor(noise: Noise, dopplerHz: number) {
     let power = 0;
-    for (let echo = 0; echo < tapCount; echo++) power += Math.exp(-echo / decaySamples);
-    for (let echo = 0; echo < tapCount; echo++)
-      this.#amplitudes[echo] = Math.sqrt(Math.exp(-echo / decaySamples) / power / sinusoidsPerTap);
+    for (let tap = 0; tap < tapCount; tap++) power += Math.exp(-tap / decaySamples);
+    for (let tap = 0; tap < tapCount; tap++)
+      this.#amplitudes[tap] = Math.sqrt(Math.exp(-tap / decaySamples) / power / sinusoidsPerTap);
     for (let i = 0; i < this.#angularFrequencies.length; i++) {
       this.#angularFrequencies[i] = 2 * Math.PI * dopplerHz * Math.cos(2 * Math.PI * noise.uniform());
       this.#phases[i] = 2 * Math.PI * noise.uniform();
     }
   }
 
-  addAt(elapsedMs: number, weight: number, sum: Float64Array): void {
-    for (let echo = 0; echo < tapCount; echo++) {
+  addAt(elapsedMs: number, weight: number, response: Float64Array): void {
+    for (let tap = 0; tap < tapCount; tap++) {
       let re = 0;
       let im = 0;
-      for (let i = echo * sinusoidsPerTap; i < (echo + 1) * sinusoidsPerTap; i++) {
+      for (let i = tap * sinusoidsPerTap; i < (tap + 1) * sinusoidsPerTap; i++) {
         const angle = ((this.#angularFrequencies[i] ?? 0) * elapsedMs) / 1_000 + (this.#phases[i] ?? 0);
         re += Math.cos(angle);
         im += Math.sin(angle);
       }
-      const strength = weight * (this.#amplitudes[echo] ?? 0);
-      addEcho(sum, echo, re * strength, im * strength);
+      const amplitude = weight * (this.#amplitudes[tap] ?? 0);
+      addTap(response, tap, re * amplitude, im * amplitude);
     }
   }
 }
 
-/** Adds an echo, which rotates the phase of each tone in proportion to its delay. */
-const addEcho = (sum: Float64Array, delay: number, re: number, im: number): void => {
+/** Adds one multipath tap to a frequency response. The tap's delay rotates the phase of each tone proportionally. */
+const addTap = (response: Float64Array, delay: number, re: number, im: number): void => {
   for (let tone = 0; tone < symbolTones; tone++) {
     const phaseIndex = (tone * delay) % symbolTones;
     const cos = cosines[phaseIndex] ?? 0;
     const sin = -sineAt(phaseIndex);
-    sum[2 * tone] = (sum[2 * tone] ?? 0) + re * cos - im * sin;
-    sum[2 * tone + 1] = (sum[2 * tone + 1] ?? 0) + re * sin + im * cos;
+    response[2 * tone] = (response[2 * tone] ?? 0) + re * cos - im * sin;
+    response[2 * tone + 1] = (response[2 * tone + 1] ?? 0) + re * sin + im * cos;
   }
 };
 
@@ -237,7 +240,7 @@ export class Noise {
   /** @param seed integer in [0, 2^53) */
   constructor(seed: number) {
     this.#state = toOddSeed(seed);
-    // Adjacent seeds produce similar first outputs, so discard them.
+    // Discard the first outputs, because they are similar for adjacent seeds.
     for (let i = 0; i < 16; i++) this.#nextWord();
   }
 
@@ -269,6 +272,7 @@ export class Noise {
     }
   }
 
+  /** Returns the next output of a 32-bit xorshift generator. */
   #nextWord(): number {
     let x = this.#state;
     x ^= x << 13;

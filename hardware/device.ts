@@ -18,12 +18,12 @@ const destroyOnAbort = <Stream extends Socket>(stream: Stream, signal: AbortSign
 
 /** Opens a named pipe. The stream waits for the first writer, and ends when the last writer closes the pipe. */
 const openPipe = (path: string, signal: AbortSignal): ByteStream => {
-  // This dummy writer keeps the pipe open until data arrives. Both ends are sockets, so they close when their thread
-  // exits.
+  // Without a writer, the pipe would report its end at once, so a dummy writer holds it open until data arrives. Both
+  // descriptors are wrapped in sockets, so that Node.js closes them if their thread exits.
   const dummyWriter = new Socket({ fd: openSync(path, O_RDWR | O_NONBLOCK), readable: false, writable: true });
   const stream = new Socket({ fd: openSync(path, O_RDONLY | O_NONBLOCK), readable: true, writable: false });
-  const release = (): void => void dummyWriter.destroy();
-  stream.once('readable', release).once('close', release);
+  const closeDummyWriter = (): void => void dummyWriter.destroy();
+  stream.once('readable', closeDummyWriter).once('close', closeDummyWriter);
   return destroyOnAbort(stream, signal);
 };
 

@@ -24,7 +24,10 @@ export const openNodeSource = async (path: string, world: SourceWorld, signal: A
   }
 };
 
-/** Any other kind of error would crash the sampler, and restart the node's key and token actors with it. */
+/**
+ * Converts every error of a user's source to a `SourceError`. Any other error would crash the sampler, and restart the
+ * node's key and token actors with it.
+ */
 const withSourceErrors = (path: string, source: CsiSource): CsiSource => {
   const toSourceError = (error: unknown) => new SourceError('SOURCE_ENDED', `${path}: ${errorText(error)}`);
   return {

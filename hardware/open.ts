@@ -36,15 +36,18 @@ const extractCorrelationOption = (source: string): { readonly source: string; re
     throw new SourceError('OPTION_INVALID', `correlation: expected a number from 0 to 1, got ${text}`, {
       field: 'correlation',
     });
-  const rest = source.replace(option, '');
-  return { source: rest.includes('?') ? rest : rest.replace('&', '?'), correlationMin };
+  const remainingSource = source.replace(option, '');
+  return {
+    source: remainingSource.includes('?') ? remainingSource : remainingSource.replace('&', '?'),
+    correlationMin,
+  };
 };
 
 /** Number of leading bytes used to detect the content. An ESP32 prints a few kB of boot messages first. */
 const sniffBytes = 65_536;
 
 /** Returns the first bytes of a regular file, or `undefined` for a device, a pipe or a missing file. */
-const readHead = async (path: string): Promise<Buffer | undefined> => {
+const readFirstBytes = async (path: string): Promise<Buffer | undefined> => {
   const stats = await stat(path).catch(() => undefined);
   if (stats === undefined || !stats.isFile()) return undefined;
   const file = await open(path, 'r');
@@ -70,9 +73,9 @@ const isSigmf = (path: string): boolean => /\.sigmf-(meta|data)$/.test(path);
  * Returns an error if the file cannot be a sample recording. With `type=`, bytes that merely resemble a capture are
  * read as samples, but text and compressed files are still rejected.
  */
-const nonSampleError = (head: Buffer, path: string, options: string): SourceError | undefined => {
-  const reason = explainNonCapture(head);
-  const isCaptureFile = (reason !== undefined || !/[?&]type=/.test(options)) && isCapture(head);
+const nonSampleError = (firstBytes: Buffer, path: string, options: string): SourceError | undefined => {
+  const reason = explainNonCapture(firstBytes);
+  const isCaptureFile = (reason !== undefined || !/[?&]type=/.test(options)) && isCapture(firstBytes);
   const [, field = ''] = /^\?([^=&]*)/.exec(options) ?? [];
   if (isCaptureFile)
     return new SourceError('OPTION_INVALID', `${field}: ${path} is not a sample recording, so it takes no options`, {
@@ -88,9 +91,10 @@ const nonSampleError = (head: Buffer, path: string, options: string): SourceErro
 const openSampleSource = async (source: string, world: SourceWorld): Promise<SampleSource | undefined> => {
   if (isLive(source) || source.startsWith('-?')) return openSamples(source, world);
   const { path, options } = splitSourceName(source);
-  const head = isSigmf(path) ? undefined : await readHead(path);
-  const fileType = head && detectSampleFileType(head);
-  const formatError = head === undefined || fileType !== undefined ? undefined : nonSampleError(head, path, options);
+  const firstBytes = isSigmf(path) ? undefined : await readFirstBytes(path);
+  const fileType = firstBytes && detectSampleFileType(firstBytes);
+  const formatError =
+    firstBytes === undefined || fileType !== undefined ? undefined : nonSampleError(firstBytes, path, options);
   if (formatError !== undefined) {
     if (options === '') return undefined;
     throw formatError;

@@ -1,6 +1,8 @@
 /**
  * Interfaces for the two kinds of radio source: IQ samples from a tuner, and channel state information (CSI) estimated
  * by a Wi-Fi chip. All other code depends only on these interfaces and their error and clock types.
+ *
+ * A *tone* is an OFDM subcarrier, and a *chain* is the signal path of one antenna.
  */
 import { IsochronError } from '../protocol/errors.ts';
 
@@ -16,7 +18,7 @@ export interface Tuning {
 
 /** Consecutive samples without a gap. */
 export interface SampleBlock {
-  /** I and Q alternate; full scale is 1. */
+  /** The samples as alternating I and Q values, with a full scale of 1. */
   readonly iq: Float32Array;
   readonly centerHz: number;
   readonly rateHz: number;

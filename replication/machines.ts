@@ -31,6 +31,9 @@ type FolderEvent =
   /** An operator starts a full scan. */
   | { readonly type: 'operator.rescan' };
 
+/** The delay between full scans as a multiple of their duration, so that scanning takes about 2 % of the time. */
+const rescanDelayFactor = 50;
+
 const folderSetup = setup({
   types: { input: {} as FolderInput, context: {} as FolderContext, events: {} as FolderEvent, tags: {} as 'present' },
   actors: { watchDisk: activity(), scan: task<ScanResult>(), scanChanges: task() },
@@ -43,9 +46,8 @@ const folderSetup = setup({
   },
   guards: { isDirty: ({ context }) => context.isDirty },
   delays: {
-    // Full scans use at most 2% of the time.
     rescanDelay: ({ context: { scanDurationMs, rescanMinMs, rescanMaxMs } }) =>
-      Math.min(rescanMaxMs, Math.max(rescanMinMs, 50 * scanDurationMs)),
+      Math.min(rescanMaxMs, Math.max(rescanMinMs, rescanDelayFactor * scanDurationMs)),
     debounceDelay: ({ context }) => context.debounceMs,
     retryDelay: 2_000,
   },
@@ -142,7 +144,7 @@ type ReplicationEvent =
   /** An operator starts a round, or a connection attempt while offline. */
   | { readonly type: 'operator.sync' };
 /** The result of a step: whether work remains for the next round. */
-export type StepResult = { readonly isMore: boolean };
+export type StepResult = { readonly hasMoreWork: boolean };
 export type DetectResult = StepResult & { readonly conflicts: number };
 
 const replicationSetup = setup({
@@ -169,8 +171,8 @@ const replicationSetup = setup({
     markScanned: assign({ isScanned: true, needsRound: true }),
     requestRound: assign({ needsRound: true }),
     startRound: assign({ needsRound: false }),
-    requestRoundIfUnfinished: assign(({ context }, { isMore }: StepResult) => ({
-      needsRound: context.needsRound || isMore,
+    requestRoundIfUnfinished: assign(({ context }, { hasMoreWork }: StepResult) => ({
+      needsRound: context.needsRound || hasMoreWork,
     })),
   },
   guards: {

@@ -15,7 +15,7 @@ export const defineSimulatedApplication = (
   return application && withoutIsolation(application);
 };
 
-/** Threads and processes cannot run in virtual time. */
+/** Makes every actor in the subtree run inline, because threads and child processes cannot run in virtual time. */
 const withoutIsolation = (child: ChildDefinition): ChildDefinition => {
   if (child.kind === 'program') return child;
   if (child.kind === 'actor') {
@@ -27,10 +27,13 @@ const withoutIsolation = (child: ChildDefinition): ChildDefinition => {
   return { ...child, definition: { ...child.definition, ...inlineParts } };
 };
 
-/** The errors with which injected faults end a durable actor: a full disk, and a node that is killed during a write. */
+/**
+ * Error codes that injected faults cause in durable actors (a full disk, or a kill during a write). They do not count
+ * as application crashes.
+ */
 const injectedErrorCodes: ReadonlySet<string> = new Set(['STORE_FULL', 'KILLED']);
 
-/** Calls `report` whenever one of the application's actors throws an error of its own. */
+/** Calls `report` whenever one of the application's actors crashes with an error that no injected fault caused. */
 export const watchApplicationCrashes = (
   system: System,
   application: ChildDefinition,

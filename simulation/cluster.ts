@@ -1,6 +1,9 @@
 /**
  * Deterministic simulation of a whole cluster in virtual time. Each node runs the production actors on a virtual World.
  * All randomness comes from one seed, so the same seed reproduces a failure.
+ *
+ * The World is the environment injected into a node: its clock, randomness, bus and store. `SimulatedCluster` starts
+ * the nodes, injects faults and lets tests inspect them. A method that starts a fault returns a function that ends it.
  */
 
 import type { NodeChildren } from '../actors/application/api.ts';
@@ -38,12 +41,12 @@ import type { Clock } from '../timing/clock.ts';
 import { defineSimulatedApplication, watchApplicationCrashes } from './application.ts';
 import { type EndFault, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
 import type { ByzantineBehaviour } from './scenario.ts';
-import { MessageSteps, type ProtocolStep, stepOfWrite } from './steps.ts';
-import { MovingShare } from './tokenShares.ts';
-import { Traitor } from './traitor.ts';
+import { MessageSteps, type ProtocolStep, toWriteStep } from './steps.ts';
+import { TokenShareTracker } from './tokenShares.ts';
+import { ByzantineNode } from './traitor.ts';
 
-/** The start time is arbitrary. A round value makes traces easier to read. */
-const startsAtMs = Date.UTC(2026, 0, 1);
+/** The virtual Unix time at which every run starts. It is arbitrary, but a round value makes traces easier to read. */
+const genesisMs = Date.UTC(2026, 0, 1);
 
 export interface SimulationOptions {
   /** Whether validators maintain the cluster ledger. Default: false. */
@@ -111,18 +114,21 @@ export class SimulatedCluster {
   readonly clock: VirtualClock;
   readonly network: VirtualNetwork;
   readonly parameters: Parameters;
+  /** The generated keys and signed membership of all nodes. */
   readonly material: ClusterMaterial;
   readonly #hub: MemoryHub;
   readonly #udpNetwork: MemoryAir;
   readonly #random: SeededRandom;
   readonly #options: SimulationOptions;
-  readonly #running = new Map<string, RunningNode>();
-  readonly #disks = new Map<string, StoreImage>();
-  readonly #clocks = new Map<string, { readonly offsetMs: number; readonly driftPpm: number }>();
-  /** The nodes that were given new keys, each with the membership in its new directory. */
-  readonly #replacements = new Map<string, { readonly node: NodeMaterial; readonly membership: unknown }>();
-  readonly #traitors = new Map<string, Traitor>();
-  readonly #listeners = new Set<MessageListener>();
+  readonly #runningNodes = new Map<string, RunningNode>();
+  readonly #diskImages = new Map<string, StoreImage>();
+  readonly #clockErrors = new Map<string, { readonly offsetMs: number; readonly driftPpm: number }>();
+  /**
+   * The nodes whose keys were replaced, each with its new key material and the signed membership that it starts with.
+   */
+  readonly #replacedKeys = new Map<string, { readonly node: NodeMaterial; readonly membership: unknown }>();
+  readonly #byzantineNodes = new Map<string, ByzantineNode>();
+  readonly #messageListeners = new Set<MessageListener>();
   readonly #stepHooks = new Set<StepHook>();
   readonly #messageSteps = new MessageSteps();
   #clockErrorMs = 0;
@@ -150,14 +156,14 @@ export class SimulatedCluster {
     this.#hub = new MemoryHub({
       clock,
       link: this.network.link,
-      alter: (message) => this.#alter(message),
+      alter: (message) => this.#interceptMessage(message),
       tap: (message, delaysMs) => this.#notifyListeners(message, delaysMs),
       door: (node, deliver) => this.#deliverWhenAwake(node, deliver),
     });
     const randomOffset = (limit: number) => (random.fraction() * 2 - 1) * limit;
     for (const { name } of material.nodes) {
       const offsetMs = randomOffset(options.clockSkewMs ?? 0);
-      this.#clocks.set(name, { offsetMs, driftPpm: randomOffset(options.driftPpm ?? 0) });
+      this.#clockErrors.set(name, { offsetMs, driftPpm: randomOffset(options.driftPpm ?? 0) });
       this.#clockErrorMs = Math.max(this.#clockErrorMs, Math.abs(offsetMs));
     }
   }
@@ -166,14 +172,14 @@ export class SimulatedCluster {
   static async create(options: SimulationOptions): Promise<SimulatedCluster> {
     enableVerificationCache();
     const random = createSeededRandom(options.seed);
-    const clock = createVirtualClock({ startMs: startsAtMs });
+    const clock = createVirtualClock({ startMs: genesisMs });
     const material = await generateClusterMaterial({
       cluster: 'sim',
       validators: options.validators ?? 2,
       devices: options.devices ?? 1,
       threshold: options.threshold,
       macs: options.macs,
-      genesisMs: startsAtMs,
+      genesisMs,
       deltaTMs: parseParameters(options.preset, options.parameters).epochDurationMs,
       random: (length) => random.bytes(length),
     });
@@ -194,13 +200,13 @@ export class SimulatedCluster {
    * @throws Error if the node does not exist
    */
   member(name: string): NodeMaterial {
-    const node = this.#replacements.get(name)?.node ?? this.material.nodes.find((member) => member.name === name);
+    const node = this.#replacedKeys.get(name)?.node ?? this.material.nodes.find((member) => member.name === name);
     if (node === undefined) throw new Error(`no node '${name}'`);
     return node;
   }
 
   isRunning(node: string): boolean {
-    return this.#running.has(node);
+    return this.#runningNodes.has(node);
   }
 
   startAll(): void {
@@ -212,23 +218,23 @@ export class SimulatedCluster {
     this.#start(this.member(name), name);
   }
 
-  /** Starts a second machine with a node's keys, as if its disk had been cloned. The machine is addressed as `copy`. */
-  startCopy(name: string, copy: string): void {
-    this.#start(this.member(name), copy);
+  /** Starts a second machine with a node's keys, as if its disk had been cloned. The machine is addressed as `copyName`. */
+  startCopy(name: string, copyName: string): void {
+    this.#start(this.member(name), copyName);
   }
 
   /** Stops a machine that was started by `startCopy`. */
-  stopCopy(copy: string): void {
-    const { system, world } = this.#runningNode(copy);
-    this.#running.delete(copy);
+  stopCopy(copyName: string): void {
+    const { system, world } = this.#runningNode(copyName);
+    this.#runningNodes.delete(copyName);
     system.stop();
     void world.bus.drain();
   }
 
   #start(node: NodeMaterial, name: string): void {
-    const clock = this.clock.clockOf(this.#clocks.get(name) ?? {});
+    const clock = this.clock.clockOf(this.#clockErrors.get(name) ?? {});
     const bytesMax = this.#diskBytes(name);
-    const image = this.#disks.get(name) ?? new Map();
+    const image = this.#diskImages.get(name) ?? new Map();
     const store = createMemoryStore({ image, name, bytesMax, onWrite: (keys) => this.#onWrite(name, keys) });
     const identity = createNodeIdentity({
       ...node,
@@ -236,7 +242,7 @@ export class SimulatedCluster {
       memberSeed: node.member.seed,
       kexSecret: node.kex.secret,
     });
-    const share = new MovingShare(this.material, node.name);
+    const tokenShare = new TokenShareTracker(this.material, node.name);
     const metrics = createMetrics();
     const bus = this.#connect(node.name, node.role, clock);
     const world: NodeWorld = {
@@ -248,7 +254,7 @@ export class SimulatedCluster {
       openTables: this.#options.openTables?.(name),
       identity: {
         ...identity,
-        groupShare: () => share.current,
+        groupShare: () => tokenShare.currentShare,
         sign: withTrustedSignatures(decodeNkeyPublic(identity.peerId), identity.sign),
       },
       log: this.#options.log?.(name, clock) ?? silentLog,
@@ -257,9 +263,9 @@ export class SimulatedCluster {
       config: {
         parameters: this.parameters,
         startedAtMs: clock.elapsed(),
-        genesisMs: startsAtMs,
+        genesisMs,
         systemKey: this.material.system.publicKey,
-        membership: this.#replacements.get(name)?.membership ?? this.material.membership,
+        membership: this.#replacedKeys.get(name)?.membership ?? this.material.membership,
         hardware: hardwareConfig(this.#options.radio?.(name)),
         start: { number: String(++this.#startCount).padStart(16, '0'), place: name },
       },
@@ -273,11 +279,11 @@ export class SimulatedCluster {
       ledger: this.#options.ledger === true && node.role === 'validator' ? ledgerChildren(world) : undefined,
       ...(this.#options.replace === undefined ? {} : { replace: this.#options.replace }),
       onExit: (reason) => {
-        if (this.#running.get(name)?.system === system) this.failures.push(`${name}: ${JSON.stringify(reason)}`);
+        if (this.#runningNodes.get(name)?.system === system) this.failures.push(`${name}: ${JSON.stringify(reason)}`);
       },
     });
-    this.#running.set(name, { system, store, clock, metrics, world, bus });
-    share.follow(system);
+    this.#runningNodes.set(name, { system, store, clock, metrics, world, bus });
+    tokenShare.watchMembership(system);
     if (application !== undefined)
       watchApplicationCrashes(system, application, (crash) => this.applicationCrashes.add(crash));
     void system.start();
@@ -288,24 +294,24 @@ export class SimulatedCluster {
    * survives.
    */
   crash(name: string, writeOutcome: CrashEffect = 'keep'): void {
-    const runningNode = this.#running.get(name);
+    const runningNode = this.#runningNodes.get(name);
     this.#crashOnWrite.delete(name);
     if (runningNode === undefined) return;
-    this.#running.delete(name);
+    this.#runningNodes.delete(name);
     this.#hub.kill(runningNode.bus);
     this.#udpNetwork.kill(name);
     runningNode.clock.halt();
-    this.#disks.set(name, runningNode.store.crash(writeOutcome));
+    this.#diskImages.set(name, runningNode.store.crash(writeOutcome));
   }
 
   /** Replaces the disk of a stopped node with an empty one. */
   replaceDisk(name: string): void {
-    this.#disks.delete(name);
+    this.#diskImages.delete(name);
   }
 
   /** Gives a stopped node new keys, and a membership that lists them. */
   replaceKeys(node: NodeMaterial, membership: unknown): void {
-    this.#replacements.set(node.name, { node, membership });
+    this.#replacedKeys.set(node.name, { node, membership });
   }
 
   /** Kills a node during its next disk write. */
@@ -316,17 +322,17 @@ export class SimulatedCluster {
   /** Sets the wall clock error that a node will have at its next start, as if its clock battery had failed. */
   setClock(name: string, offsetMs: number): void {
     this.#clockErrorMs = Math.max(this.#clockErrorMs, Math.abs(offsetMs));
-    this.#clocks.set(name, { offsetMs, driftPpm: this.#clocks.get(name)?.driftPpm ?? 0 });
+    this.#clockErrors.set(name, { offsetMs, driftPpm: this.#clockErrors.get(name)?.driftPpm ?? 0 });
   }
 
   /** Steps the wall clock of a node. The step persists across restarts. */
   stepClock(name: string, byMs: number): void {
-    this.setClock(name, (this.#clocks.get(name)?.offsetMs ?? 0) + byMs);
-    this.#running.get(name)?.clock.step(byMs);
+    this.setClock(name, (this.#clockErrors.get(name)?.offsetMs ?? 0) + byMs);
+    this.#runningNodes.get(name)?.clock.step(byMs);
   }
 
   clockOf(name: string): NodeClock | undefined {
-    return this.#running.get(name)?.clock;
+    return this.#runningNodes.get(name)?.clock;
   }
 
   /** Disconnects a node from the server. */
@@ -340,25 +346,26 @@ export class SimulatedCluster {
     return () => this.#hub.setServing(true);
   }
 
+  /** Makes writes to a node's disk fail for lack of space. */
   fillDisk(name: string): EndFault {
-    this.#running.get(name)?.store.resize(0);
-    return () => this.#running.get(name)?.store.resize(this.#diskBytes(name));
+    this.#runningNodes.get(name)?.store.resize(0);
+    return () => this.#runningNodes.get(name)?.store.resize(this.#diskBytes(name));
   }
 
   /** Makes a node Byzantine, so that it attacks the other nodes using its own valid keys. */
-  betray(name: string, deed: ByzantineBehaviour): EndFault {
-    const traitor = new Traitor({
-      deed,
+  betray(name: string, behaviour: ByzantineBehaviour): EndFault {
+    const byzantineNode = new ByzantineNode({
+      behaviour,
       node: this.member(name),
       cluster: 'sim',
       clock: this.clock,
       random: this.#random,
-      say: (topic, payload) => this.inject(name, topic, payload),
+      broadcast: (topic, payload) => this.inject(name, topic, payload),
     });
-    this.#traitors.set(name, traitor);
+    this.#byzantineNodes.set(name, byzantineNode);
     return () => {
-      if (this.#traitors.get(name) === traitor) this.#traitors.delete(name);
-      traitor.end();
+      if (this.#byzantineNodes.get(name) === byzantineNode) this.#byzantineNodes.delete(name);
+      byzantineNode.stop();
     };
   }
 
@@ -374,9 +381,9 @@ export class SimulatedCluster {
   /** Calls `listener` for every event that the node's actors and supervisors handle, until the node stops. */
   observe(name: string, listener: (handled: HandledEvent) => void): void {
     const { system } = this.#runningNode(name);
-    const prefix = name.length + 1;
+    const prefixLength = name.length + 1;
     for (const id of descendantIds(system.tree())) {
-      const actor = id.slice(prefix);
+      const actor = id.slice(prefixLength);
       system.watch(id, (event, { context }) => {
         const { incarnation } = system.child(id);
         listener({ node: name, actor, incarnation, event, context });
@@ -386,8 +393,8 @@ export class SimulatedCluster {
 
   /** Calls `listener` for every message that is sent, until the returned function is called. */
   listen(listener: MessageListener): EndFault {
-    this.#listeners.add(listener);
-    return () => void this.#listeners.delete(listener);
+    this.#messageListeners.add(listener);
+    return () => void this.#messageListeners.delete(listener);
   }
 
   /** Calls `hook` for each sent message and during each disk write, until the returned function is called. */
@@ -397,9 +404,9 @@ export class SimulatedCluster {
   }
 
   /** Sends a request to a node as the operator, or on behalf of another node. */
-  ask(node: string, verb: Verb, payload: object = {}, from = operatorName): Promise<unknown> {
+  ask(node: string, method: Verb, payload: object = {}, from = operatorName): Promise<unknown> {
     const bus = this.connect(from, from === operatorName ? 'operator' : this.member(from).role);
-    return bus.ask(node, verb, payload).finally(() => bus.drain());
+    return bus.ask(node, method, payload).finally(() => bus.drain());
   }
 
   /** Opens an additional connection with a node's identity, to send requests or replies on its behalf. */
@@ -415,7 +422,7 @@ export class SimulatedCluster {
   }
 
   /**
-   * Returns the World, facts and memory of a node.
+   * Returns the injected environment (World) of a node, with its published values (`facts`) and its in-memory state.
    * @throws Error if the node is not running
    */
   world(name: string): NodeWorld & Pick<System, 'facts' | 'memory'> {
@@ -439,6 +446,7 @@ export class SimulatedCluster {
     return this.#runningNode(name).system;
   }
 
+  /** Returns the values that a running node's actors publish to each other, such as the current leader. */
   facts(name: string): FactBoard {
     return this.#runningNode(name).system.facts;
   }
@@ -449,9 +457,9 @@ export class SimulatedCluster {
 
   /** Injects a message that appears to come from a node, to simulate an attack or a fault. */
   inject(from: string, topic: Topic, payload: Uint8Array): void {
-    const forger = this.connect(from);
-    if (topics[topic].mode === 'say') forger.say(topic, payload);
-    else for (const to of this.nodes) forger.tell(to, topic, payload);
+    const bus = this.connect(from);
+    if (topics[topic].mode === 'say') bus.say(topic, payload);
+    else for (const to of this.nodes) bus.tell(to, topic, payload);
   }
 
   /** Opens a UDP transport that reaches all nodes. The sender need not be a member. */
@@ -464,14 +472,16 @@ export class SimulatedCluster {
     return verifyToken(this.world(name), token);
   }
 
+  /** Returns the supervision tree of a node, or undefined if the node is not running. */
   tree(name: string) {
-    return this.#running.get(name)?.system.tree();
+    return this.#runningNodes.get(name)?.system.tree();
   }
 
   isSynchronized(name: string): boolean {
     return this.facts(name).get(clockFact)?.synchronized ?? false;
   }
 
+  /** Returns the current epoch of a running node, or 0 if it has none yet. */
   epochNow(name: string): number {
     return this.facts(name).get(clockFact)?.epoch ?? 0;
   }
@@ -480,10 +490,10 @@ export class SimulatedCluster {
     return this.#options.diskBytes?.(name) ?? Number.POSITIVE_INFINITY;
   }
 
-  #alter(message: InTransit): Uint8Array | undefined {
-    if (this.#stepHooks.size > 0 && this.#runStepHooks(this.#messageSteps.stepOf(message))) return undefined;
-    const traitor = this.#traitors.get(message.from);
-    return traitor === undefined ? message.data : traitor.alter(message);
+  #interceptMessage(message: InTransit): Uint8Array | undefined {
+    if (this.#stepHooks.size > 0 && this.#runStepHooks(this.#messageSteps.classify(message))) return undefined;
+    const byzantineNode = this.#byzantineNodes.get(message.from);
+    return byzantineNode === undefined ? message.data : byzantineNode.alter(message);
   }
 
   /** Runs the step hooks, and returns whether any of them drops the message. */
@@ -492,12 +502,12 @@ export class SimulatedCluster {
   }
 
   #notifyListeners(message: InTransit, delaysMs: readonly number[]): void {
-    if (delaysMs.length > 0) this.#traitors.get(message.to)?.overhear(message);
-    for (const listener of this.#listeners) listener(message, delaysMs);
+    if (delaysMs.length > 0) this.#byzantineNodes.get(message.to)?.capture(message);
+    for (const listener of this.#messageListeners) listener(message, delaysMs);
   }
 
   #deliverWhenAwake(node: string, deliver: () => void): void {
-    const clock = this.#running.get(node)?.clock;
+    const clock = this.#runningNodes.get(node)?.clock;
     if (clock === undefined) deliver();
     else clock.whenAwake(deliver);
   }
@@ -508,7 +518,7 @@ export class SimulatedCluster {
    */
   #onWrite(name: string, keys: readonly string[]): void {
     const wasRunning = this.isRunning(name);
-    if (this.#stepHooks.size > 0) this.#runStepHooks(stepOfWrite(name, keys));
+    if (this.#stepHooks.size > 0) this.#runStepHooks(toWriteStep(name, keys));
     const writeOutcome = this.#crashOnWrite.get(name);
     if (writeOutcome !== undefined) this.crash(name, writeOutcome);
     if (wasRunning && !this.isRunning(name))
@@ -516,7 +526,7 @@ export class SimulatedCluster {
   }
 
   #runningNode(name: string): RunningNode {
-    const runningNode = this.#running.get(name);
+    const runningNode = this.#runningNodes.get(name);
     if (runningNode === undefined) throw new Error(`${name} is not running`);
     return runningNode;
   }

@@ -37,9 +37,10 @@ export interface FuzzOptions {
 const faultPhaseFraction = 0.6;
 const faultsMax = 12;
 /**
- * Few scenarios use threshold signatures, because they are slow and the token safety invariants need a threshold of 1.
+ * Probability that a scenario uses threshold signatures. It is low because they are slow, and because the token safety
+ * invariants can be checked only with a threshold of 1.
  */
-const thresholdProbability = 0.15;
+const thresholdSigningProbability = 0.15;
 
 /**
  * Fault durations range from well below to well above the protocol timeouts, because each range reveals different bugs.
@@ -73,9 +74,9 @@ class RandomPicker {
 
   /** Returns a non-empty subset, which omits at least one item if there are several. */
   pickSubset<T>(items: readonly T[]): readonly T[] {
-    const first = this.pick(items);
-    const subset = items.filter((item) => item === first || this.chance(0.4));
-    return subset.length === items.length && items.length > 1 ? items.filter((item) => item !== first) : subset;
+    const requiredItem = this.pick(items);
+    const subset = items.filter((item) => item === requiredItem || this.chance(0.4));
+    return subset.length === items.length && items.length > 1 ? items.filter((item) => item !== requiredItem) : subset;
   }
 
   faultDurationMs(): number {
@@ -86,7 +87,7 @@ class RandomPicker {
 /** Generates a random scenario. The same seed and options give the same scenario on every machine. */
 export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario => {
   const random = new RandomPicker(seed);
-  const { durationMs = usualMs, preset = 'field', faults: kinds = weightedFaultTypes, count } = options;
+  const { durationMs = usualMs, preset = 'field', faults: faultTypes = weightedFaultTypes, count } = options;
   // These values are always drawn, so that setting an option does not change the rest of the scenario.
   const randomValidators = random.pick([2, 2, 3, 4, 5]);
   const randomDevices = random.integer(0, 2);
@@ -99,7 +100,7 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
     validators,
     devices,
     durationMs,
-    threshold: random.chance(thresholdProbability) ? defaultThreshold(validators) : 1,
+    threshold: random.chance(thresholdSigningProbability) ? defaultThreshold(validators) : 1,
     liveness: true,
     network: hasLossyNetwork
       ? { loss: random.upTo(0.1), delayMs: random.upTo(20), jitterMs: random.upTo(300), duplication: random.upTo(0.05) }
@@ -107,11 +108,11 @@ export const drawScenario = (seed: number, options: FuzzOptions = {}): Scenario 
     clocks: { skewMs: random.pick([0, 500, 5_000, 60_000]), driftPpm: random.pick([0, 40, 100]) },
   });
   const nodes = nodesOf(scenario);
-  const latestMs = durationMs * faultPhaseFraction;
+  const faultPhaseEndMs = durationMs * faultPhaseFraction;
   const faults = Array.from({ length: count ?? random.integer(1, faultsMax) }, () => {
-    const atMs = Math.round(random.upTo(latestMs));
-    const fault = drawFault(random, random.pick(kinds), nodes, atMs);
-    return 'forMs' in fault ? { ...fault, forMs: Math.max(1, Math.min(fault.forMs, latestMs - atMs)) } : fault;
+    const atMs = Math.round(random.upTo(faultPhaseEndMs));
+    const fault = drawFault(random, random.pick(faultTypes), nodes, atMs);
+    return 'forMs' in fault ? { ...fault, forMs: Math.max(1, Math.min(fault.forMs, faultPhaseEndMs - atMs)) } : fault;
   });
   return withoutUnrecoverableFaults({ ...scenario, faults: faults.sort((a, b) => a.atMs - b.atMs) });
 };
@@ -135,7 +136,9 @@ const withoutUnrecoverableFaults = (scenario: Scenario): Scenario => {
   return { ...scenario, faults: faults.map(limitDiskLoss) };
 };
 
-/** Fault types that find more bugs are repeated to give them more weight. */
+/**
+ * The fault types to draw from. Types that find more bugs are listed several times, so that they are drawn more often.
+ */
 const weightedFaultTypes: readonly FaultType[] = [
   ...(['crash', 'crash', 'crash', 'partition', 'partition', 'oneWay', 'oneWay', 'killActor', 'killActor'] as const),
   ...(['network', 'slowLink', 'stall', 'suspend', 'stepClock', 'disconnect', 'serverDown', 'fullDisk'] as const),
@@ -174,13 +177,16 @@ const drawFault = (random: RandomPicker, type: FaultType, nodes: readonly string
   }
 };
 
-/** An interrupt must last long enough for a step that occurs once per epoch, and for the outage that follows. */
-const interruptMs = 90_000;
+/**
+ * Duration of an `interrupt` fault. It covers the wait for a step that occurs once per epoch, and the outage that
+ * follows.
+ */
+const interruptDurationMs = 90_000;
 
 const drawInterrupt = (random: RandomPicker, atMs: number, outageMs: number): Fault => ({
   type: 'interrupt',
   atMs,
-  forMs: interruptMs,
+  forMs: interruptDurationMs,
   step: random.pick(random.chance(0.3) ? roundSteps : protocolSteps),
   skip: random.pick([0, 0, 0, 1, 2, 4]),
   effect: random.pick(interruptions),
@@ -194,8 +200,8 @@ const drawPartition = (
   atMs: number,
 ): Fault => {
   const from = random.pickSubset(nodes);
-  const rest = nodes.filter((node) => !from.includes(node));
-  const to = rest.length === 0 ? from : rest;
+  const otherNodes = nodes.filter((node) => !from.includes(node));
+  const to = otherNodes.length === 0 ? from : otherNodes;
   const forMs = random.faultDurationMs();
   if (type === 'oneWay') return { type, atMs, forMs, from: [...from], to: [...to] };
   return { type, atMs, forMs, groups: [[...from], [...to]] };
@@ -220,23 +226,23 @@ const shrunkFaultMsMin = 500;
  */
 export const shrink = async (
   scenario: Scenario,
-  fails: FailurePredicate,
+  stillFails: FailurePredicate,
   onSmaller: (scenario: Scenario) => void = () => {},
 ): Promise<Scenario> => {
-  let smallest = scenario;
-  let runs = 0;
+  let smallestScenario = scenario;
+  let runCount = 0;
   for (let hasShrunk = true; hasShrunk; ) {
     hasShrunk = false;
-    for (const candidate of shrinkCandidates(smallest)) {
-      if (++runs > shrinkRunsMax) return smallest;
-      if (!(await fails(candidate))) continue;
-      smallest = candidate;
-      onSmaller(smallest);
+    for (const candidate of shrinkCandidates(smallestScenario)) {
+      if (++runCount > shrinkRunsMax) return smallestScenario;
+      if (!(await stillFails(candidate))) continue;
+      smallestScenario = candidate;
+      onSmaller(smallestScenario);
       hasShrunk = true;
       break;
     }
   }
-  return smallest;
+  return smallestScenario;
 };
 
 /** Yields simpler versions of a scenario, the most promising first. */
@@ -258,11 +264,11 @@ const withoutSomeFaults = function* (scenario: Scenario): Generator<Scenario> {
 
 const withFewerNodes = function* (scenario: Scenario): Generator<Scenario> {
   const { devices, validators, faults } = scenario;
-  const smaller = [
+  const smallerSizes = [
     { validators: validators - 1, devices },
     { validators, devices: devices - 1 },
   ];
-  for (const size of smaller) {
+  for (const size of smallerSizes) {
     if (size.validators < (scenario.threshold ?? 1) || size.devices < 0) continue;
     const remainingNodes = new Set(nodesOf(size));
     if (faults.every((fault) => named(fault).every((node) => remainingNodes.has(node)))) yield { ...scenario, ...size };

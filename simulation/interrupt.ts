@@ -11,7 +11,7 @@ import type { Trace } from './trace.ts';
 type InterruptFault = Extract<Fault, { readonly type: 'interrupt' }>;
 
 /** This time is added to a message's delay, so that the receiver crashes just after handling the message. */
-const handlingMs = 0.001;
+const crashDelayMs = 0.001;
 
 export class Interrupt {
   readonly #fault: InterruptFault;
@@ -35,20 +35,21 @@ export class Interrupt {
     for (const cleanUp of this.#cleanups.splice(0)) cleanUp();
   };
 
-  /** Returns whether to drop the message. */
+  /** Handles one occurrence of the awaited step. Returns whether to drop the step's message. */
   #onStep(step: ProtocolStep): boolean {
-    const { skip, effect, outageMs } = this.#fault;
+    const { skip: occurrencesToSkip, effect, outageMs } = this.#fault;
     const occurrence = this.#occurrences++;
-    if (occurrence === skip) {
-      if (outageMs !== undefined) this.#after(outageMs, this.end);
+    if (occurrence === occurrencesToSkip) {
+      if (outageMs !== undefined) this.#schedule(outageMs, this.end);
       this.#applyEffect(step);
     }
-    return occurrence >= skip && effect === 'lose';
+    return occurrence >= occurrencesToSkip && effect === 'lose';
   }
 
   #applyEffect({ name, from, to }: ProtocolStep): void {
     const { nodes } = this.#cluster;
-    // The operator is not a node, so the fault hits the node at the other end instead.
+    // If the operator sent or receives the message, the fault hits the node at the other end, because the operator
+    // cannot crash.
     const sender = nodes.includes(from) ? from : to;
     const receiver = nodes.includes(to) ? to : from;
     const isWrite = isWriteStep(name);
@@ -80,20 +81,23 @@ export class Interrupt {
   #injectFault(fault: WithoutTiming<Extract<Fault, { readonly type: 'crash' | 'partition' | 'fullDisk' }>>): void {
     const atMs = this.#trace.nowMs();
     const { outageMs = Number.POSITIVE_INFINITY } = this.#fault;
-    const forMs = Math.max(handlingMs, Math.min(outageMs, endOf(this.#fault) - atMs));
+    const forMs = Math.max(crashDelayMs, Math.min(outageMs, endOf(this.#fault) - atMs));
     this.#cleanups.push(this.#startFault({ ...fault, atMs, forMs }));
   }
 
-  /** Calls `run` after this step's message is delivered. That message is the next one that the cluster reports. */
+  /**
+   * Calls `run` just after this step's message is delivered. Step hooks run before message listeners, so the next
+   * message that the listener sees is this step's.
+   */
   #afterDelivery(run: () => void): void {
     const stop = this.#cluster.listen((_message, delaysMs) => {
       stop();
-      this.#after(Math.max(0, ...delaysMs) + handlingMs, run);
+      this.#schedule(Math.max(0, ...delaysMs) + crashDelayMs, run);
     });
     this.#cleanups.push(stop);
   }
 
-  #after(delayMs: number, run: () => void): void {
+  #schedule(delayMs: number, run: () => void): void {
     const { clock } = this.#cluster;
     const timer = clock.after(delayMs, run);
     this.#cleanups.push(() => clock.cancel(timer));

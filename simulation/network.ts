@@ -39,15 +39,15 @@ interface BlockedLinks {
 
 export class VirtualNetwork {
   readonly #random: SeededRandom;
-  #base: NetworkConditions;
-  readonly #cuts = new Set<BlockedLinks>();
+  #baseline: NetworkConditions;
+  readonly #blockedLinks = new Set<BlockedLinks>();
   readonly #slowLinks = new Set<SlowLink>();
   readonly #degradations = new Set<NetworkConditions>();
   #conditions: NetworkConditions;
 
   constructor(random: SeededRandom, conditions: NetworkConditions = perfectNetwork) {
     this.#random = random;
-    this.#base = conditions;
+    this.#baseline = conditions;
     this.#conditions = conditions;
   }
 
@@ -55,12 +55,12 @@ export class VirtualNetwork {
   partition(...groups: readonly (readonly string[])[]): EndFault {
     const sets = groups.map((group) => new Set(group));
     const cuts = sets.flatMap((from) => sets.filter((to) => to !== from).map((to) => ({ from, to })));
-    return addWithUndo(this.#cuts, cuts);
+    return addWithUndo(this.#blockedLinks, cuts);
   }
 
   /** Blocks messages in one direction, from `from` to `to`. */
   cut(from: readonly string[], to: readonly string[]): EndFault {
-    return addWithUndo(this.#cuts, [{ from: new Set(from), to: new Set(to) }]);
+    return addWithUndo(this.#blockedLinks, [{ from: new Set(from), to: new Set(to) }]);
   }
 
   /** Delays messages from `from` to `to`. */
@@ -80,13 +80,13 @@ export class VirtualNetwork {
 
   /** Disables the network's baseline loss and duplication. Delays are unchanged. */
   makeReliable(): EndFault {
-    const base = this.#base;
+    const baseline = this.#baseline;
     const set = (conditions: NetworkConditions): void => {
-      this.#base = conditions;
+      this.#baseline = conditions;
       this.#updateConditions();
     };
-    set({ ...base, loss: 0, duplication: 0 });
-    return () => set(base);
+    set({ ...baseline, loss: 0, duplication: 0 });
+    return () => set(baseline);
   }
 
   /** Current probability that a frame is lost. */
@@ -96,7 +96,7 @@ export class VirtualNetwork {
 
   /** Removes all partitions and one-way cuts. */
   heal(): void {
-    this.#cuts.clear();
+    this.#blockedLinks.clear();
   }
 
   /** The link function for a `MemoryHub`. Returns the delay of each copy of a frame, or an empty list if it is lost. */
@@ -105,31 +105,31 @@ export class VirtualNetwork {
     const { loss, duplication } = this.#conditions;
     if (!this.connects(from, to) || this.#random.fraction() < loss) return [];
     const isDuplicated = this.#random.fraction() < duplication;
-    return isDuplicated ? [this.#delay(from, to), this.#delay(from, to)] : [this.#delay(from, to)];
+    return isDuplicated ? [this.#drawDelayMs(from, to), this.#drawDelayMs(from, to)] : [this.#drawDelayMs(from, to)];
   };
 
   /** Checks whether messages from `from` can reach `to`. */
   connects(from: string, to: string): boolean {
-    for (const cut of this.#cuts) if (cut.from.has(from) && cut.to.has(to)) return false;
+    for (const cut of this.#blockedLinks) if (cut.from.has(from) && cut.to.has(to)) return false;
     return true;
   }
 
-  #delay(from: string, to: string): number {
+  #drawDelayMs(from: string, to: string): number {
     const { delayMs, jitterMs } = this.#conditions;
-    let ms = delayMs + this.#random.fraction() * jitterMs;
-    for (const link of this.#slowLinks) if (link.from === from && link.to === to) ms += link.delayMs;
-    return ms;
+    let totalMs = delayMs + this.#random.fraction() * jitterMs;
+    for (const link of this.#slowLinks) if (link.from === from && link.to === to) totalMs += link.delayMs;
+    return totalMs;
   }
 
   #updateConditions(): void {
-    const allConditions = [this.#base, ...this.#degradations];
-    const worst = (field: keyof NetworkConditions): number =>
+    const allConditions = [this.#baseline, ...this.#degradations];
+    const worstValue = (field: keyof NetworkConditions): number =>
       Math.max(...allConditions.map((conditions) => conditions[field]));
     this.#conditions = {
-      loss: worst('loss'),
-      delayMs: worst('delayMs'),
-      jitterMs: worst('jitterMs'),
-      duplication: worst('duplication'),
+      loss: worstValue('loss'),
+      delayMs: worstValue('delayMs'),
+      jitterMs: worstValue('jitterMs'),
+      duplication: worstValue('duplication'),
     };
   }
 }

@@ -1,6 +1,8 @@
 /**
  * The operator and administrator of a simulated cluster. It issues and revokes tokens and changes the membership, so
  * that faults hit active protocols and the liveness invariants have progress to check.
+ *
+ * Membership changes add and remove a *spare* member, which is never started.
  */
 import { keyring } from '../actors/identity/keyring.ts';
 import { nextRecoveryStep } from '../actors/ledger/recoveryStep.ts';
@@ -28,7 +30,10 @@ import { createSeededRandom } from '../runtime/world/random.ts';
 import type { SimulatedCluster } from './cluster.ts';
 import { operatorName } from './network.ts';
 
-/** A cluster with the same seed would generate the same keys, so this one is far from the seeds of ordinary runs. */
+/**
+ * The seed for the operator's keys. It must differ from the seed of any run, or the cluster would generate the same
+ * keys.
+ */
 const operatorSeed = 0xfedc_ba98;
 const tokenIdBytes = 16;
 const pseudonymBytes = 12;
@@ -59,8 +64,8 @@ export class SimulatedOperator {
     this.devices = cluster.nodes.filter((node) => cluster.member(node).role === 'device');
   }
 
-  ask<V extends Verb>(node: string, verb: V, request: GivenRequest<V>): Promise<VerbReply<V>> {
-    return askVerb(this.#connection, node, verb, request);
+  ask<V extends Verb>(node: string, method: V, request: GivenRequest<V>): Promise<VerbReply<V>> {
+    return askVerb(this.#connection, node, method, request);
   }
 
   /** Returns the next validator in round-robin order. */
@@ -96,9 +101,11 @@ export class SimulatedOperator {
    * Adds or removes the spare member, pushes the signed membership to one validator, and returns its sequence number.
    */
   async changeMembership(): Promise<number> {
-    const current = this.#membership;
+    const membership = this.#membership;
     this.#spareMember ??= this.#createSpareMember();
-    const change = hasSpare(current) ? withoutMember(current, spareName) : withMember(current, this.#spareMember);
+    const change = hasSpare(membership)
+      ? withoutMember(membership, spareName)
+      : withMember(membership, this.#spareMember);
     const { envelope, snapshot } = this.#sign(change);
     await this.ask(this.nextValidator(), 'membership.push', { envelope });
     return snapshot.seq;
@@ -106,13 +113,14 @@ export class SimulatedOperator {
 
   /** Revokes the keys of a stopped node and gives it new ones, as `isochron replace --revoke` does. */
   replaceKeys(name: string): void {
-    // A recovery needs every validator, so from now on the spare is a device.
+    // Ledger recovery needs every validator, but the spare member never starts. Remove it, so that it returns only as a
+    // device.
     if (hasSpare(this.#membership)) this.#sign(withoutMember(this.#membership, spareName));
     this.#spareMember = undefined;
     this.#hasLostKeys = true;
-    const previous = this.#cluster.member(name);
-    const rank = previous.role === 'validator' ? nextRank(this.#membership) : undefined;
-    const node = generateNodeMaterial({ ...previous, rank }, (length) => this.#random.bytes(length));
+    const previousMaterial = this.#cluster.member(name);
+    const rank = previousMaterial.role === 'validator' ? nextRank(this.#membership) : undefined;
+    const node = generateNodeMaterial({ ...previousMaterial, rank }, (length) => this.#random.bytes(length));
     this.#cluster.replaceKeys(node, this.#publish(withUpdatedMember(this.#membership, toPublicMember(node), true)));
   }
 

@@ -28,14 +28,14 @@ export interface SimulationUpdate {
 }
 
 export type ThreadMessage =
-  | ({ readonly type: 'news' } & SimulationUpdate)
+  | ({ readonly type: 'progress' } & SimulationUpdate)
   | { readonly type: 'done'; readonly outcome: SimulationOutcome }
   /** Errors lose their fields when passed between threads, so the system error `code` is sent separately. */
   | { readonly type: 'failed'; readonly message: string; readonly code: string | undefined };
 
 interface PendingRun {
-  readonly order: SimulationTask;
-  readonly onNews: (news: SimulationUpdate) => void;
+  readonly task: SimulationTask;
+  readonly onProgress: (update: SimulationUpdate) => void;
   readonly resolve: (outcome: SimulationOutcome) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -61,9 +61,9 @@ export class SimulationPool {
    * Queues a task. Invariant violations are part of the outcome.
    * @throws the worker's error, for example if a file cannot be written
    */
-  run(order: SimulationTask, onNews: (news: SimulationUpdate) => void = () => {}): Promise<SimulationOutcome> {
+  run(task: SimulationTask, onProgress: (update: SimulationUpdate) => void = () => {}): Promise<SimulationOutcome> {
     return new Promise((resolve, reject) => {
-      this.#queue.push({ order, onNews, resolve, reject });
+      this.#queue.push({ task, onProgress, resolve, reject });
       this.#startNextRun();
     });
   }
@@ -81,7 +81,7 @@ export class SimulationPool {
     if (worker === undefined) return;
     this.#queue.shift();
     this.#activeRuns.set(worker, pendingRun);
-    worker.postMessage(pendingRun.order);
+    worker.postMessage(pendingRun.task);
   }
 
   #startThread(): Worker {
@@ -92,24 +92,24 @@ export class SimulationPool {
     worker.on('message', (message: ThreadMessage) => this.#onMessage(worker, message));
     worker.on('error', (error) => {
       this.#workers.delete(worker);
-      this.#release(worker)?.reject(error);
+      this.#takeActiveRun(worker)?.reject(error);
     });
     return worker;
   }
 
   #onMessage(worker: Worker, message: ThreadMessage): void {
-    if (message.type === 'news') {
-      this.#activeRuns.get(worker)?.onNews(message);
+    if (message.type === 'progress') {
+      this.#activeRuns.get(worker)?.onProgress(message);
       return;
     }
-    const pendingRun = this.#release(worker);
+    const pendingRun = this.#takeActiveRun(worker);
     this.#idleWorkers.push(worker);
     if (message.type === 'done') pendingRun?.resolve(message.outcome);
     else pendingRun?.reject(Object.assign(new Error(message.message), { code: message.code }));
     this.#startNextRun();
   }
 
-  #release(worker: Worker): PendingRun | undefined {
+  #takeActiveRun(worker: Worker): PendingRun | undefined {
     const pendingRun = this.#activeRuns.get(worker);
     this.#activeRuns.delete(worker);
     return pendingRun;

@@ -17,13 +17,13 @@ const noErrorsInvariant = 'the simulation itself does not fail';
 const send = (message: ThreadMessage): void => parentPort?.postMessage(message);
 
 const run = async (scenario: Scenario, onEntry: (entry: TraceEntry) => void): Promise<RunResult> => {
-  let entries = 0;
+  let entryCount = 0;
   let atMs = 0;
   try {
     return await runScenario(scenario, {
       actors: workerData.actorsUrl && (await import(workerData.actorsUrl)).children,
       onEntry: (entry) => {
-        entries += 1;
+        entryCount += 1;
         atMs = entry.atMs;
         onEntry(entry);
       },
@@ -31,11 +31,11 @@ const run = async (scenario: Scenario, onEntry: (entry: TraceEntry) => void): Pr
   } catch (error) {
     const message = errorText(error);
     const violations = [{ promise: noErrorsInvariant, what: message, node: '*', atMs }];
-    return { scenario, violations, traceHash: '', entries, elections: 0, epoch: 0, virtualMs: atMs };
+    return { scenario, violations, traceHash: '', entries: entryCount, elections: 0, epoch: 0, virtualMs: atMs };
   }
 };
 
-const reportProgress = (progress: SimulationUpdate): void => send({ type: 'news', ...progress });
+const reportProgress = (progress: SimulationUpdate): void => send({ type: 'progress', ...progress });
 
 const createProgressReporter = (): ((entry: TraceEntry) => void) => {
   let reportedMs = 0;
@@ -54,19 +54,19 @@ const runAndShrink = async (scenario: Scenario, mayShrink: boolean): Promise<Sim
   reportProgress({ virtualMs, failed: { result } });
   const failsTheSameWay = async (candidate: Scenario): Promise<boolean> =>
     (await run(candidate, () => {})).violations.some((violation) => violation.promise === invariant);
-  const shortest = await shrink(scenario, failsTheSameWay, (smaller) => {
-    reportProgress({ virtualMs, failed: { result, shortest: smaller } });
+  const smallestScenario = await shrink(scenario, failsTheSameWay, (smallerScenario) => {
+    reportProgress({ virtualMs, failed: { result, shortest: smallerScenario } });
   });
-  return { result, shortest };
+  return { result, shortest: smallestScenario };
 };
 
 const runWithTrace = async ({
   scenario,
   file,
-  isochron,
+  isochron: isochronVersion,
 }: Extract<SimulationTask, { readonly type: 'trace' }>): Promise<SimulationOutcome> => {
   const result = await run(scenario, createProgressReporter());
-  const writer = new TraceWriter(file, result, isochron);
+  const writer = new TraceWriter(file, result, isochronVersion);
   try {
     const secondRun = await run(scenario, (entry) => writer.add(entry));
     if (secondRun.traceHash !== result.traceHash)

@@ -11,6 +11,7 @@ export interface RunResult {
   readonly scenario: Scenario;
   readonly violations: readonly Violation[];
   readonly traceHash: string;
+  /** Number of trace entries. */
   readonly entries: number;
   /** Number of terms that had a leader. */
   readonly elections: number;
@@ -38,36 +39,42 @@ export const runScenario = async (input: Scenario, options: RunOptions = {}): Pr
     ...(options.replace === undefined ? {} : { replace: options.replace }),
     ...(options.log === undefined ? {} : { log: options.log }),
   });
-  const { watched = scenario.liveness ? [...invariants, ...livenessInvariants] : invariants } = options;
-  const watch = new Watch(cluster, {
+  const { watched: checkedInvariants = scenario.liveness ? [...invariants, ...livenessInvariants] : invariants } =
+    options;
+  const monitor = new Watch(cluster, {
     ...options,
-    watched: options.actors ? [...watched, noApplicationCrash] : watched,
+    watched: options.actors ? [...checkedInvariants, noApplicationCrash] : checkedInvariants,
   });
-  watch.startAll();
-  const lastEndMs = scenario.faults.reduce((last, fault) => Math.max(last, endOf(fault)), 0);
-  const faults = new Faults(cluster, watch, scenario);
-  let untilMs = Math.max(scenario.durationMs, lastEndMs + settleMs(cluster.parameters));
+  monitor.startAll();
+  const lastFaultEndMs = scenario.faults.reduce((last, fault) => Math.max(last, endOf(fault)), 0);
+  const faults = new Faults(cluster, monitor, scenario);
+  let untilMs = Math.max(scenario.durationMs, lastFaultEndMs + settleMs(cluster.parameters));
   if (scenario.liveness) {
-    await faults.play(lastEndMs);
-    // No recovery deadline can be guaranteed while the network may lose any message.
+    await faults.play(lastFaultEndMs);
+    // Disable packet loss during the recovery, because no deadline can be guaranteed while any message may be lost.
     const restoreLoss = cluster.network.makeReliable();
-    await watch.awaitRecovery();
+    await monitor.awaitRecovery();
     restoreLoss();
-    untilMs = Math.max(scenario.durationMs, Math.round(watch.trace.nowMs()));
-    await cluster.clock.advance(Math.max(0, untilMs - watch.trace.nowMs()));
+    untilMs = Math.max(scenario.durationMs, Math.round(monitor.trace.nowMs()));
+    await cluster.clock.advance(Math.max(0, untilMs - monitor.trace.nowMs()));
   } else await faults.play(untilMs);
-  watch.end();
-  return buildRunResult(cluster, watch, scenario, untilMs);
+  monitor.end();
+  return buildRunResult(cluster, monitor, scenario, untilMs);
 };
 
-const buildRunResult = (cluster: SimulatedCluster, watch: Watch, scenario: Scenario, virtualMs: number): RunResult => {
+const buildRunResult = (
+  cluster: SimulatedCluster,
+  monitor: Watch,
+  scenario: Scenario,
+  virtualMs: number,
+): RunResult => {
   const runningNodes = cluster.nodes.filter((node) => cluster.isRunning(node));
   return {
     scenario,
-    violations: watch.violations,
-    traceHash: watch.trace.hash(),
-    entries: watch.trace.length,
-    elections: watch.terms.size,
+    violations: monitor.violations,
+    traceHash: monitor.trace.hash(),
+    entries: monitor.trace.length,
+    elections: monitor.terms.size,
     epoch: Math.max(0, ...runningNodes.map((node) => cluster.epochNow(node))),
     virtualMs,
   };
@@ -80,20 +87,22 @@ const noop: EndFault = () => {};
 /** The start or the end of a fault. */
 interface FaultStep {
   readonly atMs: number;
+  /** Breaks ties between steps with the same time. */
   readonly order: number;
   readonly run: () => void;
 }
 
+/** Starts and ends the faults of a scenario at their scheduled times. */
 export class Faults {
   readonly #cluster: SimulatedCluster;
-  readonly #watch: Watch;
+  readonly #monitor: Watch;
   readonly #steps: readonly FaultStep[];
   /** Number of active faults that keep each node down. The node restarts when the last one ends. */
   readonly #activeCrashes = new Map<string, number>();
 
-  constructor(cluster: SimulatedCluster, watch: Watch, { faults }: Pick<Scenario, 'faults'>) {
+  constructor(cluster: SimulatedCluster, monitor: Watch, { faults }: Pick<Scenario, 'faults'>) {
     this.#cluster = cluster;
-    this.#watch = watch;
+    this.#monitor = monitor;
     this.#steps = faults
       .flatMap((fault, i) => this.#startAndEndSteps(fault, i * 2))
       .sort((a, b) => a.atMs - b.atMs || a.order - b.order);
@@ -122,7 +131,7 @@ export class Faults {
 
   /** Starts a fault immediately, and records its start and end in the trace. */
   #start(fault: Fault): EndFault {
-    const { trace } = this.#watch;
+    const { trace } = this.#monitor;
     trace.fault(fault, 'begins');
     const endFault = this.#inject(fault);
     return () => {
@@ -147,7 +156,7 @@ export class Faults {
       case 'serverDown':
         return this.#cluster.stopServer();
       case 'interrupt':
-        return new Interrupt(fault, this.#cluster, this.#watch.trace, (injectedFault) => this.#start(injectedFault))
+        return new Interrupt(fault, this.#cluster, this.#monitor.trace, (injectedFault) => this.#start(injectedFault))
           .end;
       default:
         return this.#injectOnNode(fault);
@@ -163,7 +172,7 @@ export class Faults {
       case 'keyLoss':
         return this.#loseKeys(node, fault.disk);
       case 'killActor':
-        // The result is not awaited, because it shows up in the trace.
+        // The request is not awaited, because it completes only when virtual time advances.
         void cluster.killActor(node, fault.actor);
         return noop;
       case 'stall':
@@ -188,7 +197,7 @@ export class Faults {
     const restart = this.#crash(node, 'keep');
     return () => {
       if (disk === 'lose') this.#cluster.replaceDisk(node);
-      this.#watch.operator.replaceKeys(node);
+      this.#monitor.operator.replaceKeys(node);
       restart();
     };
   }
@@ -204,7 +213,7 @@ export class Faults {
       if (remainingFaults > 0) return;
       // A node that was set to crash during a write is still running if it has not written anything, so crash it now.
       cluster.crash(node);
-      this.#watch.start(node);
+      this.#monitor.start(node);
     };
   }
 }

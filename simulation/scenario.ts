@@ -9,7 +9,7 @@ import { protocolSteps } from './steps.ts';
 
 /** The maximum duration is a week of virtual time. */
 const durationMaxMs = 7 * 24 * 3_600_000;
-/** The default duration, which allows for a few faults and the recovery from them. */
+/** The default duration of a scenario, which allows for a few faults and the recovery from them. */
 export const usualMs = 6 * 60_000;
 const validatorsMax = 16;
 const devicesMax = 256;
@@ -29,7 +29,7 @@ const delaySchema = z.number().nonnegative().max(durationMaxMs);
 const defineFaultSchema = <T extends string, S extends z.ZodRawShape>(type: T, shape: S) =>
   z.strictObject({ type: z.literal(type), atMs: startTimeSchema, ...shape });
 
-/** The behaviours of a traitor, which is a Byzantine node with valid keys. */
+/** The attacks that a Byzantine node with valid keys (a `traitor` fault) can perform. */
 export const deeds = ['silence', 'forge', 'replay', 'equivocate', 'lie'] as const;
 export type ByzantineBehaviour = (typeof deeds)[number];
 
@@ -200,17 +200,17 @@ export const parseScenario = (input: unknown): Scenario => {
 };
 
 /** Returns the faults delayed by `byMs`. */
-export const later = (faults: readonly Fault[], byMs: number): readonly Fault[] =>
-  faults.map((fault) => ({ ...fault, atMs: fault.atMs + byMs }));
+export const later = (faults: readonly Fault[], delayMs: number): readonly Fault[] =>
+  faults.map((fault) => ({ ...fault, atMs: fault.atMs + delayMs }));
 
-/** Repeats the faults `times` times, at intervals of `everyMs`. */
-export const repeat = (faults: readonly Fault[], everyMs: number, times: number): readonly Fault[] =>
-  Array.from({ length: times }, (_, i) => later(faults, i * everyMs)).flat();
+/** Repeats the faults `times` times, at intervals of `intervalMs`. */
+export const repeat = (faults: readonly Fault[], intervalMs: number, times: number): readonly Fault[] =>
+  Array.from({ length: times }, (_, i) => later(faults, i * intervalMs)).flat();
 
 /** Combines scenarios. The result has the settings of the first one and the concurrent faults of all. */
-export const together = (first: Scenario, ...others: readonly Scenario[]): Scenario => ({
+export const together = (first: Scenario, ...otherScenarios: readonly Scenario[]): Scenario => ({
   ...first,
-  name: [first, ...others].map(({ name }) => name).join(' + '),
-  durationMs: Math.max(first.durationMs, ...others.map(({ durationMs }) => durationMs)),
-  faults: [first, ...others].flatMap(({ faults }) => faults),
+  name: [first, ...otherScenarios].map(({ name }) => name).join(' + '),
+  durationMs: Math.max(first.durationMs, ...otherScenarios.map(({ durationMs }) => durationMs)),
+  faults: [first, ...otherScenarios].flatMap(({ faults }) => faults),
 });

@@ -26,40 +26,40 @@ export interface NamedScenario {
   /**
    * Builds the network, clocks and faults. Faults occur in the first two thirds of the run, leaving time for recovery.
    */
-  readonly happens: (stage: ScenarioSize) => Pick<ScenarioInput, 'network' | 'clocks' | 'faults'>;
+  readonly happens: (size: ScenarioSize) => Pick<ScenarioInput, 'network' | 'clocks' | 'faults'>;
 }
 
 const secondMs = 1_000;
 const minuteMs = 60_000;
 
-const defaultStage: ScenarioSize = { validators: 2, devices: 1, durationMs: 10 * minuteMs };
+const defaultSize: ScenarioSize = { validators: 2, devices: 1, durationMs: 10 * minuteMs };
 
 const faultPhaseFraction = 2 / 3;
 
 /** Returns the start times of a repeated fault that lasts `forMs`. The first one starts after a minute. */
-const faultStartTimes = ({ durationMs }: ScenarioSize, everyMs: number, forMs: number): readonly number[] => {
-  const latestMs = durationMs * faultPhaseFraction - forMs;
-  const count = Math.max(1, Math.floor((latestMs - minuteMs) / everyMs) + 1);
-  return Array.from({ length: count }, (_, i) => minuteMs + i * everyMs);
+const faultStartTimes = ({ durationMs }: ScenarioSize, intervalMs: number, forMs: number): readonly number[] => {
+  const latestStartMs = durationMs * faultPhaseFraction - forMs;
+  const count = Math.max(1, Math.floor((latestStartMs - minuteMs) / intervalMs) + 1);
+  return Array.from({ length: count }, (_, i) => minuteMs + i * intervalMs);
 };
 
 /** Selects nodes in rotation, starting with the initial leader, which is the validator with the highest rank. */
-const nodeForRound = (stage: ScenarioSize, round: number): string => {
-  const validators = nodesOf({ ...stage, devices: 0 }).toReversed();
-  const nodes = [...validators, ...nodesOf(stage).slice(validators.length)];
+const nodeForRound = (size: ScenarioSize, round: number): string => {
+  const validators = nodesOf({ ...size, devices: 0 }).toReversed();
+  const nodes = [...validators, ...nodesOf(size).slice(validators.length)];
   return nodes[round % nodes.length] ?? 'validator-1';
 };
 
 /** Returns the last device, or the last validator if there are no devices. */
-const lastNode = (stage: ScenarioSize): string => nodesOf(stage).at(-1) ?? 'validator-1';
+const lastNode = (size: ScenarioSize): string => nodesOf(size).at(-1) ?? 'validator-1';
 
 const partitionMs = minuteMs;
 
-type FaultInput = NonNullable<ScenarioInput['faults']>;
+type FaultInputs = NonNullable<ScenarioInput['faults']>;
 
-const isolateNodeFault = (stage: ScenarioSize, round: number, atMs: number): FaultInput[number] => {
-  const isolatedNode = nodeForRound(stage, round);
-  const otherNodes = nodesOf(stage).filter((node) => node !== isolatedNode);
+const isolateNodeFault = (size: ScenarioSize, round: number, atMs: number): FaultInputs[number] => {
+  const isolatedNode = nodeForRound(size, round);
+  const otherNodes = nodesOf(size).filter((node) => node !== isolatedNode);
   // A single node cannot be partitioned from others, so it is disconnected from the server instead.
   if (otherNodes.length === 0) return { type: 'disconnect', atMs, node: isolatedNode, forMs: partitionMs };
   return { type: 'partition', atMs, groups: [[isolatedNode], otherNodes], forMs: partitionMs };
@@ -72,20 +72,20 @@ const downtimeMs = 30 * secondMs;
 
 /** Builds a fault that affects each node in turn. */
 const onEachNodeInTurn =
-  (type: 'suspend' | 'stall' | 'fullDisk', everyMs: number, forMs: number): NamedScenario['happens'] =>
-  (stage) => ({
-    faults: faultStartTimes(stage, everyMs, forMs).map((atMs, i) => ({
+  (type: 'suspend' | 'stall' | 'fullDisk', intervalMs: number, forMs: number): NamedScenario['happens'] =>
+  (size) => ({
+    faults: faultStartTimes(size, intervalMs, forMs).map((atMs, i) => ({
       type,
       atMs,
-      node: nodeForRound(stage, i),
+      node: nodeForRound(size, i),
       forMs,
     })),
   });
 
 const attackMs = 45 * secondMs;
 
-const traitorFaults = (stage: ScenarioSize, node: string): Pick<ScenarioInput, 'faults'> => ({
-  faults: faultStartTimes(stage, minuteMs, attackMs).map((atMs, i) => ({
+const byzantineFaults = (size: ScenarioSize, node: string): Pick<ScenarioInput, 'faults'> => ({
+  faults: faultStartTimes(size, minuteMs, attackMs).map((atMs, i) => ({
     type: 'traitor',
     atMs,
     node,
@@ -98,33 +98,33 @@ export const namedScenarios: readonly NamedScenario[] = [
   {
     name: 'calm',
     shows: 'No faults occur: there is one election, and all nodes agree on the epoch.',
-    usual: defaultStage,
+    usual: defaultSize,
     happens: () => ({}),
   },
   {
     name: 'lossy',
     shows: 'The network loses 10 % of messages, and delays, reorders or duplicates others.',
-    usual: defaultStage,
+    usual: defaultSize,
     happens: () => ({ network: { loss: 0.1, delayMs: 20, jitterMs: 300, duplication: 0.05 } }),
   },
   {
     name: 'split',
     shows: 'Each node in turn is partitioned for a minute: both sides keep time, and agree on one leader afterwards.',
-    usual: defaultStage,
-    happens: (stage) => ({
-      faults: faultStartTimes(stage, 2 * minuteMs, partitionMs).map((atMs, i) => isolateNodeFault(stage, i, atMs)),
+    usual: defaultSize,
+    happens: (size) => ({
+      faults: faultStartTimes(size, 2 * minuteMs, partitionMs).map((atMs, i) => isolateNodeFault(size, i, atMs)),
     }),
   },
   {
     name: 'alone',
     shows: 'The last device is disconnected until its holdover expires: it discards its keys and later resynchronises.',
-    usual: defaultStage,
-    happens: (stage) => ({
+    usual: defaultSize,
+    happens: (size) => ({
       clocks: { driftPpm: 100 },
-      faults: faultStartTimes(stage, disconnectionMs + minuteMs, disconnectionMs).map((atMs) => ({
+      faults: faultStartTimes(size, disconnectionMs + minuteMs, disconnectionMs).map((atMs) => ({
         type: 'disconnect',
         atMs,
-        node: lastNode(stage),
+        node: lastNode(size),
         forMs: disconnectionMs,
       })),
     }),
@@ -132,13 +132,13 @@ export const namedScenarios: readonly NamedScenario[] = [
   {
     name: 'flapping',
     shows: 'The leader crashes for 30 s of every minute: another validator takes over, and no term is reused.',
-    usual: defaultStage,
-    happens: (stage) => ({
-      faults: faultStartTimes(stage, minuteMs, downtimeMs).map((atMs) => ({
+    usual: defaultSize,
+    happens: (size) => ({
+      faults: faultStartTimes(size, minuteMs, downtimeMs).map((atMs) => ({
         type: 'crash',
         atMs,
-        // The validator with the highest rank is the leader.
-        node: `validator-${stage.validators}`,
+        // This crashes the leader, because the last validator has the highest rank.
+        node: `validator-${size.validators}`,
         forMs: downtimeMs,
       })),
     }),
@@ -146,54 +146,54 @@ export const namedScenarios: readonly NamedScenario[] = [
   {
     name: 'wrong-clocks',
     shows: 'Clocks start up to 5 s off and drift by 100 ppm: the cluster still agrees on the time.',
-    usual: defaultStage,
+    usual: defaultSize,
     happens: () => ({ network: { delayMs: 20, jitterMs: 50 }, clocks: { skewMs: 5_000, driftPpm: 100 } }),
   },
   {
     name: 'sleepy',
     shows: 'Each node in turn is suspended for 45 s, like a laptop: it wakes up, requests the time and continues.',
-    usual: defaultStage,
+    usual: defaultSize,
     happens: onEachNodeInTurn('suspend', 2 * minuteMs, 45 * secondMs),
   },
   {
     name: 'stalls',
     shows: 'Every 10 s a different node stalls for 2 s: the others do not treat it as failed.',
-    usual: defaultStage,
+    usual: defaultSize,
     happens: onEachNodeInTurn('stall', 10 * secondMs, 2 * secondMs),
   },
   {
     name: 'full-disk',
     shows: 'Each node in turn has a full disk for a minute: all nodes keep running, and epochs never decrease.',
-    usual: defaultStage,
+    usual: defaultSize,
     happens: onEachNodeInTurn('fullDisk', 2 * minuteMs, minuteMs),
   },
   {
     name: 'traitor-device',
     shows:
       'A device goes silent, then sends forged, replayed, conflicting and false messages: other nodes are unaffected.',
-    usual: { ...defaultStage, validators: 3 },
-    happens: (stage) => traitorFaults(stage, lastNode(stage)),
+    usual: { ...defaultSize, validators: 3 },
+    happens: (size) => byzantineFaults(size, lastNode(size)),
   },
   {
     name: 'traitor-head',
     shows:
       'The leader goes silent, then sends forged, replayed, conflicting and false messages: all nodes eventually follow one leader.',
-    usual: { ...defaultStage, validators: 3 },
-    // The validator with the highest rank is the leader.
-    happens: (stage) => traitorFaults(stage, `validator-${stage.validators}`),
+    usual: { ...defaultSize, validators: 3 },
+    // This makes the leader Byzantine, because the last validator has the highest rank.
+    happens: (size) => byzantineFaults(size, `validator-${size.validators}`),
   },
   {
     name: 'storm',
     shows: 'Packet loss, crashes, stalls, partitions and server outages overlap repeatedly.',
-    usual: { ...defaultStage, validators: 3, devices: 2 },
-    happens: (stage) => ({
+    usual: { ...defaultSize, validators: 3, devices: 2 },
+    happens: (size) => ({
       network: { loss: 0.05, delayMs: 10, jitterMs: 200, duplication: 0.02 },
       clocks: { skewMs: 500, driftPpm: 40 },
-      faults: faultStartTimes(stage, 2 * minuteMs, partitionMs).flatMap(
-        (atMs, i): FaultInput => [
-          isolateNodeFault(stage, i, atMs),
-          { type: 'crash', atMs: atMs + 10 * secondMs, node: nodeForRound(stage, i + 1), forMs: 15 * secondMs },
-          { type: 'stall', atMs: atMs + 20 * secondMs, node: nodeForRound(stage, i + 2), forMs: 3 * secondMs },
+      faults: faultStartTimes(size, 2 * minuteMs, partitionMs).flatMap(
+        (atMs, i): FaultInputs => [
+          isolateNodeFault(size, i, atMs),
+          { type: 'crash', atMs: atMs + 10 * secondMs, node: nodeForRound(size, i + 1), forMs: 15 * secondMs },
+          { type: 'stall', atMs: atMs + 20 * secondMs, node: nodeForRound(size, i + 2), forMs: 3 * secondMs },
           { type: 'network', atMs: atMs + 30 * secondMs, loss: 0.4, jitterMs: 1_000, forMs: 20 * secondMs },
           { type: 'serverDown', atMs: atMs + 40 * secondMs, forMs: 5 * secondMs },
         ],
@@ -218,18 +218,18 @@ export const scenarioNamed = (name: string, options: ScenarioOptions = {}): Scen
     const names = namedScenarios.map((candidate) => candidate.name).join(', ');
     throw new ScenarioError('name', `there is no scenario '${name}'; expected one of ${names}`);
   }
-  const { seed = 1, preset = 'field', ...size } = options;
-  const stage = { ...scenario.usual, ...size };
-  return parseScenario({ ...stage, name, seed, preset, ...scenario.happens(validateStage(stage)) });
+  const { seed = 1, preset = 'field', ...sizeOverrides } = options;
+  const size = { ...scenario.usual, ...sizeOverrides };
+  return parseScenario({ ...size, name, seed, preset, ...scenario.happens(validateSize(size)) });
 };
 
 /**
  * Validates the size and duration before faults are computed from them.
  * @throws ScenarioError if they are invalid
  */
-const validateStage = (stage: ScenarioSize): ScenarioSize => {
-  parseScenario(stage);
-  return stage;
+const validateSize = (size: ScenarioSize): ScenarioSize => {
+  parseScenario(size);
+  return size;
 };
 
 // ── Soak scenario: constant loss and jitter, with periodic partitions and crashes ──

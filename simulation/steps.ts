@@ -68,7 +68,7 @@ export interface ProtocolStep {
 
 export const isWriteStep = (name: string): boolean => name.startsWith('write:');
 
-export const stepOfWrite = (node: string, keys: readonly string[]): ProtocolStep => {
+export const toWriteStep = (node: string, keys: readonly string[]): ProtocolStep => {
   const prefix = storeKeyPrefixes.find((candidate) =>
     keys.some((key) => key === candidate || key.startsWith(`${candidate}.`)),
   );
@@ -76,18 +76,19 @@ export const stepOfWrite = (node: string, keys: readonly string[]): ProtocolStep
 };
 
 /** Maximum number of tracked requests. Without a limit, they would accumulate for the whole run. */
-const openRequestsMax = 10_000;
+const trackedRequestsMax = 10_000;
 
 /** Maps messages to steps. A reply is named after its request, because its own subject is just an inbox. */
 export class MessageSteps {
-  readonly #requests = new Map<string, string>();
+  readonly #stepNamesByInbox = new Map<string, string>();
 
-  stepOf({ from, to, subject, data, reply }: InTransit): ProtocolStep {
-    if (subject.startsWith(inboxRoot)) return { name: `${this.#requests.get(subject) ?? 'unknown'}:reply`, from, to };
+  classify({ from, to, subject, data, reply }: InTransit): ProtocolStep {
+    if (subject.startsWith(inboxRoot))
+      return { name: `${this.#stepNamesByInbox.get(subject) ?? 'unknown'}:reply`, from, to };
     const topic = subject.split('.').slice(-2).join('.');
     const name = topic === 'ledger.round' ? `${topic}:${(decodeCbor(data) as RoundRequest).step}` : topic;
-    if (this.#requests.size >= openRequestsMax) this.#requests.clear();
-    if (reply !== undefined) this.#requests.set(reply, name);
+    if (this.#stepNamesByInbox.size >= trackedRequestsMax) this.#stepNamesByInbox.clear();
+    if (reply !== undefined) this.#stepNamesByInbox.set(reply, name);
     return { name, from, to };
   }
 }

@@ -8,25 +8,25 @@ import type { ClusterMaterial } from '../protocol/material.ts';
 import { validatorsOf } from '../protocol/tokens/groupKey.ts';
 import type { System } from '../runtime/system/system.ts';
 
-export class MovingShare {
-  readonly #name: string;
+export class TokenShareTracker {
+  readonly #nodeName: string;
   readonly #shares: readonly Uint8Array[];
-  current: Uint8Array | undefined;
+  currentShare: Uint8Array | undefined;
 
   constructor({ nodes }: ClusterMaterial, name: string) {
-    this.#name = name;
+    this.#nodeName = name;
     this.#shares = nodes.flatMap(({ groupShare }) => (groupShare === undefined ? [] : [groupShare]));
-    this.current = nodes.find((node) => node.name === name)?.groupShare;
+    this.currentShare = nodes.find((node) => node.name === name)?.groupShare;
   }
 
   /** Restarts the node's token actors whenever its share changes, as a real node does. */
-  follow(system: System): void {
+  watchMembership(system: System): void {
     system.facts.hear(membersFact, (members) => {
       if (members?.validators.length !== this.#shares.length) return;
-      const share = this.#shares[validatorsOf(members.all).findIndex(({ name }) => name === this.#name)];
-      if (share === undefined || share === this.current) return;
-      this.current = share;
-      system.supervisor(this.#name).command('command.restart', 'identity');
+      const share = this.#shares[validatorsOf(members.all).findIndex(({ name }) => name === this.#nodeName)];
+      if (share === undefined || share === this.currentShare) return;
+      this.currentShare = share;
+      system.supervisor(this.#nodeName).command('command.restart', 'identity');
     });
   }
 }

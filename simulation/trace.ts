@@ -22,7 +22,7 @@ export class Trace {
   readonly #cluster: SimulatedCluster;
   readonly #startMs: number;
   readonly #watchers: readonly TraceWatcher[];
-  /** A hash chain, so that the trace need not be kept in memory. */
+  /** A running hash of all entries, so that runs can be compared without keeping their traces in memory. */
   #hash = sha256(utf8('isochron/trace'));
   length = 0;
 
@@ -63,6 +63,6 @@ export class Trace {
   #add(entry: TraceEntry): void {
     this.length += 1;
     this.#hash = sha256(this.#hash, utf8(JSON.stringify(entry)));
-    for (const watch of this.#watchers) watch(entry);
+    for (const watcher of this.#watchers) watcher(entry);
   }
 }

@@ -61,8 +61,8 @@ export class TraceDamagedError extends IsochronError {
 
 /** A trace file is truncated. All lines before `details.line` are valid. */
 export class TraceTruncatedError extends IsochronError {
-  constructor(file: string, line: number, missing: string) {
-    super('TRACE_TRUNCATED', 422, `${file}:${line}: the file ends here; ${missing}`, { details: { file, line } });
+  constructor(file: string, line: number, expectation: string) {
+    super('TRACE_TRUNCATED', 422, `${file}:${line}: the file ends here; ${expectation}`, { details: { file, line } });
   }
 }
 
@@ -103,16 +103,16 @@ export class TraceWriter {
   readonly #fd: number;
   readonly #violations: readonly Violation[];
   #violationsWritten = 0;
-  #text = '';
+  #bufferedText = '';
 
   /** @throws the system error if the file cannot be written */
-  constructor(file: string, result: RunResult, isochron: string) {
+  constructor(file: string, result: RunResult, isochronVersion: string) {
     const { scenario, traceHash, entries, violations, virtualMs } = result;
     this.#violations = [...violations].sort((a, b) => a.atMs - b.atMs);
     const header: TraceHeader = {
       format: formatName,
       version: formatVersion,
-      isochron,
+      isochron: isochronVersion,
       traceHash,
       entries,
       violations: violations.length,
@@ -136,21 +136,24 @@ export class TraceWriter {
   }
 
   #writeViolationsBefore(atMs: number): void {
-    for (let next = this.#violations[this.#violationsWritten]; next !== undefined && next.atMs < atMs; ) {
-      this.#writeLine({ ...next, type: 'violation' } satisfies ViolationRecord);
+    for (
+      let violation = this.#violations[this.#violationsWritten];
+      violation !== undefined && violation.atMs < atMs;
+    ) {
+      this.#writeLine({ ...violation, type: 'violation' } satisfies ViolationRecord);
       this.#violationsWritten += 1;
-      next = this.#violations[this.#violationsWritten];
+      violation = this.#violations[this.#violationsWritten];
     }
   }
 
   #writeLine(value: object): void {
-    this.#text += `${JSON.stringify(value)}\n`;
-    if (this.#text.length >= blockBytes) this.#flush();
+    this.#bufferedText += `${JSON.stringify(value)}\n`;
+    if (this.#bufferedText.length >= blockBytes) this.#flush();
   }
 
   #flush(): void {
-    writeSync(this.#fd, this.#text);
-    this.#text = '';
+    writeSync(this.#fd, this.#bufferedText);
+    this.#bufferedText = '';
   }
 }
 
@@ -173,10 +176,10 @@ export class TraceReader {
   /** Offset of the first record. */
   readonly #firstRecordOffset: number;
 
-  private constructor(file: string, header: TraceHeader, from: number) {
+  private constructor(file: string, header: TraceHeader, startOffset: number) {
     this.file = file;
     this.header = header;
-    this.#firstRecordOffset = from;
+    this.#firstRecordOffset = startOffset;
   }
 
   /**
@@ -250,23 +253,23 @@ const parseJsonLine = (file: string, line: number, text: string): unknown => {
 /**
  * Yields the lines of a file, starting at an offset. A line longer than `bytesMax` is truncated and ends the iteration.
  */
-const readRawLines = async function* (file: string, from: number, bytesMax: number): AsyncGenerator<RawLine> {
+const readRawLines = async function* (file: string, startOffset: number, bytesMax: number): AsyncGenerator<RawLine> {
   const handle = await open(file);
   try {
-    let rest: Buffer = Buffer.alloc(0);
-    let offset = from;
-    for await (const block of readBlocks(handle, from)) {
-      const buffer = rest.length === 0 ? block : Buffer.concat([rest, block]);
+    let partialLine: Buffer = Buffer.alloc(0);
+    let offset = startOffset;
+    for await (const block of readBlocks(handle, startOffset)) {
+      const buffer = partialLine.length === 0 ? block : Buffer.concat([partialLine, block]);
       let start = 0;
       for (let end = buffer.indexOf(newlineByte); end >= 0; end = buffer.indexOf(newlineByte, start)) {
         yield { offset, text: buffer.toString('utf8', start, end), isComplete: true };
         offset += end + 1 - start;
         start = end + 1;
       }
-      rest = buffer.subarray(start);
-      if (rest.length > bytesMax) break;
+      partialLine = buffer.subarray(start);
+      if (partialLine.length > bytesMax) break;
     }
-    if (rest.length > 0) yield { offset, text: rest.toString(), isComplete: false };
+    if (partialLine.length > 0) yield { offset, text: partialLine.toString(), isComplete: false };
   } finally {
     await handle.close();
   }
@@ -274,8 +277,8 @@ const readRawLines = async function* (file: string, from: number, bytesMax: numb
 
 const newlineByte = 0x0a;
 
-const readBlocks = async function* (handle: FileHandle, from: number): AsyncGenerator<Buffer> {
-  for (let position = from; ; ) {
+const readBlocks = async function* (handle: FileHandle, startOffset: number): AsyncGenerator<Buffer> {
+  for (let position = startOffset; ; ) {
     const { bytesRead, buffer } = await handle.read(Buffer.alloc(blockBytes), 0, blockBytes, position);
     if (bytesRead === 0) return;
     position += bytesRead;

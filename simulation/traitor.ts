@@ -18,21 +18,21 @@ import type { ByzantineBehaviour } from './scenario.ts';
 /** Interval between forged or replayed messages. */
 const attackIntervalMs = 1_000;
 /** Number of received messages that are retained for replay. */
-const replaysMax = 64;
+const capturedMessagesMax = 64;
 /** Offsets for falsified timestamps, both within the freshness limit and far beyond it. */
 const falseOffsetsMs = [-90_000, -4_000, -500, 500, 4_000, 90_000] as const;
-/** Maximum number of rounds by which a falsified term is ahead. */
+/** Maximum number of election rounds by which a falsified term is ahead. Each round spans `termsPerRound` terms. */
 const falseTermRoundsMax = 40;
 const termsPerRound = 256;
 
-export interface TraitorOptions {
-  readonly deed: ByzantineBehaviour;
+export interface ByzantineNodeOptions {
+  readonly behaviour: ByzantineBehaviour;
   readonly node: NodeMaterial;
   readonly cluster: string;
   readonly clock: VirtualClock;
   readonly random: SeededRandom;
   /** Broadcasts a message under the traitor's own name. */
-  readonly say: (topic: Topic, payload: Uint8Array) => void;
+  readonly broadcast: (topic: Topic, payload: Uint8Array) => void;
 }
 
 interface CapturedMessage {
@@ -40,37 +40,37 @@ interface CapturedMessage {
   readonly data: Uint8Array;
 }
 
-export class Traitor {
-  readonly #options: TraitorOptions;
+export class ByzantineNode {
+  readonly #options: ByzantineNodeOptions;
   readonly #identity: NodeIdentity;
   readonly #capturedMessages: CapturedMessage[] = [];
   readonly #stopController = new AbortController();
   #isAttacking = false;
 
-  constructor(options: TraitorOptions) {
-    const { clock, cluster, deed, node } = options;
+  constructor(options: ByzantineNodeOptions) {
+    const { clock, cluster, behaviour, node } = options;
     this.#options = options;
     this.#identity = createNodeIdentity({ ...node, cluster, memberSeed: node.member.seed, kexSecret: node.kex.secret });
-    if (deed === 'forge' || deed === 'replay')
+    if (behaviour === 'forge' || behaviour === 'replay')
       every(clock, attackIntervalMs, () => this.#attack(), this.#stopController.signal);
   }
 
-  end(): void {
+  stop(): void {
     this.#stopController.abort();
   }
 
-  overhear({ subject, data }: InTransit): void {
+  capture({ subject, data }: InTransit): void {
     const topic = parseTopic(subject);
     if (topic === undefined) return;
     this.#capturedMessages.push({ topic, data });
-    if (this.#capturedMessages.length > replaysMax) this.#capturedMessages.shift();
+    if (this.#capturedMessages.length > capturedMessagesMax) this.#capturedMessages.shift();
   }
 
   /** Alters or drops a message sent by this node. */
   alter({ subject, data, to }: InTransit): Uint8Array | undefined {
-    // Forged and replayed messages need no further changes.
+    // This message was forged or replayed by `#attack`, so it is passed on unchanged.
     if (this.#isAttacking) return data;
-    switch (this.#options.deed) {
+    switch (this.#options.behaviour) {
       case 'silence':
         return undefined;
       case 'lie':
@@ -87,13 +87,13 @@ export class Traitor {
   }
 
   #attack(): void {
-    const { deed, random, say } = this.#options;
+    const { behaviour, random, broadcast } = this.#options;
     const capture = this.#capturedMessages[Math.floor(random.fraction() * this.#capturedMessages.length)];
     if (capture === undefined) return;
     this.#isAttacking = true;
-    say(
+    broadcast(
       capture.topic,
-      deed === 'replay'
+      behaviour === 'replay'
         ? capture.data
         : (this.#alterAndSign(capture.data, (message) => advanceSequence(message)) ?? capture.data),
     );
@@ -104,8 +104,8 @@ export class Traitor {
   #alterAndSign(data: Uint8Array, change: (message: RadioMessage) => object): Uint8Array | undefined {
     try {
       const message = decodeMessage(data);
-      const { signature, bytes, ...unsigned } = { ...message, ...change(message) };
-      return signMessage(unsigned as UnsignedMessage, this.#options.cluster, this.#identity.sign);
+      const { signature, bytes, ...unsignedMessage } = { ...message, ...change(message) };
+      return signMessage(unsignedMessage as UnsignedMessage, this.#options.cluster, this.#identity.sign);
     } catch {
       // The changed message cannot be encoded, so the original is sent.
       return data;
@@ -144,9 +144,13 @@ const falsifyTermInJson = (data: Uint8Array, random: SeededRandom): Uint8Array =
   try {
     const reply = JSON.parse(Buffer.from(data).toString()) as { term?: number };
     if (typeof reply.term !== 'number') return data;
-    const lie = { ...reply, term: reply.term + termsPerRound * Math.floor(random.fraction() * falseTermRoundsMax) };
-    return Buffer.from(JSON.stringify(lie));
+    const falsifiedReply = {
+      ...reply,
+      term: reply.term + termsPerRound * Math.floor(random.fraction() * falseTermRoundsMax),
+    };
+    return Buffer.from(JSON.stringify(falsifiedReply));
   } catch {
+    // The payload is not a JSON object, so it has no term to falsify.
     return data;
   }
 };

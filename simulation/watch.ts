@@ -42,11 +42,11 @@ export const settleMs = (parameters: Parameters): number => {
  * validator, one for a block left over from the faults, and one for a new block. The first round can be almost an epoch
  * away.
  */
-const ledgerEpochs = 4;
+const ledgerRecoveryEpochs = 4;
 
 /** Returns the deadline for the liveness invariants, in ms after the last fault. */
-const recoveryMs = (parameters: Parameters): number =>
-  settleMs(parameters) + syncRetryMsMax + ledgerEpochs * parameters.epochDurationMs;
+const recoveryTimeoutMs = (parameters: Parameters): number =>
+  settleMs(parameters) + syncRetryMsMax + ledgerRecoveryEpochs * parameters.epochDurationMs;
 
 /** Number of times per epoch that the liveness invariants are checked. */
 const checksPerEpoch = 10;
@@ -56,9 +56,9 @@ class LivenessCheck {
   readonly #watcher: Watcher;
   readonly report: (description: string) => void;
   #isChecking = false;
-  missing: string | undefined = 'the first check did not finish';
+  missingProgress: string | undefined = 'the first check did not finish';
   /** Number of consecutive checks that failed. */
-  failures = 0;
+  consecutiveFailures = 0;
 
   constructor(watcher: Watcher, report: (description: string) => void) {
     this.#watcher = watcher;
@@ -69,15 +69,16 @@ class LivenessCheck {
     if (this.#isChecking) return;
     this.#isChecking = true;
     try {
-      this.missing = await this.#watcher.missing?.();
+      this.missingProgress = await this.#watcher.missing?.();
     } catch (error) {
-      this.missing = errorText(error);
+      this.missingProgress = errorText(error);
     }
-    this.failures = this.missing === undefined ? 0 : this.failures + 1;
+    this.consecutiveFailures = this.missingProgress === undefined ? 0 : this.consecutiveFailures + 1;
     this.#isChecking = false;
   }
 }
 
+/** The monitor of one run. It starts the nodes, passes their activity to the invariants and collects violations. */
 export class Watch {
   readonly trace: Trace;
   readonly operator: SimulatedOperator;
@@ -87,10 +88,13 @@ export class Watch {
   readonly #cluster: SimulatedCluster;
   readonly #watchers: readonly Watcher[];
   readonly #livenessChecks: LivenessCheck[] = [];
-  readonly #traitors = new Set<string>();
+  readonly #byzantineNodes = new Set<string>();
 
   /** @param cluster a cluster whose nodes have not been started */
-  constructor(cluster: SimulatedCluster, { watched = invariants, onEntry = () => {} }: WatchOptions = {}) {
+  constructor(
+    cluster: SimulatedCluster,
+    { watched: checkedInvariants = invariants, onEntry = () => {} }: WatchOptions = {},
+  ) {
     this.#cluster = cluster;
     this.trace = new Trace(cluster, [(entry) => this.#onEntry(entry), onEntry]);
     this.operator = new SimulatedOperator(cluster);
@@ -99,15 +103,15 @@ export class Watch {
       operator: this.operator,
       nowMs: () => this.trace.nowMs(),
       settleMs: settleMs(cluster.parameters),
-      traitors: this.#traitors,
+      traitors: this.#byzantineNodes,
     };
-    this.#watchers = watched.map(({ promise, watch }) => {
-      const report = this.#reporter(promise);
+    this.#watchers = checkedInvariants.map(({ promise: guarantee, watch }) => {
+      const report = this.#createReporter(guarantee);
       const watcher = watch(view, report);
       if (watcher.missing !== undefined) this.#livenessChecks.push(new LivenessCheck(watcher, report));
       return watcher;
     });
-    for (const { heard } of this.#watchers) if (heard !== undefined) cluster.listen(heard);
+    for (const { heard: onMessage } of this.#watchers) if (onMessage !== undefined) cluster.listen(onMessage);
   }
 
   startAll(): void {
@@ -127,17 +131,19 @@ export class Watch {
    */
   async awaitRecovery(): Promise<void> {
     const { clock, parameters } = this.#cluster;
-    const deadlineMs = clock.elapsed() + recoveryMs(parameters);
-    const isRecovered = (): boolean => this.#livenessChecks.every(({ missing }) => missing === undefined);
+    const deadlineMs = clock.elapsed() + recoveryTimeoutMs(parameters);
+    const isRecovered = (): boolean =>
+      this.#livenessChecks.every(({ missingProgress }) => missingProgress === undefined);
     for (const watcher of this.#watchers) watcher.healed?.();
     while (!isRecovered() && clock.elapsed() < deadlineMs) {
       for (const livenessCheck of this.#livenessChecks) void livenessCheck.check();
       await clock.advance(parameters.epochDurationMs / checksPerEpoch);
     }
-    // Some invariants fail briefly at each epoch change. They are not reported if another invariant is stuck.
-    const stuckChecks = this.#livenessChecks.filter(({ failures }) => failures >= checksPerEpoch);
-    for (const { missing, report } of stuckChecks.length > 0 ? stuckChecks : this.#livenessChecks)
-      if (missing !== undefined) report(missing);
+    // If an invariant has been failing for a whole epoch, report only such invariants. Others may be failing just
+    // because an epoch is changing at this moment.
+    const stuckChecks = this.#livenessChecks.filter(({ consecutiveFailures }) => consecutiveFailures >= checksPerEpoch);
+    for (const { missingProgress, report } of stuckChecks.length > 0 ? stuckChecks : this.#livenessChecks)
+      if (missingProgress !== undefined) report(missingProgress);
   }
 
   /** Runs the end-of-run checks. */
@@ -145,15 +151,15 @@ export class Watch {
     for (const watcher of this.#watchers) watcher.end?.();
   }
 
-  #reporter(promise: string): (description: string, node?: string) => void {
+  #createReporter(guarantee: string): (description: string, node?: string) => void {
     return (description, node = '*') =>
-      this.violations.push({ promise, what: description, node, atMs: this.trace.nowMs() });
+      this.violations.push({ promise: guarantee, what: description, node, atMs: this.trace.nowMs() });
   }
 
   #onEntry(entry: TraceEntry): void {
     if (entry.type === 'started') this.#observe(entry.node);
     if (entry.type === 'head' && entry.value !== null) this.terms.add(entry.value.term);
-    if (entry.type === 'fault' && entry.value.type === 'traitor') this.#traitors.add(entry.value.node);
+    if (entry.type === 'fault' && entry.value.type === 'traitor') this.#byzantineNodes.add(entry.value.node);
     for (const watcher of this.#watchers) watcher.entry?.(entry);
   }
 

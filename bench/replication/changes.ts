@@ -32,7 +32,7 @@ const measureIsochron = async (testbed: Testbed, share: string, count: number): 
   const us = await openRegion(testbed, 'us', share);
   const startMs = clock.elapsed();
   for (let offset = 0; offset < count; offset += batchSize) {
-    await eu.site.replica.write(Array.from({ length: batchSize }, (_, i) => foundOf(offset + i)));
+    await eu.site.replica.recordLocalChanges(Array.from({ length: batchSize }, (_, i) => foundOf(offset + i)));
     eu.notifyQueued();
   }
   // Polling is infrequent because `counts` scans every row.

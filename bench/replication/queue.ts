@@ -24,14 +24,14 @@ export const queue = async ({ say, share }: Load): Promise<Part> => {
     const startMs = clock.elapsed();
     for (let offset = 0; offset < count; offset += batchSize) {
       if (offset > 0 && offset % reportEvery === 0) say(`${offset} changes queued`);
-      await replica.write(Array.from({ length: batchSize }, (_, i) => foundOf(offset + i)));
+      await replica.recordLocalChanges(Array.from({ length: batchSize }, (_, i) => foundOf(offset + i)));
     }
     const perSecond = (count / (clock.elapsed() - startMs)) * 1_000;
     tables.close();
     const reopenedAtMs = clock.elapsed();
     tables = open();
     const { records } = openReplica('eu', tables.open, clock);
-    const firstBatch = records.queue.ready(clock.now(), batchSize, false);
+    const firstBatch = records.queue.listReady(clock.now(), batchSize, 'priority');
     const restartMs = clock.elapsed() - reopenedAtMs;
     if (records.queue.size !== count || firstBatch.length !== batchSize) throw new Error('changes are missing');
     const memory = process.memoryUsage().rss / mb;

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { MemoryHub } from '../../bus/memory.ts';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
-import { replicationTree } from '../../replication/replica/actors.ts';
+import { defineReplicaSupervisor } from '../../replication/replica/actors.ts';
 import { createReplicaContext, type ReplicaContext } from '../../replication/replica/context.ts';
 import { openReplica } from '../../replication/replica/replica.ts';
 import { natsCoordinator } from '../../replication/server/natsCoordinator.ts';
@@ -111,7 +111,7 @@ export const openRegion = async ({ root, url }: Testbed, region: string, share: 
   const site = createReplicaContext({ replica, coordinator, strategy: 'lww', share });
   const bus = new MemoryHub({ clock }).connect({ cluster: share, node: region, role: 'validator', clock, random });
   const world = createWorld({ name: region, clock, random, bus, store: createMemoryStore() });
-  const system = await createSystem({ tree: replicationTree(site, () => undefined), world });
+  const system = await createSystem({ tree: defineReplicaSupervisor(site, () => undefined), world });
   return {
     site,
     folder,

@@ -1,6 +1,7 @@
 /**
  * Normalises CSI amplitudes so that frames can be compared: finds the tones that were really measured, and removes the
- * receiver gain. Phases are discarded because they depend on the clock offset between sender and receiver.
+ * receiver gain. Phases are discarded because they depend on the clock offset between sender and receiver. A *tone* is
+ * an OFDM subcarrier.
  */
 import { fieldParameters } from '../../protocol/parameters.ts';
 import { estimateEntropy } from '../../protocol/radio/entropy.ts';
@@ -29,10 +30,13 @@ const outermostCommonTone = 26;
  */
 const unusedSubbandRatio = 0.2;
 
-/** Number of leading values that are invalid on most ESP32 chips. Not all tools flag them. */
+/**
+ * Number of leading values that are invalid on most ESP32 chips. They are always skipped, because not all tools flag
+ * them.
+ */
 const invalidEsp32Values = 2;
 
-/** These formats contain all tones of the FFT, including unused ones. */
+/** Whether the frame's format contains every subcarrier of the FFT, including the unused ones. */
 const hasAllFftTones = ({ format }: CsiFrame): boolean => format === 'nexmon' || format === 'esp32';
 
 /**
@@ -70,13 +74,13 @@ const findSubbands = (frame: CsiFrame): Int8Array => {
     return Int8Array.from(tones, (tone) => (tone === 0 || pilots.has(tone) ? noSubband : 0));
   }
   const isWide = tones.some((tone) => tone < -subbandTones / 2 || tone >= subbandTones / 2);
-  const middle = isWide ? subbandTones / 2 : 0;
+  const centreOffset = isWide ? subbandTones / 2 : 0;
   const isEsp32 = frame.format === 'esp32';
   const from = isEsp32 ? invalidEsp32Values : 0;
   const to = isEsp32 ? firstFieldLength(tones) : tones.length;
   return Int8Array.from(tones, (tone, i) => {
-    const subband = Math.round((tone - middle) / subbandTones);
-    const distance = Math.abs(tone - middle - subband * subbandTones);
+    const subband = Math.round((tone - centreOffset) / subbandTones);
+    const distance = Math.abs(tone - centreOffset - subband * subbandTones);
     const isComparable = i >= from && i < to && distance > 0 && distance <= outermostCommonTone;
     // The sub-bands of an 80 MHz channel are −2…1, so adding 2 gives an array index.
     return isComparable ? subband + 2 : noSubband;
@@ -92,7 +96,7 @@ interface CachedSubbands {
 /** Sub-band maps, cached by the shared tone array so that they are computed once per frame type. */
 const subbandCache = new WeakMap<Int16Array, CachedSubbands>();
 
-const subbandsOf = (frame: CsiFrame): Int8Array => {
+const cachedSubbands = (frame: CsiFrame): Int8Array => {
   const { tones, format, bandwidthMhz } = frame;
   const cacheEntry = subbandCache.get(tones);
   if (cacheEntry?.format === format && cacheEntry.bandwidthMhz === bandwidthMhz) return cacheEntry.subbands;
@@ -103,13 +107,13 @@ const subbandsOf = (frame: CsiFrame): Int8Array => {
 
 /** Returns the median amplitude of each sub-band, or −1 for a sub-band without tones. */
 const subbandMedians = (amplitudes: Float64Array, subbands: Int8Array): readonly number[] => {
-  const sorted = new Float64Array(subbandTones);
+  const subbandAmplitudes = new Float64Array(subbandTones);
   return [0, 1, 2, 3].map((subband) => {
     let count = 0;
     for (let i = 0; i < subbands.length; i++) {
-      if (subbands[i] === subband) sorted[count++] = amplitudes[i] ?? 0;
+      if (subbands[i] === subband) subbandAmplitudes[count++] = amplitudes[i] ?? 0;
     }
-    return count === 0 ? -1 : (sorted.subarray(0, count).sort()[count >> 1] ?? 0);
+    return count === 0 ? -1 : (subbandAmplitudes.subarray(0, count).sort()[count >> 1] ?? 0);
   });
 };
 
@@ -121,7 +125,7 @@ const normalise = (amplitudes: Float64Array, usable: Uint8Array, subbands: Int8A
   let power = 0;
   for (let i = 0; i < amplitudes.length; i++) {
     const amplitude = amplitudes[i] ?? 0;
-    // Chips write zeros for tones that they did not measure.
+    // Skip tones in unused sub-bands, and zeros, which chips write for tones that they did not measure.
     if (amplitude === 0 || (medians[subbands[i] ?? noSubband] ?? noSubband) < threshold) continue;
     usable[i] = 1;
     count++;
@@ -134,7 +138,7 @@ const normalise = (amplitudes: Float64Array, usable: Uint8Array, subbands: Int8A
 /** Returns the normalised amplitudes of a frame, and a mask of the tones that were measured. */
 export const amplitudesOf = (frame: CsiFrame): Amplitudes => {
   const { tones, csi, receivers, transmitters } = frame;
-  const subbands = subbandsOf(frame);
+  const subbands = cachedSubbands(frame);
   const values = new Float64Array(tones.length * receivers * transmitters);
   for (let index = 0; index < values.length; index++) {
     const real = csi[2 * index] ?? 0;
@@ -187,13 +191,13 @@ const subcarrierSeed = new Uint8Array(8);
 
 export class ChannelHistory {
   #windows: ChannelWindow[] = [];
-  #isDirty = false;
+  #isEstimateStale = false;
   #entropyBits: number | null = null;
 
   add(window: ChannelWindow): void {
     const hasSameShape = this.#windows[0]?.values.length === window.values.length;
     this.#windows = [...(hasSameShape ? this.#windows.slice(1 - windowsMax) : []), window];
-    this.#isDirty = true;
+    this.#isEstimateStale = true;
   }
 
   get newest(): ChannelWindow | undefined {
@@ -202,8 +206,8 @@ export class ChannelHistory {
 
   /** Min-entropy of one window in bits, or null until enough windows have been collected. */
   get entropyBits(): number | null {
-    if (this.#isDirty) this.#entropyBits = this.#estimateEntropy();
-    this.#isDirty = false;
+    if (this.#isEstimateStale) this.#entropyBits = this.#estimateEntropy();
+    this.#isEstimateStale = false;
     return this.#entropyBits;
   }
 

@@ -50,19 +50,19 @@ export const openCapture = async (
     file?.destroy();
     chunks.close();
   };
-  const pending = new ReadBuffer();
+  const readBuffer = new ReadBuffer();
   try {
     const savedHeader = headers?.load();
-    while (pending.end < detectionBytesMax && !pending.isAtEnd) {
+    while (readBuffer.end < detectionBytesMax && !readBuffer.isAtEnd) {
       const chunk = await chunks.next(signal);
       if (signal.aborted) throw new SourceError('CAPTURE_STOPPED', `${name}: stopped before its format was detected`);
-      if (chunk === undefined) pending.isAtEnd = true;
-      else pending.append(chunk);
+      if (chunk === undefined) readBuffer.isAtEnd = true;
+      else readBuffer.append(chunk);
       const detectedFormat =
-        savedHeader === undefined ? detectFormat(pending) : detectResumedFormat(pending, savedHeader);
+        savedHeader === undefined ? detectFormat(readBuffer) : detectResumedFormat(readBuffer, savedHeader);
       if (detectedFormat !== undefined) {
-        pending.isAtEnd = false;
-        return new CaptureSource(detectedFormat, pending, chunks, close, headers && saveHeadersTo(headers));
+        readBuffer.isAtEnd = false;
+        return new CaptureSource(detectedFormat, readBuffer, chunks, close, headers && saveHeadersTo(headers));
       }
     }
   } catch (error) {
@@ -70,11 +70,15 @@ export const openCapture = async (
     throw error;
   }
   close();
-  if (typeof input === 'string' && isArrayFile(pending.buffer.subarray(0, pending.end))) return openArrayFile(input);
-  throw unknownFormatError(name, pending);
+  if (typeof input === 'string' && isArrayFile(readBuffer.buffer.subarray(0, readBuffer.end)))
+    return openArrayFile(input);
+  throw unknownFormatError(name, readBuffer);
 };
 
-/** Builds the error for an unrecognised file. Raw IQ samples have no header, so they also end up here. */
+/**
+ * Builds the error for an unrecognised file. It mentions raw IQ samples, which have no header and so are never
+ * recognised.
+ */
 const unknownFormatError = (name: string, { buffer, end }: ReadBuffer): SourceError => {
   const details = { bytes: end };
   if (end === 0) return new SourceError('CAPTURE_EMPTY', `${name} is empty`, details);
@@ -85,7 +89,7 @@ const unknownFormatError = (name: string, { buffer, end }: ReadBuffer): SourceEr
 };
 
 /** Maximum number of bytes without a line break or a frame: 256 times the longest supported line. */
-const bytesWithoutBreakMax = 4 * 2 ** 20;
+const lineBytesMax = 4 * 2 ** 20;
 const lineFeed = 0x0a;
 
 class CaptureSource implements CsiSource {
@@ -93,7 +97,7 @@ class CaptureSource implements CsiSource {
   readonly counts: CsiSource['counts'];
   remarks: readonly string[] = [];
   #hasCheckedRemarks = false;
-  #bytesWithoutBreak = 0;
+  #bytesSinceLineBreak = 0;
   readonly #reader: CaptureRecordReader;
   readonly #scanner: RecordScanner;
   readonly #chunks: ChunkReader;
@@ -101,14 +105,14 @@ class CaptureSource implements CsiSource {
 
   constructor(
     { format, reader }: DetectedFormat,
-    pending: ReadBuffer,
+    readBuffer: ReadBuffer,
     chunks: ChunkReader,
     close: () => void,
     onHeader?: HeaderListener,
   ) {
     this.format = format;
     this.#reader = reader;
-    this.#scanner = new RecordScanner(reader, pending, onHeader);
+    this.#scanner = new RecordScanner(reader, readBuffer, onHeader);
     this.counts = this.#scanner.counts;
     this.#chunks = chunks;
     this.#close = close;
@@ -132,8 +136,8 @@ class CaptureSource implements CsiSource {
    * @throws SourceError if the line exceeds the limit
    */
   #checkLineLength(chunk: Uint8Array, hasFrames: boolean): void {
-    this.#bytesWithoutBreak = hasFrames || chunk.includes(lineFeed) ? 0 : this.#bytesWithoutBreak + chunk.length;
-    if (this.#bytesWithoutBreak <= bytesWithoutBreakMax) return;
+    this.#bytesSinceLineBreak = hasFrames || chunk.includes(lineFeed) ? 0 : this.#bytesSinceLineBreak + chunk.length;
+    if (this.#bytesSinceLineBreak <= lineBytesMax) return;
     const { bytes, name } = this.#chunks;
     const reason = `a line is too long: there is no line break in the 4 MB before byte ${bytes}. An ESP32 log has one line per packet`;
     throw new SourceError('CAPTURE_UNKNOWN_FORMAT', `${name}: ${reason}`, { bytes });
@@ -183,10 +187,10 @@ const detectFormatAtStart = (bytes: CaptureBytes): DetectedFormat | undefined =>
 };
 
 /** Whether a file that begins with these bytes is a capture, whatever its name. */
-export const isCapture = (head: Uint8Array): boolean => {
-  const pending = new ReadBuffer();
-  pending.append(createTextConverter(head)?.(head) ?? head);
-  return detectFormatAtStart(pending) !== undefined;
+export const isCapture = (firstBytes: Uint8Array): boolean => {
+  const readBuffer = new ReadBuffer();
+  readBuffer.append(createTextConverter(firstBytes)?.(firstBytes) ?? firstBytes);
+  return detectFormatAtStart(readBuffer) !== undefined;
 };
 
 /**
@@ -198,7 +202,8 @@ export const detectFormat = (bytes: CaptureBytes): DetectedFormat | undefined =>
   if (formatAtStart !== undefined) return formatAtStart;
   if (!bytes.isAtEnd && bytes.end < detectionBytesMax) return undefined;
   if (explainNonCapture(bytes.buffer.subarray(0, bytes.end)) !== undefined) return undefined;
-  // Search for one format at a time, because a PicoScenes frame may contain data that looks like FeitCSI.
+  // Search the whole window for one format before trying the next. A PicoScenes frame contains data that looks like
+  // FeitCSI, which could otherwise match at an earlier offset.
   for (const candidate of binaryFormats) {
     for (let offset = 1; offset < Math.min(bytes.end, detectionBytesMax); offset++) {
       const reader = candidate.open(bytes, offset);
@@ -219,13 +224,13 @@ const createReaderFromHeader = (header: Uint8Array): DetectedFormat | undefined 
 
 /** Detects the format of a reopened stream. The saved header is ignored if the writer now uses another format. */
 const detectResumedFormat = (bytes: CaptureBytes, header: Uint8Array): DetectedFormat | undefined => {
-  const detected = detectFormat(bytes);
-  const resumed = createReaderFromHeader(header);
-  if (resumed === undefined) return detected;
-  // ESP32 lines are recognised without their header, but may be unreadable without it.
-  if (detected?.format === 'esp32' && resumed.format === 'esp32') return resumed;
-  const frames = new RecordScanner(resumed.reader, new ReadBuffer()).add(bytes.buffer.subarray(0, bytes.end));
-  return frames.length > 0 ? createReaderFromHeader(header) : detected;
+  const detectedFormat = detectFormat(bytes);
+  const savedFormat = createReaderFromHeader(header);
+  if (savedFormat === undefined) return detectedFormat;
+  // Prefer the reader that has the saved header. ESP32 lines are recognised without it, but their columns may not be.
+  if (detectedFormat?.format === 'esp32' && savedFormat.format === 'esp32') return savedFormat;
+  const frames = new RecordScanner(savedFormat.reader, new ReadBuffer()).add(bytes.buffer.subarray(0, bytes.end));
+  return frames.length > 0 ? createReaderFromHeader(header) : detectedFormat;
 };
 
 // ── The stream ───────────────────────────────────────────────────────────────
@@ -263,15 +268,15 @@ class ChunkReader {
    * @param firstChunk the first chunk, which may be too short for detection
    */
   async #detectEncoding(firstChunk: Uint8Array, signal: AbortSignal): Promise<Uint8Array> {
-    let head = firstChunk;
-    while (head.length < encodingSniffBytes) {
-      const next = await this.#read(signal);
-      if (next === undefined) break;
-      this.bytes += next.length;
-      head = Buffer.concat([head, next]);
+    let firstBytes = firstChunk;
+    while (firstBytes.length < encodingSniffBytes) {
+      const nextChunk = await this.#read(signal);
+      if (nextChunk === undefined) break;
+      this.bytes += nextChunk.length;
+      firstBytes = Buffer.concat([firstBytes, nextChunk]);
     }
-    this.#convert = createTextConverter(head);
-    return this.#convert?.(head) ?? head;
+    this.#convert = createTextConverter(firstBytes);
+    return this.#convert?.(firstBytes) ?? firstBytes;
   }
 
   /** Reads the next chunk. The stream may stay silent indefinitely, so the signal can cancel the wait. */

@@ -11,7 +11,8 @@ const rssiOverestimateDb = 10;
 
 const rssiMaxDbm = ({ details: { device }, format }: CsiFrame): number => {
   if (format === 'esp32' || format === 'atheros' || device === 'QCA9300') return rssiOverestimateDb;
-  // PicoScenes reports an uncalibrated level for software radios, and identifies unknown devices by number.
+  // No limit applies to software radios, whose levels are uncalibrated, or to unknown devices, which are named by a hex
+  // ID.
   return device === 'USRP' || String(device).startsWith('0x') ? Number.POSITIVE_INFINITY : 0;
 };
 

@@ -16,34 +16,34 @@ export type ConvertText = (chunk: Uint8Array) => Uint8Array;
  * Detects UTF-16. A byte order mark counts only if text follows it, because raw samples may begin with the same bytes
  * by chance.
  */
-const detectEncoding = (head: Uint8Array): ReturnType<typeof detectUtf16> => {
-  const [first, second] = head;
-  const hasByteOrderMark = (first === 0xff && second === 0xfe) || (first === 0xfe && second === 0xff);
-  return detectUtf16(hasByteOrderMark ? head.subarray(2) : head);
+const detectEncoding = (firstBytes: Uint8Array): ReturnType<typeof detectUtf16> => {
+  const [firstByte, secondByte] = firstBytes;
+  const hasByteOrderMark = (firstByte === 0xff && secondByte === 0xfe) || (firstByte === 0xfe && secondByte === 0xff);
+  return detectUtf16(hasByteOrderMark ? firstBytes.subarray(2) : firstBytes);
 };
 
-const lf = 0x0a;
-const cr = 0x0d;
+const lineFeed = 0x0a;
+const carriageReturn = 0x0d;
 const space = 0x20;
 const tab = 0x09;
 
 /**
  * Whether lines end with a bare CR. A CR at the end of the chunk is ignored, because its LF may be in the next chunk.
  */
-const hasNoLineFeeds = (head: Uint8Array): boolean =>
-  !head.includes(lf) &&
-  head.some((byte, index) => byte === cr && (head[index + 1] ?? 0) >= space) &&
-  head.every((byte) => byte >= tab);
+const hasBareCarriageReturns = (firstBytes: Uint8Array): boolean =>
+  !firstBytes.includes(lineFeed) &&
+  firstBytes.some((byte, index) => byte === carriageReturn && (firstBytes[index + 1] ?? 0) >= space) &&
+  firstBytes.every((byte) => byte >= tab);
 
-const withLineFeeds: ConvertText = (chunk) => chunk.map((byte) => (byte === cr ? lf : byte));
+const withLineFeeds: ConvertText = (chunk) => chunk.map((byte) => (byte === carriageReturn ? lineFeed : byte));
 
 /**
  * Returns a converter, or `undefined` if the text needs none.
- * @param head the first chunk, at least `encodingSniffBytes` long unless the file is shorter
+ * @param firstBytes the first chunk, at least `encodingSniffBytes` long unless the file is shorter
  */
-export const createTextConverter = (head: Uint8Array): ConvertText | undefined => {
-  const encoding = detectEncoding(head);
-  if (encoding === undefined) return hasNoLineFeeds(head) ? withLineFeeds : undefined;
+export const createTextConverter = (firstBytes: Uint8Array): ConvertText | undefined => {
+  const encoding = detectEncoding(firstBytes);
+  if (encoding === undefined) return hasBareCarriageReturns(firstBytes) ? withLineFeeds : undefined;
   const decoder = new TextDecoder(encoding);
   return (chunk) => Buffer.from(decoder.decode(chunk, { stream: true }));
 };
@@ -74,7 +74,7 @@ const magicNumbers: readonly { readonly pattern: RegExp; readonly reason: string
   { pattern: /^4d41544c414220372e33|^894844460d0a/, reason: hdf5Hint },
   { pattern: /^4d41544c4142/, reason: passFileNameHint },
   { pattern: /^934e554d5059/, reason: passFileNameHint },
-  // Pickle protocols 2 to 5: an object, a list or a class follows.
+  // Python pickle protocols 2 to 5, followed by the opcode of an object, a list or a class.
   { pattern: /^800[23](5d|7d|28|63|58)|^800[45]95.{10}0000/, reason: savedByHint('Python, as a pickle') },
   { pattern: /^50415231|^4152524f5731|^53514c697465/, reason: savedByHint('a database, as Parquet, Arrow or SQLite') },
   { pattern: /^d0cf11e0a1b11ae1/, reason: workbookHint },
@@ -84,7 +84,7 @@ const magicNumbers: readonly { readonly pattern: RegExp; readonly reason: string
 const magicBytes = 12;
 
 /** Checks for the ustar magic of a tar header (POSIX.1-2017, pax). */
-export const isTar = (head: Buffer): boolean => head.toString('latin1', 257, 262) === 'ustar';
+export const isTar = (firstBytes: Buffer): boolean => firstBytes.toString('latin1', 257, 262) === 'ustar';
 
 /** ZIP-based formats, recognised by the names of their members. */
 const zipBasedFormats: readonly { readonly name: string; readonly reason: string }[] = [
@@ -94,10 +94,10 @@ const zipBasedFormats: readonly { readonly name: string; readonly reason: string
 ];
 
 /** Returns the reason for rejecting an archive or another known binary format, even if it contains capture lines. */
-export const binaryFormatHint = (head: Buffer): string | undefined => {
-  if (isTar(head)) return 'it is an archive: unpack it with tar xf first';
-  const hex = head.toString('hex', 0, magicBytes);
-  const archive = hex.startsWith('504b') ? zipBasedFormats.find(({ name }) => head.includes(name)) : undefined;
+export const binaryFormatHint = (firstBytes: Buffer): string | undefined => {
+  if (isTar(firstBytes)) return 'it is an archive: unpack it with tar xf first';
+  const hex = firstBytes.toString('hex', 0, magicBytes);
+  const archive = hex.startsWith('504b') ? zipBasedFormats.find(({ name }) => firstBytes.includes(name)) : undefined;
   return archive?.reason ?? magicNumbers.find(({ pattern }) => pattern.test(hex))?.reason;
 };
 
@@ -114,11 +114,11 @@ const isText = (text: string): boolean =>
  * Explains why a file with these first bytes holds neither a capture nor samples. Returns `undefined` if the content is
  * not recognised.
  */
-export const explainNonCapture = (head: Buffer): string | undefined => {
-  if (hasLittleEndianLength(head))
+export const explainNonCapture = (firstBytes: Buffer): string | undefined => {
+  if (hasLittleEndianLength(firstBytes))
     return 'it is an Intel 5300 log with little-endian record lengths: write each length in big-endian order, as log_to_file does';
-  const reason = binaryFormatHint(head);
+  const reason = binaryFormatHint(firstBytes);
   if (reason !== undefined) return reason;
-  const text = Buffer.from(createTextConverter(head)?.(head) ?? head).toString('utf8');
+  const text = Buffer.from(createTextConverter(firstBytes)?.(firstBytes) ?? firstBytes).toString('utf8');
   return isText(text) ? explainUnknownText(text) : undefined;
 };

@@ -18,32 +18,33 @@ const unixUsMax = 4.1e15;
  */
 export class ElapsedTimeTracker {
   #lastUs: number | undefined;
-  #file: unknown;
+  #lastFile: unknown;
   #elapsedUs = 0;
 
   /** Returns the elapsed seconds at this frame, or undefined if it has no timestamp. */
   at(frame: CsiFrame): number | undefined {
     const nowUs = frame.timeUs ?? unixUsOf(frame);
     if (nowUs === undefined) return undefined;
-    const isSameFile = this.#file === frame.details.file;
-    const step = isSameFile ? nowUs - (this.#lastUs ?? nowUs) : 0;
+    const isSameFile = this.#lastFile === frame.details.file;
+    const stepUs = isSameFile ? nowUs - (this.#lastUs ?? nowUs) : 0;
     this.#lastUs = nowUs;
-    this.#file = frame.details.file;
+    this.#lastFile = frame.details.file;
     // A large backward step is a wraparound. A smaller one means that the device restarted, so the elapsed time
     // continues from its last value.
-    const isWraparound = step < -clockWrapUs / 2 && step > -clockWrapUs;
-    if (step >= 0) this.#elapsedUs += step;
-    else if (isWraparound) this.#elapsedUs += step + clockWrapUs;
+    const isWraparound = stepUs < -clockWrapUs / 2 && stepUs > -clockWrapUs;
+    if (stepUs >= 0) this.#elapsedUs += stepUs;
+    else if (isWraparound) this.#elapsedUs += stepUs + clockWrapUs;
     return this.#elapsedUs / 1e6;
   }
 }
 
-const isUnixTimeUs = (us: number | undefined): us is number => us !== undefined && us > unixUsMin && us < unixUsMax;
+const isUnixTimeUs = (timestampUs: number | undefined): timestampUs is number =>
+  timestampUs !== undefined && timestampUs > unixUsMin && timestampUs < unixUsMax;
 
 /** Parses a Unix time in s, ms, µs or ns. The number of digits determines the unit. */
 const parseUnixTime = (text: string): number | undefined => {
-  const [, whole = '', fraction = ''] = /^(\d{10,19})(?:\.(\d+))?$/.exec(text) ?? [];
-  return whole === '' ? undefined : Number(`0.${whole}${fraction}`) * 1e16;
+  const [, integerDigits = '', fraction = ''] = /^(\d{10,19})(?:\.(\d+))?$/.exec(text) ?? [];
+  return integerDigits === '' ? undefined : Number(`0.${integerDigits}${fraction}`) * 1e16;
 };
 
 /** Parses only dates that start with the year, because 01/02/2026 could be in January or February. */
@@ -60,6 +61,6 @@ export const unixUsOf = ({ timeUs, details }: CsiFrame): number | undefined => {
   const text = String(details.pcTime ?? '')
     .replace(/^(\d{4}[-/.]\d+[-/.]\d+)[,;]/, '$1 ')
     .replace(',', '.');
-  const us = Math.round(parseUnixTime(text) ?? parseCalendarTime(text) ?? Number.NaN);
-  return isUnixTimeUs(us) ? us : undefined;
+  const timestampUs = Math.round(parseUnixTime(text) ?? parseCalendarTime(text) ?? Number.NaN);
+  return isUnixTimeUs(timestampUs) ? timestampUs : undefined;
 };

@@ -1,13 +1,13 @@
 /**
  * Determines which values in a frame are real measurements. Chips and firmware mix in other, often much larger values:
  * receiver state, garbage at the band edges, and unmeasured pilot tones. Frames are kept as the device wrote them, so
- * callers use `measuredTones` to skip such values.
+ * callers use `measuredTones` to skip such values. A *tone* is an OFDM subcarrier.
  */
 import type { CsiFrame } from '../ports.ts';
 import { isAlwaysUsedTone, pilotTones } from './tones.ts';
 
 /** The last tone that any packet uses, by the number of tones on each side of the carrier (802.11-2020, 802.11ax). */
-const lastTones = [
+const lastUsedTones = [
   { halfWidth: 32, lastTone: 28 },
   { halfWidth: 64, lastTone: 58 },
   { halfWidth: 128, lastTone: 122 },
@@ -42,13 +42,13 @@ const optionalTone = 2;
 /** Classifies the tones of a format that writes every FFT tone, including those that no packet uses. */
 const classifyFftTones = (frame: CsiFrame): Uint8Array => {
   const { format, tones } = frame;
-  const widest = tones.reduce((max, tone) => Math.max(max, Math.abs(tone)), 0);
-  const lastTone = lastTones.find(({ halfWidth }) => widest <= halfWidth)?.lastTone ?? widest;
-  const isWide = widest > 32;
-  const stateFrom = format === 'nexmon' ? receiverStateIndex(frame) : tones.length;
+  const outermostTone = tones.reduce((max, tone) => Math.max(max, Math.abs(tone)), 0);
+  const lastTone = lastUsedTones.find(({ halfWidth }) => outermostTone <= halfWidth)?.lastTone ?? outermostTone;
+  const isWide = outermostTone > 32;
+  const receiverStateStart = format === 'nexmon' ? receiverStateIndex(frame) : tones.length;
   return Uint8Array.from(tones, (tone, index) => {
     if (Math.abs(tone) > lastTone || Math.abs(tone) < (isWide ? 2 : 1)) return unusedTone;
-    if (index >= stateFrom && index < stateFrom + receiverStateWords) return unusedTone;
+    if (index >= receiverStateStart && index < receiverStateStart + receiverStateWords) return unusedTone;
     return isAlwaysUsedTone(tone, isWide) ? usedTone : optionalTone;
   });
 };
@@ -59,7 +59,9 @@ const classifyTones = (frame: CsiFrame): Uint8Array => {
   return Uint8Array.from(frame.tones, (tone) => (pilots.has(tone) ? unusedTone : usedTone));
 };
 
-/** Cached by the shared array of tones, because a capture has only a few kinds of frames. */
+/**
+ * The classification of each tone, cached by the shared tone array, because a capture has only a few kinds of frames.
+ */
 const toneKindsCache = new WeakMap<Int16Array, Map<string, Uint8Array>>();
 
 const cachedToneKinds = (frame: CsiFrame): Uint8Array => {
@@ -78,20 +80,20 @@ const cachedToneKinds = (frame: CsiFrame): Uint8Array => {
 export const measuredTones = (frame: CsiFrame): Uint8Array => {
   const { csi, details, format } = frame;
   const kinds = cachedToneKinds(frame);
-  const measured = new Uint8Array(kinds.length);
+  const measuredMask = new Uint8Array(kinds.length);
   for (let i = 0; i < kinds.length; i++)
-    measured[i] =
+    measuredMask[i] =
       kinds[i] === usedTone || (kinds[i] === optionalTone && (csi[2 * i] !== 0 || csi[2 * i + 1] !== 0)) ? 1 : 0;
   // On an ESP32, a non-zero value on an unused first tone shows that the first word is invalid.
   const isFirstWordInvalid = details.first_word === 1 || (kinds[0] === unusedTone && (csi[0] !== 0 || csi[1] !== 0));
-  if (format === 'esp32' && isFirstWordInvalid) measured.fill(0, 0, invalidLeadingValues);
-  return measured;
+  if (format === 'esp32' && isFirstWordInvalid) measuredMask.fill(0, 0, invalidLeadingValues);
+  return measuredMask;
 };
 
 /** The values of a frame, with 0 where none was measured. */
 export const measuredCsi = (frame: CsiFrame): Float64Array => {
-  const measured = measuredTones(frame);
+  const measuredMask = measuredTones(frame);
   const csi = Float64Array.from(frame.csi);
-  for (let i = 0; i < csi.length; i++) if (measured[(i >> 1) % measured.length] === 0) csi[i] = 0;
+  for (let i = 0; i < csi.length; i++) if (measuredMask[(i >> 1) % measuredMask.length] === 0) csi[i] = 0;
   return csi;
 };

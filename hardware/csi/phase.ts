@@ -5,22 +5,22 @@
 import type { CsiFrame } from '../ports.ts';
 import { measuredTones } from './measured.ts';
 
-interface Tone {
+interface ToneValue {
   readonly tone: number;
   readonly real: number;
   readonly imaginary: number;
 }
 
 /** Median distance between neighbouring tones: an Intel 5300 measures every second or fourth tone. */
-const medianStep = (steps: readonly number[]): number => {
+const medianToneSpacing = (steps: readonly number[]): number => {
   const sorted = steps.toSorted((a, b) => a - b);
   return sorted[sorted.length >> 1] ?? 1;
 };
 
 /** Phase step from tone to tone, radians, averaged over all neighbours and weighted by their strength. */
-const phaseSlopeOf = (tones: readonly Tone[]): number => {
+const estimatePhaseSlope = (tones: readonly ToneValue[]): number => {
   const steps = tones.slice(1).map(({ tone }, i) => tone - (tones[i]?.tone ?? 0));
-  const step = medianStep(steps);
+  const step = medianToneSpacing(steps);
   let real = 0;
   let imaginary = 0;
   for (const [i, { real: re, imaginary: im }] of tones.slice(1).entries()) {
@@ -32,26 +32,26 @@ const phaseSlopeOf = (tones: readonly Tone[]): number => {
   return step === 0 ? 0 : Math.atan2(imaginary, real) / step;
 };
 
-const residualPhase = ({ tone, real, imaginary }: Tone, slope: number, offset: number): number => {
+const residualPhase = ({ tone, real, imaginary }: ToneValue, slope: number, offset: number): number => {
   const angle = Math.atan2(imaginary, real) - slope * tone - offset;
   return angle - 2 * Math.PI * Math.round(angle / (2 * Math.PI));
 };
 
-const phaseOffsetOf = (tones: readonly Tone[], slope: number): number => {
-  let x = 0;
-  let y = 0;
+const estimatePhaseOffset = (tones: readonly ToneValue[], slope: number): number => {
+  let realSum = 0;
+  let imaginarySum = 0;
   for (const { tone, real, imaginary } of tones) {
     const cos = Math.cos(slope * tone);
     const sin = Math.sin(slope * tone);
-    x += real * cos + imaginary * sin;
-    y += imaginary * cos - real * sin;
+    realSum += real * cos + imaginary * sin;
+    imaginarySum += imaginary * cos - real * sin;
   }
-  return Math.atan2(y, x);
+  return Math.atan2(imaginarySum, realSum);
 };
 
 /** Returns the residual slope after the coarse estimate, from a weighted least-squares fit. */
-const residualSlope = (tones: readonly Tone[], slope: number): number => {
-  const offset = phaseOffsetOf(tones, slope);
+const residualSlope = (tones: readonly ToneValue[], slope: number): number => {
+  const offset = estimatePhaseOffset(tones, slope);
   let weight = 0;
   let sumTone = 0;
   let sumPhase = 0;
@@ -73,23 +73,25 @@ const residualSlope = (tones: readonly Tone[], slope: number): number => {
 /** Returns the values of a frame, rotated so that their phases have zero slope and zero mean. */
 export const sanitisePhases = (frame: CsiFrame): Float64Array => {
   const { csi, tones } = frame;
-  const measured = measuredTones(frame);
-  const corrected = Float64Array.from(csi);
-  for (let from = 0; from < csi.length / 2; from += tones.length) {
+  const measuredMask = measuredTones(frame);
+  const correctedCsi = Float64Array.from(csi);
+  for (let pairStart = 0; pairStart < csi.length / 2; pairStart += tones.length) {
     const pairTones = Array.from(tones, (tone, i) => {
-      const index = from + i;
+      const index = pairStart + i;
       return { index, tone, real: csi[2 * index] ?? 0, imaginary: csi[2 * index + 1] ?? 0 };
     });
-    const usedTones = pairTones.filter(({ index }) => measured[index - from] === 1).sort((a, b) => a.tone - b.tone);
-    const coarseSlope = phaseSlopeOf(usedTones);
+    const usedTones = pairTones
+      .filter(({ index }) => measuredMask[index - pairStart] === 1)
+      .sort((a, b) => a.tone - b.tone);
+    const coarseSlope = estimatePhaseSlope(usedTones);
     const slope = coarseSlope + residualSlope(usedTones, coarseSlope);
-    const offset = phaseOffsetOf(usedTones, slope);
+    const offset = estimatePhaseOffset(usedTones, slope);
     for (const { index, tone, real, imaginary } of pairTones) {
       const cos = Math.cos(slope * tone + offset);
       const sin = Math.sin(slope * tone + offset);
-      corrected[2 * index] = real * cos + imaginary * sin;
-      corrected[2 * index + 1] = imaginary * cos - real * sin;
+      correctedCsi[2 * index] = real * cos + imaginary * sin;
+      correctedCsi[2 * index + 1] = imaginary * cos - real * sin;
     }
   }
-  return corrected;
+  return correctedCsi;
 };

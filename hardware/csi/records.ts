@@ -1,7 +1,7 @@
 /** Interfaces and helpers shared by all capture format readers. */
 import type { CsiFormat, CsiFrame } from '../ports.ts';
 
-/** Bytes of a capture, valid up to `end`. At least `slackBytes` more can be read, with any value. */
+/** Bytes of a capture, valid up to `end`. At least `readPaddingBytes` more can be read, with any value. */
 export interface CaptureBytes {
   readonly buffer: Buffer;
   /** A view of the same memory. */
@@ -15,7 +15,7 @@ export interface CaptureBytes {
  * Extra readable bytes at the end of the buffer. Bit fields are read as whole words, so a read may go past the end of
  * the data.
  */
-export const slackBytes = 8;
+export const readPaddingBytes = 8;
 
 /** The record at a position of a capture, and its length. */
 export type ParsedRecord = RecordContent & {
@@ -25,20 +25,20 @@ export type ParsedRecord = RecordContent & {
 
 type RecordContent =
   | { readonly kind: 'frame'; readonly bytes: number; readonly frame: CsiFrame }
-  /** A header of the format, which is not counted. */
-  | { readonly kind: 'head'; readonly bytes: number }
+  /** A file or section header, which is not included in the capture's record counts. */
+  | { readonly kind: 'header'; readonly bytes: number }
   /** A record without CSI. */
   | { readonly kind: 'other'; readonly bytes: number }
   /** A damaged record with a known end. */
   | { readonly kind: 'damaged'; readonly bytes: number; readonly reason: string }
   /** No record, or one with a wrong length: the scanner searches for the next one. */
-  | { readonly kind: 'lost'; readonly reason: string }
-  /** The reader needs this many bytes. */
-  | { readonly kind: 'more'; readonly bytes: number };
+  | { readonly kind: 'outOfSync'; readonly reason: string }
+  /** The record is incomplete, and the reader needs at least `bytes` bytes to continue. */
+  | { readonly kind: 'incomplete'; readonly bytes: number };
 
 /** Reads the records of one capture and holds any state from its headers. */
 export interface CaptureRecordReader {
-  /** Reads the record at `offset`. Never throws, and reads at most `slackBytes` beyond `bytes.end`. */
+  /** Reads the record at `offset`. Never throws, and reads at most `readPaddingBytes` beyond `bytes.end`. */
   read(bytes: CaptureBytes, offset: number): ParsedRecord;
   /** Whether a record seems to begin at `offset`. The caller guarantees `headerBytes` bytes. */
   isRecordStart(bytes: CaptureBytes, offset: number): boolean;
@@ -60,10 +60,10 @@ export interface CaptureFormat {
   open(bytes: CaptureBytes, offset: number): CaptureRecordReader | undefined;
 }
 
-export const needMore = (bytes: number): ParsedRecord => ({ kind: 'more', bytes });
-export const headerRecord = (bytes: number): ParsedRecord => ({ kind: 'head', bytes });
-export const otherRecord = (bytes: number): ParsedRecord => ({ kind: 'other', bytes });
-export const lostSync = (reason: string): ParsedRecord => ({ kind: 'lost', reason });
+export const incompleteRecord = (bytes: number): ParsedRecord => ({ kind: 'incomplete', bytes });
+export const headerRecord = (bytes: number): ParsedRecord => ({ kind: 'header', bytes });
+export const nonCsiRecord = (bytes: number): ParsedRecord => ({ kind: 'other', bytes });
+export const lostSync = (reason: string): ParsedRecord => ({ kind: 'outOfSync', reason });
 export const damagedRecord = (bytes: number, reason: string): ParsedRecord => ({ kind: 'damaged', bytes, reason });
 
 /** Reads a 64-bit number; exact up to 2⁵³. */
@@ -79,7 +79,7 @@ const bandStartMhz = (mhz: number): number => {
 };
 
 /** Returns the Wi-Fi channel number for a centre frequency, if there is one (802.11, 17.3.8.4.2 and 19.3.15). */
-export const channelOf = (mhz: number): number | undefined => {
+export const wifiChannelNumber = (mhz: number): number | undefined => {
   if (mhz === 2484) return 14;
   const base = bandStartMhz(mhz);
   const channel = (mhz - base) / 5;

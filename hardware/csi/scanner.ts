@@ -1,3 +1,7 @@
+/**
+ * The format-independent part of reading a capture: buffering its bytes, splitting them into records and skipping
+ * damage.
+ */
 import type { CaptureCounts, CsiFrame } from '../ports.ts';
 import { findImplausibility } from './consistency.ts';
 import {
@@ -5,7 +9,7 @@ import {
   type CaptureRecordReader,
   damagedRecord,
   type ParsedRecord,
-  slackBytes,
+  readPaddingBytes,
 } from './records.ts';
 import type { HeaderListener } from './streamHeader.ts';
 
@@ -27,17 +31,17 @@ export class ReadBuffer implements CaptureBytes {
       this.end -= this.offset;
       this.offset = 0;
     }
-    const neededBytes = this.end + chunk.length + slackBytes;
+    const neededBytes = this.end + chunk.length + readPaddingBytes;
     if (neededBytes > this.buffer.length) this.#grow(Math.max(neededBytes, 2 * this.buffer.length));
     this.buffer.set(chunk, this.end);
     this.end += chunk.length;
   }
 
   #grow(capacity: number): void {
-    const larger = Buffer.alloc(capacity);
-    this.buffer.copy(larger, 0, 0, this.end);
-    this.buffer = larger;
-    this.view = new DataView(larger.buffer, larger.byteOffset, larger.length);
+    const largerBuffer = Buffer.alloc(capacity);
+    this.buffer.copy(largerBuffer, 0, 0, this.end);
+    this.buffer = largerBuffer;
+    this.view = new DataView(largerBuffer.buffer, largerBuffer.byteOffset, largerBuffer.length);
   }
 }
 
@@ -51,20 +55,23 @@ const validateRecord = (record: ParsedRecord): ParsedRecord => {
 export class RecordScanner {
   readonly counts: CaptureCounts = { bytes: 0, frames: 0, others: 0, damaged: {} };
   readonly #reader: CaptureRecordReader;
-  readonly #pending: ReadBuffer;
+  readonly #readBuffer: ReadBuffer;
   readonly #onHeader: HeaderListener | undefined;
   /** Bytes needed to read the next record. */
   #bytesNeeded = 0;
   #isOutOfSync = false;
-  /** A damaged range is counted once, even if several positions in it look like records. */
-  #isInGap = false;
+  /**
+   * Whether the scanner is inside a damaged range, which is counted only once even if several offsets in it look like
+   * records.
+   */
+  #isInDamagedRange = false;
 
-  /** @param pending the bytes read to recognise the format */
-  constructor(reader: CaptureRecordReader, pending: ReadBuffer, onHeader?: HeaderListener) {
+  /** @param readBuffer the bytes read to recognise the format */
+  constructor(reader: CaptureRecordReader, readBuffer: ReadBuffer, onHeader?: HeaderListener) {
     this.#onHeader = onHeader;
     this.#reader = reader;
-    this.#pending = pending;
-    this.counts.bytes = pending.end;
+    this.#readBuffer = readBuffer;
+    this.counts.bytes = readBuffer.end;
   }
 
   /**
@@ -73,31 +80,34 @@ export class RecordScanner {
    */
   add(chunk: Uint8Array, bytes = this.counts.bytes + chunk.length): readonly CsiFrame[] {
     this.counts.bytes = bytes;
-    this.#pending.append(chunk);
+    this.#readBuffer.append(chunk);
     return this.#read();
   }
 
   /** Returns the frames in the remaining bytes at the end of the capture. */
   finish(): readonly CsiFrame[] {
     this.#bytesNeeded = 0;
-    this.#pending.isAtEnd = true;
+    this.#readBuffer.isAtEnd = true;
     return this.#read();
   }
 
   #read(): readonly CsiFrame[] {
-    const pending = this.#pending;
+    const readBuffer = this.#readBuffer;
     const frames: CsiFrame[] = [];
-    while (pending.offset < pending.end && pending.end - pending.offset >= this.#bytesNeeded) {
+    while (readBuffer.offset < readBuffer.end && readBuffer.end - readBuffer.offset >= this.#bytesNeeded) {
       if (this.#isOutOfSync && !this.#resync()) break;
-      const record = validateRecord(this.#reader.read(pending, pending.offset));
-      if (record.kind === 'more' && !pending.isAtEnd && record.bytes <= captureRecordBytesMax) {
+      const record = validateRecord(this.#reader.read(readBuffer, readBuffer.offset));
+      if (record.kind === 'incomplete' && !readBuffer.isAtEnd && record.bytes <= captureRecordBytesMax) {
         this.#bytesNeeded = record.bytes;
         break;
       }
       this.#bytesNeeded = 0;
       if (record.kind === 'frame') frames.push(record.frame);
-      else if (record.headerPart !== undefined && record.kind !== 'lost')
-        this.#onHeader?.(record.headerPart, pending.buffer.subarray(pending.offset, pending.offset + record.bytes));
+      else if (record.headerPart !== undefined && record.kind !== 'outOfSync')
+        this.#onHeader?.(
+          record.headerPart,
+          readBuffer.buffer.subarray(readBuffer.offset, readBuffer.offset + record.bytes),
+        );
       this.#countRecord(record);
     }
     return frames;
@@ -107,13 +117,13 @@ export class RecordScanner {
     if (record.kind === 'frame') this.counts.frames++;
     else if (record.kind === 'other') this.counts.others++;
     else if (record.kind === 'damaged') this.#countDamage(record.reason);
-    else if (record.kind !== 'head') {
+    else if (record.kind !== 'header') {
       // There is no record here. Continue with the next byte, because good records may follow.
-      if (!this.#isInGap) this.#countDamage(record.kind === 'more' ? 'truncated' : record.reason);
+      if (!this.#isInDamagedRange) this.#countDamage(record.kind === 'incomplete' ? 'truncated' : record.reason);
       this.#isOutOfSync = true;
     }
-    this.#isInGap = this.#isOutOfSync;
-    this.#pending.offset += record.kind === 'more' || record.kind === 'lost' ? 1 : record.bytes;
+    this.#isInDamagedRange = this.#isOutOfSync;
+    this.#readBuffer.offset += record.kind === 'incomplete' || record.kind === 'outOfSync' ? 1 : record.bytes;
   }
 
   #countDamage(reason: string): void {
@@ -122,16 +132,16 @@ export class RecordScanner {
 
   /** Moves to the next position that looks like a record. */
   #resync(): boolean {
-    const pending = this.#pending;
-    const lastOffset = pending.end - this.#reader.headerBytes;
-    while (pending.offset <= lastOffset) {
-      if (this.#reader.isRecordStart(pending, pending.offset)) {
+    const readBuffer = this.#readBuffer;
+    const lastOffset = readBuffer.end - this.#reader.headerBytes;
+    while (readBuffer.offset <= lastOffset) {
+      if (this.#reader.isRecordStart(readBuffer, readBuffer.offset)) {
         this.#isOutOfSync = false;
         return true;
       }
-      pending.offset++;
+      readBuffer.offset++;
     }
-    if (pending.isAtEnd) pending.offset = pending.end;
+    if (readBuffer.isAtEnd) readBuffer.offset = readBuffer.end;
     return false;
   }
 }

@@ -20,9 +20,9 @@ export type HeaderListener = (part: NonNullable<ParsedRecord['headerPart']>, byt
 export const saveHeadersTo = (store: HeaderStore): HeaderListener => {
   let header = store.load() ?? new Uint8Array();
   return (part, bytes) => {
-    const next = Buffer.concat(part === 'first' ? [bytes] : [header, bytes]);
-    if (next.length > headerBytesMax || next.equals(header)) return;
-    header = new Uint8Array(next);
+    const updatedHeader = Buffer.concat(part === 'first' ? [bytes] : [header, bytes]);
+    if (updatedHeader.length > headerBytesMax || updatedHeader.equals(header)) return;
+    header = new Uint8Array(updatedHeader);
     store.save(header);
   };
 };

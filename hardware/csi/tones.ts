@@ -1,6 +1,7 @@
 /**
- * Positions of tones in the spectrum, counted from the carrier: IEEE 802.11-2020, 17.3.5.10 (legacy), 19.3.11.7 (HT),
- * 21.3.7 (VHT), and 802.11ax 27.3.10 (HE). Frames share these arrays, so never write to them.
+ * Positions of tones (OFDM subcarriers) in the spectrum, counted from the carrier: IEEE 802.11-2020, 17.3.5.10 (legacy), 19.3.11.7 (HT),
+ * 21.3.7 (VHT), and 802.11ax 27.3.10 (HE). Frames share these arrays, so never write to them. The abbreviations HT, VHT
+ * and HE stand for Wi-Fi 4, 5 and 6.
  */
 
 /** Concatenates inclusive tone ranges. */
@@ -11,13 +12,13 @@ export const toneRanges = (...ranges: readonly (readonly [from: number, to: numb
     ),
   );
 
-/** FFT order: the carrier first, negative tones last. If `count` is odd, there is one more positive tone. */
-export const fftOrder = (count: number): Int16Array =>
-  toneRanges([0, Math.ceil(count / 2) - 1], [-Math.floor(count / 2), -1]);
+/** FFT order: the carrier first, negative tones last. If `toneCount` is odd, there is one more positive tone. */
+export const fftOrder = (toneCount: number): Int16Array =>
+  toneRanges([0, Math.ceil(toneCount / 2) - 1], [-Math.floor(toneCount / 2), -1]);
 
-/** Mirrors positive ranges at the carrier. */
-const mirroredTones = (...positive: readonly (readonly [from: number, to: number])[]): Int16Array =>
-  toneRanges(...positive.map(([from, to]) => [-to, -from] as const).reverse(), ...positive);
+/** Returns the tones in these positive ranges, together with their negative counterparts. */
+const mirroredTones = (...positiveRanges: readonly (readonly [from: number, to: number])[]): Int16Array =>
+  toneRanges(...positiveRanges.map(([from, to]) => [-to, -from] as const).reverse(), ...positiveRanges);
 
 const wideVhtTones = mirroredTones([6, 126], [130, 250]);
 
@@ -36,10 +37,10 @@ const tonesByCount: ReadonlyMap<number, Int16Array> = new Map([
  * Returns the tone indices for chips that omit null tones. For an unknown count, tones are numbered consecutively
  * around the carrier.
  */
-export const usedTonesForCount = (count: number, isVht = false): Int16Array => {
-  if (count === 484 && isVht) return wideVhtTones;
-  const half = Math.floor(count / 2);
-  return tonesByCount.get(count) ?? toneRanges([-half, -1], [1, count - half]);
+export const usedTonesForCount = (toneCount: number, isVht = false): Int16Array => {
+  if (toneCount === 484 && isVht) return wideVhtTones;
+  const half = Math.floor(toneCount / 2);
+  return tonesByCount.get(toneCount) ?? toneRanges([-half, -1], [1, toneCount - half]);
 };
 
 /** The number of tones per 20 MHz sub-band, and the outermost tone that every packet type uses. */
@@ -61,16 +62,16 @@ export const intelTones20Mhz = toneRanges([-28, -2, 2], [-1, -1], [1, 27, 2], [2
 export const intelTones40Mhz = toneRanges([-58, -6, 4], [-2, -2], [2, 54, 4], [58, 58]);
 
 /** Pilot tones above the carrier; those below are symmetric. 802.11-2020 tables 17-22, 21-25 and 27-43. */
-const positivePilots = (count: number, bandwidthMhz: number | undefined): readonly number[] => {
-  if (count === 52 || count === 56) return [7, 21];
-  if (count === 114) return [11, 25, 53];
-  if (count === 242) return bandwidthMhz === 80 ? [11, 39, 75, 103] : [22, 48, 90, 116];
-  if (count === 484 && bandwidthMhz === 160) return [25, 53, 89, 117, 139, 167, 203, 231];
-  if (count === 484) return [10, 36, 78, 104, 144, 170, 212, 238];
+const positivePilots = (toneCount: number, bandwidthMhz: number | undefined): readonly number[] => {
+  if (toneCount === 52 || toneCount === 56) return [7, 21];
+  if (toneCount === 114) return [11, 25, 53];
+  if (toneCount === 242) return bandwidthMhz === 80 ? [11, 39, 75, 103] : [22, 48, 90, 116];
+  if (toneCount === 484 && bandwidthMhz === 160) return [25, 53, 89, 117, 139, 167, 203, 231];
+  if (toneCount === 484) return [10, 36, 78, 104, 144, 170, 212, 238];
   const pilots80Mhz = [24, 92, 158, 226, 266, 334, 400, 468];
-  if (count === 996) return pilots80Mhz;
-  return count === 1992 ? pilots80Mhz.flatMap((pilot) => [512 - pilot, 512 + pilot]) : [];
+  if (toneCount === 996) return pilots80Mhz;
+  return toneCount === 1992 ? pilots80Mhz.flatMap((pilot) => [512 - pilot, 512 + pilot]) : [];
 };
 
-export const pilotTones = (count: number, bandwidthMhz: number | undefined): ReadonlySet<number> =>
-  new Set(positivePilots(count, bandwidthMhz).flatMap((pilot) => [-pilot, pilot]));
+export const pilotTones = (toneCount: number, bandwidthMhz: number | undefined): ReadonlySet<number> =>
+  new Set(positivePilots(toneCount, bandwidthMhz).flatMap((pilot) => [-pilot, pilot]));

@@ -27,8 +27,9 @@ type NumericArray =
 interface ScalarType {
   readonly bytes: 1 | 2 | 4 | 8;
   view(buffer: ArrayBufferLike, offset: number, length: number): NumericArray;
-  /** The raw values for full scale and for zero. For unsigned converters, zero lies between two steps. */
+  /** The raw value that is scaled to 1. */
   readonly fullScale: number;
+  /** The raw value that is mapped to 0. For unsigned types it is the middle of the range. */
   readonly zero: number;
 }
 
@@ -54,7 +55,7 @@ const aliases: Readonly<Record<string, string>> = {
   fc32: 'cf32_le',
   fc64: 'cf64_le',
   cs32: 'ci32_le',
-  // GNU Radio, Gqrx, Universal Radio Hacker
+  // These names come from GNU Radio, Gqrx and Universal Radio Hacker.
   cfile: 'cf32_le',
   fc: 'cf32_le',
   complex: 'cf32_le',
@@ -73,7 +74,10 @@ const swapByteOrder = (bytes: Uint8Array, size: 1 | 2 | 4 | 8): void => {
   else if (size === 8) buffer.swap64();
 };
 
-/** Typed arrays need an offset that is a multiple of their element size. */
+/**
+ * Copies the bytes if they are misaligned, because a typed array needs an offset that is a multiple of its element
+ * size.
+ */
 const ensureAligned = (bytes: Uint8Array, size: number): Uint8Array =>
   bytes.byteOffset % size === 0 ? bytes : bytes.slice();
 
@@ -83,11 +87,11 @@ const realToComplex = (real: Float32Array): Float32Array => {
   return iq;
 };
 
-const createDecoder = ({ bytes: size, view, fullScale, zero }: ScalarType, isReal: boolean, isSwapped: boolean) => {
+const createDecoder = ({ bytes: size, view, fullScale, zero }: ScalarType, isReal: boolean, needsByteSwap: boolean) => {
   const factor = 1 / fullScale;
   return (input: Uint8Array, output?: Float32Array): Float32Array => {
     const bytes = ensureAligned(input, size);
-    if (isSwapped) swapByteOrder(bytes, size);
+    if (needsByteSwap) swapByteOrder(bytes, size);
     const numbers = view(bytes.buffer, bytes.byteOffset, bytes.length / size);
     const floats = output?.length === numbers.length && !isReal ? output : new Float32Array(numbers.length);
     for (let n = 0; n < floats.length; n++) floats[n] = ((numbers[n] as number) - zero) * factor;
@@ -102,11 +106,11 @@ export const parseDatatypeName = (text: string): Datatype | undefined => {
   const scalarType = scalarTypes[kind];
   if (scalarType === undefined) return undefined;
   const isReal = shape === 'r';
-  const isSwapped = order !== endianness().toLowerCase();
+  const needsByteSwap = order !== endianness().toLowerCase();
   return {
     name,
     isReal,
     bytesPerSample: (isReal ? 1 : 2) * scalarType.bytes,
-    decode: createDecoder(scalarType, isReal, isSwapped),
+    decode: createDecoder(scalarType, isReal, needsByteSwap),
   };
 };

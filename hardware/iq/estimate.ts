@@ -1,12 +1,16 @@
 /**
  * Analyses one preamble: start of the long training field, carrier frequency offset, channel response on 52 tones, and
  * SNR. Works on a copy of the few hundred samples around a candidate.
+ *
+ * An 802.11 preamble has a *short* training field, which is used for detection, followed by a *long* one with two known
+ * symbols. The *best window* is the position where the detector's autocorrelation peaked. A *tone* is an OFDM
+ * subcarrier.
  */
 import {
   fftIndex,
   longGuardSamples,
-  longSigns,
   longSymbol,
+  longTrainingSigns,
   shortPeriod,
   symbolGuardSamples,
   symbolTones,
@@ -53,7 +57,7 @@ export interface Preamble {
   readonly startSample: number;
   /** Phase rotation of the carrier per sample, radians. */
   readonly rotation: number;
-  /** Real and imaginary parts alternate, for `usedTones`. */
+  /** The channel response for each of `usedTones`, as alternating real and imaginary parts. */
   readonly csi: Float64Array;
   readonly snrDb: number;
   /** Mean power, full scale 1. */
@@ -67,26 +71,36 @@ export interface Preamble {
   readonly pattern: number | undefined;
 }
 
+/**
+ * Why no estimate was made: the signal is not a preamble (`other`), its SNR is too low (`weak`), or it is truncated
+ * (`cut`).
+ */
 export type EstimateFailure = 'other' | 'weak' | 'cut';
 
-/** Copies samples from `from` on into `to`, and undoes a phase shift of `rotation` per sample. */
-const derotate = (iq: Float32Array, from: number, to: Float64Array, samples: number, rotation: number): void => {
-  const stepRe = Math.cos(rotation);
-  const stepIm = -Math.sin(rotation);
+/** Copies samples from `from` on into `output`, and undoes a phase shift of `rotation` per sample. */
+const derotate = (
+  iq: Float32Array,
+  from: number,
+  output: Float64Array,
+  samples: number,
+  radiansPerSample: number,
+): void => {
+  const stepRe = Math.cos(radiansPerSample);
+  const stepIm = -Math.sin(radiansPerSample);
   let re = 1;
   let im = 0;
   for (let n = 0; n < samples; n++) {
     const i = iq[2 * (from + n)] ?? 0;
     const q = iq[2 * (from + n) + 1] ?? 0;
-    to[2 * n] = i * re - q * im;
-    to[2 * n + 1] = i * im + q * re;
+    output[2 * n] = i * re - q * im;
+    output[2 * n + 1] = i * im + q * re;
     const nextRe = re * stepRe - im * stepIm;
     im = re * stepIm + im * stepRe;
     re = nextRe;
   }
 };
 
-/** Σ conj(s[n]) · s[n + lag], real and imaginary part, and Σ |s[n]|². */
+/** Returns the complex autocorrelation Σ conj(s[n]) · s[n + lag], and the energy Σ |s[n]|². */
 const autocorrelation = (iq: Float32Array | Float64Array, from: number, samples: number, lag: number) => {
   let re = 0;
   let im = 0;
@@ -123,25 +137,25 @@ export const isCarrier = (iq: Float32Array, end: number): boolean => {
 };
 
 /** Whether Q is missing. Without Q, the tones on both sides of the carrier overlap and cannot be separated. */
-export const isReal = (iq: Float32Array, end: number): boolean => {
+export const lacksQuadrature = (iq: Float32Array, end: number): boolean => {
   for (let index = 2 * (end - carrierTestSamples) + 1; index < 2 * end; index += 2) if (iq[index] !== 0) return false;
   return true;
 };
 
 /** Index of the strongest path. */
-const strongestPath = (echoes: Float64Array): number => {
-  let best = 0;
+const strongestPath = (impulseResponse: Float64Array): number => {
+  let strongestIndex = 0;
   let maxPower = -1;
   for (let n = 0; n < symbolTones; n++) {
-    const power = (echoes[2 * n] as number) ** 2 + (echoes[2 * n + 1] as number) ** 2;
+    const power = (impulseResponse[2 * n] as number) ** 2 + (impulseResponse[2 * n + 1] as number) ** 2;
     if (power <= maxPower) continue;
-    best = n;
+    strongestIndex = n;
     maxPower = power;
   }
-  return best;
+  return strongestIndex;
 };
 
-/** |Σ conj(long symbol) · s|² of the symbol that begins at `from`. */
+/** Returns the squared correlation between the known long training symbol and the samples that begin at `from`. */
 const longCorrelation = (iq: Float64Array, from: number): number => {
   let re = 0;
   let im = 0;
@@ -182,10 +196,10 @@ export class ChannelEstimator {
    * @param samples number of samples in `iq`; at least `searchSamples` after `end`
    * @param rotation phase rotation per sample, measured in the short field
    */
-  estimate(iq: Float32Array, end: number, samples: number, rotation: number): Preamble | EstimateFailure {
-    const start = this.#findLongField(iq, end, rotation);
+  estimate(iq: Float32Array, end: number, samples: number, radiansPerSample: number): Preamble | EstimateFailure {
+    const start = this.#findLongField(iq, end, radiansPerSample);
     if (start + 2 * symbolTones > samples) return 'cut';
-    const fineRotation = this.#refineRotation(iq, start, rotation);
+    const fineRotation = this.#refineRotation(iq, start, radiansPerSample);
     const followingSymbols = Math.floor((samples - start - 2 * symbolTones) / patternSymbolSamples);
     const symbols = Math.min(this.#pattern.length, followingSymbols);
     const sampleCount = longFftAdvanceSamples + 2 * symbolTones + patternSymbolSamples * symbols;
@@ -216,24 +230,24 @@ export class ChannelEstimator {
    * Refines the phase rotation using both long symbols. This is four times as precise, because they are four times as
    * far apart as short symbols.
    */
-  #refineRotation(iq: Float32Array, start: number, rotation: number): number {
-    derotate(iq, start - longFftAdvanceSamples, this.#scratch, 2 * symbolTones, rotation);
+  #refineRotation(iq: Float32Array, start: number, radiansPerSample: number): number {
+    derotate(iq, start - longFftAdvanceSamples, this.#scratch, 2 * symbolTones, radiansPerSample);
     const { re, im } = autocorrelation(this.#scratch, 0, symbolTones, symbolTones);
-    return rotation + Math.atan2(im, re) / symbolTones;
+    return radiansPerSample + Math.atan2(im, re) / symbolTones;
   }
 
   /**
    * Finds the start of the long field. The field has a period of 64 samples, so any window in it contains the whole
    * symbol, cyclically shifted. The strongest path in the impulse response gives the shift.
    */
-  #findLongField(iq: Float32Array, end: number, rotation: number): number {
-    derotate(iq, end + searchStartOffset + symbolTones, this.#scratch, symbolTones, rotation);
+  #findLongField(iq: Float32Array, end: number, radiansPerSample: number): number {
+    derotate(iq, end + searchStartOffset + symbolTones, this.#scratch, symbolTones, radiansPerSample);
     toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(0, 2 * symbolTones));
     this.#secondSymbol.fill(0);
     for (let i = 0; i < usedTones.length; i++) {
       const index = 2 * fftIndex(usedTones[i] as number);
-      this.#secondSymbol[index] = (longSigns[i] as number) * (this.#firstSymbol[index] as number);
-      this.#secondSymbol[index + 1] = (longSigns[i] as number) * (this.#firstSymbol[index + 1] as number);
+      this.#secondSymbol[index] = (longTrainingSigns[i] as number) * (this.#firstSymbol[index] as number);
+      this.#secondSymbol[index + 1] = (longTrainingSigns[i] as number) * (this.#firstSymbol[index + 1] as number);
     }
     toTimeDomain(this.#firstSymbol, this.#secondSymbol);
     return end + searchStartOffset + strongestPath(this.#firstSymbol);
@@ -244,7 +258,7 @@ export class ChannelEstimator {
     toFrequencyDomain(this.#firstSymbol, this.#scratch.subarray(0, 2 * symbolTones));
     toFrequencyDomain(this.#secondSymbol, this.#scratch.subarray(2 * symbolTones, 4 * symbolTones));
     let sum = 0;
-    let difference = 0;
+    let differencePower = 0;
     for (let i = 0; i < usedTones.length; i++) {
       const tone = usedTones[i] as number;
       const index = 2 * fftIndex(tone);
@@ -253,15 +267,15 @@ export class ChannelEstimator {
       const secondRe = this.#secondSymbol[index] as number;
       const secondIm = this.#secondSymbol[index + 1] as number;
       sum += (firstRe + secondRe) ** 2 + (firstIm + secondIm) ** 2;
-      difference += (firstRe - secondRe) ** 2 + (firstIm - secondIm) ** 2;
-      const root = 2 * fftIndex((tone * longFftAdvanceSamples) % symbolTones);
-      const re = rootsOfUnity[root] as number;
-      const im = rootsOfUnity[root + 1] as number;
-      const scale = (longSigns[i] as number) / 2;
+      differencePower += (firstRe - secondRe) ** 2 + (firstIm - secondIm) ** 2;
+      const rootIndex = 2 * fftIndex((tone * longFftAdvanceSamples) % symbolTones);
+      const re = rootsOfUnity[rootIndex] as number;
+      const im = rootsOfUnity[rootIndex + 1] as number;
+      const scale = (longTrainingSigns[i] as number) / 2;
       csi[2 * i] = scale * ((firstRe + secondRe) * re - (firstIm + secondIm) * im);
       csi[2 * i + 1] = scale * ((firstRe + secondRe) * im + (firstIm + secondIm) * re);
     }
-    return sum / difference - 1;
+    return sum / differencePower - 1;
   }
 
   /**
@@ -281,9 +295,9 @@ export class ChannelEstimator {
       for (let i = 0; i < usedTones.length; i++) {
         const tone = usedTones[i] as number;
         const index = 2 * fftIndex(tone);
-        const root = 2 * fftIndex((tone * patternFftAdvanceSamples) % symbolTones);
-        const cos = rootsOfUnity[root] as number;
-        const sin = rootsOfUnity[root + 1] as number;
+        const rootIndex = 2 * fftIndex((tone * patternFftAdvanceSamples) % symbolTones);
+        const cos = rootsOfUnity[rootIndex] as number;
+        const sin = rootsOfUnity[rootIndex + 1] as number;
         const rawRe = this.#firstSymbol[index] as number;
         const rawIm = this.#firstSymbol[index + 1] as number;
         const receivedRe = rawRe * cos - rawIm * sin;

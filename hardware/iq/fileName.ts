@@ -40,7 +40,9 @@ const findDatatypeInFileName = (name: string): Datatype | undefined => {
 
 const unitMultipliers: Readonly<Record<string, number>> = { '': 1, k: 1e3, m: 1e6, g: 1e9 };
 
-/** Universal Radio Hacker writes `433_92MHz` after a hyphen. */
+/**
+ * Matches a decimal number. After a hyphen, `_` may be the decimal point, as in Universal Radio Hacker's `-433_92MHz`.
+ */
 const decimalPattern = String.raw`(?<number>(?<=-)\d+_\d+|\d+(?:\.\d+)?(?:e\d+)?)`;
 const numberPattern = (pattern: string, flags = 'gi'): RegExp =>
   new RegExp(pattern.replace('NUMBER', decimalPattern), flags);
@@ -85,10 +87,10 @@ export const parseFileName = (name: string): FileNameMetadata => {
       unixUs: parseStartTime(name),
     };
   // A name may give both carrier and bandwidth in Hz; the larger is the carrier. The bandwidth is the default rate.
-  const [centerHz, widthHz] = extractFrequencies(name, carrierPatterns).toSorted((a, b) => b - a);
+  const [centerHz, bandwidthHz] = extractFrequencies(name, carrierPatterns).toSorted((a, b) => b - a);
   return {
     datatype: findDatatypeInFileName(name),
-    rateHz: extractFrequencies(name, ratePatterns)[0] ?? widthHz,
+    rateHz: extractFrequencies(name, ratePatterns)[0] ?? bandwidthHz,
     centerHz,
     unixUs: parseStartTime(name),
   };

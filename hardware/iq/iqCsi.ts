@@ -1,8 +1,8 @@
-/** Converts IQ samples into CSI frames, one per legacy preamble. */
+/** Converts IQ samples into channel state information (CSI), with one frame for each 802.11 legacy preamble. */
 
 import { iqCsiOptions } from '../../protocol/libraryOptions.ts';
 import { warnAboutUnknownOptions } from '../../protocol/optionNames.ts';
-import { channelOf, pcTimeDetail } from '../csi/records.ts';
+import { pcTimeDetail, wifiChannelNumber } from '../csi/records.ts';
 import {
   type CaptureCounts,
   type CsiFrame,
@@ -48,7 +48,7 @@ class IqCsiSource implements CsiSource {
   constructor(source: SampleSource, { trainingPattern = new Uint8Array(), correlationMin = 0 }: IqCsiOptions) {
     this.#source = source;
     this.#correlationMin = correlationMin;
-    this.#detector = new PreambleDetector(trainingPattern, (reason) => this.#reject(reason));
+    this.#detector = new PreambleDetector(trainingPattern, (reason) => this.#countRejection(reason));
   }
 
   get remarks(): readonly string[] {
@@ -88,7 +88,7 @@ class IqCsiSource implements CsiSource {
     }
   }
 
-  #reject(reason: RejectReason): void {
+  #countRejection(reason: RejectReason): void {
     if (reason === 'carrier' || reason === 'other') this.counts.others += 1;
     else this.#countDamage(reason);
   }
@@ -126,7 +126,7 @@ const toFrame = (
   timeUs: (startSample * usPerSecond) / rateHz,
   snrDb,
   cfoHz: (rotation * rateHz) / (2 * Math.PI),
-  channel: channelOf(centerHz / 1e6),
+  channel: wifiChannelNumber(centerHz / 1e6),
   bandwidthMhz: rateHz / 1e6,
   tones: usedTones,
   csi,

@@ -16,13 +16,14 @@ import { describeArchive, parseSigmfFile, sigmfBytesMax, withCorrectedDatatype }
 import { type ChannelResponse, SimulatedSource } from './simulated.ts';
 import { describeWav, isWav } from './wav.ts';
 
+/** The environment that a radio source needs from its caller. */
 export interface SourceWorld {
   readonly clock: SourceClock;
   /** Channel of a simulated radio. Default: one computed from the seed. */
   readonly channel?: ChannelResponse;
   /** Pattern that a simulated transmitter sends after its preamble. */
   readonly trainingPattern?: Uint8Array;
-  /** Stores the header of a pipe or serial port, whose writer sends it only once. */
+  /** Storage for a live stream's header, so that a pipe or serial port can be reopened after its header was sent. */
   readonly headers?: HeaderStore;
 }
 
@@ -31,19 +32,19 @@ const invalidOptionError = (field: string, message: string): SourceError =>
 
 /** The options after the `?`. Each option is removed when it is read, so that any that remain are unknown. */
 class QueryOptions {
-  readonly #unread: Map<string, string>;
+  readonly #remainingOptions: Map<string, string>;
 
   constructor(text: string) {
-    this.#unread = new Map(new URLSearchParams(text));
+    this.#remainingOptions = new Map(new URLSearchParams(text));
   }
 
   has(name: string): boolean {
-    return this.#unread.has(name);
+    return this.#remainingOptions.has(name);
   }
 
   text(name: string): string | undefined {
-    const value = this.#unread.get(name);
-    this.#unread.delete(name);
+    const value = this.#remainingOptions.get(name);
+    this.#remainingOptions.delete(name);
     return value;
   }
 
@@ -57,7 +58,7 @@ class QueryOptions {
   }
 
   rejectUnknown(): void {
-    const [name] = this.#unread.keys();
+    const [name] = this.#remainingOptions.keys();
     if (name !== undefined) throw invalidOptionError(name, 'unknown option for this source');
   }
 }
@@ -88,7 +89,7 @@ const openRaw = (path: string, options: QueryOptions): SampleSource => {
   return new RecordedSource(async () => ({ file: path, recording }));
 };
 
-const readMeta = async (path: string): Promise<string> => {
+const readMetadataFile = async (path: string): Promise<string> => {
   try {
     const { size } = await stat(path);
     if (size > sigmfBytesMax)
@@ -107,21 +108,21 @@ const readMeta = async (path: string): Promise<string> => {
 
 /** @param path the path of either the metadata file or the data file */
 const describeSigmf = async (path: string): Promise<RecordedFile> => {
-  const base = path.replace(/\.(sigmf-(meta|data)|json)$/, '');
-  const meta = path.endsWith('.sigmf-data') ? `${base}.sigmf-meta` : path;
-  const sigmf = parseSigmfFile(meta, await readMeta(meta));
-  const file = sigmf.dataset === undefined ? `${base}.sigmf-data` : join(dirname(base), sigmf.dataset);
+  const basePath = path.replace(/\.(sigmf-(meta|data)|json)$/, '');
+  const metadataPath = path.endsWith('.sigmf-data') ? `${basePath}.sigmf-meta` : path;
+  const sigmf = parseSigmfFile(metadataPath, await readMetadataFile(metadataPath));
+  const file = sigmf.dataset === undefined ? `${basePath}.sigmf-data` : join(dirname(basePath), sigmf.dataset);
   const { size } = await stat(file).catch(() => ({ size: 0 }));
   return { file, ...withCorrectedDatatype(sigmf, size) };
 };
 
 /** Opens a self-describing sample file. */
-const openWithMetadata = (options: QueryOptions, describe: () => Promise<RecordedFile>): SampleSource => {
+const openWithMetadata = (options: QueryOptions, loadMetadata: () => Promise<RecordedFile>): SampleSource => {
   const channel = options.number('channel', 0, 999) ?? 0;
   const rateHz = options.number('rate', 1, rateHzMax);
   options.rejectUnknown();
   return new RecordedSource(async () => {
-    const file = await describe();
+    const file = await loadMetadata();
     return { ...file, recording: { ...file.recording, rateHz: rateHz ?? file.recording.rateHz } };
   }, channel);
 };
@@ -130,14 +131,14 @@ const openWithMetadata = (options: QueryOptions, describe: () => Promise<Recorde
 export type SampleFile = 'archive' | 'description' | 'wav';
 
 /** Whether the content is SigMF metadata, regardless of the file name. */
-const isSigmfMetadata = (head: Buffer): boolean =>
-  /^\s*\{/.test(head.toString('latin1', 0, 64)) && head.includes('core:datatype');
+const isSigmfMetadata = (firstBytes: Buffer): boolean =>
+  /^\s*\{/.test(firstBytes.toString('latin1', 0, 64)) && firstBytes.includes('core:datatype');
 
 /** Detects the file type from its first bytes. Returns `undefined` for headerless samples. */
-export const detectSampleFileType = (head: Buffer): SampleFile | undefined => {
-  if (isWav(head)) return 'wav';
-  if (isTar(head)) return 'archive';
-  return isSigmfMetadata(head) ? 'description' : undefined;
+export const detectSampleFileType = (firstBytes: Buffer): SampleFile | undefined => {
+  if (isWav(firstBytes)) return 'wav';
+  if (isTar(firstBytes)) return 'archive';
+  return isSigmfMetadata(firstBytes) ? 'description' : undefined;
 };
 
 const fileTypeByExtension = (path: string): SampleFile | undefined => {
@@ -175,7 +176,7 @@ const openSimulated = (options: QueryOptions, { clock, channel, trainingPattern 
   const seed = options.number('seed', 0, Number.MAX_SAFE_INTEGER) ?? 1;
   const speed = options.number('speed', 0, 100) ?? 1;
   const frames = options.number('frames', 1, 1e9);
-  const everyMs = options.number('every', 0.05, 60_000);
+  const pilotIntervalMs = options.number('every', 0.05, 60_000);
   const isLive = options.text('live') !== undefined;
   const source = new SimulatedSource({
     channel: channel ?? createChannel({ seed, dopplerHz: speed / wavelengthM }).device,
@@ -183,7 +184,7 @@ const openSimulated = (options: QueryOptions, { clock, channel, trainingPattern 
     snrDb: options.number('snr', -20, 100) ?? 25,
     cfoHz: options.number('cfo', -500e3, 500e3) ?? 0,
     ...(frames === undefined ? {} : { frames }),
-    ...(everyMs === undefined ? {} : { everyMs }),
+    ...(pilotIntervalMs === undefined ? {} : { everyMs: pilotIntervalMs }),
     ...(trainingPattern === undefined ? {} : { trainingPattern }),
     clock: isLive ? clock : undefined,
   });
@@ -194,19 +195,19 @@ const openSimulated = (options: QueryOptions, { clock, channel, trainingPattern 
 /**
  * Opens a sample source, such as `recording.sigmf-meta`, `samples.dat?type=ci16_le&rate=20e6`, `-?type=ci8&rate=20e6`
  * (standard input), `rtl_tcp://host:1234?freq=2412e6` or `sim:?seed=7&snr=20`.
- * @param content the file type, if it has already been detected
+ * @param detectedType the file type, if it has already been detected
  * @throws SourceError if an option is missing or invalid. A missing source is reported only by `open`.
  */
-export const openSamples = (source: string, world: SourceWorld, content?: SampleFile): SampleSource => {
+export const openSamples = (source: string, world: SourceWorld, detectedType?: SampleFile): SampleSource => {
   const queryIndex = source.lastIndexOf('?');
   const location = queryIndex < 0 ? source : source.slice(0, queryIndex);
   const options = new QueryOptions(queryIndex < 0 ? '' : source.slice(queryIndex + 1));
   if (location.startsWith('rtl_tcp:')) return openRtlTcp(location.slice('rtl_tcp:'.length), options, world.clock);
   if (location === 'sim:') return openSimulated(options, world);
   if (location.startsWith('sim:')) throw invalidOptionError('address', `expected sim: or sim:?seed=7, got ${location}`);
-  if (content === 'description' || /\.sigmf-(meta|data)$/.test(location))
+  if (detectedType === 'description' || /\.sigmf-(meta|data)$/.test(location))
     return openWithMetadata(options, () => describeSigmf(location));
-  const fileType = options.has('type') ? undefined : (content ?? fileTypeByExtension(location));
+  const fileType = options.has('type') ? undefined : (detectedType ?? fileTypeByExtension(location));
   if (fileType === 'archive') return openWithMetadata(options, () => describeArchive(location));
   return fileType === 'wav' ? openWithMetadata(options, () => describeWav(location)) : openRaw(location, options);
 };

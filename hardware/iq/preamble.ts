@@ -28,13 +28,13 @@ export const usedTones: Int16Array = Int16Array.from({ length: 2 * outermostTone
 export const fftIndex = (tone: number): number => (tone + symbolTones) % symbolTones;
 
 /** The long training symbol, ±1 for each of `usedTones` (equation 17-8). */
-export const longSigns: Int8Array = Int8Array.from([
+export const longTrainingSigns: Int8Array = Int8Array.from([
   1, 1, -1, -1, 1, 1, -1, 1, -1, 1, 1, 1, 1, 1, 1, -1, -1, 1, 1, -1, 1, -1, 1, 1, 1, 1, 1, -1, -1, 1, 1, -1, 1, -1, 1,
   -1, -1, -1, -1, -1, 1, 1, -1, -1, 1, -1, 1, -1, 1, 1, 1, 1,
 ]);
 
 /** The short training symbol (equation 17-7): sign of both parts of each tone. */
-const shortSigns = [
+const shortTrainingSigns = [
   ...[-24, -16, -4, 12, 16, 20, 24].map((tone) => ({ tone, sign: 1 })),
   ...[-20, -12, -8, 4, 8].map((tone) => ({ tone, sign: -1 })),
 ];
@@ -43,10 +43,10 @@ const shortScale = Math.sqrt(13 / 6);
 
 const fft = new FFT(symbolTones);
 
-/** FFT of a symbol; real and imaginary parts alternate. `from` and `to` must be different arrays. */
-export const toFrequencyDomain = (to: Float64Array, from: Float64Array): void => fft.transform(to, from);
+/** FFT of a symbol; real and imaginary parts alternate. `from` and `output` must be different arrays. */
+export const toFrequencyDomain = (output: Float64Array, input: Float64Array): void => fft.transform(output, input);
 
-export const toTimeDomain = (to: Float64Array, from: Float64Array): void => fft.inverseTransform(to, from);
+export const toTimeDomain = (output: Float64Array, input: Float64Array): void => fft.inverseTransform(output, input);
 
 /** One period of the signal with these tones. Scaled so that `usedTones` with amplitude 1 have a mean power of 1. */
 export const toSamples = (tones: Float64Array): Float64Array => {
@@ -64,7 +64,8 @@ const repeatPeriod = (period: Float64Array, length: number): Float64Array => {
 
 const shortSymbol = (): Float64Array => {
   const tones = new Float64Array(2 * symbolTones);
-  for (const { tone, sign } of shortSigns) tones.fill(sign * shortScale, 2 * fftIndex(tone), 2 * fftIndex(tone) + 2);
+  for (const { tone, sign } of shortTrainingSigns)
+    tones.fill(sign * shortScale, 2 * fftIndex(tone), 2 * fftIndex(tone) + 2);
   return toSamples(tones);
 };
 
@@ -76,9 +77,12 @@ const symbolFromSigns = (signs: Int8Array): Float64Array => {
   return toSamples(tones);
 };
 
-export const longSymbol: Float64Array = symbolFromSigns(longSigns);
+export const longSymbol: Float64Array = symbolFromSigns(longTrainingSigns);
 
-/** Eight symbols are enough: the chance that an unrelated frame reaches a match of 0.5 over 416 bits is 1 in 10²⁰. */
+/**
+ * Maximum number of training pattern symbols. Eight are enough: an unrelated frame reaches a match of 0.5 over their
+ * 416 bits with a probability of 10⁻²⁰.
+ */
 const patternSymbolsMax = 8;
 
 /**
@@ -148,17 +152,22 @@ export const pilotFile = ({ plan, rateHz, datatype }: PilotFileOptions): PilotFi
   if (samples > samplesMax)
     throw invalidRateError(`a frame of ${samples} samples exceeds the limit of ${samplesMax}; lower the rate`);
   const pilot = pilotSamples(trainingPattern);
-  const starts = pilotTimes(plan, 0, frameDurationMs).map((ms) => Math.round((ms * rateHz) / msPerSecond));
-  // The frame is repeated, so its last pilot must end before the first of the next.
-  const ends = [...starts.slice(1), samples + (starts[0] ?? 0)];
-  if (starts.some((start, i) => start + pilot.length / 2 > (ends[i] ?? 0)))
+  const pilotStarts = pilotTimes(plan, 0, frameDurationMs).map((ms) => Math.round((ms * rateHz) / msPerSecond));
+  // The transmitter loops the recording, so the last pilot must end before the first pilot of the next repetition.
+  const nextPilotStarts = [...pilotStarts.slice(1), samples + (pilotStarts[0] ?? 0)];
+  if (pilotStarts.some((start, i) => start + pilot.length / 2 > (nextPilotStarts[i] ?? 0)))
     throw invalidRateError(`pilots of ${pilot.length / 2} samples would overlap; raise the rate`);
   const data = Buffer.alloc(samples * bytesPerSample[datatype]);
   const writeSample = createSampleWriter(data, datatype);
   const scale = peakAmplitude / pilot.reduce((max, value) => Math.max(max, Math.abs(value)), 0);
-  for (const start of starts)
+  for (const start of pilotStarts)
     for (const [i, value] of pilot.entries()) writeSample(value * scale, (2 * start + i) % (2 * samples));
-  return { meta: buildSigmfMetadata({ rateHz, datatype, starts, length: pilot.length / 2 }), data, samples, starts };
+  return {
+    meta: buildSigmfMetadata({ rateHz, datatype, starts: pilotStarts, length: pilot.length / 2 }),
+    data,
+    samples,
+    starts: pilotStarts,
+  };
 };
 
 const createSampleWriter = (data: Buffer, datatype: PilotDatatype): ((value: number, index: number) => void) => {
@@ -179,8 +188,8 @@ interface PilotMetadata {
   readonly length: number;
 }
 
-const buildSigmfMetadata = ({ rateHz, datatype, starts, length }: PilotMetadata): string => {
-  const meta = {
+const buildSigmfMetadata = ({ rateHz, datatype, starts: pilotStarts, length }: PilotMetadata): string => {
+  const metadata = {
     global: {
       'core:datatype': datatype,
       'core:sample_rate': rateHz,
@@ -189,11 +198,11 @@ const buildSigmfMetadata = ({ rateHz, datatype, starts, length }: PilotMetadata)
       'core:description': 'One frame of the pilot plan. Transmit it in a loop, starting at an epoch boundary.',
     },
     captures: [{ 'core:sample_start': 0 }],
-    annotations: starts.map((start) => ({
+    annotations: pilotStarts.map((start) => ({
       'core:sample_start': start,
       'core:sample_count': length,
       'core:label': 'pilot',
     })),
   };
-  return `${JSON.stringify(meta, null, 2)}\n`;
+  return `${JSON.stringify(metadata, null, 2)}\n`;
 };

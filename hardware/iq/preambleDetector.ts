@@ -1,6 +1,9 @@
 /**
  * Finds legacy preambles in IQ samples. A fast autocorrelation finds short training fields, and the slower search for
  * the long field (`estimate.ts`) runs only at those positions.
+ *
+ * Samples are grouped into *cells* of 16, the period of the short training field. A *window* is eight consecutive
+ * cells.
  */
 
 import {
@@ -8,7 +11,7 @@ import {
   type EstimateFailure,
   estimateSamplesMin,
   isCarrier,
-  isReal,
+  lacksQuadrature,
   type Preamble,
   searchSamples,
 } from './estimate.ts';
@@ -27,7 +30,7 @@ const windowCells = 8;
  * cannot drift after a strong signal or get stuck at NaN.
  */
 class AutocorrelationCells {
-  /** Correlation of each cell with the one before: Σ conj(before) · now, real and imaginary part. */
+  /** The complex correlation of each cell with the previous cell, as alternating real and imaginary parts. */
   readonly #correlation: Float64Array;
   readonly #energy: Float64Array;
   #count = 0;
@@ -133,7 +136,7 @@ export class PreambleDetector {
   readonly #lookaheadSamples: number;
   readonly #iq: Float32Array;
   readonly #cells: AutocorrelationCells;
-  readonly #reject: (reason: RejectReason) => void;
+  readonly #onReject: (reason: RejectReason) => void;
   #sampleCount = 0;
   /** Index in the stream of the first sample in the buffer. */
   #bufferStart = 0;
@@ -147,7 +150,7 @@ export class PreambleDetector {
     const retainedSamples = this.#lookaheadSamples + (retainedCells + riseCells + 1) * cellSamples;
     this.#iq = new Float32Array(2 * (sliceSamples + retainedSamples));
     this.#cells = new AutocorrelationCells(Math.ceil((sliceSamples + retainedSamples) / cellSamples));
-    this.#reject = onReject;
+    this.#onReject = onReject;
   }
 
   /** Restarts detection at this stream index. */
@@ -175,17 +178,19 @@ export class PreambleDetector {
     yield* this.#findPreambles(true);
   }
 
-  *#findPreambles(isLast: boolean): Generator<Preamble, void> {
+  *#findPreambles(isEndOfStream: boolean): Generator<Preamble, void> {
     for (; this.#nextCell < this.#cells.count; this.#nextCell++) {
       if (!(this.#cells.squaredCorrelation(this.#nextCell) >= squaredCorrelationMin)) continue;
-      if (!isLast && this.#sampleCount < (this.#nextCell + riseCells) * cellSamples + this.#lookaheadSamples) return;
-      const best = this.#bestWindow();
-      if (best > this.#nextCell && best === this.#nextCell + riseCells - 1) {
-        // The correlation is still rising, so the short field may begin later.
-        this.#nextCell = best - 1;
+      if (!isEndOfStream && this.#sampleCount < (this.#nextCell + riseCells) * cellSamples + this.#lookaheadSamples)
+        return;
+      const bestCell = this.#findBestWindow();
+      if (bestCell > this.#nextCell && bestCell === this.#nextCell + riseCells - 1) {
+        // The correlation is still rising at the end of the searched range, so continue the search for its peak from
+        // there.
+        this.#nextCell = bestCell - 1;
         continue;
       }
-      const preamble = this.#examine(best);
+      const preamble = this.#examineCandidate(bestCell);
       if (preamble !== undefined) yield preamble;
     }
   }
@@ -194,24 +199,24 @@ export class PreambleDetector {
    * Returns the window with the highest correlation. It lies entirely in the short field, provided that the window
    * ending with `#nextCell` is the first one that overlaps the field.
    */
-  #bestWindow(): number {
-    let best = this.#nextCell;
+  #findBestWindow(): number {
+    let bestCell = this.#nextCell;
     let maxCorrelation = 0;
     const end = Math.min(this.#nextCell + riseCells, this.#cells.count);
     for (let cell = this.#nextCell; cell < end; cell++) {
       const correlation = this.#cells.squaredCorrelation(cell);
       if (correlation <= maxCorrelation) continue;
-      best = cell;
+      bestCell = cell;
       maxCorrelation = correlation;
     }
-    return best;
+    return bestCell;
   }
 
-  #examine(cell: number): Preamble | undefined {
+  #examineCandidate(cell: number): Preamble | undefined {
     const end = (cell + 1) * cellSamples;
     const result = this.#analyse(cell, end);
     if (typeof result === 'string') {
-      this.#reject(result);
+      this.#onReject(result);
       this.#nextCell = cell + fallCells;
       return undefined;
     }
@@ -222,7 +227,7 @@ export class PreambleDetector {
 
   #analyse(cell: number, end: number): Preamble | RejectReason {
     if (isCarrier(this.#iq, end)) return 'carrier';
-    if (isReal(this.#iq, end)) return 'without Q';
+    if (lacksQuadrature(this.#iq, end)) return 'without Q';
     if (end + searchSamples > this.#sampleCount) return 'cut';
     return this.#estimator.estimate(this.#iq, end, this.#sampleCount, this.#cells.phaseRotation(cell));
   }

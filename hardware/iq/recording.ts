@@ -1,4 +1,4 @@
-/** Reads samples from a file, with or without SigMF metadata, or from a pipe. */
+/** Reads IQ samples from a file, with or without SigMF metadata. */
 import { type FileHandle, open } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { toHex } from '../../protocol/bytes.ts';
@@ -40,16 +40,16 @@ const blockSamples = 16_384;
 const blocksPerRead = 8;
 const hashChunkBytes = 1024 * 1024;
 
-interface Span {
+interface SegmentByteRange {
   readonly segment: RecordingSegment;
   readonly from: number;
   readonly to: number;
 }
 
-const segmentSpans = (
+const segmentByteRanges = (
   { segments, datatype, channels, trailingBytes }: SampleRecording,
   { path, size }: FilePart,
-): Span[] => {
+): SegmentByteRange[] => {
   const strideBytes = datatype.bytesPerSample * channels;
   const end = size - trailingBytes;
   let totalHeaderBytes = 0;
@@ -59,8 +59,8 @@ const segmentSpans = (
   });
   return segments.map((segment, i) => {
     const from = starts[i] ?? 0;
-    const next = segments[i + 1];
-    const to = Math.min(end, next === undefined ? end : (starts[i + 1] ?? 0) - next.headerBytes);
+    const nextSegment = segments[i + 1];
+    const to = Math.min(end, nextSegment === undefined ? end : (starts[i + 1] ?? 0) - nextSegment.headerBytes);
     if (from > end) {
       const details = { field: `captures.${i}.core:sample_start`, offset: from, size };
       throw new SourceError('SAMPLES_TRUNCATED', `${path} ends before the start of segment ${i}`, details);
@@ -84,19 +84,19 @@ const extractChannel = (iq: Float32Array, channels: number, channel: number): Fl
 /** The part of a file with the samples and their headers: all of it, or one file in an archive. */
 class FilePart {
   readonly #file: FileHandle;
-  readonly #from: number;
+  readonly #startOffset: number;
   readonly path: string;
   readonly size: number;
 
   constructor(path: string, file: FileHandle, from: number, size: number) {
     this.path = path;
     this.#file = file;
-    this.#from = from;
+    this.#startOffset = from;
     this.size = size;
   }
 
   async read(bytes: Uint8Array, offset: number, length: number, position: number): Promise<number> {
-    return (await this.#file.read(bytes, offset, length, this.#from + position)).bytesRead;
+    return (await this.#file.read(bytes, offset, length, this.#startOffset + position)).bytesRead;
   }
 
   close(): Promise<void> {
@@ -107,13 +107,13 @@ class FilePart {
 /** Hashes the whole file while its samples are read, so that no byte is read twice. */
 class FileDigest {
   readonly #file: FilePart;
-  readonly #expected: string;
+  readonly #expectedHash: string;
   readonly #hash: Hasher = createSha512();
   #position = 0;
 
   constructor(file: FilePart, expected: string) {
     this.#file = file;
-    this.#expected = expected;
+    this.#expectedHash = expected;
   }
 
   /** Hashes the bytes at `offset`, after reading and hashing any bytes that were skipped before them. */
@@ -127,7 +127,7 @@ class FileDigest {
   async verify(size: number): Promise<void> {
     await this.#skipTo(size);
     const actualHash = toHex(this.#hash.digest());
-    if (actualHash !== this.#expected) {
+    if (actualHash !== this.#expectedHash) {
       throw new SourceError(
         'SAMPLES_DAMAGED',
         `${this.#file.path}: the samples do not match their metadata: core:sha512 differs`,
@@ -160,21 +160,21 @@ export interface RecordedFile {
   readonly remarks?: readonly string[];
 }
 
-const reasonOf = (error: unknown): string =>
+const errorCodeOrText = (error: unknown): string =>
   error instanceof Error && 'code' in error ? String(error.code) : String(error);
 
 export class RecordedSource implements SampleSource {
-  readonly #describe: () => Promise<RecordedFile>;
+  readonly #loadMetadata: () => Promise<RecordedFile>;
   readonly #channel: number;
   #openFile: { file: FilePart; recording: SampleRecording; rateHz: number } | undefined;
   remarks: readonly string[] = [];
 
   /**
-   * @param describe reads the metadata when the file is opened
+   * @param loadMetadata reads the metadata when the file is opened
    * @param channel index of the channel, from 0
    */
-  constructor(describe: () => Promise<RecordedFile>, channel = 0) {
-    this.#describe = describe;
+  constructor(loadMetadata: () => Promise<RecordedFile>, channel = 0) {
+    this.#loadMetadata = loadMetadata;
     this.#channel = channel;
   }
 
@@ -185,7 +185,7 @@ export class RecordedSource implements SampleSource {
   }
 
   async #openRecording() {
-    const { file: path, recording, part, remarks = [] } = await this.#describe();
+    const { file: path, recording, part, remarks = [] } = await this.#loadMetadata();
     this.remarks = remarks;
     const { rateHz, channels } = recording;
     if (rateHz === undefined) {
@@ -215,26 +215,26 @@ export class RecordedSource implements SampleSource {
   /**
    * Closes the file when the stream ends, because newer Node.js versions terminate a process that leaks a file handle.
    */
-  async *stream(signal: AbortSignal, isTransient = false): AsyncGenerator<SampleBlock, void> {
+  async *stream(signal: AbortSignal, mayReuseBuffer = false): AsyncGenerator<SampleBlock, void> {
     try {
-      yield* this.#blocks(signal, isTransient);
+      yield* this.#blocks(signal, mayReuseBuffer);
     } finally {
       await this.close();
     }
   }
 
-  async *#blocks(signal: AbortSignal, isTransient: boolean): AsyncGenerator<SampleBlock, void> {
+  async *#blocks(signal: AbortSignal, mayReuseBuffer: boolean): AsyncGenerator<SampleBlock, void> {
     await this.open();
     if (this.#openFile === undefined) return;
     const { file, recording, rateHz } = this.#openFile;
     const digest = recording.sha512 === undefined ? undefined : new FileDigest(file, recording.sha512);
     const { datatype, channels } = recording;
     // Reuse one buffer for all blocks, to reduce garbage collection.
-    const partBytes = datatype.bytesPerSample * channels * Math.ceil(blockSamples / channels);
-    const buffer = new Uint8Array(blocksPerRead * partBytes);
-    const samples = isTransient ? new Float32Array((2 * partBytes) / datatype.bytesPerSample) : undefined;
+    const blockBytes = datatype.bytesPerSample * channels * Math.ceil(blockSamples / channels);
+    const buffer = new Uint8Array(blocksPerRead * blockBytes);
+    const samples = mayReuseBuffer ? new Float32Array((2 * blockBytes) / datatype.bytesPerSample) : undefined;
     let nextSample = recording.segments[0]?.streamIndex ?? 0;
-    for (const { segment, from, to } of segmentSpans(recording, file)) {
+    for (const { segment, from, to } of segmentByteRanges(recording, file)) {
       let droppedBefore = Math.max(0, segment.streamIndex - nextSample);
       nextSample += droppedBefore;
       for (let position = from; position < to; position += buffer.length) {
@@ -242,14 +242,14 @@ export class RecordedSource implements SampleSource {
         const bytes = buffer.subarray(0, Math.min(buffer.length, to - position));
         await readFully(bytes, file, position);
         await digest?.update(bytes, position);
-        for (let part = 0; part < bytes.length; part += partBytes) {
+        for (let part = 0; part < bytes.length; part += blockBytes) {
           const iq = extractChannel(
-            datatype.decode(bytes.subarray(part, part + partBytes), samples),
+            datatype.decode(bytes.subarray(part, part + blockBytes), samples),
             channels,
             this.#channel,
           );
-          const sinceUs = (1e6 * (nextSample - segment.streamIndex)) / rateHz;
-          const unixUs = segment.unixUs === undefined ? undefined : segment.unixUs + sinceUs;
+          const elapsedUs = (1e6 * (nextSample - segment.streamIndex)) / rateHz;
+          const unixUs = segment.unixUs === undefined ? undefined : segment.unixUs + elapsedUs;
           yield { iq, centerHz: segment.centerHz, rateHz, firstSample: nextSample, droppedBefore, unixUs };
           nextSample += iq.length / 2;
           droppedBefore = 0;
@@ -260,9 +260,9 @@ export class RecordedSource implements SampleSource {
   }
 
   async close(): Promise<void> {
-    const current = this.#openFile;
+    const openedFile = this.#openFile;
     this.#openFile = undefined;
-    await current?.file.close();
+    await openedFile?.file.close();
   }
 }
 
@@ -271,7 +271,7 @@ const openFile = async (path: string): Promise<FileHandle> => {
   try {
     file = await open(path, 'r');
   } catch (error) {
-    throw new SourceError('NO_SUCH_SOURCE', `cannot read ${path}: ${reasonOf(error)}`, { file: path });
+    throw new SourceError('NO_SUCH_SOURCE', `cannot read ${path}: ${errorCodeOrText(error)}`, { file: path });
   }
   if ((await file.stat()).isFile()) return file;
   await file.close();

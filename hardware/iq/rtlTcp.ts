@@ -23,7 +23,7 @@ const networkMarginMs = 145;
  * therefore dropped for the duration of one transfer (55 ms at 2.4 Msps, 0.6 s at the lowest rate) plus a network
  * margin.
  */
-const settleMs = (rateHz: number): number => networkMarginMs + (transferSamples * msPerSecond) / rateHz;
+const settlingTimeMs = (rateHz: number): number => networkMarginMs + (transferSamples * msPerSecond) / rateHz;
 /** Reconnect backoff, about 30 seconds in total. After the last attempt the source fails. */
 const reconnectDelaysMs: readonly number[] = [250, 500, 1_000, 2_000, 4_000, 8_000, 8_000, 8_000];
 
@@ -35,7 +35,7 @@ interface RtlTcpOptions {
   readonly tuning?: Partial<Tuning>;
 }
 
-interface Link {
+interface RtlTcpConnection {
   readonly socket: Socket;
   readonly header: RtlHeader;
 }
@@ -45,10 +45,10 @@ const cu8Datatype = parseDatatypeName('cu8') as Datatype;
 export class RtlTcpSource implements SampleSource {
   readonly #options: RtlTcpOptions;
   readonly #queue = new SampleQueue();
-  #link: Link | undefined;
+  #connection: RtlTcpConnection | undefined;
   #tuning: Tuning;
   #commandQueue: Promise<unknown> = Promise.resolve();
-  #wake: () => void = () => {};
+  #wakeReader: () => void = () => {};
   #lastReceivedMs = 0;
   #settledAtMs = 0;
   #position = 0;
@@ -57,12 +57,12 @@ export class RtlTcpSource implements SampleSource {
   constructor(options: RtlTcpOptions) {
     this.#options = options;
     this.#tuning = { centerHz: 100e6, rateHz: 2.048e6, gainDb: undefined, ...options.tuning };
-    this.#queue.onArrival(() => this.#wake());
+    this.#queue.onArrival(() => this.#wakeReader());
   }
 
   async open(signal: AbortSignal): Promise<Tuning> {
     this.#isClosed = false;
-    if (this.#link === undefined) {
+    if (this.#connection === undefined) {
       await this.#connect(signal);
       return this.tune(this.#tuning);
     }
@@ -76,22 +76,22 @@ export class RtlTcpSource implements SampleSource {
    */
   tune(changes: Partial<Tuning>): Promise<Tuning> {
     const result = this.#commandQueue.then(() => this.#apply(changes));
-    // The caller gets the error; the next command runs anyway.
+    // The caller receives any error through `result`. The queue ignores it, so that the next command still runs.
     this.#commandQueue = result.catch(() => {});
     return result;
   }
 
   async #apply(changes: Partial<Tuning>): Promise<Tuning> {
-    const header = this.#link?.header ?? { tuner: 'unknown', gainsDb: [] };
+    const header = this.#connection?.header ?? { tuner: 'unknown', gainsDb: [] };
     const { centerHz, rateHz, gainDb } = { ...this.#tuning, ...changes };
     const rate = setRate(rateHz);
     const frequency = setFrequency(centerHz);
     const gain = setGain(gainDb, header);
-    const slowerHz = Math.min(this.#tuning.rateHz, rate.value);
+    const lowerRateHz = Math.min(this.#tuning.rateHz, rate.value);
     this.#tuning = { centerHz: frequency.value, rateHz: rate.value, gainDb: gain.value };
     const bytes = [rate, frequency, gain].flatMap(({ commands }) => commands);
-    await send(this.#link?.socket, Buffer.concat(bytes));
-    this.#settledAtMs = this.#options.clock.elapsed() + settleMs(slowerHz);
+    await send(this.#connection?.socket, Buffer.concat(bytes));
+    this.#settledAtMs = this.#options.clock.elapsed() + settlingTimeMs(lowerRateHz);
     this.#queue.drop();
     return this.#tuning;
   }
@@ -103,17 +103,17 @@ export class RtlTcpSource implements SampleSource {
     while (!signal.aborted && !this.#isClosed) {
       const block = this.#queue.shift();
       if (block !== undefined) yield this.#toBlock(block.bytes, block.droppedBytes / cu8Datatype.bytesPerSample);
-      else if (this.#link === undefined) await this.#reconnect(signal);
+      else if (this.#connection === undefined) await this.#reconnect(signal);
       else await this.#waitForSamples(signal);
     }
   }
 
   async close(): Promise<void> {
     this.#isClosed = true;
-    const socket = this.#link?.socket;
-    this.#link = undefined;
+    const socket = this.#connection?.socket;
+    this.#connection = undefined;
     socket?.destroy();
-    this.#wake();
+    this.#wakeReader();
   }
 
   #toBlock(bytes: Uint8Array, droppedBefore: number): SampleBlock {
@@ -127,22 +127,22 @@ export class RtlTcpSource implements SampleSource {
   async #waitForSamples(signal: AbortSignal): Promise<void> {
     const wakeController = new AbortController();
     const wake = (): void => wakeController.abort();
-    this.#wake = wake;
+    this.#wakeReader = wake;
     signal.addEventListener('abort', wake, { once: true });
     await sleepUnlessAborted(this.#options.clock, idleTimeoutMs, wakeController.signal);
     signal.removeEventListener('abort', wake);
-    if (this.#options.clock.elapsed() - this.#lastReceivedMs >= idleTimeoutMs) this.#link?.socket.destroy();
+    if (this.#options.clock.elapsed() - this.#lastReceivedMs >= idleTimeoutMs) this.#connection?.socket.destroy();
   }
 
   async #connect(signal: AbortSignal): Promise<void> {
     const { host, port, clock } = this.#options;
-    const link = await connectLink(host, port, clock, signal, (bytes) => this.#onData(bytes));
-    link.socket.once('close', () => {
-      if (this.#link === link) this.#link = undefined;
-      this.#wake();
+    const connection = await openConnection(host, port, clock, signal, (bytes) => this.#onData(bytes));
+    connection.socket.once('close', () => {
+      if (this.#connection === connection) this.#connection = undefined;
+      this.#wakeReader();
     });
-    if (this.#isClosed) link.socket.destroy();
-    this.#link = link;
+    if (this.#isClosed) connection.socket.destroy();
+    this.#connection = connection;
     this.#lastReceivedMs = clock.elapsed();
   }
 
@@ -155,13 +155,13 @@ export class RtlTcpSource implements SampleSource {
   /** @throws SourceError after the last attempt */
   async #reconnect(signal: AbortSignal): Promise<void> {
     const { clock } = this.#options;
-    const lostMs = this.#lastReceivedMs;
+    const lostAtMs = this.#lastReceivedMs;
     for (const [attempt, waitMs] of reconnectDelaysMs.entries()) {
       await sleepUnlessAborted(clock, waitMs, signal);
       if (signal.aborted || this.#isClosed) return;
       try {
         await this.#connect(signal);
-        const missedSamples = Math.round(((clock.elapsed() - lostMs) * this.#tuning.rateHz) / msPerSecond);
+        const missedSamples = Math.round(((clock.elapsed() - lostAtMs) * this.#tuning.rateHz) / msPerSecond);
         this.#queue.restart(missedSamples * cu8Datatype.bytesPerSample);
         await this.tune({});
         return;
@@ -184,13 +184,13 @@ const send = (socket: Socket | undefined, bytes: Uint8Array): Promise<void> =>
   });
 
 /** Connects and reads the header; passes all later bytes to `onData`. */
-const connectLink = (
+const openConnection = (
   host: string,
   port: number,
   clock: SourceClock,
   signal: AbortSignal,
   onData: (bytes: Uint8Array) => void,
-): Promise<Link> =>
+): Promise<RtlTcpConnection> =>
   new Promise((resolve, reject) => {
     const socket = connect({ host, port, noDelay: true });
     const fail = (code: string, reason: string): void => {
@@ -212,10 +212,10 @@ const connectLink = (
       if (header.length < rtlTcpHeaderBytes) return;
       socket.off('data', read);
       try {
-        const parsed = parseHeader(header);
+        const parsedHeader = parseHeader(header);
         socket.on('data', onData);
         cleanUp();
-        resolve({ socket, header: parsed });
+        resolve({ socket, header: parsedHeader });
         onData(header.subarray(rtlTcpHeaderBytes));
       } catch (error) {
         socket.destroy();

@@ -3,10 +3,12 @@
 import { SourceError } from '../ports.ts';
 
 export const rtlTcpHeaderBytes = 12;
+/** The first four bytes of the header, which spell "RTL0". */
+const headerMagic = 0x52544c30;
 
 interface Tuner {
   readonly name: string;
-  /** In tenths of a dB, as `rtlsdr_get_tuner_gains` lists them. */
+  /** The supported gains in tenths of a dB, as `rtlsdr_get_tuner_gains` lists them. */
   readonly gains: readonly number[];
 }
 
@@ -37,7 +39,7 @@ export interface RtlHeader {
 /** @throws SourceError if the bytes are not from rtl_tcp */
 export const parseHeader = (bytes: Uint8Array): RtlHeader => {
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-  if (bytes.length < rtlTcpHeaderBytes || view.getUint32(0) !== 0x52544c30) {
+  if (bytes.length < rtlTcpHeaderBytes || view.getUint32(0) !== headerMagic) {
     throw new SourceError('NOT_RTL_TCP', 'the server is not rtl_tcp: its data does not begin with RTL0', { offset: 0 });
   }
   const { name, gains } = tuners[view.getUint32(4)] ?? { name: 'unknown', gains: [] };
@@ -64,11 +66,12 @@ const invalidOptionError = (field: string, message: string): SourceError =>
   new SourceError('OPTION_INVALID', message, { field });
 
 /** The highest frequency that the protocol can express. The tuner's real range is unknown. */
-const hzMax = 2 ** 32 - 1;
+const frequencyHzMax = 2 ** 32 - 1;
 
 export const setFrequency = (hz: number): Setting<number> => {
   const value = Math.round(hz);
-  if (!(value >= 0 && value <= hzMax)) throw invalidOptionError('centerHz', `${hz} Hz: rtl_tcp accepts 0 to ${hzMax}`);
+  if (!(value >= 0 && value <= frequencyHzMax))
+    throw invalidOptionError('centerHz', `${hz} Hz: rtl_tcp accepts 0 to ${frequencyHzMax}`);
   return { commands: [encodeCommand('frequency', value)], value };
 };
 
@@ -95,9 +98,10 @@ export const setGain = (db: number | undefined, { gainsDb }: RtlHeader): Setting
   if (db === undefined) return { commands: [encodeCommand('gainMode', 0)], value: undefined };
   if (!Number.isFinite(db) || Math.abs(db) > 100)
     throw invalidOptionError('gainDb', `${db} dB: expected a gain from -100 to 100 dB`);
-  const manual = encodeCommand('gainMode', 1);
-  if (gainsDb.length === 0) return { commands: [manual, encodeCommand('gain', Math.round(10 * db) >>> 0)], value: db };
+  const manualGainCommand = encodeCommand('gainMode', 1);
+  if (gainsDb.length === 0)
+    return { commands: [manualGainCommand, encodeCommand('gain', Math.round(10 * db) >>> 0)], value: db };
   const distances = gainsDb.map((gain) => Math.abs(gain - db));
   const index = distances.indexOf(Math.min(...distances));
-  return { commands: [manual, encodeCommand('gainIndex', index)], value: gainsDb[index] };
+  return { commands: [manualGainCommand, encodeCommand('gainIndex', index)], value: gainsDb[index] };
 };

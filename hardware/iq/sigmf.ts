@@ -26,7 +26,7 @@ const versionSchema = z
   .regex(/^v?[01](\.\d+)*$/, 'expected version 0 or 1')
   .optional();
 
-const metaSchema = z.looseObject({
+const metadataSchema = z.looseObject({
   global: z.looseObject({
     'core:datatype': z.string(),
     'core:version': versionSchema,
@@ -63,15 +63,15 @@ const metaSchema = z.looseObject({
     )
     .default([]),
 });
-type Meta = z.infer<typeof metaSchema>;
+type SigmfMetadata = z.infer<typeof metadataSchema>;
 
-interface Sigmf {
+interface ParsedSigmf {
   readonly recording: SampleRecording;
   /** Name of the file with the samples, unless it is the default one. */
   readonly dataset: string | undefined;
-  /** What is missing, and what was assumed. */
+  /** Notes for the user about missing metadata and the values assumed instead. */
   readonly remarks: readonly string[];
-  /** Samples that the annotations cover. */
+  /** The number of samples up to the end of the last annotation. */
   readonly annotatedSamples: number;
 }
 
@@ -87,7 +87,7 @@ const isObject = (value: unknown): value is Readonly<Record<string, unknown>> =>
 const isSigmfMetadata = (value: unknown): boolean =>
   isObject(value) && isObject(value.global) && typeof value.global['core:datatype'] === 'string';
 
-/** Some tools nest the metadata in a wrapper object, as in the ORACLE recordings. */
+/** Finds the SigMF metadata inside a wrapper object, which some tools and the ORACLE data set add around it. */
 const unwrapMetadata = (json: unknown, depth = 0): unknown => {
   if (isSigmfMetadata(json) || !isObject(json) || depth === nestingDepthMax) return json;
   if (typeof json['core:datatype'] === 'string') return { ...json, global: json };
@@ -98,7 +98,7 @@ const unwrapMetadata = (json: unknown, depth = 0): unknown => {
   );
 };
 
-const parseMetadata = (text: string): Meta => {
+const parseMetadata = (text: string): SigmfMetadata => {
   let json: unknown;
   try {
     json = unwrapMetadata(JSON.parse(text.replace(/^\uFEFF/, '')));
@@ -107,14 +107,14 @@ const parseMetadata = (text: string): Meta => {
   }
   if (!isObject(json) || !isObject(json.global))
     throw invalidSigmfError('global', 'this JSON does not describe a recording');
-  const { data, error } = metaSchema.safeParse(json);
+  const { data, error } = metadataSchema.safeParse(json);
   if (data !== undefined) return data;
   const [issue] = error.issues;
   throw invalidSigmfError(issue?.path.join('.') || 'json', issue?.message ?? 'not valid');
 };
 
 /** The first capture segment starts at sample 0 unless it specifies otherwise. */
-const captureStartSample = (captures: Meta['captures'], index: number): number => {
+const captureStartSample = (captures: SigmfMetadata['captures'], index: number): number => {
   const start = captures[index]?.['core:sample_start'] ?? (index === 0 ? 0 : undefined);
   if (start === undefined)
     throw invalidSigmfError(`captures.${index}.core:sample_start`, 'expected the first sample of this capture');
@@ -123,11 +123,11 @@ const captureStartSample = (captures: Meta['captures'], index: number): number =
 
 const parseUnixUs = (datetime: string): number | undefined => 1_000 * Date.parse(datetime) || undefined;
 
-const segmentsOf = ({ global, captures }: Meta): RecordingSegment[] => {
-  const first = captureStartSample(captures, 0);
+const buildSegments = ({ global, captures }: SigmfMetadata): RecordingSegment[] => {
+  const firstSample = captureStartSample(captures, 0);
   // Indices count from the start of a split recording, so a later file begins at its offset. Some tools count from the
   // start of each file instead.
-  const offset = first >= global['core:offset'] ? global['core:offset'] : 0;
+  const offset = firstSample >= global['core:offset'] ? global['core:offset'] : 0;
   const segments = captures.map((capture, index) => ({
     start: captureStartSample(captures, index) - offset,
     streamIndex: capture['core:global_index'] ?? captureStartSample(captures, index),
@@ -138,7 +138,7 @@ const segmentsOf = ({ global, captures }: Meta): RecordingSegment[] => {
   const unsortedIndex = segments.findIndex(({ start }, i) => start < (segments[i - 1]?.start ?? 0));
   if (unsortedIndex >= 0)
     throw invalidSigmfError(`captures.${unsortedIndex}.core:sample_start`, 'captures must be in ascending order');
-  if (first === offset && segments.length > 0) return segments;
+  if (firstSample === offset && segments.length > 0) return segments;
   return [{ start: 0, streamIndex: offset, headerBytes: 0, centerHz: 0 }, ...segments];
 };
 
@@ -149,9 +149,9 @@ const requireDatatype = (name: string): Datatype => {
 };
 
 /** @throws SourceError; `details.field` names the wrong field */
-export const parseSigmf = (text: string): Sigmf => {
-  const meta = parseMetadata(text);
-  const { global } = meta;
+export const parseSigmf = (text: string): ParsedSigmf => {
+  const metadata = parseMetadata(text);
+  const { global } = metadata;
   const requiredExtension = global['core:extensions'].find(({ optional }) => !optional);
   if (requiredExtension !== undefined) {
     throw invalidSigmfError(
@@ -163,7 +163,7 @@ export const parseSigmf = (text: string): Sigmf => {
     throw invalidSigmfError('global.core:metadata_only', 'the recording contains only metadata, no samples');
   }
   return {
-    annotatedSamples: meta.annotations.reduce(
+    annotatedSamples: metadata.annotations.reduce(
       (max, annotation) => Math.max(max, annotation['core:sample_start'] + annotation['core:sample_count']),
       0,
     ),
@@ -173,7 +173,7 @@ export const parseSigmf = (text: string): Sigmf => {
       datatype: requireDatatype(global['core:datatype']),
       rateHz: global['core:sample_rate'],
       channels: global['core:num_channels'],
-      segments: segmentsOf(meta),
+      segments: buildSegments(metadata),
       trailingBytes: global['core:trailing_bytes'],
       sha512: global['core:sha512']?.toLowerCase(),
     },
@@ -181,7 +181,7 @@ export const parseSigmf = (text: string): Sigmf => {
 };
 
 /** Like `parseSigmf`, but errors name the file. @throws SourceError */
-export const parseSigmfFile = (path: string, text: string): Sigmf => {
+export const parseSigmfFile = (path: string, text: string): ParsedSigmf => {
   try {
     return parseSigmf(text);
   } catch (error) {
@@ -194,13 +194,16 @@ export const parseSigmfFile = (path: string, text: string): Sigmf => {
  * Corrects the datatype of a recording that holds complex doubles but is labelled as floats. The file size and sample
  * count reveal the mismatch.
  */
-export const withCorrectedDatatype = (sigmf: Sigmf, bytes: number): Pick<Sigmf, 'recording' | 'remarks'> => {
+export const withCorrectedDatatype = (
+  sigmf: ParsedSigmf,
+  bytes: number,
+): Pick<ParsedSigmf, 'recording' | 'remarks'> => {
   const { recording, remarks, annotatedSamples } = sigmf;
-  const doubles = parseDatatypeName('cf64_le');
+  const doubleDatatype = parseDatatypeName('cf64_le');
   const isDouble = /^cf32(_le)?$/.test(recording.datatype.name) && bytes === 16 * annotatedSamples * recording.channels;
-  if (!isDouble || bytes === 0 || doubles === undefined) return { recording, remarks };
+  if (!isDouble || bytes === 0 || doubleDatatype === undefined) return { recording, remarks };
   const remark = 'core:datatype is cf32, but the file has 16 bytes per sample; reading it as cf64';
-  return { recording: { ...recording, datatype: doubles }, remarks: [...remarks, remark] };
+  return { recording: { ...recording, datatype: doubleDatatype }, remarks: [...remarks, remark] };
 };
 
 // ── Archives (`.sigmf`): tar files whose samples are read in place (POSIX.1-2017, pax)
@@ -249,19 +252,19 @@ const readTarEntries = async (path: string, file: FileHandle): Promise<readonly 
   for (let blocks = 0; offset + tarBlockBytes <= size && blocks < tarHeadersMax; blocks++) {
     const block = await readAt(file, { from: offset, bytes: tarBlockBytes });
     if (block[0] === 0) break;
-    const kind = String.fromCharCode(block[156] ?? 0);
+    const typeFlag = String.fromCharCode(block[156] ?? 0);
     const bytes = Number(paxField(extendedHeader, 'size') ?? tarEntrySize(block));
     if (!Number.isSafeInteger(bytes) || bytes < 0) throw archiveError(path, `the archive is damaged at byte ${offset}`);
     const from = offset + tarBlockBytes;
-    const isExtension = kind === 'x' || kind === 'L';
-    if (kind === '0' || kind === '\0') {
+    const isExtension = typeFlag === 'x' || typeFlag === 'L';
+    if (typeFlag === '0' || typeFlag === '\0') {
       const prefix = textAt(block, 345, 155);
       const name = paxField(extendedHeader, 'path') ?? `${prefix === '' ? '' : `${prefix}/`}${textAt(block, 0, 100)}`;
       members.push({ name, from, bytes: Math.min(bytes, size - from) });
     }
     const content = isExtension ? await readAt(file, { from, bytes: Math.min(bytes, 65_536) }) : undefined;
     // GNU tar stores a long name as the content of a separate member.
-    if (content !== undefined && kind === 'L') extendedHeader = `0 path=${textAt(content, 0, content.length)}\n`;
+    if (content !== undefined && typeFlag === 'L') extendedHeader = `0 path=${textAt(content, 0, content.length)}\n`;
     else extendedHeader = content?.toString() ?? '';
     offset = from + Math.ceil(bytes / tarBlockBytes) * tarBlockBytes;
   }
@@ -271,8 +274,9 @@ const readTarEntries = async (path: string, file: FileHandle): Promise<readonly 
 const readArchiveMetadata = async (path: string, file: FileHandle): Promise<RecordedFile> => {
   const members = await readTarEntries(path, file);
   const metadataFiles = members.filter(({ name }) => name.endsWith('.sigmf-meta'));
-  const [meta] = metadataFiles;
-  if (meta === undefined) throw archiveError(path, 'the archive contains no SigMF recording; unpack it with tar xf');
+  const [metadata] = metadataFiles;
+  if (metadata === undefined)
+    throw archiveError(path, 'the archive contains no SigMF recording; unpack it with tar xf');
   if (metadataFiles.length > 1) {
     const names = metadataFiles.slice(0, 5).map(({ name }) => name);
     throw archiveError(
@@ -280,11 +284,12 @@ const readArchiveMetadata = async (path: string, file: FileHandle): Promise<Reco
       `the archive contains ${metadataFiles.length} recordings (${names.join(', ')}); unpack it with tar xf`,
     );
   }
-  if (meta.bytes > sigmfBytesMax) throw archiveError(path, `${meta.name} is too large (${meta.bytes} bytes)`);
-  const sigmf = parseSigmfFile(`${path} (${meta.name})`, (await readAt(file, meta)).toString('utf8'));
+  if (metadata.bytes > sigmfBytesMax)
+    throw archiveError(path, `${metadata.name} is too large (${metadata.bytes} bytes)`);
+  const sigmf = parseSigmfFile(`${path} (${metadata.name})`, (await readAt(file, metadata)).toString('utf8'));
   const { dataset } = sigmf;
   const dataFileName =
-    dataset === undefined ? meta.name.replace(/-meta$/, '-data') : meta.name.replace(/[^/]*$/, dataset);
+    dataset === undefined ? metadata.name.replace(/-meta$/, '-data') : metadata.name.replace(/[^/]*$/, dataset);
   const data = members.find(({ name }) => name === dataFileName);
   if (data === undefined) throw archiveError(path, `the archive has no ${dataFileName}`);
   return { file: path, ...withCorrectedDatatype(sigmf, data.bytes), part: data };

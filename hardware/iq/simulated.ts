@@ -13,7 +13,7 @@ export interface ChannelResponse {
 
 export interface SimulatedOptions {
   readonly channel: ChannelResponse;
-  /** Seed of the noise. Two radios on one channel need different ones. */
+  /** Seed of the receiver noise. Two radios on one channel need different seeds. */
   readonly seed: number;
   /** SNR of the samples of a pilot, for a channel with gain 1. The SNR of an estimate is 3.9 dB higher. */
   readonly snrDb: number;
@@ -38,7 +38,7 @@ const bufferMs = 500;
 const halfSymbol = symbolTones / 2;
 
 /** Impulse response of a channel: echo `n` has a delay of n − 32 samples. */
-const impulseResponseOf = (response: Float64Array): Float64Array => {
+const toImpulseResponse = (response: Float64Array): Float64Array => {
   const period = toSamples(response).map((value) => (value * Math.sqrt(usedTones.length)) / symbolTones);
   return Float64Array.from(period, (_, i) => period[(i + symbolTones) % (2 * symbolTones)] ?? 0);
 };
@@ -47,20 +47,20 @@ const impulseResponseOf = (response: Float64Array): Float64Array => {
 const echoPowerMin = 1e-9;
 
 /** Convolves `signal` with the echoes. The result begins 32 samples earlier and is 64 samples longer. */
-const convolve = (signal: Float64Array, echoes: Float64Array): Float64Array => {
-  const received = new Float64Array(signal.length + echoes.length);
-  for (let echo = 0; echo < echoes.length; echo += 2) {
-    const re = echoes[echo] ?? 0;
-    const im = echoes[echo + 1] ?? 0;
+const convolve = (signal: Float64Array, impulseResponse: Float64Array): Float64Array => {
+  const receivedSamples = new Float64Array(signal.length + impulseResponse.length);
+  for (let echo = 0; echo < impulseResponse.length; echo += 2) {
+    const re = impulseResponse[echo] ?? 0;
+    const im = impulseResponse[echo + 1] ?? 0;
     if (re * re + im * im < echoPowerMin) continue;
     for (let index = 0; index < signal.length; index += 2) {
       const i = signal[index] as number;
       const q = signal[index + 1] as number;
-      received[index + echo] = (received[index + echo] as number) + i * re - q * im;
-      received[index + echo + 1] = (received[index + echo + 1] as number) + i * im + q * re;
+      receivedSamples[index + echo] = (receivedSamples[index + echo] as number) + i * re - q * im;
+      receivedSamples[index + echo + 1] = (receivedSamples[index + echo + 1] as number) + i * im + q * re;
     }
   }
-  return received;
+  return receivedSamples;
 };
 
 export class SimulatedSource implements SampleSource {
@@ -86,7 +86,7 @@ export class SimulatedSource implements SampleSource {
 
   async open(): Promise<Tuning> {
     const { clock } = this.#options;
-    // A real-time receiver has been sampling since its clock started.
+    // In real time, start at the sample that corresponds to the clock, as if the receiver had been running all along.
     if (clock !== undefined && this.#nextSample === 0) {
       this.#nextSample = Math.floor((clock.elapsed() * this.#tuning.rateHz) / msPerSecond);
     }
@@ -120,35 +120,35 @@ export class SimulatedSource implements SampleSource {
     const { clock } = this.#options;
     if (clock === undefined) return 0;
     const samplesPerMs = this.#tuning.rateHz / msPerSecond;
-    const aheadMs = (this.#nextSample + blockSamples) / samplesPerMs - clock.elapsed();
-    if (aheadMs > 0) await sleepUnlessAborted(clock, aheadMs, signal);
-    if (aheadMs > -bufferMs) return 0;
-    const lostSamples = Math.floor(-aheadMs * samplesPerMs);
+    const untilCompleteMs = (this.#nextSample + blockSamples) / samplesPerMs - clock.elapsed();
+    if (untilCompleteMs > 0) await sleepUnlessAborted(clock, untilCompleteMs, signal);
+    if (untilCompleteMs > -bufferMs) return 0;
+    const lostSamples = Math.floor(-untilCompleteMs * samplesPerMs);
     this.#nextSample += lostSamples;
     return lostSamples;
   }
 
-  #generateSamples(first: number, samples: number): Float32Array {
+  #generateSamples(firstSample: number, samples: number): Float32Array {
     const noiseAmplitude = signalLevel * Math.sqrt(10 ** (-this.#options.snrDb / 10) / 2);
     const noise = this.#noise;
     const iq = new Float32Array(2 * samples);
     for (let i = 0; i < iq.length; i++) iq[i] = noiseAmplitude * noise.gaussian();
     const interval = this.#pilotIntervalSamples;
     for (
-      let pilotIndex = Math.max(1, Math.floor(first / interval));
-      pilotIndex * interval - halfSymbol < first + samples;
+      let pilotIndex = Math.max(1, Math.floor(firstSample / interval));
+      pilotIndex * interval - halfSymbol < firstSample + samples;
       pilotIndex++
     ) {
-      this.#addPilot(iq, first, pilotIndex * interval - halfSymbol);
+      this.#addPilot(iq, firstSample, pilotIndex * interval - halfSymbol);
     }
     return iq;
   }
 
   /** Adds a pilot to the block that begins at sample `first`. The pilot's first echo arrives at sample `start`. */
-  #addPilot(iq: Float32Array, first: number, start: number): void {
+  #addPilot(iq: Float32Array, firstSample: number, start: number): void {
     if (this.#lastPilot?.first !== start) this.#lastPilot = { first: start, samples: this.#applyChannel(start) };
     const { samples } = this.#lastPilot;
-    const shift = 2 * (start - first);
+    const shift = 2 * (start - firstSample);
     for (let i = Math.max(0, -shift); i < samples.length && i + shift < iq.length; i++) {
       iq[i + shift] = (iq[i + shift] as number) + (samples[i] as number);
     }
@@ -157,17 +157,20 @@ export class SimulatedSource implements SampleSource {
   #applyChannel(start: number): Float64Array {
     const { channel, cfoHz = 0 } = this.#options;
     const { rateHz } = this.#tuning;
-    const received = convolve(this.#pilot, impulseResponseOf(channel.responseAt((start / rateHz) * msPerSecond)));
+    const receivedSamples = convolve(
+      this.#pilot,
+      toImpulseResponse(channel.responseAt((start / rateHz) * msPerSecond)),
+    );
     const rotation = (2 * Math.PI * cfoHz) / rateHz;
-    for (let index = 0; index < received.length; index += 2) {
+    for (let index = 0; index < receivedSamples.length; index += 2) {
       const angle = rotation * (index / 2);
       const re = signalLevel * Math.cos(angle);
       const im = signalLevel * Math.sin(angle);
-      const i = received[index] as number;
-      const q = received[index + 1] as number;
-      received[index] = i * re - q * im;
-      received[index + 1] = i * im + q * re;
+      const i = receivedSamples[index] as number;
+      const q = receivedSamples[index + 1] as number;
+      receivedSamples[index] = i * re - q * im;
+      receivedSamples[index + 1] = i * im + q * re;
     }
-    return received;
+    return receivedSamples;
   }
 }

@@ -10,9 +10,10 @@ import { type Datatype, parseDatatypeName } from './datatypes.ts';
 import { parseFileName } from './fileName.ts';
 import type { RecordedFile } from './recording.ts';
 
-export const isWav = (head: Buffer): boolean =>
-  /^(RIFF|RF64|BW64)$/.test(head.toString('latin1', 0, 4)) && head.toString('latin1', 8, 12) === 'WAVE';
+export const isWav = (header: Buffer): boolean =>
+  /^(RIFF|RF64|BW64)$/.test(header.toString('latin1', 0, 4)) && header.toString('latin1', 8, 12) === 'WAVE';
 
+const riffHeaderBytes = 12;
 const chunkHeaderBytes = 8;
 /** Maximum number of bytes read from a metadata chunk. The rest is ignored. */
 const metadataBytesMax = 4096;
@@ -25,15 +26,12 @@ interface Chunk {
 }
 
 async function* readChunkHeaders(file: FileHandle, size: number): AsyncGenerator<Chunk, void> {
-  const head = Buffer.alloc(chunkHeaderBytes);
-  for (
-    let offset = 12, remainingChunks = chunksMax;
-    offset + chunkHeaderBytes <= size && remainingChunks > 0;
-    remainingChunks--
-  ) {
-    await file.read(head, 0, chunkHeaderBytes, offset);
-    const bytes = head.readUInt32LE(4);
-    yield { name: head.toString('latin1', 0, 4), offset: offset + chunkHeaderBytes, bytes };
+  const header = Buffer.alloc(chunkHeaderBytes);
+  let offset = riffHeaderBytes;
+  for (let remainingChunks = chunksMax; offset + chunkHeaderBytes <= size && remainingChunks > 0; remainingChunks--) {
+    await file.read(header, 0, chunkHeaderBytes, offset);
+    const bytes = header.readUInt32LE(4);
+    yield { name: header.toString('latin1', 0, 4), offset: offset + chunkHeaderBytes, bytes };
     offset += chunkHeaderBytes + bytes + (bytes % 2);
   }
 }
@@ -53,22 +51,22 @@ const scalarPrefix = (formatCode: number, bits: number): string => {
   return bits === 8 ? 'u' : 'i';
 };
 
-const parseWavDatatype = (path: string, format: Buffer): Datatype => {
-  const code = format.readUInt16LE(0);
-  const channels = format.readUInt16LE(2);
-  const bits = format.readUInt16LE(14);
-  const kind = code === extensibleFormat && format.length >= 26 ? format.readUInt16LE(24) : code;
+const parseWavDatatype = (path: string, formatChunk: Buffer): Datatype => {
+  const code = formatChunk.readUInt16LE(0);
+  const channels = formatChunk.readUInt16LE(2);
+  const bits = formatChunk.readUInt16LE(14);
+  const formatCode = code === extensibleFormat && formatChunk.length >= 26 ? formatChunk.readUInt16LE(24) : code;
   if (channels !== 2)
     throw invalidWavError(
       path,
       `this is a sound recording with ${channels} channel(s), but IQ samples need two; record baseband (IQ) instead`,
     );
-  const typePrefix = scalarPrefix(kind, bits);
+  const typePrefix = scalarPrefix(formatCode, bits);
   const type = parseDatatypeName(`c${typePrefix}${bits}${bits === 8 ? '' : '_le'}`);
   if (type === undefined)
     throw invalidWavError(
       path,
-      `${bits}-bit samples in format ${kind} are not supported; convert the file: sox in.wav -b 32 out.wav`,
+      `${bits}-bit samples in format ${formatCode} are not supported; convert the file: sox in.wav -b 32 out.wav`,
     );
   return type;
 };
@@ -96,22 +94,23 @@ const readChunk = async (file: FileHandle, { offset, bytes }: Chunk): Promise<Bu
 
 const readWavMetadata = async (path: string, file: FileHandle): Promise<RecordedFile> => {
   const { size } = await file.stat();
-  let format: Buffer | undefined;
+  let formatChunk: Buffer | undefined;
   const nameMetadata = parseFileName(basename(path));
   let centerHz = nameMetadata.centerHz ?? 0;
   let rf64Bytes = 0;
   for await (const chunk of readChunkHeaders(file, size)) {
-    if (chunk.name === 'fmt ') format = await readChunk(file, chunk);
+    if (chunk.name === 'fmt ') formatChunk = await readChunk(file, chunk);
     if (chunk.name === 'ds64') rf64Bytes = Number((await readChunk(file, chunk)).readBigUInt64LE(8));
     if (chunk.name === 'auxi') centerHz = parseCarrierHz(await readChunk(file, chunk), centerHz);
-    if (chunk.name !== 'data' || format === undefined || format.length < 16) continue;
-    // The header has no length if the recording was interrupted, and a wrong length if it exceeds 4 GB.
+    if (chunk.name !== 'data' || formatChunk === undefined || formatChunk.length < 16) continue;
+    // If the declared length is invalid, read to the end of the file. It is 0 after an interrupted recording, and wrong
+    // above 4 GB.
     const declaredBytes = rf64Bytes > 0 ? rf64Bytes : chunk.bytes;
     const isLengthValid = declaredBytes > 0 && declaredBytes < 2 ** 32 - 1 && chunk.offset + declaredBytes <= size;
     const bytes = isLengthValid || rf64Bytes > 0 ? Math.min(declaredBytes, size - chunk.offset) : size - chunk.offset;
     const recording = {
-      datatype: parseWavDatatype(path, format),
-      rateHz: format.readUInt32LE(4),
+      datatype: parseWavDatatype(path, formatChunk),
+      rateHz: formatChunk.readUInt32LE(4),
       channels: 1,
       segments: [{ start: 0, streamIndex: 0, headerBytes: 0, centerHz, unixUs: nameMetadata.unixUs }],
       trailingBytes: 0,

@@ -6,7 +6,10 @@
  * bundle the whole library as WebAssembly. Such files are rejected with the command that converts them.
  */
 
-/** An array that was read. In column order the first dimension changes fastest. */
+/**
+ * A numeric array read from a file. If `isColumnOrder` is set, it is column-major, so the first dimension changes
+ * fastest.
+ */
 export interface SavedArray {
   readonly name: string;
   readonly sizes: readonly number[];
@@ -38,7 +41,9 @@ export interface ArrayToWrite {
   /** The array dimensions. The first is the number of rows, usually one per frame. */
   readonly sizes: readonly number[];
   readonly type: 'complex64' | 'float64' | 'int16' | 'text';
-  /** Row by row, with the last dimension changing fastest. Real and imaginary parts alternate. */
+  /**
+   * Returns the values of a range of rows in row-major order. Complex values have alternating real and imaginary parts.
+   */
   readonly part: (from: number, to: number) => Float32Array | Float64Array | Int16Array | readonly string[];
 }
 

@@ -53,37 +53,37 @@ const numberTypes: Readonly<Record<number, { size: number; read: (bytes: Buffer,
   16: { size: 1, read: (bytes, offset) => bytes.readUInt8(offset) },
 };
 
-interface Element {
+interface DataElement {
   readonly type: number;
   readonly content: Buffer;
 }
 
 /** Yields the data elements. Content of up to four bytes is stored in the tag itself. */
-function* parseElements(bytes: Buffer): Generator<Element> {
+function* parseElements(bytes: Buffer): Generator<DataElement> {
   for (let offset = 0; offset + 8 <= bytes.length; ) {
     const type = bytes.readUInt32LE(offset);
-    const isSmall = type > 0xffff;
-    const length = isSmall ? type >>> 16 : bytes.readUInt32LE(offset + 4);
-    const from = offset + (isSmall ? 4 : 8);
+    const isInlineElement = type > 0xffff;
+    const length = isInlineElement ? type >>> 16 : bytes.readUInt32LE(offset + 4);
+    const from = offset + (isInlineElement ? 4 : 8);
     if (from + length > bytes.length) throw damagedFileError('the file ends in the middle of an array: copy it again');
     yield { type: type & 0xffff, content: bytes.subarray(from, from + length) };
     // Compressed elements are not padded to a multiple of eight bytes.
     const storedBytes = type === miCompressed ? length : 8 * Math.ceil(length / 8);
-    offset = isSmall ? offset + 8 : from + storedBytes;
+    offset = isInlineElement ? offset + 8 : from + storedBytes;
   }
 }
 
-const decodeNumbers = ({ type, content }: Element): Float64Array => {
+const decodeNumbers = ({ type, content }: DataElement): Float64Array => {
   const numberType = numberTypes[type];
   if (numberType === undefined) throw damagedFileError(`it contains an unknown numeric type (${type})`);
   const { size, read } = numberType;
   return Float64Array.from({ length: Math.floor(content.length / size) }, (_, i) => read(content, size * i));
 };
 
-const emptyElement: Element = { type: miInt8, content: Buffer.alloc(0) };
+const emptyElement: DataElement = { type: miInt8, content: Buffer.alloc(0) };
 
 /** Decodes a character matrix into lines. It is stored in column-major order. */
-const decodeLines = (characters: Element, [rows = 0]: readonly number[]): readonly string[] => {
+const decodeLines = (characters: DataElement, [rows = 0]: readonly number[]): readonly string[] => {
   const codes = decodeNumbers(characters);
   return Array.from({ length: rows }, (_, row) =>
     Array.from({ length: codes.length / rows }, (_, column) => String.fromCharCode(codes[column * rows + row] ?? 32))
@@ -94,7 +94,7 @@ const decodeLines = (characters: Element, [rows = 0]: readonly number[]): readon
 
 const structToRecords = (
   name: string,
-  [length = emptyElement, names = emptyElement, ...values]: readonly Element[],
+  [length = emptyElement, names = emptyElement, ...values]: readonly DataElement[],
 ): SavedRecords => {
   const size = decodeNumbers(length)[0] ?? 32;
   const fields = Array.from({ length: Math.floor(names.content.length / size) }, (_, i) =>
@@ -113,7 +113,7 @@ const structToRecords = (
 };
 
 /** Converts a cell array to records. Each cell holds a struct, as the Intel 5300 toolbox writes it, or an array. */
-const cellArrayToRecords = (name: string, cells: readonly Element[]): SavedRecords => ({
+const cellArrayToRecords = (name: string, cells: readonly DataElement[]): SavedRecords => ({
   name,
   records: cells.flatMap(({ content }) => {
     const variable = parseMatrix(content);
@@ -124,21 +124,22 @@ const cellArrayToRecords = (name: string, cells: readonly Element[]): SavedRecor
 
 /** Parses a matrix element. Returns undefined for unsupported content, such as functions and objects. */
 const parseMatrix = (matrix: Buffer): SavedVariable | undefined => {
-  const [flags = emptyElement, dimensions = emptyElement, nameElement = emptyElement, ...rest] = parseElements(matrix);
+  const [flags = emptyElement, dimensions = emptyElement, nameElement = emptyElement, ...dataElements] =
+    parseElements(matrix);
   if (flags.content.length < 8) return undefined;
-  const word = flags.content.readUInt32LE(0);
+  const flagsWord = flags.content.readUInt32LE(0);
   const sizes = [...decodeNumbers(dimensions)];
   const name = nameElement.content.toString('latin1');
-  const kind = word & 0xff;
-  if (kind === cellClass) return cellArrayToRecords(name, rest);
-  if (kind === structClass) return structToRecords(name, rest);
-  const [first = emptyElement, second] = rest;
-  if (kind === charClass) return { name, lines: decodeLines(first, sizes) };
-  if (kind < doubleClass || kind > 15) return undefined;
-  const real = decodeNumbers(first);
+  const arrayClass = flagsWord & 0xff;
+  if (arrayClass === cellClass) return cellArrayToRecords(name, dataElements);
+  if (arrayClass === structClass) return structToRecords(name, dataElements);
+  const [realPart = emptyElement, imaginaryPart] = dataElements;
+  if (arrayClass === charClass) return { name, lines: decodeLines(realPart, sizes) };
+  if (arrayClass < doubleClass || arrayClass > 15) return undefined;
+  const real = decodeNumbers(realPart);
   if (real.length < product(sizes)) throw damagedFileError(`${name}: the array is truncated; copy the file again`);
-  const isComplex = (word & complexFlag) !== 0 && second !== undefined;
-  return { name, sizes, isColumnOrder: true, real, ...(isComplex ? { imaginary: decodeNumbers(second) } : {}) };
+  const isComplex = (flagsWord & complexFlag) !== 0 && imaginaryPart !== undefined;
+  return { name, sizes, isColumnOrder: true, real, ...(isComplex ? { imaginary: decodeNumbers(imaginaryPart) } : {}) };
 };
 
 /** @throws SourceError if the file is damaged */
@@ -167,10 +168,10 @@ const encodeTag = (type: number, length: number): Buffer => {
 };
 
 /** Returns the padding that aligns the next element to eight bytes. */
-const paddingOf = (length: number): Buffer => Buffer.alloc((8 - (length % 8)) % 8);
+const alignmentPadding = (length: number): Buffer => Buffer.alloc((8 - (length % 8)) % 8);
 
 const encodeElement = (type: number, content: Buffer): Buffer =>
-  Buffer.concat([encodeTag(type, content.length), content, paddingOf(content.length)]);
+  Buffer.concat([encodeTag(type, content.length), content, alignmentPadding(content.length)]);
 
 const encodeInt32s = (...values: readonly number[]): Buffer => Buffer.from(Int32Array.from(values).buffer);
 
@@ -185,18 +186,22 @@ const outputTypes = {
  * Yields the numbers in column-major order, as MATLAB stores them.
  * @param step stride between two elements of a row
  */
-function* encodeColumnMajor({ part, sizes, type }: ArrayToWrite, offset: number, step: number): Generator<Buffer> {
+function* encodeColumnMajor(
+  { part: readRows, sizes, type }: ArrayToWrite,
+  offset: number,
+  step: number,
+): Generator<Buffer> {
   const [rows = 0, ...otherSizes] = sizes;
   const columnCount = product(otherSizes);
   const { bytes } = outputTypes[type];
-  // MATLAB's second dimension changes faster than the last one.
-  const order = Array.from({ length: columnCount }, (_, index) => rowMajorIndex(index, otherSizes));
+  // The input is row-major, so compute the input index of each column in MATLAB's column-major order.
+  const inputIndices = Array.from({ length: columnCount }, (_, index) => rowMajorIndex(index, otherSizes));
   for (let from = 0; from < columnCount; from += rowsPerBatch) {
-    const columns = order.slice(from, from + rowsPerBatch);
+    const columns = inputIndices.slice(from, from + rowsPerBatch);
     const block = Buffer.alloc(bytes * rows * columns.length);
     for (let row = 0; row < rows; row += rowsPerBatch) {
       const end = Math.min(rows, row + rowsPerBatch);
-      const numbers = part(row, end);
+      const numbers = readRows(row, end);
       for (const [column, index] of columns.entries())
         for (let i = row; i < end; i++) {
           const value = Number(numbers[(i - row) * columnCount * step + index * step + offset] ?? 0);
@@ -238,16 +243,16 @@ function* encodeMatrix(array: ArrayToWrite): Generator<Buffer> {
   const { arrayFlags, dataType, bytes } = outputTypes[type];
   const width = type === 'text' ? longestLineLength(array) : 1;
   const dimensions = sizes.length === 1 ? [...sizes, width] : sizes;
-  const head = Buffer.concat([
+  const header = Buffer.concat([
     encodeElement(miUint32, encodeInt32s(arrayFlags, 0)),
     encodeElement(miInt32, encodeInt32s(...dimensions)),
     encodeElement(miInt8, Buffer.from(name)),
   ]);
   const length = bytes * product(dimensions);
-  const padding = paddingOf(length);
+  const padding = alignmentPadding(length);
   const isComplex = type === 'complex64';
-  yield encodeTag(miMatrix, head.length + (isComplex ? 2 : 1) * (8 + length + padding.length));
-  yield head;
+  yield encodeTag(miMatrix, header.length + (isComplex ? 2 : 1) * (8 + length + padding.length));
+  yield header;
   for (const offset of isComplex ? [0, 1] : [0]) {
     yield encodeTag(dataType, length);
     if (type === 'text') yield encodeTextColumnMajor(array, width);
@@ -258,11 +263,11 @@ function* encodeMatrix(array: ArrayToWrite): Generator<Buffer> {
 
 /** Yields the bytes of a `.mat` file. */
 export function* encodeMat(arrays: readonly ArrayToWrite[]): Generator<Buffer> {
-  const head = Buffer.alloc(headerBytes, ' ');
-  head.write('MATLAB 5.0 MAT-file, written by isochron capture');
-  head.fill(0, 116, 124);
-  head.writeUInt16LE(0x0100, 124);
-  head.write('IM', 126);
-  yield head;
+  const header = Buffer.alloc(headerBytes, ' ');
+  header.write('MATLAB 5.0 MAT-file, written by isochron capture');
+  header.fill(0, 116, 124);
+  header.writeUInt16LE(0x0100, 124);
+  header.write('IM', 126);
+  yield header;
   for (const array of arrays) yield* encodeMatrix(array);
 }

@@ -25,14 +25,14 @@ const encodeHeader = ({ sizes, type }: ArrayToWrite, width: number): Buffer => {
   const name = type === 'text' ? `<U${width}` : typeNames[type];
   const shape = `(${sizes.join(', ')}${sizes.length === 1 ? ',' : ''})`;
   const text = `{'descr': '${name}', 'fortran_order': False, 'shape': ${shape}, }`;
-  const padded = text.padEnd(Math.ceil((magic.length + 5 + text.length) / 64) * 64 - magic.length - 5);
+  const paddedText = text.padEnd(Math.ceil((magic.length + 5 + text.length) / 64) * 64 - magic.length - 5);
   const length = Buffer.alloc(4);
   length.writeUInt8(1, 0);
-  length.writeUInt16LE(padded.length + 1, 2);
-  return Buffer.concat([magic, length, Buffer.from(`${padded}\n`)]);
+  length.writeUInt16LE(paddedText.length + 1, 2);
+  return Buffer.concat([magic, length, Buffer.from(`${paddedText}\n`)]);
 };
 
-/** NumPy stores text as UTF-32. */
+/** Encodes strings as fixed-width UTF-32, which is how NumPy stores text. */
 const encodeUtf32 = (lines: readonly string[], width: number): Buffer => {
   const bytes = Buffer.alloc(4 * width * lines.length);
   for (const [row, line] of lines.entries())
@@ -88,11 +88,11 @@ export function* encodeNpz(arrays: readonly ArrayToWrite[]): Generator<Buffer> {
       [0, 2],
       [zipDate, 2],
     ] as const;
-    const head = Buffer.concat([
+    const header = Buffer.concat([
       packLittleEndian([0x04034b50, 4], ...commonFields, [0, 4], [0, 4], [0, 4], [name.length, 2], [0, 2]),
       name,
     ]);
-    yield head;
+    yield header;
     let checksum = 0;
     let length = 0;
     for (const chunk of encodeNpy(array)) {
@@ -106,7 +106,7 @@ export function* encodeNpz(arrays: readonly ArrayToWrite[]): Generator<Buffer> {
       [length, 4],
     ] as const;
     yield packLittleEndian([0x08074b50, 4], ...sizes);
-    offset += head.length + length + 16;
+    offset += header.length + length + 16;
     const directoryFields = [
       [name.length, 2],
       [0, 2],
@@ -188,9 +188,9 @@ const decodeNumbers = (bytes: Buffer, type: string, count: number, name: string)
     throw damagedFileError(`${name}: values of type ${type} cannot be read; save them as complex64`);
   const numbers = isComplex ? 2 * count : count;
   if (bytes.length < numbers * width) throw damagedFileError(`${name}: the array is truncated; copy the file again`);
-  const pick = (from: number, step: number): Float64Array =>
+  const readStrided = (from: number, step: number): Float64Array =>
     Float64Array.from({ length: count }, (_, i) => read(bytes, width * (step * i + from)));
-  return isComplex ? { real: pick(0, 2), imaginary: pick(1, 2) } : { real: pick(0, 1) };
+  return isComplex ? { real: readStrided(0, 2), imaginary: readStrided(1, 2) } : { real: readStrided(0, 1) };
 };
 
 const decodeLines = (bytes: Buffer, length: number, count: number): readonly string[] =>
@@ -206,11 +206,12 @@ const parseNpy = (name: string, npy: Buffer): SavedVariable | undefined => {
   const hasLongHeader = (npy[6] ?? 1) > 1;
   const from = hasLongHeader ? 12 : 10;
   const start = from + (hasLongHeader ? npy.readUInt32LE(8) : npy.readUInt16LE(8));
-  const head = npy.toString('latin1', from, start);
+  const header = npy.toString('latin1', from, start);
   // h5py represents MATLAB's complex numbers as structured (real, imag) pairs.
-  const [, pair = ''] = /'descr': \[\('real', '<f([48])'\), \('imag', '<f\1'\)\]/.exec(head) ?? [];
-  const type = pair === '' ? (/'descr': '([^']+)'/.exec(head)?.[1] ?? '') : `<c${2 * Number(pair)}`;
-  const sizes = (/'shape': \(([^)]*)\)/.exec(head)?.[1] ?? '')
+  const [, componentBytes = ''] = /'descr': \[\('real', '<f([48])'\), \('imag', '<f\1'\)\]/.exec(header) ?? [];
+  const type =
+    componentBytes === '' ? (/'descr': '([^']+)'/.exec(header)?.[1] ?? '') : `<c${2 * Number(componentBytes)}`;
+  const sizes = (/'shape': \(([^)]*)\)/.exec(header)?.[1] ?? '')
     .split(',')
     .filter((size) => size.trim() !== '')
     .map(Number);
@@ -221,7 +222,12 @@ const parseNpy = (name: string, npy: Buffer): SavedVariable | undefined => {
   const [, length] = /^<U(\d+)$/.exec(type) ?? [];
   if (length !== undefined) return { name, lines: decodeLines(bytes, Number(length), count) };
   if (/^.[SMmbV]/.test(type)) return undefined;
-  return { name, sizes, isColumnOrder: /'fortran_order': True/.test(head), ...decodeNumbers(bytes, type, count, name) };
+  return {
+    name,
+    sizes,
+    isColumnOrder: /'fortran_order': True/.test(header),
+    ...decodeNumbers(bytes, type, count, name),
+  };
 };
 
 /** @throws SourceError if the file is damaged */

@@ -8,15 +8,15 @@ import { extractFrames, type SavedFrames } from './savedFrames.ts';
 /** The largest file that Node.js can read at once. */
 const fileBytesMax = 2 ** 31 - 1;
 
-const isMatlab = (head: Buffer): boolean => /^MATLAB [567]\.[0-2]/.test(head.toString('latin1', 0, 10));
-const isNumpy = (head: Buffer): boolean =>
-  head.toString('latin1', 0, 6) === '\x93NUMPY' ||
-  (head.toString('latin1', 0, 2) === 'PK' && /^.{28}[^/]*\.npy/s.test(head.toString('latin1', 0, 128)));
+const isMatlab = (firstBytes: Buffer): boolean => /^MATLAB [567]\.[0-2]/.test(firstBytes.toString('latin1', 0, 10));
+const isNumpy = (firstBytes: Buffer): boolean =>
+  firstBytes.toString('latin1', 0, 6) === '\x93NUMPY' ||
+  (firstBytes.toString('latin1', 0, 2) === 'PK' && /^.{28}[^/]*\.npy/s.test(firstBytes.toString('latin1', 0, 128)));
 
-/** @param head the first bytes of a file */
-export const isArrayFile = (head: Buffer): boolean => isMatlab(head) || isNumpy(head);
+/** @param firstBytes the first bytes of a file */
+export const isArrayFile = (firstBytes: Buffer): boolean => isMatlab(firstBytes) || isNumpy(firstBytes);
 
-class SavedSource implements CsiSource {
+class ArrayFileSource implements CsiSource {
   readonly format: CsiSource['format'];
   readonly counts: CaptureCounts;
   readonly remarks: readonly string[];
@@ -49,7 +49,7 @@ export const openArrayFile = async (path: string): Promise<CsiSource> => {
     );
   const file = await readFile(path);
   try {
-    return new SavedSource(extractFrames(isMatlab(file) ? readMatlab(file) : readNumpy(file)), size);
+    return new ArrayFileSource(extractFrames(isMatlab(file) ? readMatlab(file) : readNumpy(file)), size);
   } catch (error) {
     if (error instanceof SourceError) throw new SourceError(error.code, `${path}: ${error.message}`);
     throw error instanceof RangeError || (error instanceof Error && 'errno' in error)

@@ -3,7 +3,7 @@
  * toolboxes, and any complex array whose dimensions are unambiguous. Many data sets exist only in this form.
  */
 import { totalRssiDbm } from '../csi/formats/intel5300.ts';
-import { channelOf, measuredDbm } from '../csi/records.ts';
+import { measuredDbm, wifiChannelNumber } from '../csi/records.ts';
 import { fftOrder, intelTones20Mhz, intelTones40Mhz, usedTonesForCount } from '../csi/tones.ts';
 import { type CsiFormat, type CsiFrame, csiFormats, csiFrame, SourceError } from '../ports.ts';
 import { isArray, product, type SavedArray, type SavedRecords, type SavedVariable } from './arrays.ts';
@@ -25,7 +25,7 @@ const ambiguousLayoutError = (problem: string): SourceError =>
 
 // ── A single array: inferring its axes
 
-/** Index of each dimension; undefined where the array has none. */
+/** The position of each axis among the array's dimensions, or undefined if the array lacks that axis. */
 interface Axes {
   readonly frames: number | undefined;
   readonly receivers: number | undefined;
@@ -36,12 +36,12 @@ interface Axes {
 const axisLength = ({ sizes }: SavedArray, axis: number | undefined): number =>
   axis === undefined ? 1 : (sizes[axis] ?? 1);
 
-const stridesOf = ({ sizes, isColumnOrder }: SavedArray): readonly number[] =>
+const computeStrides = ({ sizes, isColumnOrder }: SavedArray): readonly number[] =>
   sizes.map((_, axis) => product(isColumnOrder ? sizes.slice(0, axis) : sizes.slice(axis + 1)));
 
 /** Returns a function that extracts one frame in the layout of `CsiFrame.csi`. NaN (not measured) becomes 0. */
 const createFrameExtractor = (array: SavedArray, axes: Axes) => {
-  const strides = stridesOf(array);
+  const strides = computeStrides(array);
   const axisStride = (axis: number | undefined): number => (axis === undefined ? 0 : (strides[axis] ?? 0));
   const receivers = axisLength(array, axes.receivers);
   const transmitters = axisLength(array, axes.transmitters);
@@ -99,11 +99,15 @@ const findAxes = (array: SavedArray, isSingleFrame: boolean): Axes => {
 };
 
 /** Returns the upper or lower quartile of the amplitudes at these indices. */
-const quartileAt = (frames: readonly Float64Array[], indices: readonly number[], isUpper: boolean): number => {
+const quartileAt = (
+  frames: readonly Float64Array[],
+  indices: readonly number[],
+  quartile: 'lower' | 'upper',
+): number => {
   const amplitudes = frames.flatMap((csi) =>
     indices.map((index) => Math.hypot(csi[2 * index] ?? 0, csi[2 * index + 1] ?? 0)),
   );
-  return amplitudes.toSorted((a, b) => (isUpper ? b - a : a - b))[amplitudes.length >> 2] ?? 0;
+  return amplitudes.toSorted((a, b) => (quartile === 'upper' ? b - a : a - b))[amplitudes.length >> 2] ?? 0;
 };
 
 /**
@@ -111,12 +115,15 @@ const quartileAt = (frames: readonly Float64Array[], indices: readonly number[],
  * middle of the array. A sorted array is instead weak at its ends and strong in the middle.
  */
 const areTonesAscending = (frames: readonly Float64Array[], count: number): boolean => {
-  const edge = [-5, -4, -3, -2, 2, 3, 4];
-  const middleIndices = edge.map((distance) => count / 2 + distance);
-  const edgeIndices = edge.map((distance) => (distance + count) % count);
+  const probeDistances = [-5, -4, -3, -2, 2, 3, 4];
+  const middleIndices = probeDistances.map((distance) => count / 2 + distance);
+  const edgeIndices = probeDistances.map((distance) => (distance + count) % count);
   const allIndices = Array.from({ length: count }, (_, index) => index);
-  const middle = quartileAt(frames, middleIndices, false);
-  return middle > 2 * quartileAt(frames, edgeIndices, false) && middle > quartileAt(frames, allIndices, true) / 4;
+  const middleAmplitude = quartileAt(frames, middleIndices, 'lower');
+  return (
+    middleAmplitude > 2 * quartileAt(frames, edgeIndices, 'lower') &&
+    middleAmplitude > quartileAt(frames, allIndices, 'upper') / 4
+  );
 };
 
 const inferTones = (frames: readonly Float64Array[], count: number): Int16Array => {
@@ -129,7 +136,7 @@ const inferTones = (frames: readonly Float64Array[], count: number): Int16Array 
 /** Number of frames sampled to determine the tone order. */
 const framesSampled = 32;
 
-const framesFromArray = (array: SavedArray, isSingleFrame = false): SavedFrames => {
+const framesFromArray = (array: SavedArray, { isSingleFrame = false } = {}): SavedFrames => {
   const axes = findAxes(array, isSingleFrame);
   const valuesAt = createFrameExtractor(array, axes);
   const count = axisLength(array, axes.frames);
@@ -214,16 +221,16 @@ const intelFrame = (record: SavedRecord, csi: SavedArray): CsiFrame => {
   const rssiB = readNumber('rssi_b');
   const rssiC = readNumber('rssi_c');
   const agc = readNumber('agc');
-  const isWide = (readNumber('rate') & 0x800) !== 0;
+  const is40Mhz = (readNumber('rate') & 0x800) !== 0;
   return csiFrame({
     format: 'intel5300',
     timeUs: numberAt(record.get('timestamp_low'), 0),
     rssiDbm: totalRssiDbm(rssiA, rssiB, rssiC, agc),
     noiseDbm: measuredDbm(readNumber('noise')),
-    bandwidthMhz: isWide ? 40 : 20,
+    bandwidthMhz: is40Mhz ? 40 : 20,
     receivers: csi.sizes[1] ?? 1,
     transmitters: csi.sizes[0] ?? 1,
-    tones: isWide ? intelTones40Mhz : intelTones20Mhz,
+    tones: is40Mhz ? intelTones40Mhz : intelTones20Mhz,
     csi: createFrameExtractor(csi, { frames: undefined, transmitters: 0, receivers: 1, tones: 2 })(0),
     details: {
       count: readNumber('bfee_count'),
@@ -245,7 +252,7 @@ const atherosFrame = (record: SavedRecord, csi: SavedArray): CsiFrame => {
     format: 'atheros',
     timeUs: numberAt(record.get('timestamp'), 0),
     rssiDbm: rssi === undefined ? undefined : rssi - 95,
-    channel: channelOf(mhz),
+    channel: wifiChannelNumber(mhz),
     receivers: csi.sizes[0] ?? 1,
     transmitters: csi.sizes[1] ?? 1,
     tones: usedTonesForCount(csi.sizes[2] ?? 1),
@@ -259,17 +266,18 @@ const framesFromRecords = ({ name, records }: SavedRecords): SavedFrames | undef
     const csi = record.get('csi');
     return isArray(csi) && csi.imaginary !== undefined ? [{ record, csi }] : [];
   });
-  const [first] = complexRecords;
-  if (first === undefined) return undefined;
-  const isIntel = first.record.has('rssi_a');
-  // A single struct only wraps an array of all frames.
-  if (!isIntel && complexRecords.length === 1) return framesFromArray({ ...first.csi, name: `${name}.csi` });
-  if (!isIntel && !first.record.has('nr')) {
-    const frames = framesFromArray({ ...first.csi, name }, true);
+  const [firstRecord] = complexRecords;
+  if (firstRecord === undefined) return undefined;
+  const isIntel = firstRecord.record.has('rssi_a');
+  // A lone struct is a wrapper around an array of all frames, rather than one frame.
+  if (!isIntel && complexRecords.length === 1) return framesFromArray({ ...firstRecord.csi, name: `${name}.csi` });
+  if (!isIntel && !firstRecord.record.has('nr')) {
+    const frames = framesFromArray({ ...firstRecord.csi, name }, { isSingleFrame: true });
     return {
       ...frames,
       count: complexRecords.length,
-      frameAt: (index) => framesFromArray(complexRecords[index]?.csi ?? first.csi, true).frameAt(0),
+      frameAt: (index) =>
+        framesFromArray(complexRecords[index]?.csi ?? firstRecord.csi, { isSingleFrame: true }).frameAt(0),
     };
   }
   const read = isIntel ? intelFrame : atherosFrame;
@@ -278,7 +286,7 @@ const framesFromRecords = ({ name, records }: SavedRecords): SavedFrames | undef
     count: complexRecords.length,
     remarks: [],
     frameAt: (index) => {
-      const { record, csi } = complexRecords[index] ?? first;
+      const { record, csi } = complexRecords[index] ?? firstRecord;
       return read(record, csi);
     },
   };
@@ -298,12 +306,12 @@ export const extractFrames = (variables: readonly SavedVariable[]): SavedFrames 
     .find((frames) => frames !== undefined);
   if (records !== undefined) return records;
   const arrays = variables.filter(isArray).toSorted((a, b) => b.real.length - a.real.length);
-  const complex = arrays.find(({ imaginary }) => imaginary !== undefined);
-  if (complex !== undefined) return framesFromArray(complex);
-  const [largest] = arrays;
+  const complexArray = arrays.find(({ imaginary }) => imaginary !== undefined);
+  if (complexArray !== undefined) return framesFromArray(complexArray);
+  const [largestArray] = arrays;
   throw new SourceError(
     'CAPTURE_UNKNOWN_FORMAT',
-    largest === undefined ? 'it contains no numeric array' : explainRealArray(largest),
+    largestArray === undefined ? 'it contains no numeric array' : explainRealArray(largestArray),
   );
 };
 
@@ -313,12 +321,13 @@ const explainRealArray = ({ name, real, sizes }: SavedArray): string => {
   const sample = Array.from({ length: Math.min(real.length, numbersSampled) }, (_, index) => real[index] ?? 0);
   if (sample.every((value) => !(value < 0)))
     return `${array}, has no complex values, only amplitudes or features: use the original capture instead`;
-  const last = sizes.at(-1) ?? 0;
-  const isInterleaved = last === 2 || (toneCounts.includes(last / 2) && sample.every(Number.isInteger));
+  const lastDimension = sizes.at(-1) ?? 0;
+  const isInterleaved =
+    lastDimension === 2 || (toneCounts.includes(lastDimension / 2) && sample.every(Number.isInteger));
   if (!isInterleaved)
     return `${array}, has no complex values. It may contain phases, features, or separate real and imaginary parts. ${layoutAdvice}`;
-  const recipe = 'a[..., 1::2] + 1j * a[..., ::2] for an ESP32, which writes the imaginary part first';
-  return `${array}, appears to contain interleaved I/Q values, but the file does not say which part comes first. Save it again as a complex array: ${recipe}`;
+  const conversionHint = 'a[..., 1::2] + 1j * a[..., ::2] for an ESP32, which writes the imaginary part first';
+  return `${array}, appears to contain interleaved I/Q values, but the file does not say which part comes first. Save it again as a complex array: ${conversionHint}`;
 };
 
 /** Number of values sampled to guess what a real-valued array contains. */

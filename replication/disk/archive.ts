@@ -26,7 +26,7 @@ import { linkOrCopy } from './fileOperations.ts';
 /** A file version that is being archived because another replica deleted or replaced it. */
 interface ArchivedVersion {
   readonly path: string;
-  /** The stamp that `Disk.stat` returned for the file. */
+  /** The stat fingerprint that `Disk.stat` returned for the file: inode, size, mtime and ctime, separated by colons. */
   readonly stamp: string;
   readonly hash: string;
 }
@@ -71,7 +71,7 @@ export class VersionArchive implements Archive {
       rmdirSync(legacyFolder);
     }
     // A world-readable file may have come from a private directory, so only the owner may enter the archive.
-    if ((statSync(folder).mode & groupAndOtherBits) !== 0) tryChange(() => chmodSync(folder, ownerOnlyMode));
+    if ((statSync(folder).mode & groupAndOtherBits) !== 0) tryFileOperation(() => chmodSync(folder, ownerOnlyMode));
   }
 
   /** Returns the absolute path of an archived file, given its archive name or content hash. */
@@ -102,7 +102,7 @@ export class VersionArchive implements Archive {
       size: Number(stats.size),
       modifiedMs: Number(stats.mtimeMs),
       isExecutable: (Number(stats.mode) & ownerExecuteBit) !== 0,
-      // The move into the archive updated the ctime.
+      // Moving the file into the archive updated its ctime, so the ctime is the time of archiving.
       archivedAtMs: Number(stats.ctimeMs),
       stamp: `${stats.size}:${stats.mtimeNs}`,
     };
@@ -121,16 +121,18 @@ export class VersionArchive implements Archive {
   }
 
   bytesMax(bytes: number): number | undefined {
-    const { total: totalBytes, free } = readDiskSpace(this.#folder);
-    return totalBytes === 0 ? undefined : Math.floor(Math.min(totalBytes * archiveFractionMax, (free + bytes) / 2));
+    const { total: totalBytes, free: freeBytes } = readDiskSpace(this.#folder);
+    return totalBytes === 0
+      ? undefined
+      : Math.floor(Math.min(totalBytes * archiveFractionMax, (freeBytes + bytes) / 2));
   }
 
   /** Moves a file with this content out of the archive. Returns false if there is none. */
-  moveOut(hash: string, size: number, to: string): boolean {
+  moveOut(hash: string, size: number, destination: string): boolean {
     const name = this.#resolveName(hash);
     const target = join(this.#folder, name);
     if (statSync(target, { throwIfNoEntry: false })?.size !== size) return false;
-    moveFile(target, to);
+    moveFile(target, destination);
     this.#history?.markEvicted(name);
     this.#cleanUp(name);
     return true;
@@ -205,17 +207,17 @@ export class VersionArchive implements Archive {
     if (legacyNamePattern.test(name)) rmSync(join(this.#folder, `${name}${sidecarSuffix}`), { force: true });
     const folder = parentOf(name);
     if (folder === '') return;
-    if (tryChange(() => rmdirSync(join(this.#folder, folder)))) this.#cleanUp(folder);
+    if (tryFileOperation(() => rmdirSync(join(this.#folder, folder)))) this.#cleanUp(folder);
   }
 }
 
 /**
- * Returns false if the change fails, for example because a directory is not empty or the file system has no
- * permissions.
+ * Runs an optional file system operation. Returns false if it fails, for example because a directory is not empty or
+ * the file system does not support permissions.
  */
-const tryChange = (change: () => void): boolean => {
+const tryFileOperation = (operation: () => void): boolean => {
   try {
-    change();
+    operation();
     return true;
   } catch {
     return false;
@@ -227,6 +229,6 @@ const isSidecar = (name: string): boolean =>
 
 /** Formats a local time as `20261222-045501`. */
 const formatLocalTime = (atMs: number): string => {
-  const local = new Date(atMs - new Date(atMs).getTimezoneOffset() * msPerMinute);
-  return local.toISOString().replace(/[-:]/g, '').replace('T', '-').slice(0, timestampChars);
+  const localDate = new Date(atMs - new Date(atMs).getTimezoneOffset() * msPerMinute);
+  return localDate.toISOString().replace(/[-:]/g, '').replace('T', '-').slice(0, timestampChars);
 };

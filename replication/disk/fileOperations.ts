@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { systemCodeOf } from '../../cluster/errors.ts';
 import { copyFile } from '../../cluster/files/move.ts';
-import { acquirePiece, pieceBytes } from '../messages/content.ts';
+import { acquirePieceBuffer, pieceBytes } from '../messages/content.ts';
 import type { TargetFile } from '../replica/disk.ts';
 
 /** Hard-links a file so that its original path never disappears. Falls back to a copy if hard links are unsupported. */
@@ -31,7 +31,7 @@ export const linkOrCopy = (file: string, target: string): void => {
   }
 };
 
-export const isMissing = (error: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error));
+export const isNotFoundError = (error: unknown): boolean => ['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error));
 
 /** Returns undefined if the path is missing or inaccessible. */
 export const tryLstat = (path: string): BigIntStats | undefined => {
@@ -46,7 +46,7 @@ export const readPart = (path: string, offset: number, length: number): Uint8Arr
   const file = openSync(path, 'r');
   try {
     const size = Math.min(length, Math.max(0, fstatSync(file).size - offset));
-    const bytes = size === pieceBytes ? acquirePiece() : new Uint8Array(size);
+    const bytes = size === pieceBytes ? acquirePieceBuffer() : new Uint8Array(size);
     let filledBytes = 0;
     while (filledBytes < bytes.length) {
       const bytesRead = readSync(file, bytes, filledBytes, bytes.length - filledBytes, offset + filledBytes);
@@ -77,7 +77,7 @@ export const setTimes = (path: string, { modifiedMs }: Pick<TargetFile, 'modifie
   utimesSync(path, time, time);
 };
 
-export const removeFolder = (path: string): boolean => {
+export const removeDirectoryIfEmpty = (path: string): boolean => {
   try {
     rmdirSync(path);
     return true;

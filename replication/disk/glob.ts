@@ -15,7 +15,7 @@ const anythingToken = '.*';
 
 export interface Pattern {
   readonly isNegated: boolean;
-  readonly isForFolders: boolean;
+  readonly matchesOnlyDirectories: boolean;
   /** A pattern without `/` is matched against the base name only. */
   readonly matchesBaseName: boolean;
   readonly tokens: readonly Token[];
@@ -43,7 +43,7 @@ const characterClasses = new Map([
   ['upper', 'AZ'],
   ['xdigit', '09AFaf'],
 ]);
-const allBytes = '\x01\xff';
+const allBytesRange = '\x01\xff';
 
 const expandByteRanges = (ranges: string): readonly string[] =>
   (ranges.match(/../gs) ?? []).flatMap(([from = '', to = '']) => {
@@ -66,18 +66,19 @@ const parseBracket = (text: string, offset: number): { readonly bytes: ReadonlyS
   while (text[bracketMemberPattern.lastIndex] !== ']' || bracketMemberPattern.lastIndex === first) {
     const [, name, from = '', to = from] = bracketMemberPattern.exec(text) ?? [];
     if (name === undefined && from === '') throw new SyntaxError('it has an unclosed [');
+    // The first byte is also added as a range of its own, so that a reversed range such as `z-a` still matches `z`.
     const ranges = name === undefined ? `${from}${from}${from}${to}` : characterClasses.get(name);
     if (ranges === undefined) throw new SyntaxError(`[:${name}:] is not a character class`);
     for (const byte of expandByteRanges(ranges)) members.add(byte);
   }
   const end = bracketMemberPattern.lastIndex + 1;
-  const bytes = new Set(isInverted ? expandByteRanges(allBytes).filter((byte) => !members.has(byte)) : members);
+  const bytes = new Set(isInverted ? expandByteRanges(allBytesRange).filter((byte) => !members.has(byte)) : members);
   bytes.delete('/');
   return { bytes, end };
 };
 
-const noWildcard = /^[^*?[\\]*$/;
-const anyByte = new Set(expandByteRanges(allBytes).filter((byte) => byte !== '/'));
+const literalTextPattern = /^[^*?[\\]*$/;
+const anyByte = new Set(expandByteRanges(allBytesRange).filter((byte) => byte !== '/'));
 
 /** @throws SyntaxError if the pattern can never match */
 const tokenize = (text: string): readonly Token[] => {
@@ -88,20 +89,20 @@ const tokenize = (text: string): readonly Token[] => {
       const end = offset + (/^\*+/.exec(text.slice(offset))?.[0].length ?? 1);
       const next = text.slice(end, end + 2);
       // Git before 2.52, which most users have, also treats the stars in `a**/b` as matching across directories.
-      const startsComponent = text[offset - 1] === '/' || noWildcard.test(text.slice(0, offset));
+      const startsComponent = text[offset - 1] === '/' || literalTextPattern.test(text.slice(0, offset));
       const isGlobstar = end - offset > 1 && startsComponent && (next === '' || next.startsWith('/') || next === '\\/');
-      const isWithSlash = isGlobstar && next.startsWith('/');
-      if (isWithSlash) tokens.push(directoriesToken);
+      const includesSlash = isGlobstar && next.startsWith('/');
+      if (includesSlash) tokens.push(directoriesToken);
       else tokens.push(isGlobstar ? anythingToken : starToken);
-      offset = isWithSlash ? end + 1 : end;
+      offset = includesSlash ? end + 1 : end;
     } else if (byte === '[') {
       const { bytes, end } = parseBracket(text, offset);
       tokens.push(bytes);
       offset = end;
     } else if (byte === '\\') {
-      const escaped = text[offset + 1];
-      if (escaped === undefined) throw new SyntaxError('it ends with a lone \\');
-      tokens.push(escaped);
+      const escapedByte = text[offset + 1];
+      if (escapedByte === undefined) throw new SyntaxError('it ends with a lone \\');
+      tokens.push(escapedByte);
       offset += 2;
     } else {
       tokens.push(byte === '?' ? anyByte : byte);
@@ -111,21 +112,21 @@ const tokenize = (text: string): readonly Token[] => {
   return tokens;
 };
 
-const isByte = (token: Token): token is string => typeof token === 'string' && token.length === 1;
+const isLiteralByte = (token: Token): token is string => typeof token === 'string' && token.length === 1;
 
 /** @throws SyntaxError if the pattern can never match */
 export const parsePattern = (line: string): Pattern => {
   const isNegated = line.startsWith('!');
   const text = isNegated ? line.slice(1) : line;
-  const isForFolders = text.endsWith('/');
-  const body = isForFolders ? text.slice(0, -1) : text;
+  const matchesOnlyDirectories = text.endsWith('/');
+  const body = matchesOnlyDirectories ? text.slice(0, -1) : text;
   const tokens = tokenize(body.replace(/^\//, ''));
   if (tokens.length === 0) throw new SyntaxError('the pattern is empty');
-  const from = tokens.findIndex((token) => !isByte(token));
-  const to = tokens.findLastIndex((token) => !isByte(token));
+  const from = tokens.findIndex((token) => !isLiteralByte(token));
+  const to = tokens.findLastIndex((token) => !isLiteralByte(token));
   return {
     isNegated,
-    isForFolders,
+    matchesOnlyDirectories,
     matchesBaseName: !body.includes('/'),
     tokens,
     prefix: (from < 0 ? tokens : tokens.slice(0, from)).join(''),

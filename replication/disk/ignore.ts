@@ -53,30 +53,30 @@ const builtInPatterns = [
 const lineLengthMax = 4_096;
 
 /** Strips trailing spaces, unless they are escaped with `\`. */
-const withoutTrailingSpaces = /^(?:\\.|\\$|[^\\ ]| +(?=[^ ]))*/s;
+const trimmedLinePattern = /^(?:\\.|\\$|[^\\ ]| +(?=[^ ]))*/s;
 
 /** Matches a backslash used as a Windows path separator. A real escape is never needed before a letter. */
-const windowsSeparator = /(?<!\\)\\(?:[\w.]|$)/;
+const windowsSeparatorPattern = /(?<!\\)\\(?:[\w.]|$)/;
 
 /**
  * Returns the intended pattern for a line with quotes, leading spaces or Windows backslashes. In git such a line
  * matches nothing, which could leak a secret.
  */
 const intendedPattern = (text: string): string => {
-  const plain = withoutInvisible(text).replace(/^\s+|\t+$/g, '');
-  const [, unquoted = plain] = /^["'`“„‘](.+)["'`”’]$/.exec(plain) ?? [];
-  return windowsSeparator.test(unquoted) ? unquoted.replaceAll('\\', '/') : unquoted;
+  const trimmedText = withoutInvisible(text).replace(/^\s+|\t+$/g, '');
+  const [, unquoted = trimmedText] = /^["'`“„‘](.+)["'`”’]$/.exec(trimmedText) ?? [];
+  return windowsSeparatorPattern.test(unquoted) ? unquoted.replaceAll('\\', '/') : unquoted;
 };
 
 const parseLine = (line: string): readonly Pattern[] => {
   if (line.startsWith('#')) return [];
   if (line.length > lineLengthMax) throw new SyntaxError(`the line is longer than ${lineLengthMax} characters`);
-  const text = withoutTrailingSpaces.exec(line)?.[0] ?? '';
-  const intended = intendedPattern(text);
-  const hasIntendedForm = intended !== text && !/^[#!]/.test(intended) && !text.startsWith('!');
-  // The literal form is kept too, unless a trailing backslash makes it invalid.
+  const text = trimmedLinePattern.exec(line)?.[0] ?? '';
+  const intendedText = intendedPattern(text);
+  const hasIntendedForm = intendedText !== text && !/^[#!]/.test(intendedText) && !text.startsWith('!');
+  // The line also applies as written, as it would in git, unless a trailing backslash makes it invalid.
   const validLiterals = text.endsWith('\\') ? [] : [text];
-  const variants = hasIntendedForm ? [intended, ...validLiterals] : [text];
+  const variants = hasIntendedForm ? [intendedText, ...validLiterals] : [text];
   return variants
     .filter((variant) => variant !== '')
     .map((variant) => parsePattern(toByteString(variant.normalize('NFC'))));
@@ -102,14 +102,17 @@ const createIgnoreMatcher = (patterns: readonly Pattern[]): IgnoreMatcher => {
     const bytes = toByteString(path);
     const name = bytes.slice(bytes.lastIndexOf('/') + 1);
     const isMatch = (pattern: Pattern): boolean =>
-      (isFolder || !pattern.isForFolders) && matchesPattern(pattern, bytes, name);
+      (isFolder || !pattern.matchesOnlyDirectories) && matchesPattern(pattern, bytes, name);
     return parsedBuiltIns.some(isMatch) || reversedPatterns.find(isMatch)?.isNegated === false;
   };
   return isIgnored;
 };
 
-/** Ignores everything except the shared ignore file, so that another replica can still deliver a fixed version. */
-const allIgnored: IgnoreMatcher = (path) => path !== ignoreFile;
+/**
+ * The matcher used while an ignore file is unreadable. It ignores everything except `.isochronignore`, so that another
+ * replica can still deliver a repaired version.
+ */
+const ignoreEverything: IgnoreMatcher = (path) => path !== ignoreFile;
 
 /**
  * Parses ignore files, given by name. Later patterns take precedence. If a file is unreadable, everything is ignored,
@@ -130,7 +133,7 @@ export const parseIgnore = (files: IgnoreFileTexts): IgnoreRules => {
   for (const [path, text] of Object.entries(files)) {
     if (typeof text === 'string') for (const [i, line] of text.split(/\r\n?|\n/).entries()) addLine(path, line, i + 1);
     else {
-      isIgnored = allIgnored;
+      isIgnored = ignoreEverything;
       problems.push({ path, reason: `${text.details.expected}; this folder is not synced until that is fixed` });
     }
   }
@@ -155,7 +158,7 @@ const readIgnoreFile = (file: string): string | FileError => {
 /** Grace period for relaxed rules. While an editor saves the file, it may briefly be empty, partial or missing. */
 const gracePeriodMs = 5_000;
 /** Maximum number of superseded rule sets retained during repeated saves. */
-const supersededMax = 20;
+const supersededRuleSetsMax = 20;
 
 /**
  * The effective ignore rules of a folder. Stricter rules apply immediately. Looser rules apply only after the file has
@@ -166,9 +169,9 @@ export class EffectiveRules {
   readonly #clock: Pick<Clock, 'elapsed'> | undefined;
   #texts: IgnoreFileTexts;
   #rules: IgnoreRules;
-  #readMs = 0;
+  #changedAtMs = 0;
   /** Superseded rules that still apply during the grace period. */
-  #superseded: readonly IgnoreRules[] = [];
+  #supersededRules: readonly IgnoreRules[] = [];
 
   /** Without a clock, there is no grace period. */
   constructor(root: string, clock: Pick<Clock, 'elapsed'> | undefined) {
@@ -180,8 +183,8 @@ export class EffectiveRules {
 
   /** Milliseconds until looser rules take effect, or 0 if none are pending. */
   get waitMs(): number {
-    if (this.#clock === undefined || this.#superseded.length === 0) return 0;
-    return Math.max(1, this.#readMs + gracePeriodMs - this.#clock.elapsed());
+    if (this.#clock === undefined || this.#supersededRules.length === 0) return 0;
+    return Math.max(1, this.#changedAtMs + gracePeriodMs - this.#clock.elapsed());
   }
 
   get problems(): IgnoreRules['problems'] {
@@ -189,7 +192,9 @@ export class EffectiveRules {
   }
 
   isIgnored(path: string, isFolder: boolean): boolean {
-    return this.#rules.isIgnored(path, isFolder) || this.#superseded.some((rules) => rules.isIgnored(path, isFolder));
+    return (
+      this.#rules.isIgnored(path, isFolder) || this.#supersededRules.some((rules) => rules.isIgnored(path, isFolder))
+    );
   }
 
   /** Reloads the ignore files. Returns whether the effective rules have changed. */
@@ -197,14 +202,15 @@ export class EffectiveRules {
     const texts = readIgnoreFiles(this.#root);
     const nowMs = this.#clock?.elapsed() ?? 0;
     if (Object.entries(texts).some(([file, text]) => String(text) !== String(this.#texts[file]))) {
-      if (this.#clock !== undefined) this.#superseded = [...this.#superseded, this.#rules].slice(-supersededMax);
+      if (this.#clock !== undefined)
+        this.#supersededRules = [...this.#supersededRules, this.#rules].slice(-supersededRuleSetsMax);
       this.#texts = texts;
       this.#rules = parseIgnore(texts);
-      this.#readMs = nowMs;
+      this.#changedAtMs = nowMs;
       return true;
     }
-    if (this.#superseded.length === 0 || nowMs < this.#readMs + gracePeriodMs) return false;
-    this.#superseded = [];
+    if (this.#supersededRules.length === 0 || nowMs < this.#changedAtMs + gracePeriodMs) return false;
+    this.#supersededRules = [];
     return true;
   }
 }
@@ -238,20 +244,20 @@ export const restrictToSubfolders = (root: string, subfolders: readonly string[]
 };
 
 const formatOnlyBlock = (paths: readonly string[]): string => {
-  const selected = [...new Set(paths)].filter(
+  const topLevelPaths = [...new Set(paths)].filter(
     (path, _, uniquePaths) => !uniquePaths.some((ancestor) => ancestor !== path && isWithin(path, ancestor)),
   );
   const ancestorsOf = (path: string): readonly string[] => {
     const parent = parentOf(path);
     return parent === '' ? [] : [...ancestorsOf(parent), parent];
   };
-  const ancestors = [...new Set(selected.flatMap(ancestorsOf))].sort().map(escapePattern);
+  const ancestors = [...new Set(topLevelPaths.flatMap(ancestorsOf))].sort().map(escapePattern);
   const lines = [
-    `${onlyBlockStart}${selected.map(escapePattern).join(', ')}`,
+    `${onlyBlockStart}${topLevelPaths.map(escapePattern).join(', ')}`,
     '/*',
     `!/${ignoreFile}`,
     ...ancestors.flatMap((folder) => [`!/${folder}/`, `/${folder}/*`]),
-    ...selected.map((path) => `!/${escapePattern(path)}`),
+    ...topLevelPaths.map((path) => `!/${escapePattern(path)}`),
   ];
   return `${lines.join('\n')}\n${onlyBlockEnd}`;
 };

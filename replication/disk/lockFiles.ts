@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { hostname, uptime } from 'node:os';
 import { basename } from 'node:path';
-import { isLockFile, isLockOf, lockBytesMax, parseLockOwner } from '../messages/lockFiles.ts';
+import { isLockFile, isLockForDocument, lockBytesMax, parseLockOwner } from '../messages/lockFiles.ts';
 import { joinPath, parentOf } from '../messages/paths.ts';
 import type { LockFile, LockFiles } from '../replica/disk.ts';
 import { readPart, tryLstat } from './fileOperations.ts';
@@ -15,7 +15,7 @@ export class DiskLockFiles implements LockFiles {
   readonly #absolutePath: (path: string) => string;
   readonly #officeStartTimesMs: (bootMs: number) => readonly number[] | undefined;
   /** Names of lock files, by folder. */
-  readonly #names = new Map<string, Set<string>>();
+  readonly #lockNamesByFolder = new Map<string, Set<string>>();
 
   /**
    * @param absolutePath maps a replicated path to its absolute path
@@ -29,21 +29,21 @@ export class DiskLockFiles implements LockFiles {
   /** Records the lock files in a directory listing. */
   recordListing(folder: string, names: Iterable<string>): void {
     const locks = new Set([...names].filter(isLockFile));
-    if (locks.size > 0) this.#names.set(folder, locks);
-    else this.#names.delete(folder);
+    if (locks.size > 0) this.#lockNamesByFolder.set(folder, locks);
+    else this.#lockNamesByFolder.delete(folder);
   }
 
   trackIfLockFile(path: string): boolean {
     const name = basename(path);
     if (!isLockFile(name)) return false;
     const folder = parentOf(path);
-    this.#names.set(folder, (this.#names.get(folder) ?? new Set()).add(name));
+    this.#lockNamesByFolder.set(folder, (this.#lockNamesByFolder.get(folder) ?? new Set()).add(name));
     return true;
   }
 
   list(nowMs: number): readonly LockFile[] {
     const bootMs = nowMs - uptime() * msPerSecond;
-    const locks = [...this.#names.keys()].flatMap((folder) => this.#readLocks(folder, bootMs));
+    const locks = [...this.#lockNamesByFolder.keys()].flatMap((folder) => this.#readLocks(folder, bootMs));
     // If one lock on a document is stale, all are. LibreOffice writes both kinds of lock file for a Word document, but
     // only its own format includes the host name.
     const staleDocuments = new Set(locks.filter((lock) => lock.isStale).map(({ document }) => document));
@@ -51,11 +51,11 @@ export class DiskLockFiles implements LockFiles {
   }
 
   #readLocks(folder: string, bootMs: number): readonly LockFile[] {
-    const names = this.#names.get(folder) ?? new Set();
+    const names = this.#lockNamesByFolder.get(folder) ?? new Set();
     const documents = names.size === 0 ? [] : this.#listDocuments(folder);
     return [...names].flatMap((name) => {
       const lock = this.#read(joinPath(folder, name));
-      const document = documents.find((candidate) => isLockOf(name, candidate));
+      const document = documents.find((candidate) => isLockForDocument(name, candidate));
       if (lock === undefined) names.delete(name);
       if (lock === undefined || document === undefined) return [];
       const isStale = this.#isStale(name, lock, bootMs);
@@ -67,6 +67,7 @@ export class DiskLockFiles implements LockFiles {
     try {
       return readdirSync(this.#absolutePath(folder)).map((name) => name.normalize('NFC'));
     } catch {
+      // The directory has been deleted or is unreadable, so its documents cannot be reported as open.
       return [];
     }
   }
@@ -77,6 +78,7 @@ export class DiskLockFiles implements LockFiles {
     try {
       return { data: readPart(this.#absolutePath(path), 0, lockBytesMax), sinceMs: Number(stats.mtimeMs) };
     } catch {
+      // Locks are advisory, so a lock file that has just been removed or is unreadable is skipped.
       return undefined;
     }
   }
@@ -88,7 +90,7 @@ export class DiskLockFiles implements LockFiles {
   #isStale(name: string, { data, sinceMs }: Pick<LockFile, 'data' | 'sinceMs'>, bootMs: number): boolean {
     if (sinceMs < bootMs - toleranceMs) return true;
     const { host } = parseLockOwner(name, data);
-    // The document may be open on another machine over the network. That machine's processes cannot be checked.
+    // A lock from an unknown or different host counts as live, because that machine's processes cannot be checked.
     if (host === undefined || shortHostName(host) !== shortHostName(hostname())) return false;
     return this.#officeStartTimesMs(bootMs)?.every((startMs) => startMs > sinceMs + toleranceMs) === true;
   }

@@ -10,18 +10,20 @@ import type { Mask } from '../replica/disk.ts';
 import { tryLstat } from './fileOperations.ts';
 
 /** The Linux mount table. It also lists bind mounts within one device. */
-const mountTable = '/proc/self/mountinfo';
+const mountTablePath = '/proc/self/mountinfo';
 const mountPointColumn = 4;
 
 /** Returns the absolute paths of all mount points on this machine. */
 export const readMountPoints = (): readonly string[] => {
   try {
-    const lines = readFileSync(mountTable, 'utf8').split('\n');
+    const lines = readFileSync(mountTablePath, 'utf8').split('\n');
     const mountPoints = lines.map((line) => line.split(' ')[mountPointColumn] ?? '');
-    return mountPoints.map((point) =>
-      point.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))),
+    // The kernel escapes spaces and other special characters in octal.
+    return mountPoints.map((mountPoint) =>
+      mountPoint.replace(/\\([0-7]{3})/g, (_, code) => String.fromCharCode(Number.parseInt(code, 8))),
     );
   } catch {
+    // Only Linux has this file. Elsewhere, mounts are detected by their device numbers during a scan.
     return [];
   }
 };
@@ -32,8 +34,8 @@ export class MaskTracker {
   readonly #readMountPoints: () => readonly string[];
   /** Directories found so far that are on a different device from their parent. */
   readonly #otherDeviceDirs = new Set<string>();
-  /** Targets of the symlinks that mask something, by path. */
-  readonly #links = new Map<string, string>();
+  /** Targets of the symlinks that have replaced a synced file or directory, by path. */
+  readonly #maskingLinks = new Map<string, string>();
   /** Targets of the symlinks that the user has confirmed as replacements for the original files, by path. */
   readonly #confirmedLinks = new Map<string, string>();
   /** IDs of the disks that belong to the folder, by mount point. */
@@ -50,14 +52,15 @@ export class MaskTracker {
   /** Recomputes the masks. Returns whether they have changed. */
   refresh(): boolean {
     const previousJson = JSON.stringify(this.masks);
-    const mounted = this.#findMountedDisks();
-    const unmounted = [...this.disks.keys()].filter((path) => !mounted.has(path));
-    const otherDisks = [...mounted].filter(([path, disk]) => this.disks.get(path) !== disk);
-    for (const [path, target] of this.#links) if (this.#readLinkTarget(path) !== target) this.#links.delete(path);
+    const mountedDisks = this.#findMountedDisks();
+    const unmountedPaths = [...this.disks.keys()].filter((path) => !mountedDisks.has(path));
+    const otherDisks = [...mountedDisks].filter(([path, disk]) => this.disks.get(path) !== disk);
+    for (const [path, target] of this.#maskingLinks)
+      if (this.#readLinkTarget(path) !== target) this.#maskingLinks.delete(path);
     this.masks = [
-      ...unmounted.map((path) => ({ path, cause: 'unmounted' as const })),
+      ...unmountedPaths.map((path) => ({ path, cause: 'unmounted' as const })),
       ...otherDisks.map(([path]) => ({ path, cause: 'otherDisk' as const })),
-      ...[...this.#links.keys()].map((path) => ({ path, cause: 'link' as const })),
+      ...[...this.#maskingLinks.keys()].map((path) => ({ path, cause: 'link' as const })),
     ];
     return JSON.stringify(this.masks) !== previousJson;
   }
@@ -68,7 +71,7 @@ export class MaskTracker {
 
   /** Records a directory that a scan found on a different device from the folder root. */
   trackOtherDisk(path: string): void {
-    if (!this.#otherDeviceDirs.has(path) && !this.has(path) && this.#isOtherDisk(path)) {
+    if (!this.#otherDeviceDirs.has(path) && !this.has(path) && this.#isOnDifferentDevice(path)) {
       this.#otherDeviceDirs.add(path);
       this.refresh();
     }
@@ -80,26 +83,26 @@ export class MaskTracker {
     this.refresh();
   }
 
-  /** Treats everything that is currently masked as deleted, after the user has confirmed it. */
+  /** Removes all masks after the user has confirmed them, so that the next scan treats the hidden files as deleted. */
   acceptAll(): void {
-    const unmounted = new Set(this.masks.flatMap(({ cause, path }) => (cause === 'unmounted' ? [path] : [])));
-    this.disks = new Map([...this.disks].filter(([path]) => !unmounted.has(path)));
+    const unmountedPaths = new Set(this.masks.flatMap(({ cause, path }) => (cause === 'unmounted' ? [path] : [])));
+    this.disks = new Map([...this.disks].filter(([path]) => !unmountedPaths.has(path)));
     for (const { cause, path } of this.masks) if (cause === 'otherDisk') this.accept(path);
-    for (const [path, target] of this.#links) this.#confirmedLinks.set(path, target);
-    this.#links.clear();
+    for (const [path, target] of this.#maskingLinks) this.#confirmedLinks.set(path, target);
+    this.#maskingLinks.clear();
     this.refresh();
   }
 
   /** Records a symlink that has replaced a file or directory. Returns false if it masks nothing. */
   trackLink(path: string): boolean {
-    if (!this.isHidingLink(path)) return false;
-    this.#links.set(path, this.#readLinkTarget(path) ?? '');
+    if (!this.isMaskingLink(path)) return false;
+    this.#maskingLinks.set(path, this.#readLinkTarget(path) ?? '');
     this.refresh();
     return true;
   }
 
   /** Whether a symlink points outside the folder. A target inside the folder is still synced under its own path. */
-  isHidingLink(path: string): boolean {
+  isMaskingLink(path: string): boolean {
     const target = this.#readLinkTarget(path);
     if (target === undefined || this.#confirmedLinks.get(path) === target) return false;
     const absolutePath = this.#absolutePath(path);
@@ -118,15 +121,17 @@ export class MaskTracker {
 
   /** Returns the ID of every disk mounted inside the folder, by path. */
   #findMountedDisks(): ReadonlyMap<string, string> {
-    const mountPoints = this.#readMountPoints().flatMap((point) => {
-      const path = relative(this.#root, point).split(sep).join('/').normalize('NFC');
+    const mountPoints = this.#readMountPoints().flatMap((mountPoint) => {
+      const path = relative(this.#root, mountPoint).split(sep).join('/').normalize('NFC');
       return path === '' || path.startsWith('..') ? [] : [path];
     });
-    const otherDisks = [...this.#otherDeviceDirs, ...this.disks.keys()].filter((path) => this.#isOtherDisk(path));
+    const otherDisks = [...this.#otherDeviceDirs, ...this.disks.keys()].filter((path) =>
+      this.#isOnDifferentDevice(path),
+    );
     return new Map([...new Set([...mountPoints, ...otherDisks])].map((path) => [path, this.#diskIdAt(path)]));
   }
 
-  #isOtherDisk(path: string): boolean {
+  #isOnDifferentDevice(path: string): boolean {
     const absolutePath = this.#absolutePath(path);
     const stats = tryLstat(absolutePath);
     return stats !== undefined && stats.dev !== tryLstat(dirname(absolutePath))?.dev;

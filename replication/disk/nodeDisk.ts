@@ -38,7 +38,7 @@ import { isWithin, joinPath, parentOf, pathProblem, privateDirName } from '../me
 import type { Disk, DiskEntry, Mask, TargetFile } from '../replica/disk.ts';
 import type { VersionHistory } from '../replica/history/history.ts';
 import { VersionArchive } from './archive.ts';
-import { isMissing, readPart, removeFolder, setMode, setTimes, tryLstat } from './fileOperations.ts';
+import { isNotFoundError, readPart, removeDirectoryIfEmpty, setMode, setTimes, tryLstat } from './fileOperations.ts';
 import { EffectiveRules } from './ignore.ts';
 import { DiskLockFiles } from './lockFiles.ts';
 import { MaskTracker, readMountPoints } from './masks.ts';
@@ -75,8 +75,8 @@ export class NodeDisk implements Disk {
   readonly #privateDir: string;
   /** The default mode for new files and directories, from the umask. */
   readonly #defaultMode: number;
-  readonly #ignore: EffectiveRules;
-  readonly #device: bigint | undefined;
+  readonly #ignoreRules: EffectiveRules;
+  readonly #rootDevice: bigint | undefined;
   rulesRevision = 0;
   readonly #masks: MaskTracker;
   /** For each directory, the on-disk names that are not in Unicode NFC, by normalised path. */
@@ -86,7 +86,7 @@ export class NodeDisk implements Disk {
   /** Whether the file system is case-insensitive, as most are on macOS and Windows. */
   readonly #isCaseInsensitive: boolean;
 
-  readonly #sync: (file: number) => Promise<void>;
+  readonly #fsync: (file: number) => Promise<void>;
   /** Called before a directory is listed, with its absolute path. */
   onList: ((folder: string, absolutePath: string) => void) | undefined;
 
@@ -99,7 +99,7 @@ export class NodeDisk implements Disk {
     this.locks = new DiskLockFiles((path) => this.#absolutePath(path));
     this.#masks = new MaskTracker(root, (path) => this.#absolutePath(path), listMountPoints ?? readMountPoints);
     this.isReadOnly = isReadOnly;
-    this.#sync = sync;
+    this.#fsync = sync;
     this.#privateDir = join(root, privateDirName);
     this.#staging = new StagingArea(join(this.#privateDir, 'arriving'), sync, isReadOnly);
     this.archive = new VersionArchive(
@@ -108,26 +108,26 @@ export class NodeDisk implements Disk {
       history,
       isReadOnly,
     );
-    this.#ignore = new EffectiveRules(root, clock);
+    this.#ignoreRules = new EffectiveRules(root, clock);
     this.#isCaseInsensitive = existsSync(join(root, privateDirName.toUpperCase()));
-    this.#device = tryLstat(root)?.dev;
+    this.#rootDevice = tryLstat(root)?.dev;
     this.#defaultMode = 0o777 & ~process.umask();
-    // The directory and its database hold the contents of private files.
+    // Restrict `.isochron/` to its owner, because it holds the contents of private files.
     if (!isReadOnly) setMode(this.#privateDir, 0o700);
   }
 
-  check(): void {
+  refresh(): void {
     if (!existsSync(this.isReadOnly ? this.#root : this.#staging.absolutePath('')))
       throw new ReplicationError('FOLDER_AWAY', `${this.#root} does not exist, or its disk is not mounted`);
-    const haveRulesChanged = this.#ignore.reload();
+    const haveRulesChanged = this.#ignoreRules.reload();
     if (this.#masks.refresh() || haveRulesChanged) this.rulesRevision++;
   }
 
-  get rulesWaitMs(): number {
-    return this.#ignore.waitMs;
+  get pendingRulesDelayMs(): number {
+    return this.#ignoreRules.waitMs;
   }
 
-  get disks(): ReadonlyMap<string, string> {
+  get knownDisks(): ReadonlyMap<string, string> {
     return this.#masks.disks;
   }
 
@@ -152,13 +152,13 @@ export class NodeDisk implements Disk {
     this.#masks.acceptAll();
   }
 
-  maskByLink(path: string): boolean {
+  trackMaskingLink(path: string): boolean {
     return this.#masks.trackLink(path);
   }
 
   list(folder: string, report: (path: string, reason: string) => void): readonly string[] {
     this.onList?.(folder, this.#absolutePath(folder));
-    if (folder === '') for (const { path, reason } of this.#ignore.problems) report(path, reason);
+    if (folder === '') for (const { path, reason } of this.#ignoreRules.problems) report(path, reason);
     const names = new Set<string>();
     const entries = this.#readEntries(folder, report);
     const rawNames = new Set(entries.map(({ name }) => name));
@@ -189,12 +189,12 @@ export class NodeDisk implements Disk {
       return readdirSync(this.#absolutePath(folder), { withFileTypes: true });
     } catch (error) {
       // A directory that was deleted in the meantime is not an error.
-      if (!isMissing(error)) report(folder, `cannot be read: ${messageOf(error)}`);
+      if (!isNotFoundError(error)) report(folder, `cannot be read: ${messageOf(error)}`);
       return [];
     }
   }
 
-  isGone(path: string): boolean {
+  isDeleted(path: string): boolean {
     try {
       if (
         lstatSync(this.#absolutePath(path), { throwIfNoEntry: false }) === undefined &&
@@ -203,14 +203,14 @@ export class NodeDisk implements Disk {
         return !this.#isBehindLink(path);
       return this.#hasRealAncestors(path) ? this.#hasCaseMismatch(this.#absolutePath(path)) : !this.#isBehindLink(path);
     } catch (error) {
-      return isMissing(error) && !this.#isBehindLink(path);
+      return isNotFoundError(error) && !this.#isBehindLink(path);
     }
   }
 
   /** Whether an ancestor has been replaced by a symlink that points outside the folder. */
   #isBehindLink(path: string): boolean {
     const parent = parentOf(path);
-    return parent !== '' && (this.#masks.isHidingLink(parent) || this.#isBehindLink(parent));
+    return parent !== '' && (this.#masks.isMaskingLink(parent) || this.#isBehindLink(parent));
   }
 
   stat(path: string): DiskEntry | undefined {
@@ -228,7 +228,7 @@ export class NodeDisk implements Disk {
     const kind = entryKind(stats);
     const isFile = kind === 'file';
     const isPrivate = kind !== 'link' && (Number(stats.mode) & groupAndOtherReadBits) === 0;
-    if (kind === 'folder' && stats.dev !== this.#device) this.#masks.trackOtherDisk(path);
+    if (kind === 'folder' && stats.dev !== this.#rootDevice) this.#masks.trackOtherDisk(path);
     return {
       kind,
       size: isFile ? Number(stats.size) : 0,
@@ -242,7 +242,7 @@ export class NodeDisk implements Disk {
   }
 
   isIgnored(path: string, isFolder = this.stat(path)?.kind === 'folder'): boolean {
-    return isWithin(path, privateDirName) || this.isMasked(path) || this.#ignore.isIgnored(path, isFolder);
+    return isWithin(path, privateDirName) || this.isMasked(path) || this.#ignoreRules.isIgnored(path, isFolder);
   }
 
   read(path: string, offset: number, length: number): Uint8Array {
@@ -263,8 +263,8 @@ export class NodeDisk implements Disk {
     return this.#staging.flush(hash);
   }
 
-  renameStaged(from: string, to: string): Promise<void> {
-    return this.#staging.rename(from, to);
+  renameStaged(source: string, destination: string): Promise<void> {
+    return this.#staging.rename(source, destination);
   }
 
   readStaged(hash: string, offset: number, length: number): Uint8Array {
@@ -308,35 +308,37 @@ export class NodeDisk implements Disk {
   }
 
   checkFreeSpace(bytes: number): void {
-    const { total: totalBytes, free } = readDiskSpace(this.#privateDir);
-    if (free - (bytes < pieceBytes ? 0 : totalBytes * reservedFraction) < bytes)
+    const { total: totalBytes, free: freeBytes } = readDiskSpace(this.#privateDir);
+    const reservedBytes = bytes < pieceBytes ? 0 : totalBytes * reservedFraction;
+    if (freeBytes - reservedBytes < bytes)
       throw Object.assign(new Error('ENOSPC: no space left on device'), { code: 'ENOSPC' });
   }
 
   install(targetFile: TargetFile, stagedName: string, oldHash: string | undefined): DiskEntry | undefined {
-    const from = this.#staging.absolutePath(stagedName);
-    const to = this.#absolutePath(targetFile.path);
+    const source = this.#staging.absolutePath(stagedName);
+    const destination = this.#absolutePath(targetFile.path);
     const { path, stamp } = targetFile;
     if (!this.#isUnchanged(targetFile)) return undefined;
     // The new version inherits the old one's read permissions, unless it specifies its own.
     setMode(
-      from,
-      this.#modeFor(stamp === undefined ? this.#defaultMode & ~executeBits : statSync(to).mode, targetFile),
+      source,
+      this.#modeFor(stamp === undefined ? this.#defaultMode & ~executeBits : statSync(destination).mode, targetFile),
     );
-    setTimes(from, targetFile);
+    setTimes(source, targetFile);
     if (stamp === undefined) {
-      this.#checkCase(path);
-      if (!moveIfAbsent(from, to)) return undefined;
+      this.#checkCaseCollision(path);
+      if (!moveIfAbsent(source, destination)) return undefined;
     } else {
-      const undoArchive = oldHash === undefined ? undefined : this.archive.addCopy(to, { path, stamp, hash: oldHash });
+      const undoArchive =
+        oldHash === undefined ? undefined : this.archive.addCopy(destination, { path, stamp, hash: oldHash });
       try {
-        moveFile(from, to);
+        moveFile(source, destination);
       } catch (error) {
         undoArchive?.();
         throw error;
       }
     }
-    this.#dirtyDirectories.add(dirname(to));
+    this.#dirtyDirectories.add(dirname(destination));
     return this.stat(path);
   }
 
@@ -352,7 +354,7 @@ export class NodeDisk implements Disk {
     let folder: number | undefined;
     try {
       folder = openSync(path, 'r');
-      await this.#sync(folder);
+      await this.#fsync(folder);
     } catch (error) {
       // Other errors are ignored: some drives cannot fsync a directory, and it may be unreadable.
       if (['EIO', 'ENOSPC', 'EDQUOT'].includes(systemCodeOf(error))) throw error;
@@ -370,7 +372,7 @@ export class NodeDisk implements Disk {
   }
 
   makeFolder(path: string, isPrivate?: boolean): DiskEntry | undefined {
-    this.#checkCase(path);
+    this.#checkCaseCollision(path);
     const absolutePath = this.#absolutePath(path);
     mkdirSync(absolutePath, { recursive: true, mode: isPrivate === true ? 0o700 : 0o777 });
     setMode(absolutePath, this.#withReadPermissions(statSync(absolutePath).mode, isPrivate));
@@ -380,8 +382,9 @@ export class NodeDisk implements Disk {
 
   /** Returns the mode for a file. An executable file gets the execute bit wherever it has the read bit. */
   #modeFor(mode: number, { isExecutable, isPrivate }: TargetFile): number {
-    const readable = this.#withReadPermissions(mode, isPrivate) & (isExecutable ? ~0 : ~executeBits);
-    return isExecutable ? readable | ((readable >> 2) & executeBits) : readable;
+    const baseMode = this.#withReadPermissions(mode, isPrivate);
+    const executeBitsOfReaders = (baseMode >> 2) & executeBits;
+    return isExecutable ? baseMode | executeBitsOfReaders : baseMode & ~executeBits;
   }
 
   #withReadPermissions(mode: number, isPrivate: boolean | undefined): number {
@@ -393,12 +396,12 @@ export class NodeDisk implements Disk {
 
   makeLink(targetFile: TargetFile, target: string): DiskEntry | undefined {
     if (!this.#isUnchanged(targetFile)) return undefined;
-    const to = this.#absolutePath(targetFile.path);
-    const tempLink = join(dirname(to), partialFileName);
+    const destination = this.#absolutePath(targetFile.path);
+    const tempLink = join(dirname(destination), partialFileName);
     rmSync(tempLink, { force: true });
     symlinkSync(target, tempLink);
-    renameSync(tempLink, to);
-    this.#dirtyDirectories.add(dirname(to));
+    renameSync(tempLink, destination);
+    this.#dirtyDirectories.add(dirname(destination));
     return this.stat(targetFile.path);
   }
 
@@ -408,7 +411,7 @@ export class NodeDisk implements Disk {
     if (entry.stamp !== stamp) return false;
     const absolutePath = this.#absolutePath(path);
     this.#dirtyDirectories.add(dirname(absolutePath));
-    if (entry.kind === 'folder') return removeFolder(absolutePath);
+    if (entry.kind === 'folder') return removeDirectoryIfEmpty(absolutePath);
     if (oldHash === undefined) unlinkSync(absolutePath);
     else this.archive.moveIn(absolutePath, { path, stamp, hash: oldHash });
     return true;
@@ -423,7 +426,7 @@ export class NodeDisk implements Disk {
   }
 
   /** @throws ReplicationError `PATH_INVALID` */
-  #checkCase(path: string): void {
+  #checkCaseCollision(path: string): void {
     if (this.#hasCaseMismatch(this.#absolutePath(path)))
       throw new ReplicationError(
         'PATH_INVALID',
@@ -464,7 +467,7 @@ export class NodeDisk implements Disk {
     return true;
   }
 
-  /** Whether every ancestor is a real directory. A symlink could point anywhere. */
+  /** Whether every ancestor is a directory rather than a symlink, which could lead outside the synced folder. */
   #hasRealAncestors(path: string): boolean {
     const parent = parentOf(path);
     if (parent === '') return true;

@@ -35,17 +35,17 @@ const writeAsync = (fd: number, bytes: Uint8Array, start: number, offset: number
   });
 
 const blockBytes = 65_536;
-const zeros = new Uint8Array(blockBytes);
+const zeroBlock = new Uint8Array(blockBytes);
 
 /** Returns the block-aligned ranges that contain non-zero bytes. The rest is left as holes in a sparse file. */
 const nonZeroRanges = (bytes: Uint8Array): readonly { readonly from: number; readonly to: number }[] => {
   const ranges: { from: number; to: number }[] = [];
   for (let start = 0; start < bytes.length; start += blockBytes) {
     const end = Math.min(bytes.length, start + blockBytes);
-    if (bytes[start] === 0 && Buffer.compare(bytes.subarray(start, end), zeros.subarray(0, end - start)) === 0)
+    if (bytes[start] === 0 && Buffer.compare(bytes.subarray(start, end), zeroBlock.subarray(0, end - start)) === 0)
       continue;
-    const last = ranges.at(-1);
-    if (last?.to === start) last.to = end;
+    const lastRange = ranges.at(-1);
+    if (lastRange?.to === start) lastRange.to = end;
     else ranges.push({ from: start, to: end });
   }
   return ranges;
@@ -53,13 +53,13 @@ const nonZeroRanges = (bytes: Uint8Array): readonly { readonly from: number; rea
 
 export class StagingArea {
   readonly #folder: string;
-  readonly #sync: (file: number) => Promise<void>;
+  readonly #fsync: (fd: number) => Promise<void>;
   /** Background fsyncs of downloads that are still in progress, by content hash. */
   readonly #pendingSyncs = new Map<string, Promise<void>>();
 
-  constructor(folder: string, sync: (file: number) => Promise<void>, isReadOnly: boolean) {
+  constructor(folder: string, sync: (fd: number) => Promise<void>, isReadOnly: boolean) {
     this.#folder = folder;
-    this.#sync = sync;
+    this.#fsync = sync;
     if (!isReadOnly) mkdirSync(folder, { recursive: true });
   }
 
@@ -70,27 +70,28 @@ export class StagingArea {
   /** Returns the number of bytes downloaded so far. */
   stagedBytes(hash: string): number {
     const stats = statSync(this.absolutePath(hash), { throwIfNoEntry: false });
-    // A staged file with another hard link is already in the synced folder, where users may modify it.
+    // Start from scratch if the staged file has a second hard link. It is then already in the synced folder, where
+    // users may have modified it.
     if (stats === undefined || stats.nlink > 1) return 0;
     return stats.size;
   }
 
   async stage(hash: string, offset: number, bytes: Uint8Array): Promise<void> {
     if (offset === 0) this.drop(hash);
-    const file = openSync(this.absolutePath(hash), offset === 0 ? 'wx' : 'r+', stagedFileMode);
+    const fd = openSync(this.absolutePath(hash), offset === 0 ? 'wx' : 'r+', stagedFileMode);
     try {
-      if (offset === 0 && bytes.length === pieceBytes) this.#dropOlderThan(fstatSync(file).mtimeMs - abandonedAfterMs);
-      // An earlier attempt may have left data after this offset.
-      ftruncateSync(file, offset);
-      for (const { from, to } of nonZeroRanges(bytes)) await this.#write(file, bytes.subarray(from, to), offset + from);
-      ftruncateSync(file, offset + bytes.length);
-      if (bytes.length < pieceBytes) await this.#sync(file);
+      if (offset === 0 && bytes.length === pieceBytes) this.#dropOlderThan(fstatSync(fd).mtimeMs - abandonedAfterMs);
+      // Discard any data that an earlier attempt left after this offset.
+      ftruncateSync(fd, offset);
+      for (const { from, to } of nonZeroRanges(bytes)) await this.#write(fd, bytes.subarray(from, to), offset + from);
+      ftruncateSync(fd, offset + bytes.length);
+      if (bytes.length < pieceBytes) await this.#fsync(fd);
     } catch (error) {
-      // Release the space, because even recording a deletion needs free space.
-      ftruncateSync(file, offset);
+      // Undo the partial write, because on a full disk the database could not even record a deletion that frees space.
+      ftruncateSync(fd, offset);
       throw error;
     } finally {
-      closeSync(file);
+      closeSync(fd);
     }
     // Flush in the background, so that the final fsync is short.
     if (bytes.length === pieceBytes && !this.#pendingSyncs.has(hash))
@@ -104,11 +105,11 @@ export class StagingArea {
   }
 
   async #syncNow(hash: string): Promise<void> {
-    const file = openSync(this.absolutePath(hash), 'r+');
+    const fd = openSync(this.absolutePath(hash), 'r+');
     try {
-      await this.#sync(file);
+      await this.#fsync(fd);
     } finally {
-      closeSync(file);
+      closeSync(fd);
     }
   }
 
@@ -116,7 +117,7 @@ export class StagingArea {
     try {
       await this.#syncNow(hash);
     } catch {
-      // The kernel reports a failed writeback only once, so the download cannot be trusted.
+      // Discard the download. The kernel reports a failed writeback only once, so a later fsync would falsely succeed.
       this.drop(hash);
     }
     this.#pendingSyncs.delete(hash);
@@ -136,13 +137,13 @@ export class StagingArea {
   }
 
   /** Writes large buffers on the thread pool, so that a slow disk does not stall the download. */
-  async #write(file: number, bytes: Uint8Array, offset: number): Promise<void> {
+  async #write(fd: number, bytes: Uint8Array, offset: number): Promise<void> {
     for (let writtenBytes = 0; writtenBytes < bytes.length; ) {
       const remainingBytes = bytes.length - writtenBytes;
       writtenBytes +=
         remainingBytes < asyncWriteBytesMin
-          ? writeSync(file, bytes, writtenBytes, remainingBytes, offset + writtenBytes)
-          : await writeAsync(file, bytes, writtenBytes, offset + writtenBytes);
+          ? writeSync(fd, bytes, writtenBytes, remainingBytes, offset + writtenBytes)
+          : await writeAsync(fd, bytes, writtenBytes, offset + writtenBytes);
     }
   }
 

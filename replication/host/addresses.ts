@@ -3,8 +3,8 @@ import { isIPv6 } from 'node:net';
 import { hostname, type NetworkInterfaceInfo, networkInterfaces } from 'node:os';
 
 /** Matches container and VM interfaces, which other machines cannot reach. */
-const virtualInterface = /^(?:br-|cni|docker|flannel|lxc|lxd|podman|vboxnet|veth|virbr|vmnet|vnet)/;
-const linkLocal = /^169\.254\./;
+const virtualInterfacePattern = /^(?:br-|cni|docker|flannel|lxc|lxd|podman|vboxnet|veth|virbr|vmnet|vnet)/;
+const linkLocalPattern = /^169\.254\./;
 
 type Interfaces = Readonly<
   Record<string, readonly Pick<NetworkInterfaceInfo, 'address' | 'family' | 'internal'>[] | undefined>
@@ -16,15 +16,15 @@ type Interfaces = Readonly<
  */
 export const ownAddresses = (interfaces: Interfaces = networkInterfaces(), name = hostname()): readonly string[] => {
   const physicalAddresses = Object.entries(interfaces).flatMap(([interfaceName, addresses = []]) =>
-    virtualInterface.test(interfaceName) ? [] : addresses,
+    virtualInterfacePattern.test(interfaceName) ? [] : addresses,
   );
-  const external = physicalAddresses.filter(
-    ({ address, family, internal }) => family === 'IPv4' && !internal && !linkLocal.test(address),
+  const externalAddresses = physicalAddresses.filter(
+    ({ address, family, internal }) => family === 'IPv4' && !internal && !linkLocalPattern.test(address),
   );
   // A host without a domain is reachable as `name.local` through mDNS (RFC 6762).
   const qualifiedName = name.includes('.') ? name : `${name}.local`;
   return [
-    ...external.map(({ address }) => address),
+    ...externalAddresses.map(({ address }) => address),
     ...(/^localhost\b/.test(name) || name === '' ? [] : [qualifiedName]),
   ];
 };
@@ -34,8 +34,10 @@ export const withLoopbackIfLocal = (addresses: readonly string[], interfaces: In
   const localAddresses = new Set(
     Object.values(interfaces).flatMap((entries = []) => entries.map(({ address }) => address)),
   );
-  const local = addresses.find((address) => localAddresses.has(address.replace(/:\d+$/, '')));
-  return local === undefined ? addresses : [...new Set([local.replace(/^.*:/, '127.0.0.1:'), ...addresses])];
+  const localServerAddress = addresses.find((address) => localAddresses.has(address.replace(/:\d+$/, '')));
+  return localServerAddress === undefined
+    ? addresses
+    : [...new Set([localServerAddress.replace(/^.*:/, '127.0.0.1:'), ...addresses])];
 };
 
 export const withPort = (address: string, port: number): string => {

@@ -23,7 +23,7 @@ const diskFullThresholdBytes = bytesPerMb;
 
 export interface Capacity {
   readonly usedBytes: number;
-  /** The current capacity in bytes. */
+  /** The total number of bytes that the server may store, including `usedBytes`. */
   readonly capacityBytes: number;
   /** Whether less than half of the reserved space is free, regardless of what is using the disk. */
   readonly isDiskLow: boolean;
@@ -36,15 +36,23 @@ export const measureCapacity = async (dir: string, configuredMb?: number): Promi
 
 /** Computes the capacity for a known usage, which takes only one system call. */
 export const estimateCapacity = (usedBytes: number, dir: string, configuredMb = Number.POSITIVE_INFINITY): Capacity => {
-  const { total: totalBytes, free } = readDiskSpace(dir);
+  const { total: totalBytes, free: freeBytes } = readDiskSpace(dir);
   const reservedBytes = Math.min(totalBytes * reservedFraction, reservedBytesMax);
-  const capacityBytes = Math.max(bytesPerMb, Math.min(configuredMb * bytesPerMb, usedBytes + free - reservedBytes));
-  return { usedBytes, capacityBytes, isDiskLow: free < reservedBytes / 2, isDiskFull: free < diskFullThresholdBytes };
+  const capacityBytes = Math.max(
+    bytesPerMb,
+    Math.min(configuredMb * bytesPerMb, usedBytes + freeBytes - reservedBytes),
+  );
+  return {
+    usedBytes,
+    capacityBytes,
+    isDiskLow: freeBytes < reservedBytes / 2,
+    isDiskFull: freeBytes < diskFullThresholdBytes,
+  };
 };
 
 /** The largest limit that nats-server accepts. It applies when a disk does not report its size. */
 const limitMaxMb = 1_000_000_000;
-export const limitMbOf = ({ capacityBytes }: Capacity): number =>
+export const storageLimitMb = ({ capacityBytes }: Capacity): number =>
   Math.min(limitMaxMb, Math.floor(capacityBytes / bytesPerMb));
 
 /**
@@ -54,12 +62,12 @@ export const limitMbOf = ({ capacityBytes }: Capacity): number =>
 export const needsNewLimit = (limitMb: number, capacity: Capacity): boolean => {
   const { isDiskLow, usedBytes } = capacity;
   const limitBytes = limitMb * bytesPerMb;
-  const newLimitBytes = limitMbOf(capacity) * bytesPerMb;
+  const newLimitBytes = storageLimitMb(capacity) * bytesPerMb;
   if (isDiskLow) return usedBytes < limitBytes && newLimitBytes < limitBytes;
   return newLimitBytes - usedBytes > Math.max(0, limitBytes - usedBytes) * growthFactor + bytesPerMb;
 };
 
-export const freeSpaceOf = (limitMb: number, { isDiskFull, isDiskLow, capacityBytes, usedBytes }: Capacity) => {
+export const summarizeFreeSpace = (limitMb: number, { isDiskFull, isDiskLow, capacityBytes, usedBytes }: Capacity) => {
   const limitBytes = Math.min(limitMb * bytesPerMb, capacityBytes);
   const freeBytes = isDiskFull ? 0 : Math.max(0, limitBytes - usedBytes);
   return { freeBytes, isNearlyFull: isDiskLow || freeBytes < limitBytes * nearlyFullFraction, isDiskFull };
@@ -67,6 +75,7 @@ export const freeSpaceOf = (limitMb: number, { isDiskFull, isDiskLow, capacityBy
 
 const measureDirectoryBytes = async (dir: string): Promise<number> => {
   let bytes = 0;
+  // The directory does not exist before the server's first start.
   const names = await readdir(dir, { recursive: true }).catch(() => []);
   for (const name of names) bytes += await readFileSize(join(dir, name));
   return bytes;

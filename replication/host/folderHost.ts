@@ -13,9 +13,16 @@ import { joinSubject } from '../messages/hosting.ts';
 import { pinnedTls } from '../process/credentials.ts';
 import { isDiskFull } from '../replica/disk.ts';
 import { listeningAddress, ownAddresses, withPort } from './addresses.ts';
-import { type Capacity, estimateCapacity, freeSpaceOf, limitMbOf, measureCapacity, needsNewLimit } from './capacity.ts';
+import {
+  type Capacity,
+  estimateCapacity,
+  measureCapacity,
+  needsNewLimit,
+  storageLimitMb,
+  summarizeFreeSpace,
+} from './capacity.ts';
 import { type Host, handleJoin, handleMemberRequest } from './handlers.ts';
-import { hostConfig, probeSubjectsOf } from './hostConfig.ts';
+import { hostConfig, streamProbeSubjects } from './hostConfig.ts';
 import { type HostFile, readCaPublicKey, readHostFile, writeHostFile } from './hostFile.ts';
 
 /** Interval between free-space checks, in ms. */
@@ -58,10 +65,10 @@ export class FolderHost implements Host {
   readonly #options: FolderHostOptions;
   readonly #stopController = new AbortController();
   readonly #listenAddress = listeningAddress();
-  #file: HostFile;
+  #hostFile: HostFile;
   #capacity: Capacity;
   #limitMb: number;
-  /** The limit in `nats.conf`. */
+  /** The storage limit with which nats-server was last started, and which is therefore in `nats.conf`. */
   #startedLimitMb: number;
   /**
    * Set after a failed write. Until it is restarted, nats-server 2.9 deadlocks and 2.15 rejects writes to the stream.
@@ -70,8 +77,8 @@ export class FolderHost implements Host {
   #server: ManagedServer | undefined;
   #connection: NatsConnection | undefined;
   /**
-   * A separate connection for probes. Probing a deadlocked stream blocks the connection, and replicas must still get
-   * replies.
+   * A separate connection for stream probes. Probing a deadlocked stream blocks the connection that is used, and the
+   * main connection must stay free to answer replicas.
    */
   #probeConnection: NatsConnection | undefined;
 
@@ -79,9 +86,9 @@ export class FolderHost implements Host {
     this.#options = options;
     this.addresses = options.addresses;
     this.clock = options.clock;
-    this.#file = options.file;
+    this.#hostFile = options.file;
     this.#capacity = capacity;
-    this.#limitMb = limitMbOf(capacity);
+    this.#limitMb = storageLimitMb(capacity);
     this.#startedLimitMb = this.#limitMb;
   }
 
@@ -102,18 +109,18 @@ export class FolderHost implements Host {
   }
 
   get file(): HostFile {
-    return this.#file;
+    return this.#hostFile;
   }
 
-  get freeSpace(): ReturnType<typeof freeSpaceOf> {
-    return freeSpaceOf(this.#limitMb, this.#capacity);
+  get freeSpace(): ReturnType<typeof summarizeFreeSpace> {
+    return summarizeFreeSpace(this.#limitMb, this.#capacity);
   }
 
   /** Applies a new configuration immediately. The remaining members keep their connections. */
   reconfigure(file: HostFile): void {
     writeHostFile(this.#options.dir, file);
-    this.#file = file;
-    this.#server?.reload(this.#config());
+    this.#hostFile = file;
+    this.#server?.reload(this.#buildServerConfig());
   }
 
   async stop(): Promise<void> {
@@ -122,8 +129,8 @@ export class FolderHost implements Host {
     await this.#server?.stop();
   }
 
-  #config() {
-    return hostConfig(this.#options.dir, this.#file, { host: this.#listenAddress, storeFileMb: this.#limitMb });
+  #buildServerConfig() {
+    return hostConfig(this.#options.dir, this.#hostFile, { host: this.#listenAddress, storeFileMb: this.#limitMb });
   }
 
   async #startServer(): Promise<ManagedServer> {
@@ -132,11 +139,17 @@ export class FolderHost implements Host {
     };
     this.#mayBeBlocked = false;
     try {
-      const server = await startNatsServer({ directory: this.dir, config: this.#config(), clock: this.clock, onLog });
+      const server = await startNatsServer({
+        directory: this.dir,
+        config: this.#buildServerConfig(),
+        clock: this.clock,
+        onLog,
+      });
       this.#startedLimitMb = this.#limitMb;
       return server;
     } catch (error) {
-      // The next attempt uses the configuration already on disk, so that replicas can connect and learn the cause.
+      // A new limit cannot be saved on a full disk. Revert to the limit in `nats.conf`, so that the next attempt can
+      // start the server and replicas can learn that the disk is full.
       if (isDiskFull(error)) this.#limitMb = this.#startedLimitMb;
       throw error;
     }
@@ -145,28 +158,28 @@ export class FolderHost implements Host {
   /** Restarts nats-server on the same port whenever it exits. Replicas reconnect automatically. */
   async #supervise(): Promise<void> {
     const { signal } = this.#stopController;
-    let lastReported = '';
+    let lastErrorText = '';
     while (!signal.aborted)
       try {
         const server = this.#server ?? (await this.#startServer());
         this.#server = server;
-        lastReported = '';
+        lastErrorText = '';
         if (signal.aborted) await server.stop();
         const reason = await server.exited;
         if (reason.type !== 'shutdown') this.#options.report('nats-server exited and is being restarted', true);
         this.#server = undefined;
       } catch (error) {
         const text = isDiskFull(error) ? diskFullText(this.dir) : errorText(error);
-        if (text !== lastReported) this.#options.report(text, true);
-        lastReported = text;
+        if (text !== lastErrorText) this.#options.report(text, true);
+        lastErrorText = text;
         await sleepUnlessAborted(this.clock, restartDelayMs, signal);
       }
   }
 
   async #connect(): Promise<NatsConnection> {
     const connection = await connectHost(this.#options.dir);
-    const respondWith = (work: (message: Msg) => unknown) => (error: Error | null, message: Msg) => {
-      if (error === null) message.respond(JSON.stringify(runAsReply(() => work(message))));
+    const respondWith = (handle: (message: Msg) => unknown) => (error: Error | null, message: Msg) => {
+      if (error === null) message.respond(JSON.stringify(resultOrErrorReply(() => handle(message))));
     };
     connection.subscribe('asked.*.*', {
       callback: respondWith(({ data, subject }) => {
@@ -197,39 +210,40 @@ export class FolderHost implements Host {
     for (let missedProbes = 0; !signal.aborted; ) {
       if (missedProbes === 0) await sleepUnlessAborted(this.clock, probeMs, signal);
       const server = this.#server;
-      const results = await Promise.all(Object.keys(this.#file.shares).flatMap(probeSubjectsOf).map(timesOut));
+      const results = await Promise.all(Object.keys(this.#hostFile.shares).flatMap(streamProbeSubjects).map(timesOut));
       missedProbes = results.includes(true) && server !== undefined && server === this.#server ? missedProbes + 1 : 0;
       if (missedProbes >= probesMissedMax) this.#mayBeBlocked = true;
     }
   }
 
-  async #monitorCapacity(everyMs: number): Promise<void> {
+  async #monitorCapacity(intervalMs: number): Promise<void> {
     const { signal } = this.#stopController;
-    for (let check = 1, lastRestartCheck = -checksBetweenRestartsMin; ; check++) {
-      await sleepUnlessAborted(this.clock, everyMs, signal);
+    let lastRestartCheck = -checksBetweenRestartsMin;
+    for (let checkNumber = 1; ; checkNumber++) {
+      await sleepUnlessAborted(this.clock, intervalMs, signal);
       if (signal.aborted) return;
       const previousSpace = this.freeSpace;
-      await this.#measure(check % checksPerFullScan === 0);
-      if (check >= lastRestartCheck + checksBetweenRestartsMin && (await this.#restartIfNeeded()))
-        lastRestartCheck = check;
-      const { freeSpace: left } = this;
-      if (left.isNearlyFull !== previousSpace.isNearlyFull || left.isDiskFull !== previousSpace.isDiskFull)
-        this.#options.report(capacityText(left, this.dir), left.isNearlyFull);
+      await this.#updateCapacity(checkNumber % checksPerFullScan === 0);
+      if (checkNumber >= lastRestartCheck + checksBetweenRestartsMin && (await this.#restartIfNeeded()))
+        lastRestartCheck = checkNumber;
+      const { freeSpace } = this;
+      if (freeSpace.isNearlyFull !== previousSpace.isNearlyFull || freeSpace.isDiskFull !== previousSpace.isDiskFull)
+        this.#options.report(capacityText(freeSpace, this.dir), freeSpace.isNearlyFull);
     }
   }
 
-  async #measure(isCountScheduled: boolean): Promise<void> {
-    const { dir, report: tell } = this.#options;
+  async #updateCapacity(isCountScheduled: boolean): Promise<void> {
+    const { dir, report } = this.#options;
     const previousCapacity = this.#capacity;
     try {
-      const estimate = estimateCapacity(previousCapacity.usedBytes, dir, this.#file.roomMb);
+      const estimate = estimateCapacity(previousCapacity.usedBytes, dir, this.#hostFile.roomMb);
       if (estimate.isDiskFull) {
         this.#mayBeBlocked = true;
         this.#capacity = estimate;
       } else if (isCountScheduled || previousCapacity.isDiskFull || needsNewLimit(this.#limitMb, estimate))
-        this.#capacity = await measureCapacity(dir, this.#file.roomMb);
+        this.#capacity = await measureCapacity(dir, this.#hostFile.roomMb);
     } catch (error) {
-      if (isCountScheduled) tell(`cannot determine the free disk space: ${errorText(error)}`, true);
+      if (isCountScheduled) report(`cannot determine the free disk space: ${errorText(error)}`, true);
     }
   }
 
@@ -241,7 +255,7 @@ export class FolderHost implements Host {
     const server = this.#server;
     if (server === undefined || this.#capacity.isDiskFull) return false;
     if (!this.#mayBeBlocked && !needsNewLimit(this.#limitMb, this.#capacity)) return false;
-    this.#limitMb = limitMbOf(this.#capacity);
+    this.#limitMb = storageLimitMb(this.#capacity);
     await server.stop();
     return true;
   }
@@ -264,7 +278,10 @@ const bytesPerGb = 1_073_741_824;
 const diskFullText = (dir: string): string =>
   `the disk containing ${dir} is full, so nothing can be stored: free some space, and the server resumes automatically`;
 
-const capacityText = ({ freeBytes, isDiskFull, isNearlyFull }: ReturnType<typeof freeSpaceOf>, dir: string): string => {
+const capacityText = (
+  { freeBytes, isDiskFull, isNearlyFull }: ReturnType<typeof summarizeFreeSpace>,
+  dir: string,
+): string => {
   if (isDiskFull) return diskFullText(dir);
   const sizeText =
     freeBytes < bytesPerGb ? `${Math.floor(freeBytes / bytesPerMb)} MB` : `${(freeBytes / bytesPerGb).toFixed(1)} GB`;
@@ -273,9 +290,9 @@ const capacityText = ({ freeBytes, isDiskFull, isNearlyFull }: ReturnType<typeof
     : `the server has free space again: ${sizeText}`;
 };
 
-const runAsReply = (work: () => unknown): unknown => {
+const resultOrErrorReply = (handle: () => unknown): unknown => {
   try {
-    return work();
+    return handle();
   } catch (error) {
     const { code, status } = error instanceof IsochronError ? error : { code: 'INTERNAL', status: 500 };
     return { error: { code, status, message: errorText(error) } };

@@ -1,4 +1,9 @@
-/** Request handlers of the folder server, for share members and for join requests. */
+/**
+ * Request handlers of the folder server, for share members and for join requests.
+ *
+ * A `share` is a sync group, and a `region` is the name of a member. In stored and sent data, `people` holds the
+ * members, and `may` is an access level.
+ */
 import type { Clock } from '../../timing/clock.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import {
@@ -74,23 +79,26 @@ export const handleInvite = (
   invitation: Omit<HostInvitation, 'untilMs'>,
   settings: Partial<ServedShare> = {},
 ): HostReply<'invite'> => {
-  const { people, invitations } = host.file.shares[share] ?? emptyShare;
+  const { people: members, invitations } = host.file.shares[share] ?? emptyShare;
   const { region } = invitation;
-  if (region !== undefined && people[region] !== undefined) throw regionTakenError(share, region);
+  if (region !== undefined && members[region] !== undefined) throw regionTakenError(share, region);
   const nowMs = host.clock.now();
-  const untilMs = nowMs + invitationLifetimeMs;
-  const unexpired = invitations.filter((candidate) => candidate.untilMs > nowMs);
-  updateShare(host, share, { ...settings, invitations: [...unexpired, { ...invitation, untilMs }] });
-  return { untilMs };
+  const expiresAtMs = nowMs + invitationLifetimeMs;
+  const validInvitations = invitations.filter((candidate) => candidate.untilMs > nowMs);
+  updateShare(host, share, {
+    ...settings,
+    invitations: [...validInvitations, { ...invitation, untilMs: expiresAtMs }],
+  });
+  return { untilMs: expiresAtMs };
 };
 
 const handleRemove = (host: Host, share: string, region: string): HostReply<'remove'> => {
-  const { people = {} } = host.file.shares[share] ?? {};
-  const member = people[region];
-  if (member === undefined || member.isRemoved) throw unknownRegionError(share, region, Object.keys(people));
+  const { people: members = {} } = host.file.shares[share] ?? {};
+  const member = members[region];
+  if (member === undefined || member.isRemoved) throw unknownRegionError(share, region, Object.keys(members));
   // Revoke all open invitations, because the removed member may have seen one.
   updateShare(host, share, {
-    people: { ...people, [region]: { ...member, isRemoved: true } },
+    people: { ...members, [region]: { ...member, isRemoved: true } },
     invitations: [],
     secret: undefined,
   });
@@ -116,20 +124,20 @@ const regionTakenError = (share: string, region: string): ReplicationError =>
  * @param invitationKey the public key derived from the invitation secret
  */
 export const handleJoin = (host: Host, invitationKey: string, payload: unknown): HostReply<'join'> => {
-  const { isChosen, key, region: requestedName } = joinSchema.parse(payload);
+  const { isChosen: isNameExplicit, key, region: requestedName } = joinSchema.parse(payload);
   const nowMs = host.clock.now();
-  for (const [share, { invitations, people }] of Object.entries(host.file.shares)) {
+  for (const [share, { invitations, people: members }] of Object.entries(host.file.shares)) {
     const invitation = invitations.find((candidate) => candidate.key === invitationKey && candidate.untilMs > nowMs);
     if (invitation === undefined) continue;
-    const { isForAll = false, shareKey, usedBy } = invitation;
+    const { isForAll: isReusable = false, shareKey, usedBy } = invitation;
     if (usedBy !== undefined && usedBy !== key) break;
-    const region = assignMemberName(share, people, key, requestedName, isChosen);
+    const region = assignMemberName(share, members, key, requestedName, isNameExplicit);
     // The caller does not prove that it owns `key`, so joining must never reduce a member's access.
-    const member = people[region];
+    const member = members[region];
     const accessLevel = member?.may === 'write' && !member.isRemoved ? 'write' : invitation.may;
-    const redeemedInvitation = { ...invitation, ...(isForAll ? {} : { usedBy: key }) };
+    const redeemedInvitation = { ...invitation, ...(isReusable ? {} : { usedBy: key }) };
     updateShare(host, share, {
-      people: { ...people, [region]: { key, may: accessLevel, sinceMs: nowMs } },
+      people: { ...members, [region]: { key, may: accessLevel, sinceMs: nowMs } },
       invitations: invitations.map((candidate) => (candidate === invitation ? redeemedInvitation : candidate)),
     });
     return { region, share, ...(shareKey === undefined ? {} : { shareKey }) };
@@ -145,17 +153,17 @@ const nameCharsMax = 32;
  */
 const assignMemberName = (
   share: string,
-  people: ServedShare['people'],
+  members: ServedShare['people'],
   key: string,
   requestedName: string,
-  isChosen: boolean,
+  isNameExplicit: boolean,
 ): string => {
-  const existingName = Object.entries(people).find(([, member]) => member.key === key)?.[0];
+  const existingName = Object.entries(members).find(([, member]) => member.key === key)?.[0];
   if (existingName !== undefined) return existingName;
-  if (people[requestedName] === undefined) return requestedName;
-  if (isChosen) throw regionTakenError(share, requestedName);
-  for (let number = 2; ; number++) {
-    const name = `${requestedName.slice(0, nameCharsMax - `-${number}`.length)}-${number}`;
-    if (people[name] === undefined) return name;
+  if (members[requestedName] === undefined) return requestedName;
+  if (isNameExplicit) throw regionTakenError(share, requestedName);
+  for (let suffix = 2; ; suffix++) {
+    const name = `${requestedName.slice(0, nameCharsMax - `-${suffix}`.length)}-${suffix}`;
+    if (members[name] === undefined) return name;
   }
 };

@@ -10,13 +10,16 @@ import type { AccountExport, ServerAccount, ServerConfig } from '../../bus/nats/
 import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { type AccessLevel, caName, hostSubject, joinSubject, peerInbox } from '../messages/hosting.ts';
-import { type HostFile, hostTlsOf, type ServedShare } from './hostFile.ts';
+import { type HostFile, hostTlsFiles, type ServedShare } from './hostFile.ts';
 
 /** The account of the process that runs the server. */
 const hostAccount = 'host';
 /** The account for clients that hold only an invitation. */
 const invitedAccount = 'door';
-/** The subject on which the host receives a share's requests. The caller's account determines which one is used. */
+/**
+ * Returns the subject on which the host receives member requests. Each NATS account is mapped to its own subject, so
+ * the subject proves the caller's sync group and access level.
+ */
 export const hostRequestSubject = (share: string, accessLevel: AccessLevel): string => `asked.${share}.${accessLevel}`;
 
 const serviceExport = (subject: string): AccountExport => ({ kind: 'service', subject });
@@ -28,7 +31,7 @@ const shareStreamNames = (share: string): readonly string[] =>
   ['', 'KV_', 'OBJ_'].map((kind) => `${kind}replication-${share}`);
 
 /** Returns the subjects that the host requests to check whether a share's streams still respond. */
-export const probeSubjectsOf = (share: string): readonly string[] =>
+export const streamProbeSubjects = (share: string): readonly string[] =>
   shareStreamNames(share).map((name) => `$JS.API.STREAM.INFO.${name}`);
 
 /**
@@ -59,10 +62,10 @@ const stateServiceExports = (share: string, region: string): readonly AccountExp
     ['state', 'clock'].map((entryKind) => serviceExport(`$KV.replication-${share}.${prefix}${entryKind}.${region}`)),
   );
 
-const buildShareAccounts = ([share, { people }]: readonly [string, ServedShare]): readonly ServerAccount[] => {
+const buildShareAccounts = ([share, { people: members }]: readonly [string, ServedShare]): readonly ServerAccount[] => {
   const usersWithAccess = (accessLevel: AccessLevel) =>
-    Object.entries(people).flatMap(([name, { isRemoved, key, may }]) =>
-      may === accessLevel && !isRemoved ? [{ name, natsKey: key }] : [],
+    Object.entries(members).flatMap(([name, { isRemoved, key, may: memberAccess }]) =>
+      memberAccess === accessLevel && !isRemoved ? [{ name, natsKey: key }] : [],
     );
   const readers = usersWithAccess('read');
   const readerExports = readOnlyExports(share);
@@ -126,7 +129,7 @@ export const hostConfig = (dir: string, host: HostFile, staticSettings: StaticSe
     users: [],
     ...staticSettings,
     port: host.port,
-    tls: hostTlsOf(dir),
+    tls: hostTlsFiles(dir),
     storeDirectory: join(dir, 'jetstream'),
     accounts: [
       {
@@ -134,7 +137,10 @@ export const hostConfig = (dir: string, host: HostFile, staticSettings: StaticSe
         users: [{ name: 'host', natsKey: nkeyOf(decodeNkeySeed(host.login)).publicKey }],
         exports: [joinService, serviceExport('asked.>')],
         imports: shares.flatMap(([share]) =>
-          probeSubjectsOf(share).map((subject) => ({ ...serviceExport(subject), account: shareAccountName(share) })),
+          streamProbeSubjects(share).map((subject) => ({
+            ...serviceExport(subject),
+            account: shareAccountName(share),
+          })),
         ),
       },
       {

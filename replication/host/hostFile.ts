@@ -24,7 +24,10 @@ const memberSchema = z.object({
   /** The member's access level. */
   may: invitationSchema.shape.may,
   sinceMs: z.number(),
-  /** A removed member's name is never reused, because its past changes are signed with its key. */
+  /**
+   * Removed members stay listed so that their names are never reused, because their past changes are signed with their
+   * keys.
+   */
   isRemoved: z.boolean().optional(),
 });
 const shareSchema = z.object({
@@ -70,12 +73,12 @@ const tlsFile = (dir: string, file: string): string => join(dir, 'tls', file);
 export const createHostDirectory = (dir: string, settings: Pick<HostFile, 'port'>, random: Random): HostFile => {
   const { seed } = generateNkey((length) => random.bytes(length));
   const host: HostFile = { ...settings, addresses: [], login: seed, shares: {} };
-  const authority = createAuthority(caName);
-  const { cert, key } = authority.issue(certificateHostName);
+  const ca = createAuthority(caName);
+  const { cert, key } = ca.issue(certificateHostName);
   mkdirSync(dir, { recursive: true, mode: ownerOnlyMode });
   writeFilesAtomic(dir, [
-    readableFile(tlsFile(dir, 'ca.pem'), authority.cert),
-    secretFile(tlsFile(dir, 'ca-key.pem'), authority.key),
+    readableFile(tlsFile(dir, 'ca.pem'), ca.cert),
+    secretFile(tlsFile(dir, 'ca-key.pem'), ca.key),
     readableFile(tlsFile(dir, 'cert.pem'), cert),
     secretFile(tlsFile(dir, 'key.pem'), key),
     secretFile(hostFilePath(dir), jsonText(host)),
@@ -83,7 +86,7 @@ export const createHostDirectory = (dir: string, settings: Pick<HostFile, 'port'
   return host;
 };
 
-export const hostTlsOf = (dir: string): ServerTls => ({
+export const hostTlsFiles = (dir: string): ServerTls => ({
   certFile: tlsFile(dir, 'cert.pem'),
   keyFile: tlsFile(dir, 'key.pem'),
 });

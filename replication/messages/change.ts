@@ -4,6 +4,8 @@
  * Changes are batched into messages, with small files inlined. One message per file, or one key-value entry per path,
  * would cost a hundred times as much for small files. Key-value entries hold only the members, their keys and their
  * progress.
+ *
+ * A `region` is the name of a replica, and a `share` is the name of its sync group.
  */
 
 import { z } from 'zod';
@@ -62,7 +64,7 @@ export interface ChangeEvent {
   /** For a change to permissions or mtime only: the clock of the version that introduced the content. */
   readonly contentClock?: VectorClock;
   /**
-   * IDs of the versions that this change spares: it does not replace them, even though `clock` dominates them. They
+   * IDs of the versions that this change does not replace, even though its `clock` dominates theirs. Those versions
    * remain in conflict with the change.
    */
   readonly spares?: readonly string[];
@@ -87,6 +89,7 @@ export const isSameContent = (
 export const isSameFile = (left: FileMetadata, right: FileMetadata): boolean =>
   isSameContent(left, right) &&
   left.isExecutable === right.isExecutable &&
+  // An undefined `isPrivate` matches either value.
   (left.isPrivate ?? right.isPrivate) === (right.isPrivate ?? left.isPrivate);
 
 // ── Wire format
@@ -97,38 +100,38 @@ export const regionPattern = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 const linkTargetCharsMax = 4_096;
 const countSchema = z.int().min(0);
 const vectorClockSchema = z.record(z.string().regex(regionPattern), countSchema);
-const indexSchema = (list: readonly unknown[]) =>
+const listIndexSchema = (list: readonly unknown[]) =>
   z
     .int()
     .min(0)
     .max(list.length - 1);
 
-const changeSchema = z.tuple([
-  indexSchema(changeTypes),
+const wireChangeSchema = z.tuple([
+  listIndexSchema(changeTypes),
   z.string().regex(regionPattern),
   vectorClockSchema,
   /** The `ms` and `count` of the hybrid timestamp. Its `region` is the second field of the tuple. */
   countSchema,
   countSchema,
   z.string(),
-  indexSchema(fileKinds),
+  listIndexSchema(fileKinds),
   countSchema,
   z.string().max(linkTargetCharsMax),
   z.custom<Uint8Array | null>((value) => value === null || value instanceof Uint8Array),
   z.number(),
   z.boolean(),
   /**
-   * The IDs in `spares`, plus markers for permissions (since version 0.3) and `contentClock` (since 0.4). A version
-   * that does not know a marker takes it for an ID that matches nothing.
+   * The version IDs in `ChangeEvent.spares`, followed by markers for the permissions (since 0.3) and `contentClock`
+   * (since 0.4). Earlier releases read a marker as a version ID that matches nothing, so they ignore it.
    */
   z.array(z.string()),
 ]);
-export type WireChange = z.infer<typeof changeSchema>;
+export type WireChange = z.infer<typeof wireChangeSchema>;
 
 /** Positions in a `WireChange` of the fields that are needed even if the change fails validation. */
 export const wireFieldIndex = { path: 5, size: 7, hash: 8 } as const;
 
-/** Permission markers. They cannot collide with a version ID. */
+/** Markers that encode `isPrivate` on the wire. They start with `#`, so they cannot be mistaken for a version ID. */
 const permissionMarkers = { private: '#private', everybody: '#everybody' } as const;
 
 const encodePermissionMarkers = ({ isPrivate }: FileMetadata): readonly string[] => {
@@ -181,8 +184,8 @@ export const toWire = (change: ChangeEvent): WireChange => {
 
 /** Decodes a change that has already been validated. */
 export const fromWire = (wire: WireChange): ChangeEvent => {
-  const [type, region, clock, ms, count, path, kind, size, hash, data, modifiedMs, isExecutable, extras] = wire;
-  const spares = extras.filter((extra) => !extra.startsWith('#'));
+  const [type, region, clock, ms, count, path, kind, size, hash, data, modifiedMs, isExecutable, idsAndMarkers] = wire;
+  const spares = idsAndMarkers.filter((idOrMarker) => !idOrMarker.startsWith('#'));
   return {
     type: changeTypes[type] as ChangeType,
     region,
@@ -196,9 +199,9 @@ export const fromWire = (wire: WireChange): ChangeEvent => {
       modifiedMs,
       isExecutable,
       ...(data === null ? {} : { data }),
-      ...parsePermissionMarkers(extras),
+      ...parsePermissionMarkers(idsAndMarkers),
     },
-    ...parseContentClockMarker(extras),
+    ...parseContentClockMarker(idsAndMarkers),
     ...(spares.length === 0 ? {} : { spares }),
   };
 };
@@ -210,7 +213,7 @@ const hashPattern = /^[0-9a-f]{64}$/;
  * @throws ReplicationError if the change is invalid
  */
 export const parseChange = (wire: unknown): ChangeEvent => {
-  const { success, data: fields, error } = changeSchema.safeParse(wire);
+  const { success, data: fields, error } = wireChangeSchema.safeParse(wire);
   if (!success) {
     const [issue] = error.issues;
     throw new ReplicationError('CHANGE_INVALID', `malformed change: ${issue?.message} at ${issue?.path.join('.')}`);

@@ -9,12 +9,12 @@ export type VectorClock = Readonly<Record<string, number>>;
 type CausalOrder = 'before' | 'after' | 'equal' | 'concurrent';
 
 /**
- * Advances the clock for a change in `region`. `atLeast` is a lower bound for the new counter, so that a replica that
+ * Advances the clock for a change in `region`. `counterMin` is a lower bound for the new counter, so that a replica that
  * has lost its database never reuses a value.
  */
-export const incrementClock = (clock: VectorClock, region: string, atLeast = 0): VectorClock => ({
+export const incrementClock = (clock: VectorClock, region: string, counterMin = 0): VectorClock => ({
   ...clock,
-  [region]: Math.max((clock[region] ?? 0) + 1, atLeast),
+  [region]: Math.max((clock[region] ?? 0) + 1, counterMin),
 });
 
 /** Returns the pointwise maximum of two clocks. */

@@ -1,7 +1,8 @@
 /**
- * Content addressing. Content that fits in one piece is addressed by its SHA-256 hash. Larger content is addressed by
- * the hash of its piece list. Addresses therefore have a fixed length, identical content is sent once, and a transfer
- * can resume after the last complete piece.
+ * Content addressing. Files are split into 4 MB *pieces*, which are transferred in 128 kB *parts*. A file that fits in
+ * one piece is addressed by its SHA-256 hash, and a larger file by the hash of its list of piece hashes. Addresses
+ * therefore have a fixed length, identical content is sent once, and a transfer can resume after the last complete
+ * piece.
  */
 
 import { fromHex, toHex } from '../../protocol/bytes.ts';
@@ -19,14 +20,14 @@ export const inlineBytesMax = 4_096;
 const batchBytesMax = 524_288;
 const digestBytes = 32;
 
-/** A pool of piece buffers. Allocating a buffer takes longer than hashing it. */
+/** Piece buffers are reused, because allocating a buffer takes longer than hashing its contents. */
 const bufferPool: Uint8Array[] = [];
 const bufferPoolMax = 16;
 
-export const acquirePiece = (): Uint8Array => bufferPool.pop() ?? new Uint8Array(pieceBytes);
+export const acquirePieceBuffer = (): Uint8Array => bufferPool.pop() ?? new Uint8Array(pieceBytes);
 
 /** Returns a piece buffer to the pool. The caller must not use it afterwards. */
-export const releasePiece = ({ buffer }: Uint8Array): void => {
+export const releasePieceBuffer = ({ buffer }: Uint8Array): void => {
   if (buffer instanceof ArrayBuffer && buffer.byteLength === pieceBytes && bufferPool.length < bufferPoolMax)
     bufferPool.push(new Uint8Array(buffer));
 };
@@ -55,10 +56,10 @@ export const contentHash = (hashes: readonly string[]): string => {
 export const isLarge = ({ size }: { readonly size: number }): boolean => size > batchBytesMax;
 
 /** Returns the leading items whose contents fit in one batch. The first item is always included. */
-export const takeBatch = <T>(items: readonly T[], fileOf: (item: T) => { readonly size: number }): readonly T[] => {
+export const takeBatch = <T>(items: readonly T[], getFile: (item: T) => { readonly size: number }): readonly T[] => {
   let bytes = 0;
   const end = items.findIndex((item, index) => {
-    const { size } = fileOf(item);
+    const { size } = getFile(item);
     bytes += size > inlineBytesMax ? size : 0;
     return index > 0 && bytes > batchBytesMax;
   });

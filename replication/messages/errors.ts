@@ -15,7 +15,7 @@ const statusByCode = {
   STRATEGY_DIFFERS: 409,
   /** The share is encrypted and this folder lacks its key, or vice versa. */
   KEY_DIFFERS: 409,
-  /** The server does not know this region. */
+  /** The replica has not joined the sync group yet, or no writer has created the group on the server. */
   SHARE_MISSING: 404,
   /** The invitation has been used or has expired. */
   INVITATION_OVER: 409,

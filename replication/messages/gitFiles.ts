@@ -50,7 +50,8 @@ export const isDisposable = (file: FileMetadata, winner: FileMetadata): boolean 
   if (kind !== 'file' || size === 0 || scratchFilePattern.test(path)) return true;
   const lines = inlineLines(file);
   if (lines === undefined) return false;
-  // A detached HEAD may be the only reference to its commit.
+  // A HEAD that names a branch is disposable. A detached HEAD is not, because it may be the only reference to its
+  // commit.
   if (headFilePattern.test(path)) return lines[0]?.startsWith('ref: ') === true;
   const winnerLines = new Set(inlineLines(winner));
   return (

@@ -1,6 +1,8 @@
 /**
  * The JSON request/reply protocol between replicas and `isochron replicate serve`. A caller's identity comes from its
  * NATS account, so a request cannot impersonate another member.
+ *
+ * The *host* is the process that runs the server. The `ask` field of a request holds its type.
  */
 import { z } from 'zod';
 import { utf8 } from '../../protocol/bytes.ts';
@@ -9,7 +11,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { type Nkey, nkeyOf } from '../../protocol/identity/identity.ts';
 import { regionPattern } from './change.ts';
 
-/** The subject for member requests. Every share account imports it. */
+/** The subject on which members send requests to the host. The NATS account of every sync group imports it. */
 export const hostSubject = 'isochron.host';
 /** Subject prefix for join requests. The invitation's public key is appended. */
 export const joinSubject = 'isochron.join.';

@@ -17,14 +17,17 @@ export const lockBytesMax = 1_024;
 export const isLockFile = (name: string): boolean => /^(?:\.~lock\..+#|~\$.+)$/s.test(name);
 
 /** Returns the name of the lock file that Word creates for a document. */
-const wordLockFileName = (document: string): string => {
-  const [, stem = '', extension = ''] = /^(.*)(\.(?:docx?|docm|dotx?|rtf|odt))$/is.exec(document) ?? [];
-  return `~$${stem.slice(Math.max(0, Math.min(2, stem.length - 6)))}${extension}`;
+const wordLockFileName = (documentName: string): string => {
+  const [, stem = '', extension = ''] = /^(.*)(\.(?:docx?|docm|dotx?|rtf|odt))$/is.exec(documentName) ?? [];
+  // Word drops one leading character from a name of seven characters, and two from a longer name.
+  const droppedChars = Math.max(0, Math.min(2, stem.length - 6));
+  return `~$${stem.slice(droppedChars)}${extension}`;
 };
 
 /** Whether a lock file name can belong to this document name. */
-export const isLockOf = (lock: string, document: string): boolean =>
-  [`.~lock.${document}#`, `~$${document}`].includes(lock) || (wordLockFileName(document) === lock && lock !== '~$');
+export const isLockForDocument = (lockName: string, documentName: string): boolean =>
+  [`.~lock.${documentName}#`, `~$${documentName}`].includes(lockName) ||
+  (wordLockFileName(documentName) === lockName && lockName !== '~$');
 
 export interface LockOwner {
   /** The user name configured in the application, or empty if the file has none. */
@@ -33,8 +36,8 @@ export interface LockOwner {
   readonly host?: string;
 }
 
-export const parseLockOwner = (lock: string, data: Uint8Array): LockOwner =>
-  lock.startsWith('~$') ? { userName: parseMicrosoftOwnerName(data) } : parseLibreOfficeOwner(data);
+export const parseLockOwner = (lockName: string, data: Uint8Array): LockOwner =>
+  lockName.startsWith('~$') ? { userName: parseMicrosoftOwnerName(data) } : parseLibreOfficeOwner(data);
 
 const parseLibreOfficeOwner = (data: Uint8Array): LockOwner => {
   const fields = decodeLockText(data).match(/(?:\\.|[^\\,;])*[,;]/gs) ?? [];
@@ -47,18 +50,19 @@ const decodeLockText = (data: Uint8Array): string => {
   try {
     return fromUtf8(data);
   } catch {
+    // Invalid UTF-8 only means that the lock's owner is unknown.
     return '';
   }
 };
 
 const wordNameOffset = 54;
 const nameCharsMax = 52;
-const space = 0x20;
+const spaceByte = 0x20;
 
 const parseMicrosoftOwnerName = (data: Uint8Array): string => {
   const firstByte = data[wordNameOffset] ?? 0;
   // The name is stored twice. Excel and PowerPoint pad its first copy with spaces, and Word with zeros.
-  const isWord = firstByte !== space || (data[wordNameOffset - 1] === 0 && data[wordNameOffset - 2] === 0);
+  const isWord = firstByte !== spaceByte || (data[wordNameOffset - 1] === 0 && data[wordNameOffset - 2] === 0);
   const lengthOffset = isWord ? wordNameOffset : wordNameOffset + 1;
   const length = data[lengthOffset] ?? 0;
   if (length === 0 || length > nameCharsMax) return '';

@@ -21,9 +21,9 @@ const exceedsBytes = (text: string, bytesMax: number): boolean =>
   text.length * 3 > bytesMax && encoder.encode(text).length > bytesMax;
 
 /** Matches NUL, which no file system accepts, and lone surrogates, which UTF-8 cannot encode. */
-const invalidCharacter = /\0|\p{Cs}/u;
+const invalidCharacterPattern = /\0|\p{Cs}/u;
 
-const nameProblem = (name: string): string | undefined => {
+const findNameProblem = (name: string): string | undefined => {
   if (name === '') return 'has an empty component';
   if (name === '.' || name === '..') return `contains '${name}'`;
   return exceedsBytes(name, nameBytesMax) ? `has a component longer than ${nameBytesMax} bytes` : undefined;
@@ -33,12 +33,12 @@ const nameProblem = (name: string): string | undefined => {
 export const pathProblem = (path: string): string | undefined => {
   if (path === '') return 'is empty';
   if (path.startsWith('/')) return 'points outside the folder';
-  if (invalidCharacter.test(path)) return 'contains a character that is not allowed in file names';
+  if (invalidCharacterPattern.test(path)) return 'contains a character that is not allowed in file names';
   if (path !== path.normalize('NFC')) return 'is not in Unicode NFC';
   if (exceedsBytes(path, pathBytesMax)) return `is longer than ${pathBytesMax} bytes`;
   const names = path.split('/');
   if (names[0]?.toLowerCase() === privateDirName) return `is in ${privateDirName}, which is private to each replica`;
-  return names.map(nameProblem).find((problem) => problem !== undefined);
+  return names.map(findNameProblem).find((problem) => problem !== undefined);
 };
 
 // ── Git ─────────────────────────────────────────────────────────────────────

@@ -1,6 +1,11 @@
-/** The status that each replica publishes about itself, as a JSON key-value entry on the server. */
+/**
+ * The status that each replica publishes about itself, as a JSON key-value entry on the server.
+ *
+ * The field names are part of the stored format, so each comment gives the standard term. A `region` is the name of a
+ * replica.
+ */
 import { z } from 'zod';
-import { isLockOf, lockBytesMax } from './lockFiles.ts';
+import { isLockForDocument, lockBytesMax } from './lockFiles.ts';
 import { pathProblem } from './paths.ts';
 
 const baseNameOf = (path: string): string => path.slice(path.lastIndexOf('/') + 1);
@@ -17,7 +22,7 @@ const openDocumentSchema = z
     /** Whether the lock is stale, because its application exited without removing it. */
     isLeft: z.boolean().optional(),
   })
-  .refine(({ lock, path }) => isLockOf(lock, baseNameOf(path)));
+  .refine(({ lock, path }) => isLockForDocument(lock, baseNameOf(path)));
 export type OpenDocumentLock = z.infer<typeof openDocumentSchema>;
 
 const regionStateSchema = z.object({
@@ -72,7 +77,7 @@ const regionStateSchema = z.object({
 });
 export type RegionState = z.infer<typeof regionStateSchema>;
 
-/** A running, connected replica publishes its state at least every 30 s. */
+/** A replica counts as offline if its state is older than this. A connected replica publishes at least every 30 s. */
 const offlineAfterMs = 90_000;
 
 /** Whether the replica is running and connected. */
@@ -84,6 +89,7 @@ export const parseRegionState = (text = ''): RegionState | undefined => {
   try {
     return regionStateSchema.parse(JSON.parse(text));
   } catch {
+    // The entry comes from another machine, and a malformed entry must not stop this replica from syncing.
     return undefined;
   }
 };

@@ -10,7 +10,7 @@ import { aesGcmOpen, aesGcmSeal, equalBytes, hmacSha256 } from '../../protocol/c
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
 import type { RandomBytes } from '../../protocol/identity/identity.ts';
 import { signedBytes } from '../../protocol/wire.ts';
-import { acquirePiece, partBytes, pieceBytes } from './content.ts';
+import { acquirePieceBuffer, partBytes, pieceBytes } from './content.ts';
 
 export const shareKeyBytes = 32;
 const nonceBytes = 12;
@@ -18,22 +18,22 @@ const tagBytes = 16;
 const macBytes = 32;
 const partOverheadBytes = nonceBytes + tagBytes;
 const emptyBytes = new Uint8Array();
-const namePattern = /^(?:[0-9a-f]{2})+$/;
+const hexNamePattern = /^(?:[0-9a-f]{2})+$/;
 
 export class Sealer {
   readonly #key: Uint8Array;
   readonly #share: string;
-  readonly #random: RandomBytes;
+  readonly #randomBytes: RandomBytes;
 
-  constructor(key: Uint8Array, share: string, random: RandomBytes) {
+  constructor(key: Uint8Array, share: string, randomBytes: RandomBytes) {
     this.#key = key;
     this.#share = share;
-    this.#random = random;
+    this.#randomBytes = randomBytes;
   }
 
   /** Encrypts data and returns the nonce, ciphertext and tag, concatenated. */
   seal(purpose: string, plaintext: Uint8Array): Uint8Array {
-    return this.#seal(purpose, this.#random(nonceBytes), plaintext);
+    return this.#seal(purpose, this.#randomBytes(nonceBytes), plaintext);
   }
 
   /** @throws DecryptionError if the data was modified, or sealed with another key or purpose */
@@ -60,7 +60,7 @@ export class Sealer {
 
   /** Decrypts a blob name to its content hash. Returns undefined if no replica created the name. */
   decryptName(name: string): string | undefined {
-    if (!namePattern.test(name)) return undefined;
+    if (!hexNamePattern.test(name)) return undefined;
     try {
       return toHex(this.open('names', fromHex(name)));
     } catch (error) {
@@ -103,7 +103,7 @@ export class Sealer {
     const trailers = sealed.subarray(Math.max(0, length), -macBytes);
     if (length < 0 || !equalBytes(this.fingerprint(`content ${hash}`, trailers), sealed.subarray(-macBytes)))
       throw new DecryptionError();
-    const content = length === pieceBytes ? acquirePiece() : new Uint8Array(length);
+    const content = length === pieceBytes ? acquirePieceBuffer() : new Uint8Array(length);
     const key = this.#deriveKey('parts');
     for (let i = 0; i < partCount; i++) {
       const trailer = trailers.subarray(i * partOverheadBytes, (i + 1) * partOverheadBytes);

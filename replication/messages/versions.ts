@@ -43,27 +43,27 @@ export const addVersion = (versions: Versions | undefined, newVersion: ChangeEve
   if (versions.some((version) => isSameVersion(version, newVersion) || supersedes(version, newVersion)))
     return versions;
   const concurrentVersions = versions.filter((version) => !supersedes(newVersion, version));
-  return latestFirst([...concurrentVersions, newVersion]);
+  return sortNewestFirst([...concurrentVersions, newVersion]);
 };
 
-export const latestFirst = (versions: readonly ChangeEvent[]): Versions =>
+export const sortNewestFirst = (versions: readonly ChangeEvent[]): Versions =>
   versions.toSorted((a, b) => compareTimes(b.updatedAt, a.updatedAt)) as unknown as Versions;
 
 /** Returns the losing versions that differ from the winner. */
-export const losersOf = ([winner, ...olderVersions]: Versions): readonly ChangeEvent[] =>
+export const losingVersions = ([winner, ...olderVersions]: Versions): readonly ChangeEvent[] =>
   olderVersions.filter((version) => !isSameFile(version.file, winner.file));
 
-/** Marks a change as having the content of `source`, so that it loses to an edit of that content. */
-export const withContentOf = (source: ChangeEvent, change: ChangeEvent): ChangeEvent => ({
+/** Records that `change` has the same content as `source`, so that a concurrent edit of that content wins over it. */
+export const withContentClock = (source: ChangeEvent, change: ChangeEvent): ChangeEvent => ({
   ...change,
   contentClock: source.contentClock ?? source.clock,
 });
 
-/** Marks a local change that affects only the mtime or permissions. */
+/** If a local change affects only the mtime or permissions, sets its `contentClock`, so that concurrent edits win. */
 export const markIfMetadataOnly = (change: ChangeEvent, knownVersions: Versions | undefined): ChangeEvent => {
   const source =
     change.type === 'METADATA' ? knownVersions?.find(({ file }) => isSameContent(file, change.file)) : undefined;
-  return source === undefined ? change : withContentOf(source, change);
+  return source === undefined ? change : withContentClock(source, change);
 };
 
 /** Whether this is a metadata-only change whose content has been edited concurrently. */
@@ -141,7 +141,7 @@ type ChooseCopyPath = (path: string, version: ChangeEvent) => string;
  * copies, and all converge on the union. If a copy is itself edited concurrently, the winner keeps its name and the
  * losers are renamed.
  */
-export const forkChanges = (
+export const createForkChanges = (
   versions: Versions,
   region: string,
   choosePath: ChooseCopyPath = (path) => path,
@@ -149,17 +149,17 @@ export const forkChanges = (
   const [winner] = versions;
   const { path } = winner.file;
   const liveVersions = versions.filter(({ file }) => file.kind !== 'deleted');
-  if (losersOf(versions).length === 0 || liveVersions.length === 0) return [];
+  if (losingVersions(versions).length === 0 || liveVersions.length === 0) return [];
   // In a conflict between a file and a deletion, the file keeps its path only if it is the later version.
   if (liveVersions.length === 1 && liveVersions[0] === winner) return [];
   const isCopy = originalPathOf(path) !== path;
-  const versionsToCopy = isCopy ? losersOf(versions).filter(({ file }) => file.kind !== 'deleted') : liveVersions;
+  const versionsToCopy = isCopy ? losingVersions(versions).filter(({ file }) => file.kind !== 'deleted') : liveVersions;
   const copies = versionsToCopy.map((version) => {
     const forkPath = forkCopyPath(originalPathOf(path), version.region);
-    return copyOfVersion(version, region, choosePath(forkPath, version));
+    return createCopyChange(version, region, choosePath(forkPath, version));
   });
   const remainingFile = isCopy ? winner.file : contentlessMetadata(path, 'deleted', winner.file.modifiedMs);
-  return [...copies, resolutionChange(versions, region, remainingFile)];
+  return [...copies, createResolutionChange(versions, region, remainingFile)];
 };
 
 /** Ensures that the clock has an entry for the sender, as every change requires. A missing entry is added as 0. */
@@ -184,7 +184,7 @@ const copyIdChars = 24;
  * Creates a conflict copy with its own synthetic clock. Creating the copy is idempotent, and no other version replaces
  * it. Editing or deleting it also replaces the duplicates that other replicas created.
  */
-export const copyOfVersion = (
+export const createCopyChange = (
   version: ChangeEvent,
   region: string,
   path: string,
@@ -204,10 +204,11 @@ export const copyOfVersion = (
  * Creates a change that replaces all versions of a path with this file. Every replica produces an equivalent change, so
  * a later edit or deletion replaces them all.
  */
-export const resolutionChange = (versions: Versions, region: string, file: ChangeEvent['file']): ChangeEvent => {
+export const createResolutionChange = (versions: Versions, region: string, file: ChangeEvent['file']): ChangeEvent => {
   const { ms, count } = versions[0].updatedAt;
   return {
-    // Use UPDATE even for a deletion, because a DELETE would be sent before the copies.
+    // Use the type UPDATE even for a deletion. A DELETE has a higher send priority, so other replicas would lose the
+    // file before they receive its conflict copies.
     type: 'UPDATE',
     region,
     clock: withSenderEntry(region, versions.map((version) => version.clock).reduce(mergeClocks)),

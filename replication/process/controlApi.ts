@@ -123,7 +123,7 @@ const requireDisk = ({ disk, ...replicaContext }: HandlerContext): RestoreContex
   return { ...replicaContext, disk };
 };
 
-/** Whether the destination is outside the synced folder. A destination inside it is given as a relative path. */
+/** Whether a restore's destination is outside the synced folder. Only such destinations are given as absolute paths. */
 const isOutsideFolder = ({ to = '' }: { readonly to?: string | undefined }): boolean => isAbsolute(to);
 
 const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
@@ -131,15 +131,15 @@ const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
   news: ({ replica }) => recentActivity(replica),
   conflicts: ({ replica }) => listConflicts(replica),
   conflict: (replicaContext, { path }) => loadConflict(requireDisk(replicaContext), path),
-  resolve: async ({ replica }, { path, take }) => ({
+  resolve: async ({ replica }, { path, take: winningRegionOrId }) => ({
     path,
-    region: (await resolveConflict(replica, path, take)).region,
+    region: (await resolveConflict(replica, path, winningRegionOrId)).region,
   }),
   versions: ({ replica }, { name, path }) => listOldVersions(replica, path, name),
   text: (replicaContext, { hash, path }) => loadVersionText(requireDisk(replicaContext), path, hash),
   restore: (replicaContext, request, context) =>
     (isOutsideFolder(request) ? restoreOutside : restoreVersions)(
-      { ...requireDisk(replicaContext), publishRequests: context.onChanged },
+      { ...requireDisk(replicaContext), publishMissingBlobs: context.onChanged },
       request,
       context,
     ),
@@ -157,9 +157,9 @@ const handlers: { readonly [Q in ControlRequest['ask']]: Handler<Q> } = {
     const { coordinator, regionFile, fetchMembers } = await loadMembershipModules(replicaContext, context);
     return fetchMembers(coordinator, regionFile, context.clock);
   },
-  invite: async (replicaContext, { mayOnlyRead, region }, context) => {
+  invite: async (replicaContext, { mayOnlyRead: isReadOnly, region }, context) => {
     const { coordinator, issueInvitation, regionFile } = await loadMembershipModules(replicaContext, context);
-    return issueInvitation(coordinator, regionFile, { region, may: mayOnlyRead ? 'read' : 'write' }, createRandom());
+    return issueInvitation(coordinator, regionFile, { region, may: isReadOnly ? 'read' : 'write' }, createRandom());
   },
   remove: async (replicaContext, { region }, context) => {
     const { coordinator, regionFile, removeRegion } = await loadMembershipModules(replicaContext, context);
@@ -192,7 +192,11 @@ export const serveControlApi = async (
   const context = { ...options, folder };
   // Remove the directory that version 0.2 used for file-based requests.
   rmSync(join(folder, privateDirName, 'questions'), { recursive: true, force: true });
-  await listenOnSocket(folder, async (line) => JSON.stringify(await replyTo(replicaContext, line, context)), context);
+  await listenOnSocket(
+    folder,
+    async (line) => JSON.stringify(await handleRequestLine(replicaContext, line, context)),
+    context,
+  );
 };
 
 interface Reply {
@@ -200,7 +204,11 @@ interface Reply {
   readonly error?: { readonly code: string; readonly status: number; readonly message: string };
 }
 
-const replyTo = async (replicaContext: HandlerContext, text: string, context: RequestContext): Promise<Reply> => {
+const handleRequestLine = async (
+  replicaContext: HandlerContext,
+  text: string,
+  context: RequestContext,
+): Promise<Reply> => {
   try {
     const request = controlRequestSchema.parse(JSON.parse(text));
     const result = await dispatchRequest(replicaContext, request, context);

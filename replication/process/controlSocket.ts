@@ -14,7 +14,7 @@ import { readRegionFile } from './regionFile.ts';
 
 /** Maximum length of a socket path: 103 bytes on macOS and 107 on Linux. */
 const socketPathBytesMax = 103;
-const nameChars = 24;
+const socketNameHashChars = 24;
 const ownerOnlyMode = 0o600;
 const isWindows = process.platform === 'win32';
 
@@ -25,7 +25,7 @@ const isWindows = process.platform === 'win32';
  */
 const candidateSocketPaths = (folder: string): readonly string[] => {
   const { key } = readRegionFile(folder);
-  const name = `isochron-${hashOf(utf8(`${key} ${realpathSync(folder)}`)).slice(0, nameChars)}`;
+  const name = `isochron-${hashOf(utf8(`${key} ${realpathSync(folder)}`)).slice(0, socketNameHashChars)}`;
   if (isWindows) return [`\\\\.\\pipe\\${name}`];
   return [join(folder, privateDirName, 'socket'), join(tmpdir(), name)].filter(
     (path) => utf8(path).length <= socketPathBytesMax,
@@ -56,8 +56,8 @@ export const listenOnSocket = async (
         closeController.abort();
       });
     let line = '';
-    socket.setEncoding('utf8').on('data', async (part: string) => {
-      line += part;
+    socket.setEncoding('utf8').on('data', async (chunk: string) => {
+      line += chunk;
       if (!line.endsWith('\n')) return;
       every(clock, keepAliveMs, () => void socket.write(' '), closeController.signal);
       socket.end(`${await handleLine(line)}\n`);
@@ -75,10 +75,10 @@ export const listenOnSocket = async (
 };
 
 const listen = (address: string, serve: (socket: Socket) => void, signal: AbortSignal): Promise<void> =>
-  new Promise((done, fail) => {
+  new Promise((resolve, reject) => {
     if (!isWindows) rmSync(address, { force: true });
-    const server = createServer(serve).on('error', fail);
-    server.listen(address, done);
+    const server = createServer(serve).on('error', reject);
+    server.listen(address, resolve);
     if (!isWindows && existsSync(address)) chmodSync(address, ownerOnlyMode);
     signal.addEventListener('abort', () => void server.close(), { once: true });
   });
@@ -95,10 +95,11 @@ export const requestOverSocket = async (folder: string, line: string): Promise<s
     try {
       socket.write(`${line}\n`);
       let reply = '';
-      for await (const part of socket.setEncoding('utf8')) reply += part;
+      for await (const chunk of socket.setEncoding('utf8')) reply += chunk;
       // An incomplete reply means that the replica stopped during the request.
       if (reply.endsWith('\n')) return reply;
     } catch (error) {
+      // Any other error means that no replica is listening on this socket, so the next candidate is tried.
       if (error === timeoutError || isAccessDenied(error)) throw error;
     } finally {
       socket.destroy();

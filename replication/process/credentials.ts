@@ -35,12 +35,12 @@ type CallerSettings = Pick<Caller, 'cwd' | 'env' | 'globals'>;
  * Chooses the server URLs. URLs from the environment are used if they refer to the folder's servers, because they may
  * include credentials. Otherwise the URLs stored in the folder take precedence.
  */
-const chooseServerUrls = (fromEnv: string | undefined, storedUrls: string | undefined): string => {
-  if (fromEnv === undefined || fromEnv === '') return storedUrls ?? natsUrlDefault;
-  if (storedUrls === undefined) return fromEnv;
-  const hostsOf = (servers: string) => checkServers({ servers, insecure: true }).servers;
-  const hosts = hostsOf(storedUrls);
-  return hostsOf(fromEnv).some((host) => hosts.includes(host)) ? fromEnv : storedUrls;
+const chooseServerUrls = (envUrls: string | undefined, storedUrls: string | undefined): string => {
+  if (envUrls === undefined || envUrls === '') return storedUrls ?? natsUrlDefault;
+  if (storedUrls === undefined) return envUrls;
+  const parseHosts = (servers: string) => checkServers({ servers, insecure: true }).servers;
+  const hosts = parseHosts(storedUrls);
+  return parseHosts(envUrls).some((host) => hosts.includes(host)) ? envUrls : storedUrls;
 };
 
 /** Returns TLS options that trust the server with this CA key, at any address. */
@@ -57,17 +57,17 @@ const resolveConnectionOptions = (
   caller: CallerSettings,
   regionFile: ServerSettings,
 ): JetStreamOptions & { readonly domain?: string } => {
-  const { authority, key, nats: storedUrls, region } = regionFile;
+  const { authority: caKeyHex, key, nats: storedUrls, region } = regionFile;
   const { env, globals } = caller;
   if (globals.nats !== undefined && withoutCredentials(globals.nats) !== globals.nats)
     throw new UsageError(
       '--nats: other users of this machine can see credentials on the command line; put the URL in NATS_URL instead',
     );
   if (globals.dir === undefined) {
-    const fromFlag = globals.nats && resolveHostedServers(globals.nats, regionFile);
-    const servers = fromFlag || chooseServerUrls(env.ISOCHRON_NATS || env.NATS_URL, storedUrls);
-    if (authority !== undefined)
-      return { servers, node: region, seed: nkeyOf(fromHex(key)).seed, tls: pinnedTls(fromHex(authority)) };
+    const flagUrls = globals.nats && resolveHostedServers(globals.nats, regionFile);
+    const servers = flagUrls || chooseServerUrls(env.ISOCHRON_NATS || env.NATS_URL, storedUrls);
+    if (caKeyHex !== undefined)
+      return { servers, node: region, seed: nkeyOf(fromHex(key)).seed, tls: pinnedTls(fromHex(caKeyHex)) };
     return { ...resolveServerLogin(caller, servers), node: region };
   }
   const { dir, nats } = findCluster(caller);
@@ -85,14 +85,14 @@ export const createShareCoordinator = (
   caller: CallerSettings & Pick<Caller, 'clock' | 'random'>,
   regionFile: RegionFile,
   onKeys?: KeyOwner['onKeys'],
-  sync?: SyncSettings,
+  syncSettings?: SyncSettings,
 ): Coordinator => {
-  const { authority, share } = regionFile;
+  const { authority: caKeyHex, share } = regionFile;
   const coordinator = natsCoordinator(
-    createJetStreamAccess(caller, regionFile, sync),
+    createJetStreamAccess(caller, regionFile, syncSettings),
     share,
     caller,
-    authority !== undefined,
+    caKeyHex !== undefined,
   );
   return withEncryption(coordinator, regionFile, caller.random, onKeys);
 };
@@ -120,7 +120,7 @@ export const formatServerAddresses = (nats = ''): string => {
 export const serverUrlsWithoutCredentials = (caller: CallerSettings, regionFile: RegionFile): string =>
   splitServerUrls(resolveConnectionOptions(caller, regionFile).servers).map(withoutCredentials).join(',');
 
-/** The settings of a folder that keeps syncing, as opposed to a command that only queries the share. */
+/** JetStream settings that apply only while a folder is syncing. Commands that just query the server omit them. */
 export type SyncSettings = Pick<
   JetStreamAccess,
   'clock' | 'maxBytes' | 'onUnderReplicated' | 'onServerRisk' | 'onQuorumChange'
@@ -129,10 +129,10 @@ export type SyncSettings = Pick<
 export const createJetStreamAccess = (
   caller: CallerSettings,
   regionFile: ServerSettings,
-  sync: SyncSettings = {},
+  syncSettings: SyncSettings = {},
 ): JetStreamAccess => {
   const options = resolveConnectionOptions(caller, regionFile);
-  const settings = { ...sync, domain: options.domain };
+  const settings = { ...syncSettings, domain: options.domain };
   checkStreamOptions(settings);
   let replicas = 1;
   return {

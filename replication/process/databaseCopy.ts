@@ -30,11 +30,11 @@ export const copyDatabaseToTemp = (folder: string): string => {
 const tempDirs = [tmpdir(), '/dev/shm'].filter((dir, index) => index === 0 || existsSync(dir));
 
 const copyDatabaseInto = (folder: string, tempDir: string): string => {
-  const from = databasePathIn(folder)(regionDatabaseName);
-  const to = databasePathIn(tempDir)(regionDatabaseName);
+  const sourcePath = databasePathIn(folder)(regionDatabaseName);
+  const copyPath = databasePathIn(tempDir)(regionDatabaseName);
   const readFingerprint = (): string =>
     databaseSuffixes
-      .map((suffix) => statSync(`${from}${suffix}`, { bigint: true, throwIfNoEntry: false }))
+      .map((suffix) => statSync(`${sourcePath}${suffix}`, { bigint: true, throwIfNoEntry: false }))
       .map((stats) => `${stats?.size} ${stats?.mtimeNs}`)
       .join();
   try {
@@ -43,8 +43,8 @@ const copyDatabaseInto = (folder: string, tempDir: string): string => {
     for (let lastFingerprint = ''; lastFingerprint !== readFingerprint(); ) {
       lastFingerprint = readFingerprint();
       for (const suffix of databaseSuffixes) {
-        rmSync(`${to}${suffix}`, { force: true });
-        if (existsSync(`${from}${suffix}`)) copyFileSync(`${from}${suffix}`, `${to}${suffix}`);
+        rmSync(`${copyPath}${suffix}`, { force: true });
+        if (existsSync(`${sourcePath}${suffix}`)) copyFileSync(`${sourcePath}${suffix}`, `${copyPath}${suffix}`);
       }
     }
     return tempDir;

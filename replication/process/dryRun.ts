@@ -8,7 +8,7 @@ import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
 import type { ChangeEvent, ChangeType } from '../messages/change.ts';
-import { losersOf } from '../messages/versions.ts';
+import { losingVersions } from '../messages/versions.ts';
 import { resolveAllConflicts } from '../replica/conflicts.ts';
 import { createReplicaContext, type ReplicaContext } from '../replica/context.ts';
 import { noLimit } from '../replica/pagination.ts';
@@ -33,8 +33,8 @@ interface DryRunOptions extends Pick<ReplicaContext, 'coordinator' | 'share' | '
   readonly signal: AbortSignal;
 }
 
-const toPlannedAction = (would: PlannedAction['would'], { file, region, type }: ChangeEvent): PlannedAction => ({
-  would,
+const toPlannedAction = (action: PlannedAction['would'], { file, region, type }: ChangeEvent): PlannedAction => ({
+  would: action,
   type: file.kind === 'deleted' ? 'DELETE' : type,
   path: file.path,
   region,
@@ -57,18 +57,18 @@ export const planDryRun = async (options: DryRunOptions): Promise<readonly Plann
     const world = { clock, log: silentLog, metrics: createMetrics(), actor: () => noopActor } as unknown as ActorWorld;
     await checkJoinable(context);
     await scanAll(world, context, signal);
-    for (let isMore = true; isMore; ) {
-      ({ isMore } = await fetchMessages(world, context));
+    for (let hasMoreWork = true; hasMoreWork; ) {
+      ({ hasMoreWork } = await fetchMessages(world, context));
       await mergeFetchedChanges(world, context);
     }
     await resolveAllConflicts(world, context);
     const { records } = replica;
     return [
-      ...records.queue.ready(clock.now(), noLimit, true).map(({ change }) => toPlannedAction('send', change)),
+      ...records.queue.listReady(clock.now(), noLimit, 'age').map(({ change }) => toPlannedAction('send', change)),
       ...records.pendingWrites('', noLimit).map(({ versions }) => toPlannedAction('write', versions[0])),
       ...records
         .conflicts(noLimit)
-        .flatMap(({ versions }) => losersOf(versions).map((loser) => toPlannedAction('conflict', loser))),
+        .flatMap(({ versions }) => losingVersions(versions).map((loser) => toPlannedAction('conflict', loser))),
     ];
   } finally {
     tables.close();

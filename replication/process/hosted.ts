@@ -23,7 +23,7 @@ interface JoinParameters {
   /** The replica's name, key, servers and pinned CA. */
   readonly regionFile: RegionFile;
   /** Whether the user chose the name. */
-  readonly isChosen: boolean;
+  readonly isNameExplicit: boolean;
   readonly secret: Uint8Array;
 }
 
@@ -35,24 +35,24 @@ export const defaultRegionName = (): string => toClusterName(hostname().split('.
  * @throws ReplicationError `INVITATION_OVER`, `REGION_TAKEN`; BusUnavailableError
  */
 export const joinHost = async (
-  { regionFile, isChosen, secret }: JoinParameters,
+  { regionFile, isNameExplicit, secret }: JoinParameters,
   clock: Clock,
 ): Promise<HostReply<'join'>> => {
-  const { authority = '', key, nats = '', region } = regionFile;
+  const { authority: caKeyHex = '', key, nats = '', region } = regionFile;
   const credentials = invitationCredentials(secret);
-  const open = createConnector(
-    { servers: nats, seed: credentials.seed, tls: pinnedTls(fromHex(authority)), node: region, echo: false },
+  const connect = createConnector(
+    { servers: nats, seed: credentials.seed, tls: pinnedTls(fromHex(caKeyHex)), node: region, echo: false },
     () => retryMs,
   );
-  const request = { region, isChosen, key: nkeyOf(fromHex(key)).publicKey };
+  const request = { region, isChosen: isNameExplicit, key: nkeyOf(fromHex(key)).publicKey };
   const join = async (): Promise<HostReply<'join'>> => {
-    const connection = await open();
+    const connection = await connect();
     return requestJoin(connection, credentials.publicKey, request).finally(() => connection.close());
   };
   // Bound the retries by a deadline, because behind a firewall every attempt times out.
-  const endMs = clock.elapsed() + admissionTimeoutMs;
+  const deadlineMs = clock.elapsed() + admissionTimeoutMs;
   const mayBeReloading = (error: unknown): boolean =>
-    error instanceof BusDeniedError || (error instanceof BusUnavailableError && clock.elapsed() < endMs);
+    error instanceof BusDeniedError || (error instanceof BusUnavailableError && clock.elapsed() < deadlineMs);
   return retryAcrossReloads(join, mayBeReloading).catch((error: unknown) => {
     throw error instanceof BusDeniedError ? new ReplicationError('INVITATION_OVER', invitationExpiredText) : error;
   });

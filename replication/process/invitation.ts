@@ -3,8 +3,10 @@
  * region, servers and a checksum in base32, then `1`. For an encrypted share, the server holds the share key encrypted
  * with that secret until the invitation is used.
  *
- * The `isochron2` format adds a CA key after the secret, and is used for features added in version 0.4. If the CA
- * key is present, the server is run by `isochron replicate serve`, which accepts credentials derived from the secret.
+ * The `isochron2` format adds a CA key after the secret, and is used for features added in version 0.4. If the CA key
+ * is present, the server is run by `isochron replicate serve`, which accepts credentials derived from the secret.
+ *
+ * A `share` is a sync group, and a `region` is the name of a replica. `authority` is the CA's public key.
  */
 
 import { UsageError } from '../../cluster/errors.ts';
@@ -60,11 +62,17 @@ const retryHint = 'copy the whole line again, or create a new one with: isochron
 
 // ── Encoding
 
-export const encodeInvitation = ({ authority, nats, region = '', secret = emptyBytes, share }: Invitation): string => {
+export const encodeInvitation = ({
+  authority: caKey,
+  nats,
+  region = '',
+  secret = emptyBytes,
+  share,
+}: Invitation): string => {
   const fields = utf8([share, region, nats].join(' '));
-  const caKeyField = authority === undefined ? emptyBytes : withLengthPrefix(authority);
+  const caKeyField = caKey === undefined ? emptyBytes : withLengthPrefix(caKey);
   const body = concatBytes(withLengthPrefix(secret), caKeyField, fields);
-  const version = authority === undefined ? 1 : 2;
+  const version = caKey === undefined ? 1 : 2;
   return `isochron${version}${toBase32(concatBytes(body, sha256(body).subarray(0, checksumBytes))).toLowerCase()}1`;
 };
 
@@ -79,7 +87,7 @@ const readLengthPrefixed = (bytes: Uint8Array) => {
  * @throws UsageError if it is incomplete or corrupt
  */
 export const parseInvitation = (text: string): Invitation => {
-  const [, version, line = '', terminator] = /isochron([1-9])([a-z2-7]*)(1?)/.exec(alphanumericsOf(text)) ?? [];
+  const [, version, line = '', terminator] = /isochron([1-9])([a-z2-7]*)(1?)/.exec(keepAlphanumerics(text)) ?? [];
   if (version === undefined) throw new UsageError(notAnInvitationMessage);
   if (Number(version) > 2)
     throw new UsageError('this invitation is from a newer version of isochron: upgrade this machine first');
@@ -92,21 +100,27 @@ export const parseInvitation = (text: string): Invitation => {
   )
     throw new UsageError(`a character in the invitation is missing or wrong: ${retryHint}`);
   const { field: secret, rest } = readLengthPrefixed(body);
-  const { field: authority, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
+  const { field: caKey, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
   const [share = '', region = '', nats = ''] = fromUtf8(fields).split(' ');
-  // Both values are untrusted input and appear in messages.
+  // Validate the share name and the servers, because they are untrusted input that is later printed in messages.
   if (!regionPattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
-  const nonEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
-  return { share, nats, region: region || undefined, secret: nonEmpty(secret), authority: nonEmpty(authority) };
+  const undefinedIfEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
+  return {
+    share,
+    nats,
+    region: region || undefined,
+    secret: undefinedIfEmpty(secret),
+    authority: undefinedIfEmpty(caKey),
+  };
 };
 
 /** Whether a command-line argument is an invitation, rather than a path. */
 export const looksLikeInvitation = (text: string): boolean => /^isochron[1-9][a-z2-7]{20,}1?$/.test(text);
 
 /** Whether the invitation is incomplete and may continue on the next line. */
-export const isIncomplete = (text: string): boolean => /isochron[12][a-z2-7]*$/.test(alphanumericsOf(text));
+export const isIncomplete = (text: string): boolean => /isochron[12][a-z2-7]*$/.test(keepAlphanumerics(text));
 
-const alphanumericsOf = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
+const keepAlphanumerics = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
 
 // ── Inviting ────────────────────────────────────────────────────────────────
 
@@ -166,20 +180,20 @@ export const joinCommand = (share: string, line: string): string => `isochron re
 export const createInvitation = async (
   coordinator: Coordinator,
   regionFile: RegionFile,
-  { may = 'write', ...target }: InviteOptions,
+  { may: accessLevel = 'write', ...target }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs?: number }> => {
   const { oldKeys, share, shareKey } = regionFile;
   if (coordinator.askHost !== undefined)
-    return inviteHosted(coordinator.askHost, regionFile, { ...target, may }, random);
+    return inviteHosted(coordinator.askHost, regionFile, { ...target, may: accessLevel }, random);
   const secret = random.bytes(secretBytes);
   const sealer = createInvitationSealer(secret, share, random);
-  if (may === 'read')
+  if (accessLevel === 'read')
     throw new ReplicationError(
       'NOT_ALLOWED',
       `isochron does not manage the credentials at ${target.nats}, so only its owner can grant read-only access. Read-only invitations need a server run by isochron replicate serve`,
     );
-  if ((await coordinator.entry(regionEntryKey(regionFile.region))) === undefined)
+  if ((await coordinator.getEntry(regionEntryKey(regionFile.region))) === undefined)
     throw new ReplicationError(
       'SHARE_MISSING',
       `'${regionFile.region}' has not joined '${share}' at ${target.nats} yet: replicate the folder first, or specify its server with --nats`,
@@ -188,7 +202,7 @@ export const createInvitation = async (
   if (shareKey === undefined) return { line: encodeInvitation({ ...target, share }) };
   const key = invitationEntryKey(sealer);
   await coordinator.setEntry(key, sealKeys(sealer, regionFile) ?? '', 0);
-  const nowMs = (await coordinator.entry(key))?.storedMs ?? 0;
+  const nowMs = (await coordinator.getEntry(key))?.storedMs ?? 0;
   await removeOldInvitations(coordinator, nowMs);
   // Version 0.3 supports only one key, so a rotated share needs the `isochron2` format.
   const line = encodeInvitation({
@@ -204,18 +218,18 @@ export const createInvitation = async (
 export const inviteHosted = async (
   askHost: RequestHost,
   regionFile: ShareKeys & Pick<RegionFile, 'authority' | 'share'>,
-  { may = 'write', nats, region }: InviteOptions,
+  { may: accessLevel = 'write', nats, region }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs: number }> => {
-  const { authority = '', share } = regionFile;
+  const { authority: caKey = '', share } = regionFile;
   const secret = random.bytes(secretBytes);
   const shareKey = sealKeys(createInvitationSealer(secret, share, random), regionFile);
-  const invitation = { key: invitationCredentials(secret).publicKey, may, ...(region && { region }) };
+  const invitation = { key: invitationCredentials(secret).publicKey, may: accessLevel, ...(region && { region }) };
   const { untilMs } = await askHost({
     ask: 'invite',
     invitation: { ...invitation, ...(shareKey && { shareKey }) },
   });
-  return { line: encodeInvitation({ nats, region, share, secret, authority: fromHex(authority) }), untilMs };
+  return { line: encodeInvitation({ nats, region, share, secret, authority: fromHex(caKey) }), untilMs };
 };
 
 /**
@@ -228,7 +242,7 @@ const checkNameAvailable = async (
   region: string,
   publicKey?: string,
 ): Promise<void> => {
-  const entry = await coordinator.entry(regionEntryKey(region));
+  const entry = await coordinator.getEntry(regionEntryKey(region));
   if (entry !== undefined && entry.text !== publicKey)
     throw new ReplicationError(
       'REGION_TAKEN',
@@ -241,7 +255,7 @@ const checkNameAvailable = async (
 interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
   readonly folder: string;
   readonly invitation: Invitation;
-  /** Overrides the value in the invitation. */
+  /** The replica name from the command line, which overrides the name in the invitation. */
   readonly region: string | undefined;
   readonly nats: string | undefined;
   readonly clock: Clock;
@@ -268,27 +282,30 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
   const { folder, invitation, random, strategy } = options;
   const { share } = invitation;
   const existingFile = isReplicated(folder) ? readRegionFile(folder) : undefined;
-  const { authority } = invitation;
-  const invitedServer = { authority: authority && toHex(authority), nats: serverUrlsOf(invitation) };
+  const { authority: caKey } = invitation;
+  const invitedServer = { authority: caKey && toHex(caKey), nats: serverUrlsOf(invitation) };
   const nats = options.nats === undefined ? invitedServer.nats : resolveHostedServers(options.nats, invitedServer);
   const chosenRegion = options.region ?? (existingFile === undefined ? invitation.region : undefined);
-  const region =
-    chosenRegion ?? (existingFile === undefined && authority !== undefined ? defaultRegionName() : undefined);
+  const region = chosenRegion ?? (existingFile === undefined && caKey !== undefined ? defaultRegionName() : undefined);
   const regionFile = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
   if (existingFile !== undefined && hasSynced(options, existingFile)) {
-    // The folder may have been removed from the share and invited again.
+    // Join again, because the folder may have been removed from the share and then reinvited.
     if (isSameHostedShare(existingFile, invitation))
-      return prepareHostedJoin(options, { ...existingFile, nats }, true, true);
-    if (authority === undefined && existingFile.nats === nats)
+      return prepareHostedJoin(options, { ...existingFile, nats }, { isNameExplicit: true, wasMember: true });
+    if (caKey === undefined && existingFile.nats === nats)
       return { regionFile: existingFile, join: async () => undefined };
     throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
   }
-  if (authority !== undefined)
-    return prepareHostedJoin(options, { ...regionFile, authority: toHex(authority) }, chosenRegion !== undefined);
+  if (caKey !== undefined)
+    return prepareHostedJoin(
+      options,
+      { ...regionFile, authority: toHex(caKey) },
+      { isNameExplicit: chosenRegion !== undefined },
+    );
   const plainCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
-  const acceptance =
-    invitation.secret === undefined ? undefined : await prepareAcceptance(plainCoordinator, options, existingFile);
-  const joinedRegionFile = { ...regionFile, ...acceptance?.keys };
+  const redemption =
+    invitation.secret === undefined ? undefined : await prepareRedemption(plainCoordinator, options, existingFile);
+  const joinedRegionFile = { ...regionFile, ...redemption?.keys };
   const coordinator = withEncryption(plainCoordinator, joinedRegionFile, random);
   await checkJoinable({ coordinator, share, strategy });
   await checkNameAvailable(
@@ -298,7 +315,7 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
     nkeyOf(fromHex(joinedRegionFile.key)).publicKey,
   );
   const join = async (): Promise<void> => {
-    await acceptance?.use();
+    await redemption?.redeem();
     writeRegionFile(folder, joinedRegionFile);
     await plainCoordinator.close();
   };
@@ -306,21 +323,19 @@ export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> =
 };
 
 /** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */
-const serverUrlsOf = ({ authority, nats }: Invitation): string =>
-  authority === undefined ? nats : toTlsUrls(withLoopbackIfLocal(nats.split(',')));
+const serverUrlsOf = ({ authority: caKey, nats }: Invitation): string =>
+  caKey === undefined ? nats : toTlsUrls(withLoopbackIfLocal(nats.split(',')));
 
-const isSameHostedShare = (existingFile: RegionFile, { authority, share }: Invitation): boolean =>
-  authority !== undefined && existingFile.share === share && existingFile.authority === toHex(authority);
+const isSameHostedShare = (existingFile: RegionFile, { authority: caKey, share }: Invitation): boolean =>
+  caKey !== undefined && existingFile.share === share && existingFile.authority === toHex(caKey);
 
 /**
  * Joins through the host, which issues credentials and the keys of an encrypted share.
- * @param wasMember whether the folder has been in the share before
  */
 const prepareHostedJoin = (
   options: JoinOptions,
   regionFile: RegionFile,
-  isChosen: boolean,
-  wasMember = false,
+  { isNameExplicit, wasMember = false }: { readonly isNameExplicit: boolean; readonly wasMember?: boolean },
 ): PreparedJoin => {
   const { clock, coordinator, folder, invitation, random } = options;
   const { secret = emptyBytes, share } = invitation;
@@ -328,8 +343,8 @@ const prepareHostedJoin = (
   const join = async (): Promise<void> => {
     // Persist the key first, so that the command can be retried if the reply is lost.
     if (!wasMember) writeRegionFile(folder, regionFile);
-    const reply = await joinHost({ regionFile, isChosen, secret }, clock).catch((error: unknown) => {
-      // A former member continues with its existing credentials.
+    const reply = await joinHost({ regionFile, isNameExplicit, secret }, clock).catch((error: unknown) => {
+      // If the folder has synced before, ignore the failure and continue with its existing credentials.
       if (wasMember) return undefined;
       if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);
       throw error;
@@ -357,7 +372,7 @@ const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): bool
 };
 
 /** Returns the keys of an encrypted share, and a function that redeems the invitation. */
-const prepareAcceptance = async (
+const prepareRedemption = async (
   plainCoordinator: Coordinator,
   options: JoinOptions,
   existingFile: RegionFile | undefined,
@@ -370,15 +385,15 @@ const prepareAcceptance = async (
     'INVITATION_OVER',
     `this invitation is no longer valid at ${options.nats ?? invitation.nats}: it was used, or is more than a day old. Create a new one with: isochron replicate invite`,
   );
-  const entry = await plainCoordinator.entry(key);
+  const entry = await plainCoordinator.getEntry(key);
   if (entry !== undefined && entry.storedMs >= clock.now() - invitationLifetimeMs) {
-    const use = async (): Promise<void> => {
+    const redeem = async (): Promise<void> => {
       if (!(await plainCoordinator.removeEntry(key, entry.revision))) throw expiredError;
     };
-    return { keys: unsealKeys(sealer, entry.text), use };
+    return { keys: unsealKeys(sealer, entry.text), redeem };
   }
-  // This folder may have already redeemed the invitation but not synced yet.
+  // The invitation is gone. If this folder redeemed it in an earlier attempt, continue with the keys saved then.
   if (existingFile?.shareKey === undefined) throw expiredError;
   const { oldKeys, shareKey } = existingFile;
-  return { keys: { shareKey, ...(oldKeys && { oldKeys }) }, use: async () => undefined };
+  return { keys: { shareKey, ...(oldKeys && { oldKeys }) }, redeem: async () => undefined };
 };

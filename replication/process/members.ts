@@ -1,4 +1,6 @@
-/** Lists and removes the members of a share. */
+/**
+ * Lists and removes the members of a sync group (`share`). Each member is a replica, identified by its `region` name.
+ */
 import { encodeCborArray } from '../../bus/codec.ts';
 import { fromHex } from '../../protocol/bytes.ts';
 import { ed25519Sign } from '../../protocol/crypto.ts';
@@ -46,32 +48,37 @@ type LocalIdentity = Pick<RegionFile, 'key' | 'nats' | 'region' | 'share'>;
 const listMemberNames = async (coordinator: Coordinator): Promise<readonly string[]> => {
   const prefix = regionEntryKey('');
   return coordinator.members === undefined
-    ? (await coordinator.keys(prefix)).map((key) => key.slice(prefix.length))
+    ? (await coordinator.listEntryKeys(prefix)).map((key) => key.slice(prefix.length))
     : [...(await coordinator.members()).keys()];
 };
 
 export const fetchMembers = async (
   coordinator: Coordinator,
-  localRegion: LocalIdentity,
+  localReplica: LocalIdentity,
   clock: Pick<Clock, 'now'>,
 ): Promise<ShareMembers> => {
   const host = await coordinator.askHost?.({ ask: 'state' });
   const accessList =
     host?.people ?? (await listMemberNames(coordinator)).map((region) => ({ region, may: 'write' as const }));
-  const people: Member[] = [];
-  for (const { may, region } of accessList) {
-    const entry = await coordinator.entry(`${stateKeyPrefix}${region}`);
+  const members: Member[] = [];
+  for (const { may: accessLevel, region } of accessList) {
+    const entry = await coordinator.getEntry(`${stateKeyPrefix}${region}`);
     const atMs = entry?.storedMs;
     const isRunning = atMs !== undefined && isOnline({ ...parseRegionState(entry?.text), atMs }, clock.now());
-    people.push({
+    members.push({
       region,
-      may,
-      isSelf: region === localRegion.region,
+      may: accessLevel,
+      isSelf: region === localReplica.region,
       isRunning,
       ...(atMs === undefined ? {} : { atMs }),
     });
   }
-  return { share: localRegion.share, isOwnServer: host !== undefined, mayInvite: host?.may !== 'read', people };
+  return {
+    share: localReplica.share,
+    isOwnServer: host !== undefined,
+    mayInvite: host?.may !== 'read',
+    people: members,
+  };
 };
 
 // ── Removing a member
@@ -83,62 +90,62 @@ export const fetchMembers = async (
  */
 export const removeRegion = async (
   coordinator: Coordinator,
-  localRegion: LocalIdentity,
+  localReplica: LocalIdentity,
   region: string,
   clock: Pick<Clock, 'now'>,
 ): Promise<RemovalResult> => {
-  const { share } = localRegion;
-  const { isOwnServer, mayInvite, people } = await fetchMembers(coordinator, localRegion, clock);
+  const { share } = localReplica;
+  const { isOwnServer: isHosted, mayInvite, people: members } = await fetchMembers(coordinator, localReplica, clock);
   if (!mayInvite)
     throw new ReplicationError(
       'NOT_ALLOWED',
       `this folder has read-only access to '${share}', so it cannot remove members`,
     );
-  if (region === localRegion.region)
+  if (region === localReplica.region)
     throw new ReplicationError(
       'NOT_ALLOWED',
       `'${region}' is this folder's own replica: to leave the sync group, stop syncing and move .isochron/ out of the folder`,
     );
-  if (!people.some((member) => member.region === region)) {
-    const otherNames = people.flatMap((member) => (member.isSelf ? [] : [member.region]));
+  if (!members.some((member) => member.region === region)) {
+    const otherNames = members.flatMap((member) => (member.isSelf ? [] : [member.region]));
     throw new ReplicationError(
       'REGION_UNKNOWN',
       `'${share}' has no member '${region}'; other members: ${otherNames.join(', ') || 'none'}`,
     );
   }
   const isEncrypted = coordinator.rotateKey !== undefined;
-  if (!isOwnServer && !isEncrypted)
+  if (!isHosted && !isEncrypted)
     throw new ReplicationError(
       'NOT_ALLOWED',
-      `'${share}' is not encrypted, and isochron does not manage the credentials at ${localRegion.nats ?? 'its server'}: only the owner of that server can remove '${region}', by revoking its credentials`,
+      `'${share}' is not encrypted, and isochron does not manage the credentials at ${localReplica.nats ?? 'its server'}: only the owner of that server can remove '${region}', by revoking its credentials`,
     );
-  // Two removals may race. The loser reloads the member list and retries.
-  while (isEncrypted && !(await rotateKey(coordinator, localRegion, region, clock.now())));
+  // The key rotation fails if another removal rotated the key first, so retry with the updated member list.
+  while (isEncrypted && !(await tryRotateKey(coordinator, localReplica, region, clock.now())));
   await coordinator.askHost?.({ ask: 'remove', region });
   // Delete the member's entries, so that other replicas stop waiting for it.
   for (const key of [`${stateKeyPrefix}${region}`, `clock.${region}`]) {
-    const entry = await coordinator.entry(key);
+    const entry = await coordinator.getEntry(key);
     if (entry !== undefined) await coordinator.removeEntry(key, entry.revision);
   }
   return {
     region,
-    ended: [...(isOwnServer ? (['login'] as const) : []), ...(isEncrypted ? (['key'] as const) : [])],
-    notes: removalNotes(region, isOwnServer, localRegion.nats),
+    ended: [...(isHosted ? (['login'] as const) : []), ...(isEncrypted ? (['key'] as const) : [])],
+    notes: removalNotes(region, isHosted, localReplica.nats),
   };
 };
 
-const removalNotes = (region: string, isOwnServer: boolean, nats = 'the server'): readonly string[] => [
+const removalNotes = (region: string, isHosted: boolean, nats = 'the server'): readonly string[] => [
   `'${region}' keeps its current copy of the files and can still read them; change any passwords that they contain.`,
-  ...(isOwnServer
+  ...(isHosted
     ? []
     : [
         `It can still log in to ${nats}, where it can delete stored data and see who is active: ask the owner of that server to revoke its credentials.`,
       ]),
 ];
 
-const rotateKey = async (
+const tryRotateKey = async (
   coordinator: Coordinator,
-  localRegion: LocalIdentity,
+  localReplica: LocalIdentity,
   removedRegion: string,
   nowMs: number,
 ): Promise<boolean> => {
@@ -148,7 +155,7 @@ const rotateKey = async (
   const members = new Map([...publicKeys].filter(([region]) => region !== removedRegion));
   const outdatedRegions: string[] = [];
   for (const region of members.keys()) {
-    const entry = await coordinator.entry(`${stateKeyPrefix}${region}`);
+    const entry = await coordinator.getEntry(`${stateKeyPrefix}${region}`);
     const isInactive = entry === undefined || entry.storedMs < nowMs - inactiveAfterMsDefault;
     if (!isInactive && parseRegionState(entry.text)?.learnsKeys !== true) outdatedRegions.push(region);
   }
@@ -158,7 +165,7 @@ const rotateKey = async (
       `update isochron on ${outdatedRegions.join(', ')} first, and run it there once: the installed version cannot read data encrypted with a new key. Nothing has been changed`,
     );
   if ((await coordinator.rotateKey?.(members)) === false) return false;
-  await announceNewKey(coordinator, localRegion);
+  await announceNewKey(coordinator, localReplica);
   return true;
 };
 

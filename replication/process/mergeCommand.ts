@@ -9,9 +9,9 @@ import type { BranchConflict } from '../replica/git/repositories.ts';
  * holds both users' files and git does not merge over uncommitted changes. If there is nothing to commit, the command
  * continues.
  */
-export const mergeCommand = (folder: string, { others, repository }: BranchConflict): string => {
+export const mergeCommand = (folder: string, { others: losers, repository }: BranchConflict): string => {
   const isBare = /\.git$/.test(repository);
-  const names = others.map(({ name }) => shellQuote(isBare ? `origin/${name}` : name));
+  const names = losers.map(({ name }) => shellQuote(isBare ? `origin/${name}` : name));
   const merges = names.map((name) => `git merge --no-edit ${name}`);
   // A bare repository has no working tree, so the merge runs in a clone.
   if (isBare) return ['git fetch', ...merges].join('; ');
@@ -28,9 +28,9 @@ export const mergeCommand = (folder: string, { others, repository }: BranchConfl
  * temporary copy of the repository. The command then deletes the losing `tables.list` copy, which resolves the
  * conflict. Returns undefined if no such copy remains.
  */
-export const recoverCommand = (folder: string, { directory, others }: ReftableConflict): string | undefined => {
-  if (others.length === 0) return undefined;
-  const steps = others.flatMap(({ name }) => {
+export const recoverCommand = (folder: string, { directory, others: losers }: ReftableConflict): string | undefined => {
+  if (losers.length === 0) return undefined;
+  const steps = losers.flatMap(({ name }) => {
     const prefix = name.slice(name.indexOf('conflict-'));
     const listPath = shellQuote(`reftable/${name}`);
     return [

@@ -1,4 +1,7 @@
-/** Starts one replica: its folder, database, file watcher and actors. */
+/**
+ * Starts one replica: its folder, database, file watcher and actors. A replica is called a `region` in flags and
+ * identifiers, and its sync group a `share`.
+ */
 
 import { existsSync, statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
@@ -28,7 +31,7 @@ import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { isHostDirectory } from '../host/hostFile.ts';
 import { hashOf } from '../messages/content.ts';
 import type { HostState } from '../messages/hosting.ts';
-import { replicationTree } from '../replica/actors.ts';
+import { defineReplicaSupervisor } from '../replica/actors.ts';
 import {
   type ConflictStrategy,
   type CustomStrategy,
@@ -110,8 +113,9 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
   const { key, region, share } = regionFile;
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
-  const { keepMs } = options;
-  if (keepMs !== undefined) await replica.tables.write(() => replica.records.setMetadata(retentionKey, keepMs));
+  const { keepMs: retentionMs } = options;
+  if (retentionMs !== undefined)
+    await replica.tables.write(() => replica.records.setMetadata(retentionKey, retentionMs));
   if (options.only?.length) restrictToSubfolders(folder, options.only);
   const disk = new NodeDisk(folder, { clock, history: replica.history });
   const coordinator = await options.coordinator(regionFile);
@@ -146,10 +150,10 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
     inspect: options.inspect?.(context),
   };
   const watchDisk = watchFolder(disk, (error) => world.log.warn('watch_failed', { error: errorText(error) }));
-  const tree = replicationTree(context, watchDisk);
+  const tree = defineReplicaSupervisor(context, watchDisk);
   const system: RegionSystem = options.supervise?.(tree, world) ?? (await createSystem({ tree, world }));
   context.allowDeletions = () => {
-    context.deletionGuard.allow();
+    context.deletionGuard.confirm();
     disk.acceptMasks();
     system.actor('folder').send({ type: 'operator.rescan' });
     return context.deletionGuard.heldCount;
@@ -238,7 +242,7 @@ const startHealthServer = async (
 
 // ── Custom conflict strategies
 
-const hashChars = 8;
+const strategyHashChars = 8;
 
 /**
  * Parses a strategy: `lww`, `fork` or the path of a module.
@@ -253,5 +257,5 @@ export const loadConflictStrategy = async (text: string, cwd: string): Promise<C
   const { choose }: Partial<CustomStrategy> = await importFile(file);
   if (typeof choose !== 'function') throw new FileError(file, '', 'does not export a `choose` function');
   // The name includes a content hash, so that all replicas must use the same version of the module.
-  return { name: `${basename(file)} (${hashOf(utf8(readText(file))).slice(0, hashChars)})`, choose };
+  return { name: `${basename(file)} (${hashOf(utf8(readText(file))).slice(0, strategyHashChars)})`, choose };
 };

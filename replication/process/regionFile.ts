@@ -1,4 +1,7 @@
-/** `.isochron/region.json` holds a folder's identity: its region name, share and keys. */
+/**
+ * `.isochron/region.json` holds a folder's identity: its replica name (`region`), its sync group (`share`) and its
+ * keys.
+ */
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname, join, relative, sep } from 'node:path';
 import { z } from 'zod';
@@ -98,10 +101,10 @@ export interface RegionSettings {
 /** Resolves `--nats` for a hosted server. A new address without a port keeps the previous port. */
 export const resolveHostedServers = (
   nats: string,
-  { authority, nats: storedUrls }: Pick<RegionFile, 'authority' | 'nats'>,
+  { authority: caKeyHex, nats: storedUrls }: Pick<RegionFile, 'authority' | 'nats'>,
 ): string => {
   const port = /:(\d+)(?:,|$)/.exec(storedUrls ?? '')?.[1];
-  if (authority === undefined || port === undefined) return nats;
+  if (caKeyHex === undefined || port === undefined) return nats;
   return toTlsUrls(splitServerUrls(nats).map((url) => withPort(url.replace(/^\w+:\/\//, ''), Number(port))));
 };
 

@@ -15,13 +15,13 @@ import { ReplicationError, simplifyErrorText } from '../messages/errors.ts';
 import { readAndHash } from '../replica/disk.ts';
 import { explainNoVersion, peerUploadTimeoutMs, type RestoreResult } from '../replica/history/restoring.ts';
 import {
+  buildPointInTimeView,
   destinationPathOf,
   findLocalReaders,
   type RestoreContext,
   type RestorePreview,
   type RestoreRequest,
   type TaskContext,
-  viewAtTime,
 } from '../replica/history/rewinding.ts';
 import { Yielder } from '../replica/yielder.ts';
 
@@ -37,22 +37,22 @@ export const restoreOutside = async (
   context: TaskContext,
 ): Promise<RestoreResult> => {
   const yielder = new Yielder(context.clock, context.signal);
-  const { files } = await viewAtTime(restoreContext, request, yielder);
+  const { files } = await buildPointInTimeView(restoreContext, request, yielder);
   if (files.length === 0) throw new ReplicationError('VERSION_UNKNOWN', explainNoVersion(restoreContext, request.path));
   const result = { restored: [] as string[], same: 0, failed: [] as { path: string; reason: string }[] };
   // Request all missing content up front. Other replicas can then upload it while the first files are being written,
   // and the timeout applies only once.
-  const missing = files.filter((file) => findLocalReaders(restoreContext, file).length === 0);
+  const missingFiles = files.filter((file) => findLocalReaders(restoreContext, file).length === 0);
   const deadline = { endMs: context.clock.elapsed() + peerUploadTimeoutMs };
-  for (const { hash, size } of missing) restoreContext.downloads?.missing.set(hash, size);
+  for (const { hash, size } of missingFiles) restoreContext.downloads?.missingBlobs.set(hash, size);
   try {
     for (const file of files) {
       const path = destinationPathOf(request, file);
       try {
-        const existing = await compareExisting(path, file, yielder);
-        if (existing === 'other')
+        const comparison = await compareExisting(path, file, yielder);
+        if (comparison === 'different')
           throw new Error('another file exists there, and files outside the synced folder are never overwritten');
-        if (existing === 'same') result.same++;
+        if (comparison === 'same') result.same++;
         else {
           await createFileAtomically(path, file, (writePiece) =>
             readContent(restoreContext, file, writePiece, yielder, { ...context, deadline }),
@@ -65,7 +65,7 @@ export const restoreOutside = async (
       }
     }
   } finally {
-    for (const { hash } of files) restoreContext.downloads?.missing.delete(hash);
+    for (const { hash } of files) restoreContext.downloads?.missingBlobs.delete(hash);
   }
   const isNewer = files.some((file) => file.path === request.path && file.modifiedMs > request.atMs);
   return { ...result, coming: [], newer: [], removed: [], isNewer };
@@ -78,11 +78,11 @@ export const previewOutside = async (
 ): Promise<RestorePreview> => {
   const yielder = new Yielder(context.clock, context.signal);
   const preview = { missing: [] as string[], same: 0, elsewhere: 0 };
-  for (const file of (await viewAtTime(restoreContext, request, yielder)).files) {
+  for (const file of (await buildPointInTimeView(restoreContext, request, yielder)).files) {
     const path = destinationPathOf(request, file);
-    const existing = await compareExisting(path, file, yielder);
-    if (existing === 'same') preview.same++;
-    if (existing !== 'nothing') continue;
+    const comparison = await compareExisting(path, file, yielder);
+    if (comparison === 'same') preview.same++;
+    if (comparison !== 'absent') continue;
     preview.missing.push(path);
     if (findLocalReaders(restoreContext, file).length === 0) preview.elsewhere++;
   }
@@ -93,21 +93,21 @@ const compareExisting = async (
   path: string,
   file: FileMetadata,
   yielder: Yielder,
-): Promise<'nothing' | 'same' | 'other'> => {
+): Promise<'absent' | 'same' | 'different'> => {
   const stats = lstatSync(path, { throwIfNoEntry: false });
-  if (stats === undefined) return 'nothing';
-  if (!stats.isFile() || stats.size !== file.size) return 'other';
+  if (stats === undefined) return 'absent';
+  if (!stats.isFile() || stats.size !== file.size) return 'different';
   const hash = await readAndHash(file.size, (offset, length) => readPart(path, offset, length), yielder);
-  return hash === file.hash ? 'same' : 'other';
+  return hash === file.hash ? 'same' : 'different';
 };
 
 type WritePiece = (offset: number, piece: Uint8Array) => Promise<void>;
 
-/** Creates the file atomically. */
+/** Writes a temporary file and then moves it into place, without overwriting an existing file. */
 const createFileAtomically = async (
   path: string,
   file: FileMetadata,
-  fill: (writePiece: WritePiece) => Promise<void>,
+  writeContent: (writePiece: WritePiece) => Promise<void>,
 ): Promise<void> => {
   mkdirSync(dirname(path), { recursive: true });
   const tempDir = mkdtempSync(join(dirname(path), '.isochron-restore-'));
@@ -119,7 +119,7 @@ const createFileAtomically = async (
         writtenBytes += (await handle.write(piece, writtenBytes, piece.length - writtenBytes, offset + writtenBytes))
           .bytesWritten;
     };
-    await fill(writePiece).finally(() => handle.close());
+    await writeContent(writePiece).finally(() => handle.close());
     setTimes(tempFile, file);
     if (!moveIfAbsent(tempFile, path)) throw new Error('another file was created there in the meantime');
   } finally {
@@ -142,27 +142,27 @@ const readContent = async (
     if ((await readAndHash(size, read, yielder, writePiece)) === hash) return;
   const blob = await loadWhenAvailable(restoreContext, file, hash, context);
   if (size <= pieceBytes) return writePiece(0, blob);
-  for (const [index, name] of decodePieceList(blob).entries())
-    await writePiece(index * pieceBytes, await loadWhenAvailable(restoreContext, file, name, context));
+  for (const [index, blobHash] of decodePieceList(blob).entries())
+    await writePiece(index * pieceBytes, await loadWhenAvailable(restoreContext, file, blobHash, context));
 };
 
 const loadWhenAvailable = async (
-  { coordinator, downloads, peers, publishRequests }: RestoreContext,
+  { coordinator, downloads, peers, publishMissingBlobs: publishRequests }: RestoreContext,
   file: FileMetadata,
-  name: string,
+  blobHash: string,
   { clock, deadline, signal }: DownloadContext,
 ): Promise<Uint8Array> => {
   if (coordinator === undefined)
     throw new Error('its content is not on this disk; retry while isochron replicate is running');
   for (;;) {
-    const content = await coordinator.load(name);
-    if (content !== undefined && hashOf(content) === name) {
+    const content = await coordinator.loadBlob(blobHash);
+    if (content !== undefined && hashOf(content) === blobHash) {
       deadline.endMs = clock.elapsed() + peerUploadTimeoutMs;
       return content;
     }
     if (!peers?.size || clock.elapsed() > deadline.endMs)
       throw new Error('its content is not on this disk, and no other computer has sent it');
-    downloads?.missing.set(file.hash, file.size);
+    downloads?.missingBlobs.set(file.hash, file.size);
     publishRequests?.();
     await delay(clock, retryMs, signal);
   }

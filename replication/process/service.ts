@@ -21,14 +21,14 @@ const forwardedEnvNames = [
   ...credentialEnvVars,
 ];
 
-/** systemd discards a line that contains a Unicode noncharacter. */
-const unprintable = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
+/** Characters that must be escaped in a unit file. systemd discards a line that contains a Unicode noncharacter. */
+const unprintablePattern = /[\p{Cc}\p{Noncharacter_Code_Point}]/gu;
 
 const hexEscape = (text: string): string => Buffer.from(text).toString('hex').replace(/../g, '\\x$&');
 
 /** Quotes a word according to systemd.syntax(7). `%` is escaped because it starts a specifier. */
 const quoteUnitWord = (word: string): string =>
-  `"${word.replace(/["\\]/g, '\\$&').replace(unprintable, hexEscape).replaceAll('%', '%%')}"`;
+  `"${word.replace(/["\\]/g, '\\$&').replace(unprintablePattern, hexEscape).replaceAll('%', '%%')}"`;
 
 /**
  * Quotes a command argument and escapes `$`. systemd expands `$` in arguments, but not in the executable's path or in
@@ -41,11 +41,11 @@ const quoteUnitArgument = (word: string): string => quoteUnitWord(word.replaceAl
  * @throws UsageError if the path contains a control character
  */
 const formatWorkingDirectory = (path: string): string => {
-  if (path.search(unprintable) >= 0)
+  if (path.search(unprintablePattern) >= 0)
     throw new UsageError(
       `--systemd: the current directory ${path} has a line break or another control character in its name, which a systemd unit file cannot contain; run the command from another directory`,
     );
-  // systemd strips trailing spaces, and a trailing backslash would continue the line.
+  // Append `/` after a trailing space, which systemd would strip, or a backslash, which would continue the line.
   return path.replaceAll('%', '%%').replace(/[ \\]$/, '$&/');
 };
 
@@ -56,7 +56,7 @@ interface Service {
   readonly words: readonly string[];
 }
 
-export const renderUnitFile = ({ cwd, env, words }: Service): string => {
+export const renderUnitFile = ({ cwd, env, words: args }: Service): string => {
   const environmentLines = forwardedEnvNames.flatMap((name) =>
     env[name] ? [`Environment=${quoteUnitWord(`${name}=${env[name]}`)}`] : [],
   );
@@ -64,7 +64,7 @@ export const renderUnitFile = ({ cwd, env, words }: Service): string => {
     '[Service]',
     `WorkingDirectory=${formatWorkingDirectory(cwd)}`,
     ...environmentLines,
-    `ExecStart=${[quoteUnitWord(process.execPath), ...[cliMainFile, ...words].map(quoteUnitArgument)].join(' ')}`,
+    `ExecStart=${[quoteUnitWord(process.execPath), ...[cliMainFile, ...args].map(quoteUnitArgument)].join(' ')}`,
     'Restart=on-failure',
     'RestartSec=5',
     '',

@@ -50,28 +50,28 @@ export const watchFolder =
   (onChange, signal) => {
     const rootNode = new WatchNode();
     let canWatch = true;
-    const fail = (error: unknown): void => {
+    const disableNewWatches = (error: unknown): void => {
       if (canWatch) onFailure(error);
       canWatch = false;
     };
-    const start = (folder: string, absolutePath: string, watchNode: WatchNode): FSWatcher =>
+    const startWatcher = (folder: string, absolutePath: string, watchNode: WatchNode): FSWatcher =>
       watch(absolutePath, { recursive: isRecursiveWatch }, (event, fileName) => {
         const name = (fileName ?? '').split(sep).join('/');
         if (event === 'rename') watchNode.removeChild(name);
         // For a name that is not valid NFC, rescan the directory to learn its on-disk spelling.
-        const isPlain = name !== '' && name === name.normalize('NFC') && !name.includes('\ufffd');
-        const path = [folder, isPlain ? name : ''].filter(Boolean).join('/');
+        const isNormalised = name !== '' && name === name.normalize('NFC') && !name.includes('\ufffd');
+        const path = [folder, isNormalised ? name : ''].filter(Boolean).join('/');
         if (disk.locks.trackIfLockFile(path) || !disk.isIgnored(path)) onChange(path);
-      }).on('error', fail);
+      }).on('error', disableNewWatches);
     disk.onList = (folder, absolutePath) => {
       if (isRecursiveWatch && folder !== '') return;
       const watchNode = rootNode.ensureDescendant(folder.split('/').filter(Boolean));
       if (watchNode.watcher !== undefined || !canWatch) return;
       try {
-        watchNode.watcher = start(folder, absolutePath, watchNode);
+        watchNode.watcher = startWatcher(folder, absolutePath, watchNode);
       } catch (error) {
         // A directory that has already been deleted is not an error.
-        if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) fail(error);
+        if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error))) disableNewWatches(error);
       }
     };
     const stop = (): void => {

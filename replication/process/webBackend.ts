@@ -52,7 +52,7 @@ class AccessKeyError extends IsochronError {
 }
 
 /** @throws FileError if one of the folders is not replicated */
-export const createFolderHub = ({ as, clock, folders: paths, random }: FolderOptions): FolderHub => {
+export const createFolderHub = ({ as: role, clock, folders: paths, random }: FolderOptions): FolderHub => {
   // The search starts at the parent of its argument, so a dummy child makes it include the path itself.
   const folders = [...new Set(paths.map((path) => findReplicatedFolder(join(path, 'x')) ?? path))];
   for (const folder of folders) readRegionFile(folder);
@@ -65,11 +65,11 @@ export const createFolderHub = ({ as, clock, folders: paths, random }: FolderOpt
         'The server has been restarted: open the address that isochron viz printed most recently.',
       );
     if (method === 'GET')
-      return { as, folders: folders.map((path) => ({ name: basename(path), path, word: shellQuote(path) })) };
+      return { as: role, folders: folders.map((path) => ({ name: basename(path), path, word: shellQuote(path) })) };
     if (method !== 'POST') throw new HttpMethodError('/folders', 'GET or POST');
     const body = await readBody(request, bodyBytesMax);
     const { folder, question: controlRequest } = parseValidatedJson(requestSchema, body);
-    if (as === 'viewer' && !readOnlyRequests.includes(controlRequest.ask))
+    if (role === 'viewer' && !readOnlyRequests.includes(controlRequest.ask))
       throw new AccessKeyError('This URL grants read-only access.');
     if ('to' in controlRequest && isAbsolute(controlRequest.to ?? ''))
       throw new AccessKeyError(
@@ -81,7 +81,7 @@ export const createFolderHub = ({ as, clock, folders: paths, random }: FolderOpt
     return controlRequest.ask === 'conflicts' ? withGitCommands(path, reply as ControlReplies['conflicts']) : reply;
   };
   return {
-    login: `${as}=${key}`,
+    login: `${role}=${key}`,
     handle: async (request, response) => {
       if ((request.url ?? '').split('?', 1)[0] !== '/folders') return false;
       const result = await handleRequest(request).then((reply) => jsonResponse(200, reply as object), errorResponse);

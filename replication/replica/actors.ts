@@ -1,6 +1,7 @@
 /**
  * The actors of one replica. `folder` detects local changes, `replication` syncs with the server, and
- * `conflictResolver` resolves conflicts.
+ * `conflictResolver` resolves conflicts. This file implements the effects of their statecharts. All three actors share
+ * one `ReplicaContext`.
  */
 
 import { conflictResolverMachine } from '../../machines/conflictResolver.ts';
@@ -23,7 +24,7 @@ import { createPeerSource } from './transfer/peerTransfer.ts';
 import { fetchMessages, joinShare, mergeFetchedChanges } from './transfer/receiving.ts';
 import { republish } from './transfer/republishing.ts';
 import { pushQueued, uploadMissing } from './transfer/sending.ts';
-import { serveMissing } from './transfer/serving.ts';
+import { serveMissingBlobs } from './transfer/serving.ts';
 import { handleAnnouncement, prefetch } from './transfer/streamingDownload.ts';
 import { processPendingUploads } from './transfer/uploading.ts';
 import { applyPendingWrites } from './writing.ts';
@@ -35,7 +36,7 @@ const pollIntervalMs = 30_000;
 const rescanMinMsDefault = 5_000;
 const rescanMaxMs = 600_000;
 const debounceMs = 50;
-/** Time slice of a transfer, after which the other steps get to run. */
+/** Maximum duration of a transfer step. A longer transfer continues in the next round, so that other steps can run. */
 const timeSliceMs = 2_000;
 /** Retry delay for a file that could not be written. */
 const writeRetryMs = 5_000;
@@ -43,7 +44,7 @@ const writeRetryMs = 5_000;
 /** Watches the folder and calls `onChange` with each path that may have changed. */
 export type WatchDisk = (onChange: (path: string) => void, signal: AbortSignal) => void;
 
-const failureReporter =
+const createFailureReporter =
   (world: ActorWorld, context: ReplicaContext, failureKey: string) =>
   ({ error }: { readonly error: unknown }): void => {
     const { log, metrics } = world;
@@ -54,7 +55,7 @@ const failureReporter =
     if (isDiskFull(error) && hasDisk(context)) void freeDiskSpace(world, context);
   };
 
-/** Evicts old versions so that the database can be written. The failed step is retried anyway. */
+/** Evicts old versions after a step has failed on a full disk, so that its retry can write to the database. */
 const freeDiskSpace = async ({ clock, log }: ActorWorld, context: FolderContext): Promise<void> => {
   try {
     evictVersions(
@@ -69,8 +70,8 @@ const freeDiskSpace = async ({ clock, log }: ActorWorld, context: FolderContext)
 
 /** Sends local changes and the replica's state. Returns true if another round is needed immediately. */
 const push = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<boolean> => {
-  const isBusy = await (isReadOnlyReplica(context) ? pushAsReader : pushAsWriter)(world, context, signal);
-  if (isBusy || !hasDisk(context)) return isBusy;
+  const hasMoreWork = await (isReadOnlyReplica(context) ? pushAsReader : pushAsWriter)(world, context, signal);
+  if (hasMoreWork || !hasDisk(context)) return hasMoreWork;
   const isUploading = await processPendingUploads(world, context, timeSliceMs, signal);
   await exchangeState(world, context);
   return isUploading;
@@ -78,17 +79,17 @@ const push = async (world: ActorWorld, context: ReplicaContext, signal: AbortSig
 
 const pushAsReader = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<boolean> => {
   await exchangeState(world, context);
-  return hasDisk(context) && serveMissing(world, context, timeSliceMs, signal);
+  return hasDisk(context) && serveMissingBlobs(world, context, timeSliceMs, signal);
 };
 
 const pushAsWriter = async (world: ActorWorld, context: ReplicaContext, signal: AbortSignal): Promise<boolean> => {
-  const { isMore } = await pushQueued(world, context, timeSliceMs, signal);
+  const { hasMoreWork } = await pushQueued(world, context, timeSliceMs, signal);
   await exchangeState(world, context);
   if (hasDisk(context)) await mirrorRemoteLocks(world, context);
   const hasMoreUploads = await uploadMissing(world, context, timeSliceMs, signal);
   await republish(world, context, signal);
   await collectGarbage(world, context, signal);
-  return isMore || hasMoreUploads;
+  return hasMoreWork || hasMoreUploads;
 };
 
 const defineReplicationActor = (context: ReplicaContext) =>
@@ -107,12 +108,16 @@ const defineReplicationActor = (context: ReplicaContext) =>
         const stopWatching = context.coordinator.watch(
           (event) => {
             if (event === 'message') context.downloads.hasNewChanges = true;
-            if (event === 'away') send({ type: 'connection.lost' });
+            if (event === 'disconnected') send({ type: 'connection.lost' });
             else send({ type: 'remote.changed' });
           },
+          // Announcements only speed up syncing, so a failure to handle one is ignored.
           (announcement) => void handleAnnouncement(world, context, announcement).then(notifyIfNew, () => undefined),
         );
-        const stopServing = context.coordinator.serve?.(context.replica.region, createPeerSource(world, context));
+        const stopServing = context.coordinator.serveToPeers?.(
+          context.replica.region,
+          createPeerSource(world, context),
+        );
         const stopAll = (): void => {
           stopWatching();
           stopServing?.();
@@ -125,19 +130,21 @@ const defineReplicationActor = (context: ReplicaContext) =>
       apply: async (_input, signal) => {
         // Catch up with the stream first, so that only the latest state is written rather than every intermediate
         // version.
-        if (context.link.backlogSinceMs !== undefined) return { isMore: true };
-        const isMore = hasDisk(context) && (await applyPendingWrites(world, context, timeSliceMs, signal));
+        if (context.link.backlogSinceMs !== undefined) return { hasMoreWork: true };
+        const hasMoreWork = hasDisk(context) && (await applyPendingWrites(world, context, timeSliceMs, signal));
         // Writing files also rechecks the mounts. If they have changed, trigger a scan, because the watcher does not
         // report changes on a disk that has not been accepted yet.
         if (hasDisk(context) && context.scannedRulesRevision !== context.disk.rulesRevision)
           world.actor('folder').send({ type: 'disk.changed' });
-        const isStuck = !isMore && context.replica.records.pendingWrites('', 1).length > 0;
-        if (isStuck) world.clock.after(writeRetryMs, () => void world.self.send({ type: 'changes.queued' }));
-        return { isMore: isMore || (hasDisk(context) && (await prefetch(world, context, timeSliceMs, signal))) };
+        const hasBlockedWrites = !hasMoreWork && context.replica.records.pendingWrites('', 1).length > 0;
+        if (hasBlockedWrites) world.clock.after(writeRetryMs, () => void world.self.send({ type: 'changes.queued' }));
+        return {
+          hasMoreWork: hasMoreWork || (hasDisk(context) && (await prefetch(world, context, timeSliceMs, signal))),
+        };
       },
-      push: async (_input, signal) => ({ isMore: await push(world, context, signal) }),
+      push: async (_input, signal) => ({ hasMoreWork: await push(world, context, signal) }),
       notifyResolver: () => void world.actor('conflictResolver').send({ type: 'conflicts.found' }),
-      reportFailure: failureReporter(world, context, 'link_failed'),
+      reportFailure: createFailureReporter(world, context, 'link_failed'),
       reportRound: () => {
         context.failures.delete('link_failed');
         context.onRound?.();
@@ -157,7 +164,7 @@ const defineConflictResolverActor = (context: ReplicaContext) =>
         context.failures.delete('conflict_undecided');
         world.actor('replication').send({ type: 'conflicts.resolved' });
       },
-      reportFailure: failureReporter(world, context, 'conflict_undecided'),
+      reportFailure: createFailureReporter(world, context, 'conflict_undecided'),
     }),
   });
 
@@ -192,14 +199,14 @@ const defineFolderActor = (context: FolderContext, watchDisk: WatchDisk) =>
           context.failures.delete('folder_away');
           world.actor('replication').send({ type: 'folder.scanned' });
         },
-        reportFailure: failureReporter(world, context, 'folder_away'),
+        reportFailure: createFailureReporter(world, context, 'folder_away'),
       };
     },
     operable: ['operator.rescan'],
   });
 
 /** The supervision tree of one replica. A replica without a folder stores only metadata. */
-export const replicationTree = (context: ReplicaContext, watchDisk: WatchDisk) =>
+export const defineReplicaSupervisor = (context: ReplicaContext, watchDisk: WatchDisk) =>
   defineSupervisor({
     name: 'region',
     strategy: 'one_for_one',

@@ -1,7 +1,7 @@
 /** Batches SQLite inserts into multi-row statements. */
 import type { Row, SqlValue, Tables } from '../../storage/store.ts';
 
-/** Maximum rows per statement. The fixed overhead of a statement is roughly the cost of inserting one row. */
+/** Maximum rows per INSERT statement. A statement's overhead equals about one row, so larger batches gain little. */
 const batchRowsMax = 16;
 
 /** A table's INSERT statements, one for each row count from 1 to `batchRowsMax`. */
@@ -16,12 +16,12 @@ export const buildInsertStatements = (
   columns: readonly string[],
   conflictColumn?: string,
 ): InsertStatements => {
-  const row = `(${columns.map(() => '?').join(', ')})`;
+  const rowPlaceholders = `(${columns.map(() => '?').join(', ')})`;
   const assignments = columns.map((name) => `${name} = excluded.${name}`).join(', ');
   const upsertClause =
     conflictColumn === undefined ? '' : ` ON CONFLICT (${conflictColumn}) DO UPDATE SET ${assignments}`;
   const buildStatement = (rowCount: number): string =>
-    `INSERT INTO ${table} (${columns.join(', ')}) VALUES ${Array(rowCount).fill(row).join(', ')}${upsertClause}`;
+    `INSERT INTO ${table} (${columns.join(', ')}) VALUES ${Array(rowCount).fill(rowPlaceholders).join(', ')}${upsertClause}`;
   return Array.from({ length: batchRowsMax }, (_, i) => buildStatement(i + 1));
 };
 

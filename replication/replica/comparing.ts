@@ -4,7 +4,7 @@
 import { type ChangeEvent, changeIdOf, type FileMetadata, isSameContent } from '../messages/change.ts';
 import { mergeClocks, type VectorClock } from '../messages/clocks.ts';
 import { repositoryOf } from '../messages/paths.ts';
-import { losersOf, type Versions } from '../messages/versions.ts';
+import { losingVersions, type Versions } from '../messages/versions.ts';
 import type { DiskRecord, FileRecord } from './records.ts';
 
 /** What a scan found at a path. */
@@ -29,7 +29,7 @@ export const toDiskRecord = ({ file, stamp }: ScannedFile, clock: VectorClock): 
  */
 export const changeTimeOf = ({ kind, modifiedMs }: FileMetadata, type: ChangeEvent['type'], nowMs: number): number => {
   if (kind === 'deleted') return 0;
-  // An mtime can be before 1970, for example on a scanned photo.
+  // Clamp the mtime, which can be in the future, or before 1970 (for example on a scanned photo).
   return kind === 'file' && type !== 'METADATA' ? Math.max(0, Math.min(modifiedMs, nowMs)) : nowMs;
 };
 
@@ -41,10 +41,11 @@ export const isOnDisk = (file: FileMetadata, disk: DiskRecord | undefined): bool
 };
 
 /**
- * Returns the base clock of a local change, which covers the version on disk and all identical versions. Editing the
- * winner of a resolved conflict covers every version and so closes the conflict.
+ * Returns the vector clock that a local change builds on: the merged clocks of the version on disk and of all identical
+ * versions. If the user edits the winner of a resolved conflict, the clocks of the losing versions are merged in too,
+ * so the edit supersedes them and closes the conflict.
  */
-export const baseClockOf = ({ conflict, disk, versions, writing }: FileRecord): VectorClock => {
+export const baseClockOf = ({ conflict, disk, versions, writeState: writing }: FileRecord): VectorClock => {
   const [winner] = versions;
   if (disk === undefined) return winner.file.kind === 'deleted' ? winner.clock : {};
   const closesConflict = conflict === 'decided' && writing === 'done';
@@ -72,24 +73,27 @@ export const withPermissions = ({ isPrivate, ...file }: FileMetadata, record: Fi
  * the winning version, if the process died before recording the write.
  */
 export const reconcileIfUnchanged = (record: FileRecord, scannedFile: ScannedFile): FileRecord | undefined => {
-  const { disk: lastSeen, versions, writing } = record;
+  const { disk: diskRecord, versions, writeState: writing } = record;
   const [winner] = versions;
   const { file } = scannedFile;
   const isWinner = isSameContent(file, winner.file);
-  if (lastSeen !== undefined && isSameContent(file, lastSeen) && !(isWinner && writing !== 'done')) {
-    const isTouched = !isOnDisk({ ...file, isPrivate: file.isPrivate ?? false }, lastSeen);
-    return isTouched && writing === 'done' ? undefined : { ...record, disk: toDiskRecord(scannedFile, lastSeen.clock) };
+  const isUnrecordedWrite = isWinner && writing !== 'done';
+  if (diskRecord !== undefined && isSameContent(file, diskRecord) && !isUnrecordedWrite) {
+    const hasMetadataChanged = !isOnDisk({ ...file, isPrivate: file.isPrivate ?? false }, diskRecord);
+    return hasMetadataChanged && writing === 'done'
+      ? undefined
+      : { ...record, disk: toDiskRecord(scannedFile, diskRecord.clock) };
   }
   if (!isWinner) return undefined;
   const disk = toDiskRecord(scannedFile, winner.clock);
-  return { ...record, disk, writing: isOnDisk(winner.file, disk) ? 'done' : 'due' };
+  return { ...record, disk, writeState: isOnDisk(winner.file, disk) ? 'done' : 'due' };
 };
 
 /**
  * Whether the losing replica of a conflict has overwritten the winning version, typically from an editor that still had
  * the old text open. The user never saw the winning version, so it must be preserved.
  */
-export const isOverwritten = (
+export const overwritesUnseenWinner = (
   { conflict, path, versions: [winner, ...olderVersions] }: FileRecord,
   change: ChangeEvent,
 ): boolean =>
@@ -107,9 +111,9 @@ export const changeTypeOf = (file: FileMetadata, record: FileRecord | undefined)
 
 /** Returns the conflict state. A conflict is undecided if it has a new losing version. */
 export const conflictStateOf = (record: FileRecord | undefined, versions: Versions): FileRecord['conflict'] => {
-  const losers = losersOf(versions);
+  const losers = losingVersions(versions);
   if (losers.length === 0) return 'none';
-  const previousLoserIds = new Set(record === undefined ? [] : losersOf(record.versions).map(changeIdOf));
+  const previousLoserIds = new Set(record === undefined ? [] : losingVersions(record.versions).map(changeIdOf));
   return record?.conflict === 'undecided' || losers.some((version) => !previousLoserIds.has(changeIdOf(version)))
     ? 'undecided'
     : 'decided';

@@ -18,7 +18,7 @@ import { createActor, fromPromise } from '../../runtime/core/machine/xstate.ts';
 import { deferred } from '../../timing/promises.ts';
 import type { ChangeEvent } from '../messages/change.ts';
 import { repositoryOf } from '../messages/paths.ts';
-import { conflictingVersionsOf, losersOf } from '../messages/versions.ts';
+import { conflictingVersionsOf, losingVersions } from '../messages/versions.ts';
 import { closeDisposableGitConflicts } from './compat.ts';
 import { type ConflictSide, type ReplicaContext, strategyName } from './context.ts';
 import type { FileRecord } from './records.ts';
@@ -86,7 +86,7 @@ class ConflictQueue {
     const { log, metrics } = this.#world;
     const { replica, strategy } = this.#context;
     const winner = versionAt(record, winnerIndex);
-    const losers = losersOf([winner, ...record.versions]).map(({ region }) => region);
+    const losers = losingVersions([winner, ...record.versions]).map(({ region }) => region);
     metrics.count('conflicts_total', { region: replica.region, strategy: strategyName(strategy) });
     log.warn('conflict', { path: record.path, winner: winner.region, losers: losers.join(' ') });
   }
@@ -129,7 +129,7 @@ export const createConflictEffects = (world: ActorWorld, context: ReplicaContext
     compareNextFile: () => queue.next(),
     keepWinner: ({ index }: VersionChoice) =>
       queue.decide(index, (record, winner) => replica.resolveWithWinner(record, winner)),
-    keepAllVersions: () => queue.decide(0, (record) => replica.fork(record)),
+    keepAllVersions: () => queue.decide(0, (record) => replica.resolveByForking(record)),
     callResolver: async (): Promise<VersionChoice> => {
       const { path, versions } = queue.current;
       const sides = versions.map(toConflictSide);
@@ -138,7 +138,7 @@ export const createConflictEffects = (world: ActorWorld, context: ReplicaContext
     },
     publishWinner: ({ index }: VersionChoice) =>
       queue.decide(index, ({ versions }, winner) => {
-        replica.copyLosers(versions, winner);
+        replica.createConflictCopies(versions, winner);
         replica.overrideVersions(winner.file);
       }),
     reportResolverFailure: ({ error }: FailureParams) =>

@@ -1,3 +1,9 @@
+/**
+ * The state that the actors of one replica (a synced folder) share. It is kept in memory and survives actor restarts.
+ *
+ * A `region` is the name of a replica, and a `share` is its sync group. A *blob* is content stored under its hash, and
+ * large files consist of 4 MB *pieces*. A *stamp* is a fingerprint of a file's stat data.
+ */
 import type { Timeout } from '../../timing/timeout.ts';
 import type { FileMetadata } from '../messages/change.ts';
 import type { ReplicationError } from '../messages/errors.ts';
@@ -70,15 +76,15 @@ interface ReplicaContextOptions {
   readonly onHost?: (host: HostState) => void;
 }
 
-type Content = Pick<FileMetadata, 'hash' | 'path' | 'size'>;
+type FileContentRef = Pick<FileMetadata, 'hash' | 'path' | 'size'>;
 
 // ── Outgoing transfers
 
-/** What the scan learned about a large file. */
+/** The hashes from the scan of a large file, which let the upload skip the pieces that have not changed. */
 export interface DeltaBase {
   /** The previous content of the file. */
-  readonly old?: Pick<FileMetadata, 'hash' | 'size'>;
-  /** The hashes of its current pieces. */
+  readonly previousContent?: Pick<FileMetadata, 'hash' | 'size'>;
+  /** The piece hashes of the file's current content. */
   readonly hashes: readonly string[];
 }
 
@@ -92,12 +98,12 @@ interface ServedFile {
 
 /** A peer-to-peer transfer of a fully hashed file (transfer/peerTransfer.ts). */
 export interface PeerTransfer extends ServedFile {
-  readonly file: Content;
+  readonly file: FileContentRef;
   /**
-   * `taken` means that at least one peer has the whole file. `refused` means that it must go through the server
-   * instead.
+   * `delivered` means that at least one peer has the whole file. `refused` means that the file must go through the
+   * server instead.
    */
-  state: 'offered' | 'taken' | 'refused';
+  state: 'offered' | 'delivered' | 'refused';
   /** The peers that do not have the file yet. */
   readonly pendingPeers: Set<string>;
   readonly startMs: number;
@@ -107,7 +113,7 @@ export interface PeerTransfer extends ServedFile {
 
 /** A file that is served while it is still being hashed (transfer/streamingUpload.ts). */
 export interface StreamingTransfer extends ServedFile {
-  readonly file: Omit<Content, 'hash'>;
+  readonly file: Omit<FileContentRef, 'hash'>;
 }
 
 /** The offset of each piece by hash, and the piece list if there are several pieces. */
@@ -126,7 +132,7 @@ export interface Upload {
   failures: number;
   /** Whether the server rejected the upload for lack of space. */
   isRejected: boolean;
-  /** This replica could not read the file, so another one should upload it. */
+  /** Whether this replica failed to read the file, in which case another replica should upload it. */
   isUnreadable: boolean;
 }
 
@@ -144,7 +150,9 @@ interface BackgroundUploads {
 interface OutgoingTransfers {
   /** Large uploads in progress, with the hashes of the pieces stored so far. */
   readonly uploads: Map<string, string[]>;
-  /** Revisions of the pieces that this replica has stored for incomplete uploads. */
+  /**
+   * Server revisions of the pieces stored for incomplete uploads, by piece hash. A rollback deletes these revisions.
+   */
   readonly unfinishedPieces: Map<string, number>;
   /** Piece hashes and previous content of large files, by content hash. */
   readonly deltaBases: Map<string, DeltaBase>;
@@ -158,11 +166,11 @@ interface OutgoingTransfers {
 
 /** A large file that another replica is still sending. */
 export interface IncomingFile {
-  readonly file: Content;
+  readonly file: FileContentRef;
   /** Hashes of the pieces that are available so far. */
   readonly hashes: string[];
   /** The peer that serves the pieces. If absent, they are on the server. */
-  readonly from?: string;
+  readonly sourcePeer?: string;
   /**
    * Set while the sender is still hashing the file. `hashes` then holds placeholder names
    * (transfer/streamingUpload.ts).
@@ -176,7 +184,7 @@ interface IncomingTransfers {
   /** Partial downloads, with the hashes of the pieces received so far. */
   readonly stagedPieces: Map<string, string[]>;
   /** Sizes of the blobs that the server has lost, by hash. Any replica that has one uploads it again. */
-  readonly missing: Map<string, number>;
+  readonly missingBlobs: Map<string, number>;
   /** Whether a local or remote change has occurred since prefetching began. */
   hasNewChanges: boolean;
 }
@@ -188,9 +196,9 @@ export type Concurrency = Record<'sending' | 'receiving', number>;
 
 interface ServerLink {
   /** Cached public keys of the other replicas. */
-  readonly keys: Map<string, Uint8Array>;
+  readonly publicKeys: Map<string, Uint8Array>;
   /** Messages that have been fetched but not merged yet. */
-  received: { readonly messages: readonly ReceivedChanges[]; readonly position: StreamPosition } | undefined;
+  unmergedBatch: { readonly messages: readonly ReceivedChanges[]; readonly position: StreamPosition } | undefined;
   /** While there is a backlog, the time at which the last fetched message was stored, in Unix ms. */
   backlogSinceMs: number | undefined;
   /**
@@ -203,13 +211,12 @@ interface ServerLink {
 
 /** What to delete from the server once every replica has acknowledged the plan (transfer/garbageCollection.ts). */
 export interface GarbageCollectionPlan {
-  /** The plan's ID. */
   readonly id: number;
   /** The last stream sequence that the plan covers. */
   readonly sequence: number;
   readonly messages: readonly number[];
   /** The unused blobs, each with the revision to delete. */
-  readonly contents: ReadonlyMap<string, number>;
+  readonly unusedBlobs: ReadonlyMap<string, number>;
   /** Orphaned parts left by replicas that were killed during an upload. */
   readonly orphanedUploads: readonly string[];
 }
@@ -223,9 +230,12 @@ export interface ReplicaContext extends ReplicaContextOptions {
   isScanned: boolean;
   /** Changed paths that are waiting to be scanned. */
   readonly dirtyPaths: Set<string>;
-  /** Stamps of files that were just written, until the write is recorded in the database. */
+  /**
+   * Stat fingerprints of the files that this replica has written but not yet recorded in its database, by path. They
+   * stop a scan from mistaking those writes for local edits.
+   */
   readonly writtenStamps: Map<string, string>;
-  /** Stamps of files that were unreadable at the last scan. */
+  /** Stat fingerprints of the files that the last scan could not read, by path. */
   readonly unreadableStamps: Map<string, string>;
   /**
    * Files that change too often to be read. Each entry has the monotonic time at which this was first noticed, and the
@@ -237,14 +247,17 @@ export interface ReplicaContext extends ReplicaContextOptions {
   readonly deletionGuard: DeletionGuard;
   readonly link: ServerLink;
   readonly sending: OutgoingTransfers;
-  readonly background: BackgroundUploads;
+  readonly backgroundUploads: BackgroundUploads;
   readonly downloads: IncomingTransfers;
   readonly concurrency: Concurrency;
   /** The published states of the other replicas, with `atMs` converted to the local clock. */
   readonly peers: Map<string, RegionState>;
   /** The latest status from `isochron replicate serve`, if it runs the server. */
   host: HostState | undefined;
-  /** The last published state: when it was published, on the monotonic clock, and its urgent fields as JSON. */
+  /**
+   * When this replica last published its state (monotonic time), and the JSON of the fields whose change triggers an
+   * immediate update.
+   */
   readonly lastPublished: { atMs: number; urgentJson: string };
   /** The pending garbage collection plan, and the monotonic time of the last planning run. */
   readonly garbageCollection: { plan: GarbageCollectionPlan | undefined; atMs: number };
@@ -269,8 +282,8 @@ export const createReplicaContext = (options: ReplicaContextOptions): ReplicaCon
   scannedRulesRevision: -1,
   deletionGuard: new DeletionGuard(options.allowsManyDeletions === true),
   link: {
-    keys: new Map(),
-    received: undefined,
+    publicKeys: new Map(),
+    unmergedBatch: undefined,
     backlogSinceMs: undefined,
     clockOffsets: { aheadMs: 0, fromMonotonicMs: 0 },
     serverFullError: undefined,
@@ -283,13 +296,13 @@ export const createReplicaContext = (options: ReplicaContextOptions): ReplicaCon
     peerTransfer: undefined,
     streamingTransfer: undefined,
   },
-  background: {
+  backgroundUploads: {
     uploads: new Map(),
     verifiedHashes: new Set(),
     lastServedMs: Number.NEGATIVE_INFINITY,
     timer: undefined,
   },
-  downloads: { incoming: new Map(), stagedPieces: new Map(), missing: new Map(), hasNewChanges: false },
+  downloads: { incoming: new Map(), stagedPieces: new Map(), missingBlobs: new Map(), hasNewChanges: false },
   concurrency: { sending: 1, receiving: 1 },
   peers: new Map(),
   host: undefined,

@@ -35,30 +35,30 @@ interface ScanResult {
   readonly nowMs: number;
   /** Whether the scan covered the whole folder. */
   readonly isFullScan: boolean;
-  /** Counts the missing files whose content exists nowhere else in the folder. The others were moved. */
+  /** Counts the missing files whose content exists nowhere else in the folder, which excludes moved files. */
   readonly countVanished: () => Promise<number>;
 }
 
 export class DeletionGuard {
   /** Number of deletions awaiting confirmation. */
   heldCount = 0;
-  readonly #allowsAll: boolean;
-  #isAllowed = false;
+  readonly #isDisabled: boolean;
+  #isConfirmed = false;
   #window = emptyWindow;
 
-  /** @param allowsAll whether the user has confirmed all deletions in advance */
-  constructor(allowsAll: boolean) {
-    this.#allowsAll = allowsAll;
+  /** @param isDisabled whether the user has confirmed all deletions in advance */
+  constructor(isDisabled: boolean) {
+    this.#isDisabled = isDisabled;
   }
 
   /** Confirms the deletions up to and including the next full scan. */
-  allow(): void {
-    this.#isAllowed = true;
+  confirm(): void {
+    this.#isConfirmed = true;
   }
 
   /** Returns the number of vanished files if the deletions must be held, or 0 if they may be propagated. */
   async evaluate({ fileCount, countVanished, missingCount, isFullScan, nowMs }: ScanResult): Promise<number> {
-    const recentCount = this.#recentDeletions(fileCount, nowMs);
+    const recentCount = this.#countRecentDeletions(fileCount, nowMs);
     const isMassDeletion = (count: number, total: number): boolean => {
       if (count < guardedDeletionsMin) return false;
       // While deletions are held, newly added files do not lift the hold.
@@ -67,12 +67,12 @@ export class DeletionGuard {
       return countInWindow >= majorityRuleThreshold && countInWindow > (total + recentCount) / 2;
     };
     if (!isMassDeletion(missingCount, fileCount)) {
-      if (isFullScan) this.#isAllowed = false;
+      if (isFullScan) this.#isConfirmed = false;
       this.#window = { ...this.#window, deletedCount: this.#window.deletedCount + missingCount };
       return 0;
     }
-    const isConfirmed = this.#allowsAll || this.#isAllowed;
-    this.#isAllowed = false;
+    const isConfirmed = this.#isDisabled || this.#isConfirmed;
+    this.#isConfirmed = false;
     const vanishedCount = isConfirmed ? 0 : await countVanished();
     if (isMassDeletion(vanishedCount, fileCount - (missingCount - vanishedCount))) return vanishedCount;
     // Reset the window, so that confirmed deletions and moves are not counted with later deletions.
@@ -80,7 +80,7 @@ export class DeletionGuard {
     return 0;
   }
 
-  #recentDeletions(fileCount: number, nowMs: number): number {
+  #countRecentDeletions(fileCount: number, nowMs: number): number {
     if (nowMs - this.#window.sinceMs > windowMs)
       this.#window = { sinceMs: nowMs, peakFileCount: fileCount, deletedCount: 0 };
     else if (fileCount > this.#window.peakFileCount) this.#window = { ...this.#window, peakFileCount: fileCount };

@@ -1,5 +1,11 @@
+/**
+ * The `Disk` interface, through which a replica accesses its folder, and helpers that read files through it.
+ *
+ * Downloads are assembled in the *staging area*, and replaced or deleted files are moved to the *archive*. A *stamp* is
+ * a fingerprint of a file's stat data. A *mask* is a mount or symlink that hides synced files.
+ */
 import type { FileKind, FileMetadata } from '../messages/change.ts';
-import { contentHash, hashOf, pieceBytes, releasePiece } from '../messages/content.ts';
+import { contentHash, hashOf, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import type { Yielder } from './yielder.ts';
 
@@ -17,12 +23,13 @@ export interface DiskEntry {
   readonly stamp: string;
 }
 
+/** The path and attributes of a file that is about to be written. */
 export interface TargetFile {
   readonly path: string;
   readonly modifiedMs: number;
   readonly isExecutable: boolean;
   readonly isPrivate?: boolean;
-  /** The expected current stamp, or undefined if the path must not exist. */
+  /** The stat fingerprint that the existing file must still have, or undefined if the path must not exist. */
   readonly stamp: string | undefined;
 }
 
@@ -33,7 +40,7 @@ export interface ArchivedFile {
   readonly isExecutable: boolean;
   /** When the file was archived, in Unix ms. */
   readonly archivedAtMs: number;
-  /** Changes if an application that still has the file open writes to it. */
+  /** A fingerprint of the size and mtime, which changes if an application still writes to the archived file. */
   readonly stamp: string;
 }
 
@@ -85,33 +92,36 @@ export interface Disk {
   readonly isReadOnly: boolean;
   readonly archive: Archive;
   readonly locks: LockFiles;
-  /** @throws ReplicationError `FOLDER_AWAY` if the folder is missing or has been replaced by another one */
-  check(): void;
+  /**
+   * Checks that the folder is available, and reloads its ignore rules and mounts.
+   * @throws ReplicationError `FOLDER_AWAY` if the folder is missing or has been replaced by another one
+   */
+  refresh(): void;
   /** Lists a directory in Unicode NFC, omitting ignored names. Names that cannot be synced are passed to `report`. */
   list(folder: string, report: (path: string, reason: string) => void): readonly string[];
   stat(path: string): DiskEntry | undefined;
   /**
    * Whether the path was really deleted. Returns false if it is merely hidden by a symlink or an unreadable directory.
    */
-  isGone(path: string): boolean;
+  isDeleted(path: string): boolean;
   /** Whether a path is ignored. Some patterns match only directories, so `isFolder` defaults to the type on disk. */
   isIgnored(path: string, isFolder?: boolean): boolean;
   /** A counter that increases whenever the set of ignored paths changes. */
   readonly rulesRevision: number;
   /** Milliseconds until looser ignore rules take effect, or 0 if none are pending. */
-  readonly rulesWaitMs: number;
+  readonly pendingRulesDelayMs: number;
   /** IDs of the disks that belong to the folder, by mount point. */
-  readonly disks: ReadonlyMap<string, string>;
+  readonly knownDisks: ReadonlyMap<string, string>;
   setKnownDisks(disks: Iterable<readonly [path: string, disk: string]>): void;
-  /** The current masks. Everything below them is ignored. */
+  /** The mounts and symlinks that currently hide synced files. Paths below them are ignored. */
   readonly masks: readonly Mask[];
   isMasked(path: string): boolean;
   /** Accepts the disk mounted at this path as part of the folder. */
   acceptDisk(path: string): void;
-  /** Treats everything that is currently masked as deleted. */
+  /** Stops protecting the files hidden by mounts and symlinks, so that the next scan treats them as deleted. */
   acceptMasks(): void;
   /** Registers a symlink that has replaced a file or directory. Returns whether it masks that path. */
-  maskByLink(path: string): boolean;
+  trackMaskingLink(path: string): boolean;
   /** @throws a system error if the path cannot be replaced */
   checkWritable(path: string): void;
   /**
@@ -128,8 +138,8 @@ export interface Disk {
   /** Returns the number of bytes staged so far. The last piece may be incomplete. */
   stagedBytes(hash: string): number;
   /**
-   * Writes bytes to a staged download. A write shorter than a piece is the final one and is durable on return. A full
-   * piece may not be durable yet.
+   * Writes bytes to a staged download. A write shorter than a piece ends the file, so it is fsynced before the promise
+   * resolves. After a full piece, call `flushStaged` to make the download durable.
    */
   stage(hash: string, offset: number, bytes: Uint8Array): Promise<void>;
   /** Waits until a staged download is durable. */
@@ -178,6 +188,7 @@ export const tryRead = (read: () => Uint8Array): Uint8Array | undefined => {
   try {
     return read();
   } catch {
+    // Callers treat an unreadable file like a missing one, and the scan reports files that stay unreadable.
     return undefined;
   }
 };
@@ -193,12 +204,12 @@ export const readAndHash = async (
 ): Promise<string | undefined> => {
   const hashes: string[] = [];
   for (let offset = 0; offset === 0 || offset < size; offset += pieceBytes) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     const piece = tryRead(() => read(offset, Math.min(pieceBytes, size - offset)));
     if (piece === undefined) return undefined;
     hashes.push(hashOf(piece));
     await onPiece?.(offset, piece);
-    releasePiece(piece);
+    releasePieceBuffer(piece);
   }
   return contentHash(hashes);
 };

@@ -15,7 +15,7 @@ const maskedFailureKey = 'disk_away';
  * the second holds their IDs by path.
  */
 const diskPathsKey = 'disks';
-const disksKey = 'knownDisks';
+const diskIdsKey = 'knownDisks';
 /** Metadata key for the number of deletions awaiting confirmation. */
 export const heldDeletionsKey = 'doubted';
 
@@ -29,11 +29,11 @@ export const refreshRules = async (context: FolderContext, yielder: Yielder): Pr
   // Before the first scan, load the state that the previous run stored.
   if (context.scannedRulesRevision < 0) {
     const paths = (records.metadata(diskPathsKey) ?? []) as readonly string[];
-    disk.setKnownDisks(Object.entries((records.metadata(disksKey) ?? {}) as Readonly<Record<string, string>>));
-    for (const path of paths) if (!disk.disks.has(path)) disk.setKnownDisks([...disk.disks, [path, '']]);
+    disk.setKnownDisks(Object.entries((records.metadata(diskIdsKey) ?? {}) as Readonly<Record<string, string>>));
+    for (const path of paths) if (!disk.knownDisks.has(path)) disk.setKnownDisks([...disk.knownDisks, [path, '']]);
     context.deletionGuard.heldCount = (records.metadata(heldDeletionsKey) ?? 0) as number;
   }
-  disk.check();
+  disk.refresh();
   if (context.scannedRulesRevision === disk.rulesRevision) return false;
   await updateIgnoredFlags(context, yielder);
   await tables.write(() => records.releaseHeldBack());
@@ -52,10 +52,10 @@ const updateIgnoredFlags = async ({ disk, replica }: FolderContext, yielder: Yie
     const newlyIgnored: string[] = [];
     const noLongerIgnored: string[] = [];
     for (const { isIgnored: wasIgnored = false, kind, path } of page) {
-      await yielder.step();
+      await yielder.yieldIfDue();
       if (disk.isMasked(path)) continue;
       const isIgnored = disk.isIgnored(path, kind === 'folder');
-      if ((isIgnored || wasIgnored) && disk.isGone(path)) missingPaths.push(path);
+      if ((isIgnored || wasIgnored) && disk.isDeleted(path)) missingPaths.push(path);
       else if (isIgnored && !wasIgnored) newlyIgnored.push(path);
       else if (wasIgnored && !isIgnored) noLongerIgnored.push(path);
     }
@@ -69,8 +69,9 @@ const updateIgnoredFlags = async ({ disk, replica }: FolderContext, yielder: Yie
 const sampleFilesMax = 200;
 
 /**
- * Accepts a newly mounted disk if it holds most of the files known at that path, or if none are known. The user may
- * have moved them to a larger disk, and any missing files are downloaded again. Any other disk is treated as a mask.
+ * Accepts a newly mounted disk as part of the folder if it holds at least half of the files known below its mount
+ * point, because the user has probably moved them to a larger disk. The missing files are downloaded again. Any other
+ * disk stays excluded from syncing.
  */
 export const acceptMatchingDisks = async ({ disk, replica }: FolderContext, yielder: Yielder): Promise<void> => {
   const { records, tables } = replica;
@@ -82,21 +83,21 @@ export const acceptMatchingDisks = async ({ disk, replica }: FolderContext, yiel
     const missingPaths: string[] = [];
     for (const page of paginate((after, limit) => records.diskPathsBelow(path, after, limit)))
       for (const record of page) {
-        await yielder.step();
-        if (disk.isGone(record.path)) missingPaths.push(record.path);
+        await yielder.yieldIfDue();
+        if (disk.isDeleted(record.path)) missingPaths.push(record.path);
       }
     await replica.markMissing(missingPaths);
     disk.acceptDisk(path);
   }
-  const disks = Object.fromEntries(disk.disks);
-  if (JSON.stringify(records.metadata(disksKey) ?? {}) === JSON.stringify(disks)) return;
+  const disks = Object.fromEntries(disk.knownDisks);
+  if (JSON.stringify(records.metadata(diskIdsKey) ?? {}) === JSON.stringify(disks)) return;
   await tables.write(() => {
     records.setMetadata(diskPathsKey, Object.keys(disks));
-    records.setMetadata(disksKey, disks);
+    records.setMetadata(diskIdsKey, disks);
   });
 };
 
-const maskTexts: Readonly<Record<Mask['cause'], string>> = {
+const maskDescriptions: Readonly<Record<Mask['cause'], string>> = {
   unmounted: 'the disk that was mounted there is missing',
   otherDisk: 'another disk is mounted there and hides its files',
   link: 'it was replaced by a link that points outside the folder',
@@ -104,11 +105,11 @@ const maskTexts: Readonly<Record<Mask['cause'], string>> = {
 
 /** Reports the masked paths to the user, with a suggested fix. */
 export const reportMasks = ({ disk, failures }: FolderContext): void => {
-  const texts = disk.masks.map(({ cause, path }) => `${path}: ${maskTexts[cause]}`);
-  if (texts.length === 0) failures.delete(maskedFailureKey);
+  const descriptions = disk.masks.map(({ cause, path }) => `${path}: ${maskDescriptions[cause]}`);
+  if (descriptions.length === 0) failures.delete(maskedFailureKey);
   else
     failures.set(
       maskedFailureKey,
-      `${texts.join('; ')}, so nothing in it is synced. If its files are permanently gone, run: isochron replicate allow-deletions`,
+      `${descriptions.join('; ')}, so nothing in it is synced. If its files are permanently gone, run: isochron replicate allow-deletions`,
     );
 };

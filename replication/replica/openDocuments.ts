@@ -40,14 +40,14 @@ const openDocumentsMax = 100;
 const lockCopiesKey = 'lockCopies';
 type LockCopyHashes = Readonly<Record<string, string>>;
 
-/** A replica without a folder has no open documents. */
+/** `disk` is undefined for a replica without a folder, which has no open documents. */
 type LockContext = Pick<ReplicaContext, 'replica' | 'disk'>;
 
 /** Returns the documents that are open on this machine. */
-export const localLocks = ({ disk, replica }: LockContext, nowMs: number): readonly OpenDocumentLock[] => {
-  const copies = (replica.records.metadata(lockCopiesKey) ?? {}) as LockCopyHashes;
+export const listLocalLocks = ({ disk, replica }: LockContext, nowMs: number): readonly OpenDocumentLock[] => {
+  const copyHashes = (replica.records.metadata(lockCopiesKey) ?? {}) as LockCopyHashes;
   return (disk?.locks.list(nowMs) ?? [])
-    .filter(({ data, document, name }) => copies[joinPath(parentOf(document), name)] !== hashOf(data))
+    .filter(({ data, document, name }) => copyHashes[joinPath(parentOf(document), name)] !== hashOf(data))
     .filter(({ document }) => disk?.isIgnored(document) === false)
     .slice(0, openDocumentsMax)
     .map(({ data, document, isStale, name, sinceMs }) => ({
@@ -75,7 +75,7 @@ export const mirrorRemoteLocks = ({ clock }: ActorWorld, context: FolderContext)
   const activePeers = [...context.peers.values()].filter(({ atMs }) => atMs > clock.now() - dayMs);
   return mirrorLocks(
     context,
-    activePeers.flatMap((peer) => peer.locks ?? []).filter(({ isLeft }) => isLeft !== true),
+    activePeers.flatMap((peer) => peer.locks ?? []).filter(({ isLeft: isStale }) => isStale !== true),
   );
 };
 
@@ -96,8 +96,8 @@ export const mirrorLocks = async (
   );
   const currentHashes = Object.fromEntries([...lockCopies].map(([path, data]) => [path, hashOf(data)]));
   for (const [path, hash] of Object.entries(previousHashes)) {
-    const existing = currentHashes[path] === hash ? undefined : disk.locks.read(path);
-    if (existing !== undefined && hashOf(existing) === hash) disk.locks.remove(path);
+    const existingContent = currentHashes[path] === hash ? undefined : disk.locks.read(path);
+    if (existingContent !== undefined && hashOf(existingContent) === hash) disk.locks.remove(path);
   }
   // Record the copies before creating them, so that after a crash they are not mistaken for local locks.
   if (JSON.stringify(previousHashes) !== JSON.stringify(currentHashes))
@@ -111,15 +111,15 @@ export const listOpenDocuments = (
   nowMs: number,
 ): readonly OpenDocument[] => {
   const documents = [
-    ...localLocks(context, nowMs).map((lock) => toOpenDocument(lock, context.replica.region, true)),
+    ...listLocalLocks(context, nowMs).map((lock) => toOpenDocument(lock, context.replica.region, true)),
     ...peers.flatMap(({ isRunning, locks = [], region }) =>
       locks.map((lock) => toOpenDocument(lock, region, isRunning)),
     ),
   ];
-  // Some applications write two lock files for one document.
-  const isFirst = (document: OpenDocument, index: number): boolean =>
+  // Remove duplicates, because some applications write two lock files for one document.
+  const isFirstOccurrence = (document: OpenDocument, index: number): boolean =>
     documents.findIndex(({ path, region }) => path === document.path && region === document.region) === index;
-  return documents.filter(isFirst);
+  return documents.filter(isFirstOccurrence);
 };
 
 const documentState = (isStale: boolean, isRunning: boolean): OpenDocument['state'] => {
@@ -128,7 +128,7 @@ const documentState = (isStale: boolean, isRunning: boolean): OpenDocument['stat
 };
 
 const toOpenDocument = (
-  { data, isLeft, lock, path, sinceMs }: OpenDocumentLock,
+  { data, isLeft: isStale, lock, path, sinceMs }: OpenDocumentLock,
   region: string,
   isRunning: boolean,
 ): OpenDocument => ({
@@ -136,5 +136,5 @@ const toOpenDocument = (
   region,
   sinceMs,
   by: parseLockOwner(lock, fromBase64(data)).userName,
-  state: documentState(isLeft === true, isRunning),
+  state: documentState(isStale === true, isRunning),
 });

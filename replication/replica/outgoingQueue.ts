@@ -12,10 +12,10 @@ import { pathRangeOf } from './pagination.ts';
 
 export interface QueuedChange {
   /** The row ID, which increases with each queued change. */
-  readonly number: number;
+  readonly rowId: number;
   readonly change: ChangeEvent;
   /** The encoded change. */
-  readonly wire: Uint8Array;
+  readonly encodedChange: Uint8Array;
   readonly atMs: number;
   readonly attempts: number;
 }
@@ -23,7 +23,10 @@ export interface QueuedChange {
 /** Maximum retry backoff for a change that could not be sent. */
 export const retryMaxMs = 60_000;
 
-/** A file detected up to this long before a deletion may be its replacement, as with `gzip` or `git gc`. */
+/**
+ * A deletion waits for the files detected up to this long before it, because one of them may replace the deleted file,
+ * as with `gzip` or `git gc`.
+ */
 export const replacementWindowMs = 60_000;
 const attemptsMax = 3;
 
@@ -54,10 +57,10 @@ const queuePriorityOf = ({ file: { path }, type }: ChangeEvent): number =>
     : priorityOf('METADATA');
 const queueInsert = buildInsertStatements('queue', ['path', 'priority', 'change', 'at', 'attempts', 'next_at']);
 
-const toQueuedChange = ([number, change, at, attempts]: Row): QueuedChange => ({
-  number: number as number,
+const toQueuedChange = ([rowId, change, at, attempts]: Row): QueuedChange => ({
+  rowId: rowId as number,
   change: fromWire(decodeCbor(change as Uint8Array) as WireChange),
-  wire: change as Uint8Array,
+  encodedChange: change as Uint8Array,
   atMs: at as number,
   attempts: attempts as number,
 });
@@ -76,27 +79,24 @@ export class OutgoingQueue {
     this.#tables.insert(queueInsert, path, queuePriorityOf(change), this.#encode(change), Math.floor(nowMs), 0, 0);
   }
 
-  /**
-   * Returns the changes that are ready to send, in priority order. With `isOldestFirst` they are ordered by age
-   * instead, which prevents starvation.
-   */
-  ready(nowMs: number, limit: number, isOldestFirst: boolean): readonly QueuedChange[] {
-    const order = isOldestFirst ? 'number' : 'priority, number';
+  /** Returns the changes that are ready to send. Ordering them by age now and then prevents starvation. */
+  listReady(nowMs: number, limit: number, orderBy: 'priority' | 'age'): readonly QueuedChange[] {
+    const sortOrder = orderBy === 'age' ? 'number' : 'priority, number';
     // Ignore retry times beyond the maximum backoff, in case the clock was set back.
-    const sql = `SELECT number, change, at, attempts FROM queue WHERE next_at NOT BETWEEN ? AND ? AND (priority > ${priorityOf('DELETE')} OR ${noPendingReplacementSql}) ORDER BY ${order} LIMIT ? OFFSET ?`;
+    const sql = `SELECT number, change, at, attempts FROM queue WHERE next_at NOT BETWEEN ? AND ? AND (priority > ${priorityOf('DELETE')} OR ${noPendingReplacementSql}) ORDER BY ${sortOrder} LIMIT ? OFFSET ?`;
     const now = Math.floor(nowMs);
     // Blocked changes must not hold up those behind them, so page past them.
     for (let offset = 0; ; offset += limit) {
-      const queued = this.#tables.rows(sql, now + 1, now + retryMaxMs, limit, offset).map(toQueuedChange);
-      const ready = this.#withoutBlocked(queued);
-      if (ready.length > 0 || limit < 0 || queued.length < limit) return ready;
+      const queuedChanges = this.#tables.rows(sql, now + 1, now + retryMaxMs, limit, offset).map(toQueuedChange);
+      const readyChanges = this.#withoutBlocked(queuedChanges);
+      if (readyChanges.length > 0 || limit < 0 || queuedChanges.length < limit) return readyChanges;
     }
   }
 
   /** Filters out blocked git changes. Refs wait for objects, and deletions wait for all writes in their repository. */
-  #withoutBlocked(queued: readonly QueuedChange[]): readonly QueuedChange[] {
+  #withoutBlocked(queuedChanges: readonly QueuedChange[]): readonly QueuedChange[] {
     const lowestOrders = new Map<string, number>();
-    return queued.filter(({ change: { file, type } }) => {
+    return queuedChanges.filter(({ change: { file, type } }) => {
       const repository = repositoryOf(file.path);
       if (repository === undefined) return true;
       const lowestOrder = lowestOrders.get(repository) ?? this.#lowestQueuedGitOrder(repository);
@@ -109,23 +109,23 @@ export class OutgoingQueue {
   #lowestQueuedGitOrder(repository: string): number {
     const sql = 'SELECT path FROM queue WHERE path > ? AND path < ? AND priority > 0';
     const orders = this.#tables.rows(sql, ...pathRangeOf(repository)).map(([path]) => gitOrder(path as string));
-    return orders.reduce((lowest, order) => Math.min(lowest, order), deletionOrder);
+    return orders.reduce((lowest, sortOrder) => Math.min(lowest, sortOrder), deletionOrder);
   }
 
-  forPath(path: string): readonly QueuedChange[] {
+  listForPath(path: string): readonly QueuedChange[] {
     return this.#tables
       .rows('SELECT number, change, at, attempts FROM queue WHERE path = ? ORDER BY number', path)
       .map(toQueuedChange);
   }
 
-  remove(queued: readonly Pick<QueuedChange, 'number'>[]): void {
-    const numbers = JSON.stringify(queued.map(({ number }) => number));
-    this.#tables.change('DELETE FROM queue WHERE number IN (SELECT value FROM json_each(?))', numbers);
+  remove(queuedChanges: readonly Pick<QueuedChange, 'number'>[]): void {
+    const rowIdsJson = JSON.stringify(queuedChanges.map(({ rowId }) => rowId));
+    this.#tables.change('DELETE FROM queue WHERE number IN (SELECT value FROM json_each(?))', rowIdsJson);
   }
 
-  postpone(number: number, untilMs: number): void {
+  postpone(rowId: number, untilMs: number): void {
     const sql = 'UPDATE queue SET attempts = attempts + 1, next_at = ? WHERE number = ?';
-    this.#tables.change(sql, Math.floor(untilMs), number);
+    this.#tables.change(sql, Math.floor(untilMs), rowId);
   }
 
   get size(): number {

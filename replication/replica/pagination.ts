@@ -10,15 +10,15 @@ const pageSize = 1_000;
  * consumed.
  */
 export function* paginate<T extends { readonly path: string }>(
-  read: (after: string, limit: number) => readonly T[],
+  readPage: (afterPath: string, limit: number) => readonly T[],
   limit = pageSize,
 ): Iterable<readonly T[]> {
-  for (let after = ''; ; ) {
-    const page = read(after, limit);
-    const last = page.at(-1);
-    if (last === undefined) return;
+  for (let afterPath = ''; ; ) {
+    const page = readPage(afterPath, limit);
+    const lastRow = page.at(-1);
+    if (lastRow === undefined) return;
     yield page;
-    after = last.path;
+    afterPath = lastRow.path;
   }
 }
 

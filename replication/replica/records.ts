@@ -73,7 +73,7 @@ export interface DiskRecord {
 
 /** These states are stored as their index in the list. */
 const conflictStates = ['none', 'undecided', 'decided'] as const;
-const writingStates = ['done', 'due', 'held back'] as const;
+const writeStates = ['done', 'due', 'held back'] as const;
 
 export interface FileRecord {
   readonly path: string;
@@ -84,7 +84,7 @@ export interface FileRecord {
    * Whether the winning version has been written to disk. It is `held back` if the path is excluded, for example by an
    * ignore rule.
    */
-  readonly writing: (typeof writingStates)[number];
+  readonly writeState: (typeof writeStates)[number];
   readonly disk: DiskRecord | undefined;
 }
 
@@ -99,13 +99,13 @@ const toFileRecord = ([path, versions, conflict, due, disk]: Row): FileRecord =>
   path: path as string,
   versions: (decodeCbor(versions as Uint8Array) as WireChange[]).map(fromWire) as unknown as Versions,
   conflict: conflictStates[conflict as number] ?? 'none',
-  writing: writingStates[due as number] ?? 'done',
+  writeState: writeStates[due as number] ?? 'done',
   disk: disk === null ? undefined : (decodeCbor(disk as Uint8Array) as DiskRecord),
 });
 
 /** SQL conditions on files, written to match the partial indexes. */
-const pendingWriteSql = `due > 0 AND due = ${writingStates.indexOf('due')}`;
-const heldBackSql = `due > 0 AND due = ${writingStates.indexOf('held back')}`;
+const pendingWriteSql = `due > 0 AND due = ${writeStates.indexOf('due')}`;
+const heldBackSql = `due > 0 AND due = ${writeStates.indexOf('held back')}`;
 const inConflictSql = 'conflict > 0';
 const undecidedSql = `conflict > 0 AND conflict = ${conflictStates.indexOf('undecided')}`;
 
@@ -115,12 +115,12 @@ const undecidedSql = `conflict > 0 AND conflict = ${conflictStates.indexOf('unde
  * Some queries repeat the condition of a partial index (`due > 0`) or disable an index (`+path`), because SQLite would
  * otherwise scan the whole table.
  */
-export class RegionRecords {
+export class ReplicaRecords {
   readonly queue: OutgoingQueue;
   readonly rejections: RejectionLog;
   readonly #tables: BatchingTables;
   /** Prefetched file records that have not changed since. */
-  readonly #prefetched = new Map<string, FileRecord | undefined>();
+  readonly #prefetchedRecords = new Map<string, FileRecord | undefined>();
   /** The last encoded change, cached because it is stored first in its file row and then in the queue. */
   #lastEncoded: { readonly change: ChangeEvent; readonly wire: Uint8Array } | undefined;
 
@@ -133,25 +133,32 @@ export class RegionRecords {
   // ── Files ─────────────────────────────────────────────────────────────────
 
   file(path: string): FileRecord | undefined {
-    return this.#prefetched.has(path) ? this.#prefetched.get(path) : this.#queryFiles('path = ?', path)[0];
+    return this.#prefetchedRecords.has(path)
+      ? this.#prefetchedRecords.get(path)
+      : this.#queryFiles('path = ?', path)[0];
   }
 
   /** Prefetches these records and runs `work`. Reading them together is three times faster. */
   withPrefetchedFiles<T>(paths: readonly string[], work: () => T): T {
-    for (const path of paths) this.#prefetched.set(path, undefined);
+    for (const path of paths) this.#prefetchedRecords.set(path, undefined);
     const records = this.#queryFiles('path IN (SELECT value FROM json_each(?))', JSON.stringify(paths));
-    for (const record of records) this.#prefetched.set(record.path, record);
+    for (const record of records) this.#prefetchedRecords.set(record.path, record);
     try {
       return this.#tables.batch(work);
     } finally {
-      this.#prefetched.clear();
+      this.#prefetchedRecords.clear();
     }
   }
 
   /** Returns all files below a directory in path order. The directory '' is the root. */
-  filesBelow(folder: string, after = '', limit = noLimit): readonly FileRecord[] {
-    const [from, to] = pathRangeOf(folder);
-    return this.#queryFiles('path > ? AND path < ? ORDER BY path LIMIT ?', after > from ? after : from, to, limit);
+  filesBelow(folder: string, afterPath = '', limit = noLimit): readonly FileRecord[] {
+    const [lowerBound, upperBound] = pathRangeOf(folder);
+    return this.#queryFiles(
+      'path > ? AND path < ? ORDER BY path LIMIT ?',
+      afterPath > lowerBound ? afterPath : lowerBound,
+      upperBound,
+      limit,
+    );
   }
 
   /** Returns live files, most recently added first. A file keeps its row ID for as long as it is known. */
@@ -160,25 +167,25 @@ export class RegionRecords {
   }
 
   /** Returns the pending writes, deletions or both, excluding files with an unresolved conflict. */
-  pendingWrites(after: string, limit: number, filter?: 'files' | 'deletions'): readonly FileRecord[] {
+  pendingWrites(afterPath: string, limit: number, filter?: 'files' | 'deletions'): readonly FileRecord[] {
     const conditions = { files: ' AND +live = 1', deletions: ' AND +live = 0' };
     const extraCondition = filter === undefined ? '' : conditions[filter];
     return this.#queryFiles(
       `${pendingWriteSql}${extraCondition} AND path > ? AND NOT (${undecidedSql}) ORDER BY path LIMIT ?`,
-      after,
+      afterPath,
       limit,
     );
   }
 
   /** Marks pending writes as held back, so that these paths are left unchanged on disk. */
   holdBack(paths: readonly string[]): void {
-    const sql = `UPDATE file SET due = ${writingStates.indexOf('held back')} WHERE path IN (SELECT value FROM json_each(?))`;
+    const sql = `UPDATE file SET due = ${writeStates.indexOf('held back')} WHERE path IN (SELECT value FROM json_each(?))`;
     this.#tables.change(sql, JSON.stringify(paths));
   }
 
   /** Makes held-back writes pending again after the exclusions have changed. */
   releaseHeldBack(): void {
-    this.#tables.change(`UPDATE file SET due = ${writingStates.indexOf('due')} WHERE ${heldBackSql}`);
+    this.#tables.change(`UPDATE file SET due = ${writeStates.indexOf('due')} WHERE ${heldBackSql}`);
   }
 
   undecidedConflicts(limit: number): readonly FileRecord[] {
@@ -200,33 +207,43 @@ export class RegionRecords {
     );
   }
 
-  /** Whether a local, non-inlined file has this size. The size is part of the stamp. */
-  hasSize(size: number): boolean {
+  /**
+   * Whether a local file of this size exists, excluding inlined files. The size is matched inside the `stamp` column.
+   */
+  hasFileOfSize(size: number): boolean {
     const sql = 'SELECT 1 FROM file WHERE disk_hash IS NOT NULL AND stamp GLOB ? LIMIT 1';
     return this.#tables.rows(sql, `*:${size}:*`).length > 0;
   }
 
-  /** Returns the last seen stamp of a path, or undefined if it was not on disk. */
-  stampOf(path: string): string | undefined {
+  /** Returns the stat fingerprint that a path had at the last scan, or undefined if it was not on disk. */
+  lastSeenStamp(path: string): string | undefined {
     const [row] = this.#tables.rows('SELECT stamp FROM file WHERE path = ?', path);
     return (row?.[0] ?? undefined) as string | undefined;
   }
 
   /** Returns the paths last seen on disk below a directory, in order. */
-  diskPathsBelow(folder: string, after: string, limit: number): readonly { readonly path: string }[] {
-    const [from, to] = pathRangeOf(folder);
+  diskPathsBelow(folder: string, afterPath: string, limit: number): readonly { readonly path: string }[] {
+    const [lowerBound, upperBound] = pathRangeOf(folder);
     const sql = 'SELECT path FROM file WHERE path > ? AND path < ? AND stamp IS NOT NULL ORDER BY path LIMIT ?';
-    return this.#tables.rows(sql, after > from ? after : from, to, limit).map(([path]) => ({ path: path as string }));
+    return this.#tables
+      .rows(sql, afterPath > lowerBound ? afterPath : lowerBound, upperBound, limit)
+      .map(([path]) => ({ path: path as string }));
   }
 
   /** Like `diskPathsBelow`, but with each path's disk record. */
-  diskRecordsBelow(folder: string, after: string, limit: number): readonly (DiskRecord & { readonly path: string })[] {
-    const [from, to] = pathRangeOf(folder);
+  diskRecordsBelow(
+    folder: string,
+    afterPath: string,
+    limit: number,
+  ): readonly (DiskRecord & { readonly path: string })[] {
+    const [lowerBound, upperBound] = pathRangeOf(folder);
     const sql = 'SELECT path, disk FROM file WHERE path > ? AND path < ? AND stamp IS NOT NULL ORDER BY path LIMIT ?';
-    return this.#tables.rows(sql, after > from ? after : from, to, limit).map(([path, disk]) => ({
-      ...(decodeCbor(disk as Uint8Array) as DiskRecord),
-      path: path as string,
-    }));
+    return this.#tables
+      .rows(sql, afterPath > lowerBound ? afterPath : lowerBound, upperBound, limit)
+      .map(([path, disk]) => ({
+        ...(decodeCbor(disk as Uint8Array) as DiskRecord),
+        path: path as string,
+      }));
   }
 
   /** Whether a directory contains anything that is not deleted. */
@@ -235,7 +252,7 @@ export class RegionRecords {
     return this.#tables.rows(sql, ...pathRangeOf(folder)).length > 0;
   }
 
-  /** Counts the conflict copies of the file that this copy belongs to. */
+  /** Given the path of one conflict copy, counts all conflict copies of the same original file. */
   countConflictCopies(path: string): number {
     const prefix = `${path.slice(0, path.lastIndexOf('.conflict-'))}.conflict-`;
     const sql = 'SELECT count(*) FROM file WHERE path > ? AND path < ? AND +live = 1';
@@ -254,15 +271,15 @@ export class RegionRecords {
     return Number(this.#tables.rows('SELECT count(*) FROM file WHERE stamp IS NOT NULL')[0]?.[0] ?? 0);
   }
 
-  put({ path, versions, conflict, writing, disk }: FileRecord): void {
-    this.#prefetched.delete(path);
+  put({ path, versions, conflict, writeState, disk }: FileRecord): void {
+    this.#prefetchedRecords.delete(path);
     this.#tables.insert(
       fileInsert,
       path,
       encodeCborArray(versions.map((version) => this.#encode(version))),
       versions[0].file.kind === 'deleted' ? 0 : 1,
       conflictStates.indexOf(conflict),
-      writingStates.indexOf(writing),
+      writeStates.indexOf(writeState),
       disk === undefined ? null : encodeCbor(disk),
       // Small files are inlined in their changes, so they are never looked up by hash.
       disk?.kind === 'file' && disk.size > inlineBytesMax ? disk.hash : null,
@@ -271,7 +288,7 @@ export class RegionRecords {
   }
 
   remove(path: string): void {
-    this.#prefetched.delete(path);
+    this.#prefetchedRecords.delete(path);
     this.#tables.change('DELETE FROM file WHERE path = ?', path);
   }
 

@@ -7,6 +7,8 @@
  * and becomes a successor of the version on disk rather than of the newest known version. An edit to an outdated file
  * is therefore a conflict, not an overwrite, and the process can be killed between any two steps. Trade-off: every
  * start needs a full scan.
+ *
+ * A `region` is the name of a replica. messages/versions.ts defines how concurrent versions are merged.
  */
 import { utf8 } from '../../protocol/bytes.ts';
 import type { Tables } from '../../storage/store.ts';
@@ -39,18 +41,18 @@ import {
   addVersion,
   conflictCopyPath,
   conflictingVersionsOf,
-  copyOfVersion,
-  forkChanges,
+  createCopyChange,
+  createForkChanges,
+  createResolutionChange,
   forkCopyPath,
-  latestFirst,
-  losersOf,
+  losingVersions,
   markIfMetadataOnly,
   originalPathOf,
   republishedAs,
-  resolutionChange,
+  sortNewestFirst,
   supersedes,
   type Versions,
-  withContentOf,
+  withContentClock,
   withMergedPermissions,
 } from '../messages/versions.ts';
 import {
@@ -59,7 +61,7 @@ import {
   changeTypeOf,
   conflictStateOf,
   isOnDisk,
-  isOverwritten,
+  overwritesUnseenWinner,
   reconcileIfUnchanged,
   type ScannedFile,
   toDiskRecord,
@@ -68,7 +70,7 @@ import {
 import { VersionHistory } from './history/history.ts';
 import type { QueuedChange } from './outgoingQueue.ts';
 import { paginate } from './pagination.ts';
-import { type DiskRecord, type FileRecord, RegionRecords, regionDatabaseName, regionSchema } from './records.ts';
+import { type DiskRecord, type FileRecord, ReplicaRecords, regionDatabaseName, regionSchema } from './records.ts';
 import type { Rejection } from './rejections.ts';
 
 /** A replica's read position in the change stream. */
@@ -92,13 +94,16 @@ export interface WrittenVersion {
   readonly scannedFile: ScannedFile;
 }
 
-/** A clock this far ahead of the server's is considered wrong. It would otherwise win every conflict. */
+/**
+ * Maximum lead of a replica's clock over the server's. Changes dated further ahead are rejected, because they would win
+ * every conflict.
+ */
 export const clockSkewMaxMs = 3_600_000;
 
 export class Replica {
   readonly region: string;
   readonly tables: Tables;
-  readonly records: RegionRecords;
+  readonly records: ReplicaRecords;
   readonly history: VersionHistory;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #hasDisk: boolean;
@@ -110,7 +115,7 @@ export class Replica {
   constructor(region: string, tables: Tables, clock: Pick<Clock, 'now'>, hasDisk: boolean) {
     this.region = region;
     this.tables = tables;
-    this.records = new RegionRecords(tables);
+    this.records = new ReplicaRecords(tables);
     this.history = new VersionHistory(tables, this.records, region, clock);
     this.#clock = clock;
     this.#hasDisk = hasDisk;
@@ -122,7 +127,7 @@ export class Replica {
    * Records scanned files and queues them for sending. `isCurrent` rechecks each file inside the transaction. Returns
    * the changes that were actually new.
    */
-  write(
+  recordLocalChanges(
     scannedFiles: readonly ScannedFile[],
     isCurrent: (scannedFile: ScannedFile) => boolean = () => true,
   ): Promise<readonly ChangeEvent[]> {
@@ -160,7 +165,7 @@ export class Replica {
     );
     if (record !== undefined) {
       this.history.recordLocalChange(record, change);
-      if (isOverwritten(record, change)) this.#createConflictCopy(record.versions[0]);
+      if (overwritesUnseenWinner(record, change)) this.#createConflictCopy(record.versions[0]);
     }
     this.#storeAndEnqueue(record, change, toDiskRecord(scannedFile, clock));
     if (change.type === 'DELETE') this.#closeConflictIfLastCopy(change.file.path);
@@ -171,17 +176,20 @@ export class Replica {
   #keepConflictOpen(change: ChangeEvent, record: FileRecord | undefined): ChangeEvent {
     if (record?.disk === undefined || change.file.kind !== 'file' || !isGitInternal(record.path)) return change;
     const { disk, versions } = record;
-    const spares = losersOf(versions).filter(
+    const unreviewedVersions = losingVersions(versions).filter(
       (version) => !isSameContent(version.file, disk) && this.hasConflictCopy(version),
     );
-    return spares.length === 0 ? change : { ...change, spares: spares.map(changeIdOf) };
+    return unreviewedVersions.length === 0 ? change : { ...change, spares: unreviewedVersions.map(changeIdOf) };
   }
 
   /** Closes a conflict in a git-internal file when its last conflict copy is deleted. */
   #closeConflictIfLastCopy(copyPath: string): void {
     const path = originalPathOf(copyPath);
     const record = path !== copyPath && isGitInternal(path) ? this.records.file(path) : undefined;
-    if (record?.conflict === 'decided' && !losersOf(record.versions).some((version) => this.hasConflictCopy(version)))
+    if (
+      record?.conflict === 'decided' &&
+      !losingVersions(record.versions).some((version) => this.hasConflictCopy(version))
+    )
       this.overrideVersions(record.versions[0].file);
   }
 
@@ -197,7 +205,7 @@ export class Replica {
 
   /** Stores a local change and queues it, dropping any queued changes that it supersedes. */
   #storeAndEnqueue(record: FileRecord | undefined, change: ChangeEvent, disk: DiskRecord | undefined): void {
-    const queued = record === undefined ? [] : this.records.queue.forPath(change.file.path);
+    const queued = record === undefined ? [] : this.records.queue.listForPath(change.file.path);
     const supersededEntries = queued.filter((entry) => supersedes(change, entry.change));
     if (supersededEntries.length > 0) this.records.queue.remove(supersededEntries);
     this.#storeVersions(record, addVersion(record?.versions, change), disk);
@@ -229,7 +237,13 @@ export class Replica {
   #storeVersions(record: FileRecord | undefined, versions: Versions, disk: DiskRecord | undefined): void {
     const [{ file }] = versions;
     const writing = this.#hasDisk && !isOnDisk(file, disk) ? 'due' : 'done';
-    this.records.put({ path: file.path, versions, conflict: conflictStateOf(record, versions), writing, disk });
+    this.records.put({
+      path: file.path,
+      versions,
+      conflict: conflictStateOf(record, versions),
+      writeState: writing,
+      disk,
+    });
   }
 
   // ── Remote changes
@@ -241,7 +255,9 @@ export class Replica {
   /** Merges received changes and advances the read position. Invalid changes are recorded for the user and skipped. */
   receive(received: readonly ReceivedChanges[], position: StreamPosition) {
     return this.tables.write(() => {
-      const results = received.flatMap((message) => message.changes.map((wire) => this.#validate(wire, message)));
+      const results = received.flatMap((message) =>
+        message.changes.map((wireChange) => this.#validate(wireChange, message)),
+      );
       const validChanges = results.filter((change) => change !== undefined);
       const paths = validChanges.map(({ file }) => file.path);
       const changes = this.records.withPrefetchedFiles(paths, () =>
@@ -257,12 +273,12 @@ export class Replica {
     return this.tables.write(() => this.records.rejections.add({ ...rejection, at: this.#clock.now() }));
   }
 
-  #validate(wire: unknown, received: ReceivedChanges): ChangeEvent | undefined {
+  #validate(wireChange: unknown, received: ReceivedChanges): ChangeEvent | undefined {
     try {
-      return validateReceived(wire, received);
+      return validateReceivedChange(wireChange, received);
     } catch (error) {
       if (!(error instanceof ReplicationError)) throw error;
-      const rawPath: unknown = Array.isArray(wire) ? wire[wireFieldIndex.path] : undefined;
+      const rawPath: unknown = Array.isArray(wireChange) ? wireChange[wireFieldIndex.path] : undefined;
       const path = typeof rawPath === 'string' ? rawPath.slice(0, pathCharsMax) : '';
       const { region } = received;
       this.records.rejections.add({ region, path, code: error.code, reason: error.message, at: this.#clock.now() });
@@ -273,7 +289,7 @@ export class Replica {
   /** Merges one change. Returns false if it was already known. */
   #mergeChange(change: ChangeEvent): boolean {
     const record = this.records.file(change.file.path);
-    const localVersions = record === undefined ? undefined : this.#withoutUnsent(record, change);
+    const localVersions = record === undefined ? undefined : this.#dropUnsentDuplicate(record, change);
     const versions = addVersion(localVersions, change);
     if (versions === record?.versions) return false;
     this.#storeVersions(record, versions, record?.disk);
@@ -285,20 +301,16 @@ export class Replica {
    * had the same file before they first synced. A version that replaces an earlier one is kept, because other replicas
    * must learn of the replacement.
    */
-  #withoutUnsent({ path, versions }: FileRecord, change: ChangeEvent): Versions | undefined {
+  #dropUnsentDuplicate({ path, versions }: FileRecord, change: ChangeEvent): Versions | undefined {
     const [localVersion, ...olderVersions] = versions;
     if (olderVersions.length > 0 || localVersion.region !== this.region || !isSameFile(localVersion.file, change.file))
       return versions;
-    if (
-      localVersion.file.kind === 'deleted' ||
-      localVersion.type !== 'CREATE' ||
-      Object.keys(localVersion.clock).length > 1
-    )
-      return versions;
+    const hasPredecessor = localVersion.type !== 'CREATE' || Object.keys(localVersion.clock).length > 1;
+    if (localVersion.file.kind === 'deleted' || hasPredecessor) return versions;
     if (dominatesOrEquals(change.clock, localVersion.clock) || dominatesOrEquals(localVersion.clock, change.clock))
       return versions;
     const queued = this.records.queue
-      .forPath(path)
+      .listForPath(path)
       .find((entry) => changeIdOf(entry.change) === changeIdOf(localVersion));
     if (queued === undefined) return versions;
     this.records.queue.remove([queued]);
@@ -320,24 +332,25 @@ export class Replica {
         const versions = record?.versions.map((version) =>
           changeIdOf(version) === changeIdOf(change) ? redatedChange : version,
         ) ?? [redatedChange];
-        this.#storeVersions(record, latestFirst(versions), record?.disk);
+        this.#storeVersions(record, sortNewestFirst(versions), record?.disk);
         this.records.queue.add(redatedChange, this.#clock.now());
       }
     });
   }
 
   /** Withdraws the new files that have never been sent. Returns whether there were any. */
-  withdraw(queued: readonly QueuedChange[]): Promise<boolean> {
+  withdrawUnsent(queued: readonly QueuedChange[]): Promise<boolean> {
     return this.tables.write(() => {
-      // After the server has lost its data, the queue also holds files that other replicas already know.
-      if (this.records.metadata(serverLostKey) !== undefined) return false;
-      const unsent = queued.filter(({ change }) => {
+      // Withdraw nothing after the server has lost its data. The queue then also holds resent files, which other
+      // replicas already know and which look the same as new files.
+      if (this.records.metadata(serverDataLostAtKey) !== undefined) return false;
+      const unsentChanges = queued.filter(({ change }) => {
         const versions = this.records.file(change.file.path)?.versions ?? [];
         return change.type === 'CREATE' && Object.keys(change.clock).length === 1 && versions.length === 1;
       });
-      this.records.queue.remove(unsent);
-      for (const { change } of unsent) this.records.remove(change.file.path);
-      return unsent.length > 0;
+      this.records.queue.remove(unsentChanges);
+      for (const { change } of unsentChanges) this.records.remove(change.file.path);
+      return unsentChanges.length > 0;
     });
   }
 
@@ -346,7 +359,8 @@ export class Replica {
     return this.tables.write(() => {
       this.records.queue.remove(queued);
       const { position } = this;
-      // No other message was stored in between, so this replica does not need to read its own message back.
+      // If no other message was stored in between, skip past this one, so that the replica does not read its own
+      // message back.
       if (position !== undefined && sequence === position.sequence + 1)
         this.records.setMetadata('position', { ...position, sequence });
     });
@@ -354,7 +368,7 @@ export class Replica {
 
   /** Requeues all versions authored here, after the server has lost them. */
   async requeueOwnVersions(): Promise<void> {
-    await this.tables.write(() => this.records.setMetadata(serverLostKey, this.#clock.now()));
+    await this.tables.write(() => this.records.setMetadata(serverDataLostAtKey, this.#clock.now()));
     for (const files of paginate((after, limit) => this.records.filesBelow('', after, limit)))
       await this.tables.write(() => {
         for (const { versions } of files)
@@ -374,7 +388,7 @@ export class Replica {
 
   #requeue(version: ChangeEvent): void {
     const isQueued = this.records.queue
-      .forPath(version.file.path)
+      .listForPath(version.file.path)
       .some(({ change }) => changeIdOf(change) === changeIdOf(version));
     if (!isQueued) this.records.queue.add(version, this.#clock.now());
   }
@@ -397,7 +411,7 @@ export class Replica {
     if (record === undefined) return;
     this.records.rejections.clear(path);
     const writing = compareTimes(record.versions[0].updatedAt, version.updatedAt) === 0 ? 'done' : 'due';
-    this.records.put({ ...record, disk: toDiskRecord(scannedFile, version.clock), writing });
+    this.records.put({ ...record, disk: toDiskRecord(scannedFile, version.clock), writeState: writing });
   }
 
   /** Marks files that are missing from the disk but were not deleted, so that they are downloaded again. */
@@ -407,7 +421,7 @@ export class Replica {
         const record = this.records.file(path);
         if (record === undefined) continue;
         const writing = record.versions[0].file.kind === 'deleted' ? 'done' : 'due';
-        this.records.put({ ...record, disk: undefined, writing });
+        this.records.put({ ...record, disk: undefined, writeState: writing });
       }
     });
   }
@@ -442,20 +456,22 @@ export class Replica {
   /** Marks a conflict as resolved in favour of the first version. */
   markResolved(record: FileRecord, versions: Versions): void {
     const writing = isOnDisk(versions[0].file, record.disk) ? 'done' : 'due';
-    const conflict = losersOf(versions).length === 0 ? 'none' : 'decided';
-    this.records.put({ ...record, versions, conflict, writing });
+    const conflict = losingVersions(versions).length === 0 ? 'none' : 'decided';
+    this.records.put({ ...record, versions, conflict, writeState: writing });
   }
 
   /** Returns a path for a copy that does not overwrite a different version from an earlier conflict. */
-  unusedPath(path: string, { file }: ChangeEvent): string {
-    const existing = this.records.file(path)?.versions[0].file;
-    if (existing === undefined || existing.kind === 'deleted' || isSameContent(existing, file)) return path;
+  findUnusedPath(path: string, { file }: ChangeEvent): string {
+    const existingFile = this.records.file(path)?.versions[0].file;
+    if (existingFile === undefined || existingFile.kind === 'deleted' || isSameContent(existingFile, file)) return path;
     return withSuffix(path, `-${hashOf(utf8(file.hash)).slice(0, disambiguationChars)}`);
   }
 
   /** Resolves a conflict by giving every version its own name on all replicas. */
-  fork(record: FileRecord): void {
-    const changes = forkChanges(record.versions, this.region, (path, version) => this.unusedPath(path, version));
+  resolveByForking(record: FileRecord): void {
+    const changes = createForkChanges(record.versions, this.region, (path, version) =>
+      this.findUnusedPath(path, version),
+    );
     if (changes.length === 0) this.markResolved(record, record.versions);
     for (const change of changes) this.#applyIdempotent(change);
   }
@@ -463,14 +479,14 @@ export class Replica {
   /** Resolves a conflict in favour of `winner`. It may be resolved again if more versions arrive. */
   resolveWithWinner(record: FileRecord, winner: ChangeEvent): void {
     const { path, versions } = record;
-    this.copyLosers(versions, winner);
+    this.createConflictCopies(versions, winner);
     const needsUserAttention =
-      !losersOf(versions).every((version) => isDisposable(version.file, winner.file)) || !isGitInternal(path);
+      !losingVersions(versions).every((version) => isDisposable(version.file, winner.file)) || !isGitInternal(path);
     const isConflict = conflictingVersionsOf(versions).length > 1;
-    const change = resolutionChange(versions, this.region, withMergedPermissions(versions, winner));
+    const change = createResolutionChange(versions, this.region, withMergedPermissions(versions, winner));
     // Without a real conflict, the resolution only merges permissions. It is marked as metadata-only, so that it loses
     // to any edit that the user has saved in the meantime.
-    if (!isConflict) this.#applyIdempotent(withContentOf(winner, change));
+    if (!isConflict) this.#applyIdempotent(withContentClock(winner, change));
     else if (winner === versions[0] && needsUserAttention) this.markResolved(record, versions);
     else this.#applyIdempotent(change);
   }
@@ -479,7 +495,7 @@ export class Replica {
    * Creates a conflict copy of every other version. The copies have the same names on all replicas and remain until a
    * user deletes them.
    */
-  copyLosers(versions: Versions, winner: ChangeEvent): void {
+  createConflictCopies(versions: Versions, winner: ChangeEvent): void {
     for (const version of conflictingVersionsOf(versions))
       if (version !== winner && !isSameContent(version.file, winner.file) && !isDisposable(version.file, winner.file))
         this.#createConflictCopy(version);
@@ -488,8 +504,8 @@ export class Replica {
   /** Deletes the conflict copy of a version that has now become the winner. */
   deleteConflictCopy(version: ChangeEvent): void {
     const conflictPath = conflictCopyPath(version.file.path, version);
-    const existing = this.records.file(conflictPath)?.versions[0].file;
-    if (existing !== undefined && isSameContent(existing, version.file))
+    const existingFile = this.records.file(conflictPath)?.versions[0].file;
+    if (existingFile !== undefined && isSameContent(existingFile, version.file))
       this.overrideVersions(contentlessMetadata(conflictPath, 'deleted'));
   }
 
@@ -497,8 +513,8 @@ export class Replica {
   conflictCopyPathOf(version: ChangeEvent): string {
     const { hash, path } = version.file;
     const defaultPath = conflictCopyPath(path, version);
-    const isFree = this.unusedPath(defaultPath, version) === defaultPath;
-    return isFree
+    const isDefaultPathFree = this.findUnusedPath(defaultPath, version) === defaultPath;
+    return isDefaultPathFree
       ? defaultPath
       : conflictCopyPath(path, version, `-${hashOf(utf8(hash)).slice(0, disambiguationChars)}`);
   }
@@ -514,17 +530,17 @@ export class Replica {
     if (file.kind !== 'file' || file.size === 0 || path.endsWith(sharedMemorySuffix)) return;
     const conflictPath = this.conflictCopyPathOf(version);
     if (this.records.countConflictCopies(conflictPath) >= conflictCopiesMax) return;
-    this.#applyIdempotent(copyOfVersion(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
+    this.#applyIdempotent(createCopyChange(version, this.region, conflictPath, `${conflictPath} ${file.hash}`));
     // If this is a SQLite journal, copy its database too. The journal holds the latest writes but is useless without
     // the database.
-    const databaseVersions = journalSuffix.test(path)
-      ? this.records.file(path.replace(journalSuffix, ''))?.versions
+    const databaseVersions = journalSuffixPattern.test(path)
+      ? this.records.file(path.replace(journalSuffixPattern, ''))?.versions
       : undefined;
     const databaseVersion = databaseVersions?.find(({ region }) => region === version.region) ?? databaseVersions?.[0];
-    const databaseCopy = conflictPath.replace(journalSuffix, '');
+    const databaseCopy = conflictPath.replace(journalSuffixPattern, '');
     if (databaseVersion?.file.kind === 'file')
       this.#applyIdempotent(
-        copyOfVersion(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
+        createCopyChange(databaseVersion, this.region, databaseCopy, `${databaseCopy} ${databaseVersion.file.hash}`),
       );
   }
 
@@ -539,11 +555,11 @@ export class Replica {
  * Validates a received change.
  * @throws ReplicationError if it is invalid
  */
-export const validateReceived = (
-  wire: unknown,
+export const validateReceivedChange = (
+  wireChange: unknown,
   { region, storedMs }: Omit<ReceivedChanges, 'changes'>,
 ): ChangeEvent => {
-  const change = parseChange(wire);
+  const change = parseChange(wireChange);
   const { path } = change.file;
   if (change.region !== region)
     throw new ReplicationError('CHANGE_INVALID', `${path}: ${region} sent a change authored by ${change.region}`);
@@ -556,7 +572,7 @@ export const validateReceived = (
  * Metadata key for the time at which this replica noticed data loss on the server, in Unix ms. It is removed after
  * republishing.
  */
-export const serverLostKey = 'serverLostAt';
+export const serverDataLostAtKey = 'serverLostAt';
 
 /** Number of hash characters that disambiguate two copies with the same name. */
 const disambiguationChars = 6;
@@ -566,7 +582,7 @@ const disambiguationChars = 6;
  */
 const conflictCopiesMax = 20;
 /** Matches the suffix of a SQLite write-ahead log or rollback journal. */
-const journalSuffix = /-(?:wal|journal)$/;
+const journalSuffixPattern = /-(?:wal|journal)$/;
 /** The suffix of SQLite's shared-memory index, which SQLite rebuilds itself. */
 const sharedMemorySuffix = '-shm';
 const pathCharsMax = 1_000;

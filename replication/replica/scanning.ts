@@ -8,11 +8,13 @@
  * One busy repository delays all deletions in a scan, even those outside it, because a moved repository must be
  * complete at its new path before the old one is emptied. Trade-off: with several commits per second, other replicas
  * see them only at the next pause.
+ *
+ * A file is read only if its *stamp*, a fingerprint of its stat data, differs from the recorded one.
  */
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import { contentlessMetadata, type FileMetadata } from '../messages/change.ts';
-import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePiece } from '../messages/content.ts';
+import { contentHash, hashOf, inlineBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { gitOrder, isGitObject, isWithin, joinPath, repositoryOf } from '../messages/paths.ts';
 import type { ScannedFile } from './comparing.ts';
@@ -32,7 +34,7 @@ const filesPerTransaction = 500;
 const changedPathsMax = 4_000;
 /** A log file that is written continuously is synced at this interval. */
 const logSyncIntervalMs = 30_000;
-/** A file counts as a log if it grows by less than this fraction within that interval. */
+/** A constantly changing file counts as a log if it grows by less than this fraction within `logSyncIntervalMs`. */
 const logGrowthFractionMax = 0.01;
 /** The key under which held deletions are reported in `ReplicaContext.failures`. */
 const heldDeletionsFailureKey = 'deletions_wait';
@@ -51,8 +53,9 @@ export const scheduleRescan = (world: ActorWorld, context: ReplicaContext, path:
  */
 const refreshIgnoreRules = async (world: ActorWorld, context: FolderContext, yielder: Yielder): Promise<boolean> => {
   const haveRulesChanged = await refreshRules(context, yielder);
-  const { rulesWaitMs } = context.disk;
-  if (rulesWaitMs > 0) world.clock.after(rulesWaitMs, () => void world.actor('folder').send({ type: 'disk.changed' }));
+  const { pendingRulesDelayMs } = context.disk;
+  if (pendingRulesDelayMs > 0)
+    world.clock.after(pendingRulesDelayMs, () => void world.actor('folder').send({ type: 'disk.changed' }));
   return haveRulesChanged;
 };
 
@@ -71,7 +74,7 @@ export const scanAll = async (world: ActorWorld, context: FolderContext, signal:
   await maintainArchive(world, context, scan.reportUnreadable, signal);
   await scan.scanDirectory('');
   await scan.collectMissing('');
-  await scan.finish(true);
+  await scan.finish({ isFullScan: true });
   // Clear earlier read errors. A file that this scan did not reject again is now readable or has been deleted.
   if (records.rejections.hasEntries) await tables.write(() => records.rejections.clearBefore(unreadableCode, startMs));
 };
@@ -92,7 +95,7 @@ export const scanChanged = async (world: ActorWorld, context: FolderContext, sig
     await scan.scanPath(path);
     await scan.collectMissing(path);
   }
-  await scan.finish(false);
+  await scan.finish({ isFullScan: false });
 };
 
 class Scan {
@@ -111,8 +114,8 @@ class Scan {
   #changeCount = 0;
   #createdCount = 0;
   /**
-   * Only one file per scan is streamed before it is fully hashed. Peers must hold its pieces until they learn its hash
-   * after the scan.
+   * Whether this scan has already offered a file to peers before hashing it. Only one such offer is made per scan,
+   * because a peer can stage only one unhashed file from each sender.
    */
   #hasOfferedStreaming = false;
 
@@ -128,13 +131,13 @@ class Scan {
   }
 
   async scanPath(path: string): Promise<void> {
-    await this.#yielder.step();
+    await this.#yielder.yieldIfDue();
     const { disk, writtenStamps, replica } = this.#context;
     const entry = path === '' ? undefined : disk.stat(path);
     if (entry === undefined) this.#clearPathState(path);
     if (entry?.kind === 'link' && this.#isMaskingLink(path)) return;
     const writtenStamp = writtenStamps.get(path);
-    const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.stampOf(path);
+    const lastStamp = this.#gitRefs.get(path)?.stamp ?? replica.records.lastSeenStamp(path);
     // The file was modified after this replica wrote it but before the write was recorded. The next scan picks it up.
     if (writtenStamp !== undefined && writtenStamp !== (entry?.stamp ?? '')) this.#rescan(path);
     else if (writtenStamp === undefined && entry !== undefined && lastStamp !== entry.stamp) {
@@ -145,10 +148,10 @@ class Scan {
         for (const deletion of toDeletions(deletedChildren))
           await this.#recordFile({ ...deletion, isParentReplaced: true });
       }
-      const file = await this.#read(path, entry);
+      const file = await this.#readMetadata(path, entry);
       // The result is undefined if the file is unreadable, or is being written and will be rescanned.
       if (file !== undefined) await this.#recordFile({ file, stamp: entry.stamp });
-    } else if (entry === undefined && lastStamp === undefined && disk.isGone(path)) this.#markBusy(path);
+    } else if (entry === undefined && lastStamp === undefined && disk.isDeleted(path)) this.#markRepositoryBusy(path);
     if (path === '' || entry?.kind === 'folder') await this.scanDirectory(path);
   }
 
@@ -162,13 +165,14 @@ class Scan {
     const { disk, replica } = this.#context;
     const diskRecord = replica.records.file(path)?.disk;
     return (
-      (diskRecord?.kind === 'folder' || (diskRecord?.kind === 'file' && diskRecord.size > 0)) && disk.maskByLink(path)
+      (diskRecord?.kind === 'folder' || (diskRecord?.kind === 'file' && diskRecord.size > 0)) &&
+      disk.trackMaskingLink(path)
     );
   }
 
   #recordFile(scannedFile: ScannedFile): Promise<void> | void {
     const { kind, path } = scannedFile.file;
-    this.#markBusy(path);
+    this.#markRepositoryBusy(path);
     if (kind === 'folder' || repositoryOf(path) === undefined || isGitObject(path))
       return this.#addToBatch(scannedFile);
     this.#gitRefs.set(path, scannedFile);
@@ -183,6 +187,7 @@ class Scan {
     for (const repository of repositoriesOf([...this.#missingPaths, ...this.#gitRefs.keys()])) {
       await this.collectMissing(repository);
       await this.#scanRepository(repository);
+      // The second scan marks the repository as busy again if it finds any further change.
       this.#busyRepositories.delete(repository);
       await this.#scanRepository(repository);
       if (!this.#busyRepositories.has(repository)) await this.#recordGitRefs(repository);
@@ -207,18 +212,18 @@ class Scan {
       .filter(({ file }) => isWithin(file.path, repository))
       .toSorted((a, b) => gitOrder(a.file.path) - gitOrder(b.file.path));
     let areUnchanged: boolean | undefined;
-    await this.#write(refs, () => {
-      areUnchanged ??= refs.every(this.#isCurrent);
+    await this.#recordChanges(refs, () => {
+      areUnchanged ??= refs.every(this.#isUnchangedSinceRead);
       return areUnchanged;
     });
   }
 
   #rescan(path: string): void {
     scheduleRescan(this.#world, this.#context, path);
-    this.#markBusy(path);
+    this.#markRepositoryBusy(path);
   }
 
-  #markBusy(path: string): void {
+  #markRepositoryBusy(path: string): void {
     const repository = repositoryOf(path);
     if (repository !== undefined) this.#busyRepositories.add(repository);
   }
@@ -231,29 +236,30 @@ class Scan {
     const { disk, replica } = this.#context;
     const ignoredMissingPaths: string[] = [];
     const checkPath = (candidate: string): void => {
-      if (disk.isMasked(candidate) || !disk.isGone(candidate)) return;
+      if (disk.isMasked(candidate) || !disk.isDeleted(candidate)) return;
       const isFolder = replica.records.file(candidate)?.disk?.kind === 'folder';
       if (disk.isIgnored(candidate, isFolder)) ignoredMissingPaths.push(candidate);
       else missingPaths.add(candidate);
     };
-    if (path !== '' && replica.records.stampOf(path) !== undefined) checkPath(path);
+    if (path !== '' && replica.records.lastSeenStamp(path) !== undefined) checkPath(path);
     for (const page of paginate((after, limit) => replica.records.diskPathsBelow(path, after, limit)))
       for (const record of page) {
-        await this.#yielder.step();
+        await this.#yielder.yieldIfDue();
         checkPath(record.path);
       }
     if (ignoredMissingPaths.length > 0) await replica.markMissing(ignoredMissingPaths);
   }
 
   /** Finishes the scan. New files are recorded before deletions, so that they are sent first. */
-  async finish(isFullScan: boolean): Promise<void> {
+  async finish({ isFullScan }: { readonly isFullScan: boolean }): Promise<void> {
     await this.#flush();
     const areRepositoriesRecorded = await this.#recordRepositories();
-    this.#context.disk.check();
+    this.#context.disk.refresh();
     reportMasks(this.#context);
-    // A disk may have been mounted during the scan.
+    // Files hidden by a disk that was mounted during the scan do not count as deleted.
     for (const path of this.#missingPaths) if (this.#context.disk.isMasked(path)) this.#missingPaths.delete(path);
-    // A moved repository must be complete at its new path before its old path is emptied.
+    // While a repository is busy, defer all deletions to the next scan. A moved repository must be complete at its new
+    // path before its old path is emptied.
     if (!areRepositoriesRecorded) for (const path of this.#missingPaths) this.#context.dirtyPaths.add(path);
     else if (!(await this.#areDeletionsHeld(isFullScan))) {
       for (const deletion of toDeletions(this.#missingPaths)) await this.#addToBatch(deletion);
@@ -295,21 +301,23 @@ class Scan {
     failures.set(heldDeletionsFailureKey, error.message);
   }
 
-  /** Counts the missing files whose content exists nowhere else. The others were moved, or packed by git. */
+  /**
+   * Counts the missing files whose content exists nowhere else. This excludes moved files and objects packed by git.
+   */
   async #countVanished(): Promise<number> {
     const { records } = this.#context.replica;
     const missingHashes: string[] = [];
     const remainingHashes = new Set<string>();
     for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit)))
       for (const { hash, path } of page) {
-        await this.#yielder.step();
+        await this.#yielder.yieldIfDue();
         if (!this.#missingPaths.has(path)) remainingHashes.add(hash);
-        else if (!this.#isPacked(path)) missingHashes.push(hash);
+        else if (!this.#isPackedGitObject(path)) missingHashes.push(hash);
       }
     return missingHashes.filter((hash) => !remainingHashes.has(hash)).length;
   }
 
-  #isPacked(path: string): boolean {
+  #isPackedGitObject(path: string): boolean {
     return isGitObject(path) && this.#context.disk.stat(`${repositoryOf(path)}/HEAD`) !== undefined;
   }
 
@@ -321,34 +329,37 @@ class Scan {
   async #flush(): Promise<void> {
     const scannedFiles = this.#unrecordedFiles;
     this.#unrecordedFiles = [];
-    await this.#write(scannedFiles, this.#isCurrent);
+    await this.#recordChanges(scannedFiles, this.#isUnchangedSinceRead);
   }
 
   /** Whether the file is unchanged since it was read. A remote version may have replaced it in the meantime. */
-  readonly #isCurrent = ({ file: { path, size }, stamp }: ScannedFile): boolean => {
+  readonly #isUnchangedSinceRead = ({ file: { path, size }, stamp }: ScannedFile): boolean => {
     const entry = this.#context.disk.stat(path);
     if ((entry?.stamp ?? '') === stamp || (this.#growingFiles.has(path) && entry !== undefined && entry.size >= size))
       return true;
-    this.#markBusy(path);
+    this.#markRepositoryBusy(path);
     return false;
   };
 
-  async #write(scannedFiles: readonly ScannedFile[], isCurrent: (scannedFile: ScannedFile) => boolean): Promise<void> {
+  async #recordChanges(
+    scannedFiles: readonly ScannedFile[],
+    isCurrent: (scannedFile: ScannedFile) => boolean,
+  ): Promise<void> {
     if (scannedFiles.length === 0) return;
     const { replica } = this.#context;
-    const changes = await replica.write(scannedFiles, isCurrent);
+    const changes = await replica.recordLocalChanges(scannedFiles, isCurrent);
     this.#changeCount += changes.length;
     this.#createdCount += changes.filter(({ type }) => type === 'CREATE').length;
     for (const { type } of changes) this.#world.metrics.count('sync_events_total', { region: replica.region, type });
   }
 
   /** Reads and hashes a file. Returns undefined if it changed while it was being read. */
-  async #read(path: string, entry: DiskEntry): Promise<FileMetadata | undefined> {
+  async #readMetadata(path: string, entry: DiskEntry): Promise<FileMetadata | undefined> {
     const { kind, size, modifiedMs, isExecutable, isPrivate, target } = entry;
     const file = { path, kind, size, hash: target, modifiedMs, isExecutable, isPrivate };
     if (kind !== 'file') return file;
     const { busyFiles, disk } = this.#context;
-    const isLog = this.#isLog(path, size);
+    const isGrowingLog = this.#isGrowingLog(path, size);
     const hashes: string[] = [];
     let data: Uint8Array | undefined;
     let yielder = this.#yielder;
@@ -361,17 +372,17 @@ class Scan {
       if (piece === undefined) return undefined;
       hashes.push(hashOf(piece));
       if (size <= inlineBytesMax) data = piece;
-      else releasePiece(piece);
-      if (!isLog && disk.stat(path)?.stamp !== entry.stamp) {
+      else releasePieceBuffer(piece);
+      if (!isGrowingLog && disk.stat(path)?.stamp !== entry.stamp) {
         if (!busyFiles.has(path)) busyFiles.set(path, { sinceMs: this.#world.clock.elapsed(), size });
         this.#rescan(path);
         return undefined;
       }
-      await yielder.step();
+      await yielder.yieldIfDue();
     }
     const hash = contentHash(hashes);
     this.#clearPathState(path);
-    if (isLog && !(await this.#isConsistentSnapshot(path, size, hash))) return undefined;
+    if (isGrowingLog && !(await this.#isConsistentSnapshot(path, size, hash))) return undefined;
     if (data === undefined) rememberDeltaBase(this.#context, path, hash, hashes);
     return { ...file, hash, ...(data === undefined ? {} : { data }) };
   }
@@ -379,7 +390,7 @@ class Scan {
   /**
    * Whether the file is a log that is appended to continuously. A file that is being copied grows faster than a log.
    */
-  #isLog(path: string, size: number): boolean {
+  #isGrowingLog(path: string, size: number): boolean {
     const { busyFiles } = this.#context;
     const firstSample = busyFiles.get(path);
     if (firstSample === undefined || this.#world.clock.elapsed() - firstSample.sinceMs < logSyncIntervalMs)
@@ -413,7 +424,7 @@ class Scan {
     try {
       return disk.read(path, offset, length);
     } catch (error) {
-      if (disk.isGone(path)) this.#markBusy(path);
+      if (disk.isDeleted(path)) this.#markRepositoryBusy(path);
       else {
         this.#context.unreadableStamps.set(path, stamp);
         this.reportUnreadable(path, `cannot be read: ${errorText(error)}`);

@@ -1,11 +1,17 @@
-/** Publishes a replica's state on the server, and reads the states of its peers and of the host. */
+/**
+ * Publishes a replica's state on the server, and reads the states of its peers and of the host. The *host* is the
+ * process that runs `isochron replicate serve`.
+ *
+ * Each update increments the `turn` counter, both locally and on the server. A difference between the two counters
+ * reveals that the folder or the server was restored from a backup.
+ */
 
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
 import type { World } from '../../runtime/world/world.ts';
 import { hostDiskFullError, ReplicationError } from '../messages/errors.ts';
 import { parseRegionState, type RegionState } from '../messages/regionState.ts';
 import type { ReplicaContext } from './context.ts';
-import { announceStateChange, localLocks } from './openDocuments.ts';
+import { announceStateChange, listLocalLocks } from './openDocuments.ts';
 import { buildRegionState, isReadOnlyReplica } from './status.ts';
 import { listLocalPendingUploads } from './transfer/pendingUploads.ts';
 
@@ -34,25 +40,30 @@ export const stateKeyPrefix = 'state.';
  * garbage collection relies on that (transfer/garbageCollection.ts).
  * @throws ReplicationError `REGION_TAKEN` if another folder has published under this region name
  */
-export const exchangeState = async (world: ActorWorld, context: ReplicaContext, isFirst = false): Promise<void> => {
+export const exchangeState = async (
+  world: ActorWorld,
+  context: ReplicaContext,
+  { isJoining = false } = {},
+): Promise<void> => {
   const { clock } = world;
   const { coordinator, replica } = context;
-  const everyMs = Math.min(publishIntervalMs, context.collectIntervalMs ?? publishIntervalMs);
+  const intervalMs = Math.min(publishIntervalMs, context.collectIntervalMs ?? publishIntervalMs);
   const urgentState = buildUrgentState(context, clock.now());
   const hasUrgentChange = JSON.stringify(urgentState) !== context.lastPublished.urgentJson;
-  if (!isFirst && !hasUrgentChange && clock.elapsed() < context.lastPublished.atMs + everyMs) return;
-  // Set this first, so that an announcement received during this exchange triggers another one.
-  if (!isFirst) context.lastPublished.atMs = clock.elapsed();
-  if (!isFirst) await refreshHostState(context);
+  if (!isJoining && !hasUrgentChange && clock.elapsed() < context.lastPublished.atMs + intervalMs) return;
+  // Record the time before the exchange. An announcement that arrives meanwhile resets it, and so triggers another
+  // exchange.
+  if (!isJoining) context.lastPublished.atMs = clock.elapsed();
+  if (!isJoining) await refreshHostState(context);
   checkHostDisk(context);
   const localUpdateCount = (replica.records.metadata('turn') ?? 0) as number;
   let serverUpdateCount = 0;
-  const keys = await coordinator.keys(stateKeyPrefix);
+  const keys = await coordinator.listEntryKeys(stateKeyPrefix);
   // Drop the replicas that have been removed from the share.
   for (const region of context.peers.keys())
     if (!keys.includes(`${stateKeyPrefix}${region}`)) context.peers.delete(region);
   for (const key of keys) {
-    const entry = await coordinator.entry(key);
+    const entry = await coordinator.getEntry(key);
     const peerState = parseRegionState(entry?.text);
     if (peerState?.region === replica.region) serverUpdateCount = peerState.turn ?? 0;
     if (peerState === undefined || peerState.region === replica.region) continue;
@@ -86,14 +97,14 @@ export const exchangeState = async (world: ActorWorld, context: ReplicaContext, 
 export const publishStopped = async (world: Pick<World, 'identity'>, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica } = context;
   const key = `${stateKeyPrefix}${replica.region}`;
-  const state = parseRegionState((await coordinator.entry(key))?.text);
-  // A different `turn` counter means that a copy of this folder published the state.
+  const state = parseRegionState((await coordinator.getEntry(key))?.text);
+  // Leave the state alone if its update counter (`turn`) differs, because a copy of this folder has then published it.
   if (state === undefined || state.turn !== replica.records.metadata('turn')) return;
   await coordinator.setEntry(key, JSON.stringify({ ...state, isStopped: true }));
   if (isReadOnlyReplica(context)) return;
   await announceStateChange(world, context);
   // The announcement is still in the send buffer. A round trip flushes it before the connection closes.
-  await coordinator.entry(key);
+  await coordinator.getEntry(key);
 };
 
 /** Maximum number of hashes per list in one state update. */
@@ -101,15 +112,15 @@ const hashesMax = 100;
 
 /** Returns the part of the state that other replicas act on, which is published as soon as it changes. */
 const buildUrgentState = (context: ReplicaContext, nowMs: number): Partial<RegionState> => {
-  const missingBlobs = [...context.downloads.missing].slice(0, hashesMax);
-  const uploading = (isReadOnlyReplica(context) ? [] : listLocalPendingUploads(context.replica))
+  const missingBlobs = [...context.downloads.missingBlobs].slice(0, hashesMax);
+  const uploadingHashes = (isReadOnlyReplica(context) ? [] : listLocalPendingUploads(context.replica))
     .map(({ hash }) => hash)
-    .filter((hash) => context.background.uploads.get(hash)?.isUnreadable !== true)
+    .filter((hash) => context.backgroundUploads.uploads.get(hash)?.isUnreadable !== true)
     .slice(0, hashesMax);
   return {
-    locks: [...localLocks(context, nowMs)],
+    locks: [...listLocalLocks(context, nowMs)],
     ...(missingBlobs.length === 0 ? {} : { lacks: Object.fromEntries(missingBlobs) }),
-    ...(uploading.length === 0 ? {} : { uploading }),
+    ...(uploadingHashes.length === 0 ? {} : { uploading: uploadingHashes }),
   };
 };
 

@@ -13,7 +13,7 @@ import type { StoredRejection } from './rejections.ts';
 import type { Replica } from './replica.ts';
 import { listLocalPendingUploads, type PendingUpload } from './transfer/pendingUploads.ts';
 
-/** The context available to status queries. A stopped replica knows nothing about the others. */
+/** The context available to status queries. The optional fields may be absent while the replica is stopped. */
 type StatusContext = Pick<ReplicaContext, 'replica' | 'share'> &
   Partial<Pick<ReplicaContext, 'disk' | 'deletionGuard' | 'failures' | 'host' | 'link' | 'transfers' | 'peers'>>;
 
@@ -93,7 +93,7 @@ export interface RegionStatus extends RegionView {
   /** The server's remaining capacity, if `isochron replicate serve` runs it. */
   readonly server?: { readonly freeBytes: number; readonly isNearlyFull: boolean };
   readonly others: readonly RegionView[];
-  /** The piecewise transfers in progress. */
+  /** The progress of the large files that are being transferred. */
   readonly moving: readonly TransferProgress[];
   /** The first few `unstored` files, which exist on replicas but not on the server. */
   readonly unstoredFiles: readonly Pick<PendingUpload, 'path' | 'size'>[];
@@ -124,17 +124,17 @@ export const trackProgress = ({ transfers }: Pick<ReplicaContext, 'transfers'>, 
 const isTransferActive = (
   { records }: Replica,
   pendingUploads: readonly PendingUpload[],
-  { doing, path }: TransferProgress,
+  { doing: phase, path }: TransferProgress,
 ): boolean =>
-  doing === 'sending'
-    ? records.queue.forPath(path).length > 0 || pendingUploads.some((upload) => upload.path === path)
-    : (records.file(path)?.writing ?? 'done') !== 'done';
+  phase === 'sending'
+    ? records.queue.listForPath(path).length > 0 || pendingUploads.some((upload) => upload.path === path)
+    : (records.file(path)?.writeState ?? 'done') !== 'done';
 
 const problemsMax = 100;
 const pendingUploadsShownMax = 10;
 export const buildRegionStatus = (context: StatusContext, nowMs: number): RegionStatus => {
   const { disk, replica } = context;
-  const others = [...(context.peers?.values() ?? [])].map((peer) => ({ ...peer, isRunning: isOnline(peer, nowMs) }));
+  const peerViews = [...(context.peers?.values() ?? [])].map((peer) => ({ ...peer, isRunning: isOnline(peer, nowMs) }));
   const bytesMax = archiveBytesMax({ disk, replica });
   const pendingUploads = listLocalPendingUploads(replica);
   return {
@@ -143,14 +143,14 @@ export const buildRegionStatus = (context: StatusContext, nowMs: number): Region
     share: context.share,
     may: isReadOnlyReplica(context) ? 'read' : 'write',
     ...(context.host && { server: { freeBytes: context.host.freeBytes, isNearlyFull: context.host.isNearlyFull } }),
-    others: others.map(({ locks: _locks, uploading: _uploading, ...view }) => view),
+    others: peerViews.map(({ locks: _locks, uploading: _uploading, ...view }) => view),
     unstoredFiles: pendingUploads.slice(0, pendingUploadsShownMax).map(({ path, size }) => ({ path, size })),
     versions: {
       ...replica.history.totals(),
       keptMs: retentionMsOf(replica),
       ...(bytesMax === undefined ? {} : { bytesMax }),
     },
-    open: listOpenDocuments({ disk, replica }, others, nowMs),
+    open: listOpenDocuments({ disk, replica }, peerViews, nowMs),
     moving: [...(context.transfers?.values() ?? [])].filter((transfer) =>
       isTransferActive(replica, pendingUploads, transfer),
     ),

@@ -4,7 +4,7 @@ import { type ChangeEvent, changeIdOf } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { tablesListSuffix } from '../messages/gitFiles.ts';
 import { joinPath } from '../messages/paths.ts';
-import { losersOf } from '../messages/versions.ts';
+import { losingVersions } from '../messages/versions.ts';
 import { describeReftableConflict } from './git/reftables.ts';
 import { describeBranchConflict } from './git/repositories.ts';
 import { loadContent } from './history/restoring.ts';
@@ -18,11 +18,12 @@ import type { Conflict, VersionView } from './status.ts';
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern detects control characters
 const binaryPattern = /[\u0000-\u0007\u000e-\u001a\u001c-\u001f]/;
 
-const inlineText = (data: Uint8Array | undefined): { text?: string } => {
+const decodeIfText = (data: Uint8Array | undefined): { text?: string } => {
   try {
     const text = data === undefined ? undefined : new TextDecoder('utf-8', { fatal: true }).decode(data);
     return text === undefined || binaryPattern.test(text) ? {} : { text };
   } catch {
+    // Invalid UTF-8 means that the content is binary, so it is not shown.
     return {};
   }
 };
@@ -33,20 +34,20 @@ const describeConflict = (
   contents?: readonly (Uint8Array | undefined)[],
 ): Conflict => {
   const { path, versions } = record;
-  const git = describeBranchConflict(replica, record);
-  const reftable = describeReftableConflict(replica, record);
+  const branchConflict = describeBranchConflict(replica, record);
+  const reftableConflict = describeReftableConflict(replica, record);
   return {
     path,
-    ...(git === undefined ? {} : { git }),
-    ...(reftable === undefined ? {} : { reftable }),
-    versions: [versions[0], ...losersOf(versions)].map((version, index) => ({
+    ...(branchConflict === undefined ? {} : { git: branchConflict }),
+    ...(reftableConflict === undefined ? {} : { reftable: reftableConflict }),
+    versions: [versions[0], ...losingVersions(versions)].map((version, index) => ({
       region: version.region,
       id: changeIdOf(version),
       atMs: version.updatedAt.ms,
       kind: version.file.kind,
       size: version.file.size,
       isWinner: index === 0,
-      ...inlineText(contents?.[index] ?? version.file.data),
+      ...decodeIfText(contents?.[index] ?? version.file.data),
     })),
   };
 };
@@ -79,7 +80,7 @@ const findConflict = (replica: Replica, path: string): FileRecord => {
  */
 export const loadConflict = async (context: RestoreContext, path: string): Promise<Conflict> => {
   const record = findConflict(context.replica, path);
-  const versions = [record.versions[0], ...losersOf(record.versions)];
+  const versions = [record.versions[0], ...losingVersions(record.versions)];
   return describeConflict(
     context.replica,
     record,
@@ -107,7 +108,7 @@ export const resolveManually = (replica: Replica, path: string, regionOrId: stri
         `${path} has no version from '${regionOrId}', only from ${regions}`,
       );
     }
-    replica.copyLosers(versions, winner);
+    replica.createConflictCopies(versions, winner);
     replica.overrideVersions(winner.file);
     replica.deleteConflictCopy(winner);
     return winner;
@@ -134,8 +135,8 @@ export const loadVersionText = async (
   hash?: string,
 ): Promise<{ readonly text?: string }> => {
   const { history, records } = context.replica;
-  const current = records.file(path)?.versions[0].file;
+  const currentFile = records.file(path)?.versions[0].file;
   const file =
-    hash === undefined ? current : history.list(path, noLimit).find((version) => version.file.hash === hash)?.file;
-  return file === undefined || file.kind === 'deleted' ? { text: '' } : inlineText(await loadContent(context, file));
+    hash === undefined ? currentFile : history.list(path, noLimit).find((version) => version.file.hash === hash)?.file;
+  return file === undefined || file.kind === 'deleted' ? { text: '' } : decodeIfText(await loadContent(context, file));
 };

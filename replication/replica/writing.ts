@@ -14,7 +14,7 @@ import { restoreListedTables } from './git/reftables.ts';
 import { type EvictionCandidate, evictionCandidates, evictVersions } from './history/retention.ts';
 import { replacementWindowMs } from './outgoingQueue.ts';
 import { noLimit, paginate } from './pagination.ts';
-import type { DiskRecord, FileRecord, RegionRecords } from './records.ts';
+import type { DiskRecord, FileRecord, ReplicaRecords } from './records.ts';
 import type { Rejection } from './rejections.ts';
 import type { WrittenVersion } from './replica.ts';
 import { scheduleRescan } from './scanning.ts';
@@ -32,18 +32,18 @@ const permanentErrorPattern = /^(PATH_INVALID|UNREADABLE|E(ACCES|PERM|ROFS|NAMET
 const batchSize = 200;
 
 /**
- * Applies pending writes for at most `limitMs`. Partial downloads are kept. Returns whether more work can be done right
+ * Applies pending writes for at most `timeSliceMs`. Partial downloads are kept. Returns whether more work can be done right
  * away.
  */
 export const applyPendingWrites = async (
   world: ActorWorld,
   context: FolderContext,
-  limitMs: number,
+  timeSliceMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
-  context.disk.check();
+  context.disk.refresh();
   if (!isReadOnlyReplica(context)) await restoreListedTables(context);
-  const writer = new FolderWriter(world, context, limitMs, signal);
+  const writer = new FolderWriter(world, context, timeSliceMs, signal);
   return writer.run();
 };
 
@@ -52,20 +52,20 @@ class FolderWriter {
   readonly #context: FolderContext;
   readonly #yielder: Yielder;
   readonly #signal: AbortSignal;
-  readonly #endMs: number;
+  readonly #deadlineMs: number;
   /** Files written since the last flush. */
-  #unflushed: WrittenVersion[] = [];
-  /** Directories whose deletion waits only for that of their contents. */
+  #unflushedWrites: WrittenVersion[] = [];
+  /** Deleted directories that can be removed as soon as they are empty. */
   readonly #obsoleteDirectories = new Set<string>();
   #writtenCount = 0;
-  #evictable: Promise<EvictionCandidate[]> | undefined;
+  #evictionCandidates: Promise<EvictionCandidate[]> | undefined;
 
-  constructor(world: ActorWorld, context: FolderContext, limitMs: number, signal: AbortSignal) {
+  constructor(world: ActorWorld, context: FolderContext, timeSliceMs: number, signal: AbortSignal) {
     this.#world = world;
     this.#context = context;
     this.#yielder = new Yielder(world.clock, signal);
     this.#signal = signal;
-    this.#endMs = world.clock.elapsed() + limitMs;
+    this.#deadlineMs = world.clock.elapsed() + timeSliceMs;
   }
 
   /**
@@ -88,19 +88,19 @@ class FolderWriter {
     if (this.#isOutOfTime()) return true;
     // Write the refs (`gitOrder` 1) before `HEAD` (2), which points to one of them.
     for (const order of gitRefPaths.length === 0 ? [] : [1, 2]) {
-      const blockers = new PendingWrites(records);
+      const pendingWrites = new PendingWriteIndex(records);
       await this.#applyPaths(
-        gitRefPaths.filter((path) => gitOrder(path) === order && !blockers.hasPendingDependency(path)),
+        gitRefPaths.filter((path) => gitOrder(path) === order && !pendingWrites.hasPendingDependency(path)),
       );
     }
-    const pending = new PendingWrites(records);
+    const pendingWrites = new PendingWriteIndex(records);
     const deferredDeletions: string[] = [];
     await this.#applyPending('deletions', (record) => {
-      if (pending.hasPendingReplacement(record)) return false;
-      const isLast = record.disk?.kind === 'folder' || isGitObject(record.path);
-      if (isLast) deferredDeletions.push(record.path);
-      if (isLast && repositoryOf(record.path) === undefined) this.#obsoleteDirectories.add(record.path);
-      return !isLast;
+      if (pendingWrites.hasPendingReplacement(record)) return false;
+      const isDeferred = record.disk?.kind === 'folder' || isGitObject(record.path);
+      if (isDeferred) deferredDeletions.push(record.path);
+      if (isDeferred && repositoryOf(record.path) === undefined) this.#obsoleteDirectories.add(record.path);
+      return !isDeferred;
     });
     // Delete a directory after its contents.
     await this.#applyPaths(deferredDeletions.toReversed());
@@ -119,8 +119,8 @@ class FolderWriter {
         .filter((record) => disk.isIgnored(record.path, isFolderRecord(record)))
         .map(({ path }) => path);
       if (ignoredPaths.length > 0) await tables.write(() => records.holdBack(ignoredPaths));
-      const ready = pendingRecords.filter((record) => !ignoredPaths.includes(record.path) && isReady(record));
-      await this.#applyInBatches(ready);
+      const readyRecords = pendingRecords.filter((record) => !ignoredPaths.includes(record.path) && isReady(record));
+      await this.#applyInBatches(readyRecords);
     }
   }
 
@@ -128,7 +128,7 @@ class FolderWriter {
     const { records } = this.#context.replica;
     for (let start = 0; start < paths.length && !this.#isOutOfTime(); start += batchSize) {
       const batch = paths.slice(start, start + batchSize).map((path) => records.file(path));
-      await this.#applyInBatches(batch.filter((record) => record?.writing === 'due') as FileRecord[]);
+      await this.#applyInBatches(batch.filter((record) => record?.writeState === 'due') as FileRecord[]);
     }
   }
 
@@ -141,7 +141,7 @@ class FolderWriter {
   }
 
   #isOutOfTime(): boolean {
-    return this.#world.clock.elapsed() >= this.#endMs;
+    return this.#world.clock.elapsed() >= this.#deadlineMs;
   }
 
   async #applyAll(records: readonly FileRecord[]): Promise<void> {
@@ -151,7 +151,7 @@ class FolderWriter {
     );
     try {
       for (const [index, record] of records.entries()) {
-        await this.#yielder.step();
+        await this.#yielder.yieldIfDue();
         const name = stagedNames[index];
         if (name !== undefined) await this.#isolateFailure(record, () => this.#apply(record, name));
       }
@@ -165,11 +165,11 @@ class FolderWriter {
   /** Removes the obsolete directories that this batch has emptied, so that they do not linger during the flush. */
   async #removeEmptiedDirectories(): Promise<void> {
     const { disk, replica } = this.#context;
-    const parents = new Set(this.#unflushed.map(({ version }) => parentOf(version.file.path)));
+    const parents = new Set(this.#unflushedWrites.map(({ version }) => parentOf(version.file.path)));
     for (const parent of parents)
       for (let path = parent; this.#obsoleteDirectories.has(path); path = parentOf(path)) {
         const record = replica.records.file(path);
-        if (record?.writing !== 'due' || record.versions[0].file.kind !== 'deleted') break;
+        if (record?.writeState !== 'due' || record.versions[0].file.kind !== 'deleted') break;
         const remove = async () => disk.remove(path, record.disk?.stamp ?? '', undefined);
         if (!(await this.#isolateFailure(record, remove))) break;
         this.#trackWrite(record, undefined);
@@ -184,9 +184,9 @@ class FolderWriter {
     const { disk, writtenStamps, replica } = this.#context;
     try {
       await disk.flush();
-      await replica.markWritten(this.#unflushed);
+      await replica.markWritten(this.#unflushedWrites);
     } finally {
-      this.#unflushed = [];
+      this.#unflushedWrites = [];
       writtenStamps.clear();
     }
   }
@@ -198,7 +198,7 @@ class FolderWriter {
     } catch (error) {
       this.#signal.throwIfAborted();
       const [winner] = record.versions;
-      if (isDiskFull(error) && (await this.#freeDisk(winner.file.size))) return this.#isolateFailure(record, work);
+      if (isDiskFull(error) && (await this.#freeDiskSpace(winner.file.size))) return this.#isolateFailure(record, work);
       await this.#recordFailure(winner, error);
       return undefined;
     }
@@ -208,9 +208,9 @@ class FolderWriter {
    * Evicts old versions to free disk space. The candidates are computed only once, because a full disk can make every
    * write fail.
    */
-  async #freeDisk(bytes: number): Promise<boolean> {
-    this.#evictable ??= evictionCandidates(this.#context, this.#yielder);
-    return evictVersions(this.#context, await this.#evictable, bytes);
+  async #freeDiskSpace(bytes: number): Promise<boolean> {
+    this.#evictionCandidates ??= evictionCandidates(this.#context, this.#yielder);
+    return evictVersions(this.#context, await this.#evictionCandidates, bytes);
   }
 
   /**
@@ -224,8 +224,8 @@ class FolderWriter {
     const { file } = versions[0];
     const { disk } = this.#context;
     disk.checkWritable(path);
-    const isTouched = disk.stat(path)?.stamp !== diskRecord?.stamp;
-    if (file.kind !== 'file' || isTouched || hasContent(diskRecord, file)) return '';
+    const isModifiedLocally = disk.stat(path)?.stamp !== diskRecord?.stamp;
+    if (file.kind !== 'file' || isModifiedLocally || hasSameContent(diskRecord, file)) return '';
     const name = await fetcher.stage(file);
     // Add the file to the upload list. It may have come from a peer, and this replica may soon hold the only copy.
     if (name !== undefined && file.size >= peerTransferBytesMin)
@@ -253,7 +253,7 @@ class FolderWriter {
             isExecutable: entry.isExecutable,
             isPrivate: entry.isPrivate,
           };
-    this.#unflushed.push({ version: winner, scannedFile: { file, stamp } });
+    this.#unflushedWrites.push({ version: winner, scannedFile: { file, stamp } });
     this.#context.writtenStamps.set(record.path, stamp);
     this.#obsoleteDirectories.delete(record.path);
   }
@@ -288,7 +288,7 @@ class FolderWriter {
   async #handleOccupiedPath(path: string): Promise<false> {
     const { disk, replica } = this.#context;
     if (await replica.keepDirectory(path)) this.#writtenCount++;
-    // A directory that holds only ignored files is kept.
+    // Keep a directory that holds only ignored files, and stop retrying the change.
     else if (disk.list(path, () => undefined).length === 0)
       await replica.tables.write(() => replica.records.holdBack([path]));
     else scheduleRescan(this.#world, this.#context, path);
@@ -339,19 +339,19 @@ const inWriteOrder = (records: readonly FileRecord[]): readonly FileRecord[] =>
   records.toSorted((a, b) => a.versions[0].file.modifiedMs - b.versions[0].file.modifiedMs);
 
 /** An index of the pending writes, used to hold back changes that depend on them. */
-class PendingWrites {
+class PendingWriteIndex {
   /** The lowest pending `gitOrder` of each repository. */
-  readonly #repositories = new Map<string, number>();
+  readonly #lowestGitOrders = new Map<string, number>();
   /** Paths whose conflict copies are still pending. */
   readonly #pathsWithPendingCopies = new Set<string>();
-  /** The (region, minute) buckets in which pending files were detected. */
-  readonly #buckets = new Set<string>();
-  /** For each replica, when it detected its newest pending git ref. Every commit replaces the previous one. */
+  /** One key for each replica and minute in which that replica detected a file that is still pending. */
+  readonly #pendingMinutes = new Set<string>();
+  /** For each replica, the time at which it detected the newest git ref that is still pending. */
   readonly #newestRefTimes = new Map<string, number>();
   /** Directories that are to be replaced by files. */
   readonly #replacedDirectories: string[] = [];
 
-  constructor(records: RegionRecords) {
+  constructor(records: ReplicaRecords) {
     // A git object blocks its refs even if it failed permanently, because a ref must never point to missing objects.
     const isPermanentFailure = ({ code, path }: Rejection): boolean =>
       permanentErrorPattern.test(code) && !isGitObject(path);
@@ -365,11 +365,12 @@ class PendingWrites {
   #add({ disk, path, versions: [winner] }: FileRecord): void {
     const repository = repositoryOf(path);
     if (repository !== undefined)
-      this.#repositories.set(repository, Math.min(gitOrder(path), this.#repositories.get(repository) ?? 2));
+      this.#lowestGitOrders.set(repository, Math.min(gitOrder(path), this.#lowestGitOrders.get(repository) ?? 2));
     this.#pathsWithPendingCopies.add(originalPathOf(path));
-    // A file that replaces a directory waits for the deletions, so it must not block them.
+    // A file that replaces a directory must wait until the directory is empty. It is tracked separately, because it
+    // would deadlock with the deletions if they also waited for it.
     if (disk?.kind === 'folder' && winner.file.kind !== 'folder') this.#replacedDirectories.push(path);
-    else this.#buckets.add(minuteBucket(winner, 0));
+    else this.#pendingMinutes.add(detectionMinuteKey(winner, 0));
     if (repository !== undefined && !isGitObject(path))
       this.#newestRefTimes.set(
         winner.region,
@@ -377,9 +378,9 @@ class PendingWrites {
       );
   }
 
-  /** Whether this repository file may refer to something that is still pending. */
+  /** Whether this git file must wait for pending files that it may point to, as a ref waits for objects. */
   hasPendingDependency(path: string): boolean {
-    return (this.#repositories.get(repositoryOf(path) ?? '') ?? 2) < gitOrder(path);
+    return (this.#lowestGitOrders.get(repositoryOf(path) ?? '') ?? 2) < gitOrder(path);
   }
 
   /** Whether a possible replacement for this deleted file is still pending. */
@@ -387,18 +388,20 @@ class PendingWrites {
     const repository = repositoryOf(path);
     if (repository !== undefined && this.#replacedDirectories.some((folder) => isWithin(path, folder)))
       return this.hasPendingDependency(path);
-    if (this.#pathsWithPendingCopies.has(path) || this.#repositories.has(repository ?? '')) return true;
+    if (this.#pathsWithPendingCopies.has(path) || this.#lowestGitOrders.has(repository ?? '')) return true;
     if ((this.#newestRefTimes.get(winner.region) ?? 0) > detectedAtMs(winner)) return true;
-    return this.#buckets.has(minuteBucket(winner, 0)) || this.#buckets.has(minuteBucket(winner, 1));
+    return (
+      this.#pendingMinutes.has(detectionMinuteKey(winner, 0)) || this.#pendingMinutes.has(detectionMinuteKey(winner, 1))
+    );
   }
 }
 
-const minuteBucket = (change: ChangeEvent, minutesEarlier: number): string =>
+const detectionMinuteKey = (change: ChangeEvent, minutesEarlier: number): string =>
   `${change.region} ${Math.floor(detectedAtMs(change) / replacementWindowMs) - minutesEarlier}`;
 
 /** Whether the record is a directory. For a deletion, the type on disk is used. */
 const isFolderRecord = ({ disk, versions: [{ file }] }: FileRecord): boolean =>
   (file.kind === 'deleted' ? disk?.kind : file.kind) === 'folder';
 
-const hasContent = (disk: DiskRecord | undefined, { hash, size }: FileMetadata): boolean =>
+const hasSameContent = (disk: DiskRecord | undefined, { hash, size }: FileMetadata): boolean =>
   disk?.kind === 'file' && disk.hash === hash && disk.size === size;

@@ -10,14 +10,14 @@ const yieldIntervalMs = 25;
 export class Yielder {
   readonly #clock: Clock;
   readonly #signal: AbortSignal;
-  readonly #everyMs: number;
+  readonly #intervalMs: number;
   #lastYieldMs: number;
 
-  /** @param everyMs maximum time between yields */
-  constructor(clock: Clock, signal: AbortSignal, everyMs = yieldIntervalMs) {
+  /** @param intervalMs maximum time between yields */
+  constructor(clock: Clock, signal: AbortSignal, intervalMs = yieldIntervalMs) {
     this.#clock = clock;
     this.#signal = signal;
-    this.#everyMs = everyMs;
+    this.#intervalMs = intervalMs;
     this.#lastYieldMs = clock.elapsed();
   }
 
@@ -25,9 +25,9 @@ export class Yielder {
    * Yields if the interval has elapsed. Call it after each unit of work.
    * @throws the signal's abort reason
    */
-  async step(): Promise<void> {
+  async yieldIfDue(): Promise<void> {
     this.#signal.throwIfAborted();
-    if (this.#clock.elapsed() - this.#lastYieldMs < this.#everyMs) return;
+    if (this.#clock.elapsed() - this.#lastYieldMs < this.#intervalMs) return;
     await delay(this.#clock, 0, this.#signal);
     this.#lastYieldMs = this.#clock.elapsed();
   }

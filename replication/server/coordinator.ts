@@ -26,8 +26,8 @@ export interface StreamState {
   /** Sequence of the first retained message, or `last + 1` if the stream is empty. */
   readonly first: number;
   readonly last: number;
-  /** Set by `open` if it had to recreate the blob store of an existing share. */
-  readonly hasLostContents?: boolean;
+  /** Whether `open` had to recreate the blob store of an existing sync group, which means that its blobs were lost. */
+  readonly hasLostBlobs?: boolean;
 }
 
 export interface StoredMessage {
@@ -45,13 +45,13 @@ export interface ShareEntry {
   readonly storedMs: number;
 }
 
-/** `message` signals a new message. `away` and `back` signal a disconnect and a reconnect. */
-export type CoordinatorEvent = 'message' | 'away' | 'back';
+/** `message` means that the stream has a new message. */
+export type CoordinatorEvent = 'message' | 'disconnected' | 'reconnected';
 export type AnnouncementKind = 'announced' | 'offered';
 /** An ephemeral message, delivered only to the replicas that are currently subscribed. */
 export type Announcement = Pick<StoredMessage, 'region' | 'data'>;
 
-/** A share on a server. Every method rejects while the server is unreachable. */
+/** The server-side storage of one sync group. Every method rejects while the server is unreachable. */
 export interface Coordinator {
   /** The server's size limit for one message, in bytes, if it has one. */
   readonly maxPayload?: number | undefined;
@@ -62,22 +62,21 @@ export interface Coordinator {
   read(from: number, to: number): Promise<readonly StoredMessage[]>;
   /** Stores a message and resolves to its sequence. Messages are deduplicated by `id`. */
   publish(region: string, id: string, data: Uint8Array): Promise<number>;
-  /** Deletes these messages. */
   deleteMessages(sequences: readonly number[]): Promise<void>;
   /** Calls the listeners until the returned function is called. */
   watch(listener: (event: CoordinatorEvent) => void, onAnnouncement?: (announcement: Announcement) => void): () => void;
-  /** Sends an ephemeral message of the given kind. Versions before 0.4 do not subscribe to them. */
+  /** Broadcasts a message that the server does not store. Replicas before version 0.4 do not receive these messages. */
   announce?(region: string, data: Uint8Array, kind?: AnnouncementKind): Promise<void>;
   /** Serves content to peers until the returned function is called. */
-  serve?(region: string, peerSource: PeerSource): () => void;
+  serveToPeers?(region: string, peerSource: PeerSource): () => void;
   /** Fetches a blob from a peer, as a delta against `deltaBase`. The caller must verify the hash. */
   fetchFromPeer?(from: string, hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined>;
   /** Reports the progress or outcome of a download to the peer that serves it. */
-  acknowledge?(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void>;
+  reportToPeer?(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void>;
 
-  entry(key: string): Promise<ShareEntry | undefined>;
+  getEntry(key: string): Promise<ShareEntry | undefined>;
   /** Returns the entry keys with this prefix. */
-  keys(prefix: string): Promise<readonly string[]>;
+  listEntryKeys(prefix: string): Promise<readonly string[]>;
   /**
    * Writes an entry. With `expectedRevision`, it is a compare-and-set on that revision, where 0 means that the entry
    * must not exist.
@@ -87,14 +86,14 @@ export interface Coordinator {
   removeEntry(key: string, revision: number): Promise<boolean>;
 
   /** Whether a blob exists. This also gives it a new revision, which protects it from a pending garbage collection. */
-  has(hash: string): Promise<boolean>;
+  touchBlob(hash: string): Promise<boolean>;
   /** Returns the hashes of all blobs. */
   listBlobs(): Promise<readonly string[]>;
-  revisionOf(hash: string): Promise<number | undefined>;
+  blobRevision(hash: string): Promise<number | undefined>;
   /** Deletes a blob, unless its revision has changed. */
-  removeContent(hash: string, revision: number): Promise<void>;
+  removeBlob(hash: string, revision: number): Promise<void>;
   /** Stores a blob. `deltaBase` names a stored blob whose identical parts are reused. */
-  store(hash: string, content: Uint8Array, deltaBase?: string): Promise<void>;
+  storeBlob(hash: string, content: Uint8Array, deltaBase?: string): Promise<void>;
   /** Returns the IDs of uploads that have parts but no metadata. They are in progress or were interrupted. */
   listOrphanedUploads(): Promise<readonly string[]>;
   /**
@@ -103,7 +102,7 @@ export interface Coordinator {
    */
   removeOrphanedUploads(ids: readonly string[]): Promise<void>;
   /** Downloads a blob, reusing identical parts from `deltaBase`. The caller must verify the hash. */
-  load(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined>;
+  loadBlob(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined>;
   /** Sends a request to `isochron replicate serve`. Undefined for any other server. */
   readonly askHost?: RequestHost | undefined;
   /** For an encrypted share, returns the public keys of the replicas that hold or will receive the current key. */

@@ -4,7 +4,7 @@
  */
 import { BytesTextError, fromBase64, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { DecryptionError } from '../../protocol/cryptoTypes.ts';
-import { releasePiece } from '../messages/content.ts';
+import { releasePieceBuffer } from '../messages/content.ts';
 import { ReplicationError } from '../messages/errors.ts';
 import { invitationLifetimeMs } from '../messages/hosting.ts';
 import type { Sealer } from '../messages/seal.ts';
@@ -21,17 +21,20 @@ import type { ShareKeyring } from './keyring.ts';
 import type { PeerSource, PeerTransferStatus } from './peerProtocol.ts';
 
 /**
- * The first entry that every replica reads. It starts with a plain-text notice for replicas that lack the key, which
- * version 0.2 prints.
+ * The key of the first entry that every replica reads. In an encrypted share its value starts with a plain-text notice,
+ * so that even version 0.2, which cannot decrypt it, prints a useful error.
  */
 const strategyEntryKey = 'strategy';
 const encryptedNotice =
   "(this share is encrypted; a newer isochron joins it with a line from 'isochron replicate invite') ";
 /** The entry that distributes a rotated key, sealed separately for each replica. */
 const keyRotationEntryKey = 'keys';
-/** Separates encrypted entries from those written by replicas that tried to join without the key. */
+/** Prefix of encrypted entries. It stops a replica that tries to join without the key from overwriting them. */
 const encryptedPrefix = 'encrypted.';
-/** Invitations are encrypted with their own secret, because the invitee does not have the share key yet. */
+/**
+ * Prefix of invitation entries. They bypass this class's encryption, because the invitee does not have the share key
+ * yet.
+ */
 export const invitationPrefix = 'invitation.';
 
 /**
@@ -39,8 +42,8 @@ export const invitationPrefix = 'invitation.';
  * @param nowMs the current time on the server's clock
  */
 export const removeOldInvitations = async (coordinator: Coordinator, nowMs: number): Promise<void> => {
-  for (const key of await coordinator.keys(invitationPrefix)) {
-    const entry = await coordinator.entry(key);
+  for (const key of await coordinator.listEntryKeys(invitationPrefix)) {
+    const entry = await coordinator.getEntry(key);
     if (entry !== undefined && entry.storedMs < nowMs - invitationLifetimeMs)
       await coordinator.removeEntry(key, entry.revision);
   }
@@ -85,17 +88,17 @@ class EncryptedCoordinator implements Coordinator {
   // ── Key rotation
 
   async #refreshKeys(): Promise<void> {
-    const entry = await this.#inner.entry(keyRotationEntryKey);
+    const entry = await this.#inner.getEntry(keyRotationEntryKey);
     if (entry === undefined) return;
-    await this.#keyring.applyRotation(entry.text, async (region) => (await this.entry(`region.${region}`))?.text);
+    await this.#keyring.applyRotation(entry.text, async (region) => (await this.getEntry(`region.${region}`))?.text);
     this.#keysRevision = entry.revision;
   }
 
   async members(): Promise<ReadonlyMap<string, string>> {
     await this.#refreshKeys();
     const publicKeys = new Map<string, string>();
-    for (const key of await this.keys('region.')) {
-      const entry = await this.#inner.entry(storedKeyOf(key));
+    for (const key of await this.listEntryKeys('region.')) {
+      const entry = await this.#inner.getEntry(toStoredKey(key));
       const decrypted = entry && this.#decrypt(`entry ${key}`, entry.text);
       const region = key.slice('region.'.length);
       if (decrypted && this.#keyring.isMember(region, decrypted.usesCurrentKey))
@@ -109,14 +112,15 @@ class EncryptedCoordinator implements Coordinator {
    * concurrently could receive the new key.
    */
   async rotateKey(members: ReadonlyMap<string, string>): Promise<boolean> {
-    const { last } = await this.#inner.state();
-    const text = this.#keyring.createRotation(members, last);
+    const { last: lastSequence } = await this.#inner.state();
+    const text = this.#keyring.createRotation(members, lastSequence);
     const expectedRevision = this.#keysRevision;
+    // A write can fail although it was stored, so the outcome is determined by reading the entry back.
     let failure: unknown;
     await this.#inner.setEntry(keyRotationEntryKey, text, expectedRevision).catch((error: unknown) => {
       failure = error;
     });
-    const storedEntry = await this.#inner.entry(keyRotationEntryKey);
+    const storedEntry = await this.#inner.getEntry(keyRotationEntryKey);
     if (storedEntry?.text !== text && (storedEntry?.revision ?? 0) === expectedRevision) throw failure;
     await this.#refreshKeys();
     return storedEntry?.text === text;
@@ -138,14 +142,15 @@ class EncryptedCoordinator implements Coordinator {
 
   async read(from: number, to: number): Promise<readonly StoredMessage[]> {
     const messages = await this.#inner.read(from, to);
-    const open = ({ data, region }: StoredMessage) => this.#keyring.open(`messages ${region}`, data);
-    // The key may have been rotated.
-    if (messages.some((message) => open(message) === undefined)) await this.#refreshKeys();
+    const decrypt = ({ data, region }: StoredMessage) => this.#keyring.open(`messages ${region}`, data);
+    // A message that cannot be decrypted may use a newly rotated key, so reload the keys.
+    if (messages.some((message) => decrypt(message) === undefined)) await this.#refreshKeys();
     return messages.map((message) => {
-      const decrypted = open(message);
+      const decrypted = decrypt(message);
       const isFromMember =
         decrypted && this.#keyring.isMember(message.region, decrypted.usesCurrentKey, message.sequence);
-      // An empty message has no signature, so it is rejected like any other forgery.
+      // Replace an unauthenticated message with an empty one, which then fails the signature check like any other
+      // forgery.
       return { ...message, data: isFromMember ? decrypted.plaintext : new Uint8Array() };
     });
   }
@@ -164,42 +169,42 @@ class EncryptedCoordinator implements Coordinator {
     await this.#inner.announce?.(region, this.#keyring.currentSealer.seal(`announcements ${region}`, data), kind);
   }
 
-  serve(region: string, peerSource: PeerSource): () => void {
+  serveToPeers(region: string, peerSource: PeerSource): () => void {
     const encryptingSource: PeerSource = {
-      find: (name) => {
+      readBlob: (name) => {
         const sealer = this.#keyring.sealers.find((candidate) => candidate.decryptName(name) !== undefined);
         const hash = sealer?.decryptName(name);
-        const content = hash === undefined ? undefined : peerSource.find(hash);
+        const content = hash === undefined ? undefined : peerSource.readBlob(hash);
         if (sealer === undefined || hash === undefined || content === undefined) return undefined;
         const ciphertext = sealer.sealContent(hash, content);
-        releasePiece(content);
+        releasePieceBuffer(content);
         return ciphertext;
       },
       onStatus: (peer, name, outcome) => peerSource.onStatus(peer, this.#decryptName(name) ?? '', outcome),
     };
-    return this.#inner.serve?.(region, encryptingSource) ?? (() => undefined);
+    return this.#inner.serveToPeers?.(region, encryptingSource) ?? (() => undefined);
   }
 
   async fetchFromPeer(from: string, hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
     const { currentSealer } = this.#keyring;
-    const sealed = await this.#inner.fetchFromPeer?.(
+    const ciphertext = await this.#inner.fetchFromPeer?.(
       from,
       currentSealer.encryptName(hash),
       sealedDeltaBase(currentSealer, hash, deltaBase),
     );
-    return decryptContent(currentSealer, hash, sealed);
+    return decryptContent(currentSealer, hash, ciphertext);
   }
 
-  async acknowledge(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void> {
-    await this.#inner.acknowledge?.(from, region, this.#keyring.currentSealer.encryptName(hash), outcome);
+  async reportToPeer(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void> {
+    await this.#inner.reportToPeer?.(from, region, this.#keyring.currentSealer.encryptName(hash), outcome);
   }
 
   watch(
     listener: (event: CoordinatorEvent) => void,
     onAnnouncement?: (announcement: Announcement) => void,
   ): () => void {
-    return this.#inner.watch(listener, ({ data: sealed, region }) => {
-      const decrypted = this.#keyring.open(`announcements ${region}`, sealed);
+    return this.#inner.watch(listener, ({ data: ciphertext, region }) => {
+      const decrypted = this.#keyring.open(`announcements ${region}`, ciphertext);
       if (decrypted && this.#keyring.isMember(region, decrypted.usesCurrentKey))
         onAnnouncement?.({ region, data: decrypted.plaintext });
     });
@@ -208,11 +213,11 @@ class EncryptedCoordinator implements Coordinator {
   // ── Entries ───────────────────────────────────────────────────────────────
 
   /** An entry that cannot be decrypted is treated as missing. */
-  async entry(key: string): Promise<ShareEntry | undefined> {
-    const entry = await this.#inner.entry(storedKeyOf(key));
+  async getEntry(key: string): Promise<ShareEntry | undefined> {
+    const entry = await this.#inner.getEntry(toStoredKey(key));
     if (entry === undefined || key.startsWith(invitationPrefix)) return entry;
-    const sealed = key === strategyEntryKey ? this.#stripNotice(entry.text) : entry.text;
-    const decrypted = this.#decrypt(`entry ${key}`, sealed);
+    const ciphertext = key === strategyEntryKey ? this.#stripNotice(entry.text) : entry.text;
+    const decrypted = this.#decrypt(`entry ${key}`, ciphertext);
     if (decrypted !== undefined) return { ...entry, text: fromUtf8(decrypted.plaintext) };
     if (key !== strategyEntryKey) return undefined;
     throw new ReplicationError(
@@ -229,23 +234,23 @@ class EncryptedCoordinator implements Coordinator {
     );
   }
 
-  async keys(prefix: string): Promise<readonly string[]> {
-    const keys = await this.#inner.keys(storedKeyOf(prefix));
+  async listEntryKeys(prefix: string): Promise<readonly string[]> {
+    const keys = await this.#inner.listEntryKeys(toStoredKey(prefix));
     return keys.map((key) => (key.startsWith(encryptedPrefix) ? key.slice(encryptedPrefix.length) : key));
   }
 
   setEntry(key: string, text: string, expectedRevision?: number): Promise<void> {
     if (key.startsWith(invitationPrefix)) return this.#inner.setEntry(key, text, expectedRevision);
-    const sealed = toBase64(this.#keyring.currentSealer.seal(`entry ${key}`, utf8(text)));
+    const ciphertext = toBase64(this.#keyring.currentSealer.seal(`entry ${key}`, utf8(text)));
     return this.#inner.setEntry(
-      storedKeyOf(key),
-      key === strategyEntryKey ? encryptedNotice + sealed : sealed,
+      toStoredKey(key),
+      key === strategyEntryKey ? encryptedNotice + ciphertext : ciphertext,
       expectedRevision,
     );
   }
 
   removeEntry(key: string, revision: number): Promise<boolean> {
-    return this.#inner.removeEntry(storedKeyOf(key), revision);
+    return this.#inner.removeEntry(toStoredKey(key), revision);
   }
 
   // ── Contents ──────────────────────────────────────────────────────────────
@@ -263,9 +268,9 @@ class EncryptedCoordinator implements Coordinator {
     return this.#keyring.sealers.map((sealer) => sealer.decryptName(name)).find((hash) => hash !== undefined);
   }
 
-  async has(hash: string): Promise<boolean> {
+  async touchBlob(hash: string): Promise<boolean> {
     const exists = await this.#withAnyKey(
-      async (sealer) => (await this.#inner.has(sealer.encryptName(hash))) || undefined,
+      async (sealer) => (await this.#inner.touchBlob(sealer.encryptName(hash))) || undefined,
     );
     return exists === true;
   }
@@ -275,19 +280,19 @@ class EncryptedCoordinator implements Coordinator {
     return [...new Set(hashes)].filter((hash) => hash !== undefined);
   }
 
-  revisionOf(hash: string): Promise<number | undefined> {
-    return this.#withAnyKey((sealer) => this.#inner.revisionOf(sealer.encryptName(hash)));
+  blobRevision(hash: string): Promise<number | undefined> {
+    return this.#withAnyKey((sealer) => this.#inner.blobRevision(sealer.encryptName(hash)));
   }
 
-  /** Tries the blob's name under every key. At most one of them has this revision. */
-  async removeContent(hash: string, revision: number): Promise<void> {
-    for (const sealer of this.#keyring.sealers) await this.#inner.removeContent(sealer.encryptName(hash), revision);
+  /** Each key gives the blob a different encrypted name, so all names are tried. Only one can match `revision`. */
+  async removeBlob(hash: string, revision: number): Promise<void> {
+    for (const sealer of this.#keyring.sealers) await this.#inner.removeBlob(sealer.encryptName(hash), revision);
   }
 
-  store(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
+  storeBlob(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
     const { currentSealer } = this.#keyring;
     const base = deltaBase === undefined ? undefined : currentSealer.encryptName(deltaBase);
-    return this.#inner.store(currentSealer.encryptName(hash), currentSealer.sealContent(hash, content), base);
+    return this.#inner.storeBlob(currentSealer.encryptName(hash), currentSealer.sealContent(hash, content), base);
   }
 
   listOrphanedUploads(): Promise<readonly string[]> {
@@ -298,12 +303,12 @@ class EncryptedCoordinator implements Coordinator {
     return this.#inner.removeOrphanedUploads(ids);
   }
 
-  load(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
+  loadBlob(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
     return this.#withAnyKey(async (sealer) =>
       decryptContent(
         sealer,
         hash,
-        await this.#inner.load(sealer.encryptName(hash), sealedDeltaBase(sealer, hash, deltaBase)),
+        await this.#inner.loadBlob(sealer.encryptName(hash), sealedDeltaBase(sealer, hash, deltaBase)),
       ),
     );
   }
@@ -312,20 +317,20 @@ class EncryptedCoordinator implements Coordinator {
 const sealedDeltaBase = (sealer: Sealer, hash: string, deltaBase: Uint8Array | undefined): Uint8Array | undefined =>
   deltaBase === undefined ? undefined : sealer.sealContent(hash, deltaBase);
 
-const decryptContent = (sealer: Sealer, hash: string, sealed: Uint8Array | undefined): Uint8Array | undefined =>
-  sealed === undefined ? undefined : tryDecrypt(() => sealer.openContent(hash, sealed));
+const decryptContent = (sealer: Sealer, hash: string, ciphertext: Uint8Array | undefined): Uint8Array | undefined =>
+  ciphertext === undefined ? undefined : tryDecrypt(() => sealer.openContent(hash, ciphertext));
 
 /** Returns undefined if the data is malformed or fails authentication. */
-const tryDecrypt = <T>(open: () => T): T | undefined => {
+const tryDecrypt = <T>(decrypt: () => T): T | undefined => {
   try {
-    return open();
+    return decrypt();
   } catch (error) {
     if (error instanceof DecryptionError || error instanceof BytesTextError) return undefined;
     throw error;
   }
 };
 
-const storedKeyOf = (key: string): string =>
+const toStoredKey = (key: string): string =>
   key === strategyEntryKey || key.startsWith(invitationPrefix) ? key : encryptedPrefix + key;
 
 export const encryptedCoordinator = (inner: Coordinator, keyring: ShareKeyring, share: string): Coordinator =>

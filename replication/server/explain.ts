@@ -9,7 +9,10 @@ import { ReplicationError } from '../messages/errors.ts';
 
 const storageLimitRemedy =
   'Nothing is lost: free some space on the server or raise its limit (max_file_store in its configuration, or storeFileMb for cluster servers), then restart it; sending resumes automatically';
-/** nats-server 2.9 deadlocks after a write to a full disk, and 2.15 rejects all further writes to that stream. */
+/**
+ * Advises a restart, because after a write to a full disk nats-server 2.9 deadlocks, and 2.15 rejects all further
+ * writes to the stream.
+ */
 const stalledRemedy =
   'Nothing is lost: free some space on its disk and restart nats-server (most versions require a restart after a failed write); sending then resumes automatically';
 const diskRemedy = 'Nothing is lost: free some space on that disk, and sending resumes automatically';
@@ -50,7 +53,8 @@ export const rethrowWithAdvice = async (
 ): Promise<never> => {
   const name = error instanceof Error ? error.name : '';
   if (name === 'TimeoutError') {
-    // Some versions stall JetStream on a full disk but keep serving other requests.
+    // Probe the server to tell an outage from a full disk, on which some versions stall JetStream but answer other
+    // requests.
     if (connection === undefined || !(await isResponsive(connection)))
       throw new BusUnavailableError('the NATS server is not responding', { cause: error });
     throw stalledError(isHosted);

@@ -80,8 +80,8 @@ export class ShareKeyring {
   }
 
   /**
-   * Whether data comes from a legitimate member. A removed member still has the old keys and may still reach the
-   * server.
+   * Whether data comes from a legitimate member. A removed member can still encrypt with the old keys, so data under an
+   * old key is accepted only if it predates the rotation or its sender is still a member.
    */
   isMember(region: string, usesCurrentKey: boolean, sequence = Number.POSITIVE_INFINITY): boolean {
     const rotation = this.#rotation;
@@ -104,10 +104,10 @@ export class ShareKeyring {
     const currentKey = toHex(randomBytes(shareKeyBytes));
     const keys = fromHex([currentKey, ...this.#sealers.keys()].join(''));
     const sealedKeys = [...members].map(([name, publicKey]) => {
-      const box = sealToSigner(decodeNkeyPublic(publicKey), keys, this.#contextFor(name), randomBytes);
-      return [name, toBase64(box)] as const;
+      const ciphertext = sealToSigner(decodeNkeyPublic(publicKey), keys, this.#sealContextFor(name), randomBytes);
+      return [name, toBase64(ciphertext)] as const;
     });
-    const fingerprint = fingerprintOf(new Sealer(fromHex(currentKey), share, randomBytes));
+    const fingerprint = keyFingerprint(new Sealer(fromHex(currentKey), share, randomBytes));
     const text = JSON.stringify({
       by: region,
       sequence,
@@ -126,7 +126,7 @@ export class ShareKeyring {
     const rotation = await this.#parseRotation(entry, lookUpPublicKey);
     if (rotation === undefined) return;
     const ciphertext = rotation.sealed[region];
-    if (ciphertext === undefined && !this.sealers.some((sealer) => fingerprintOf(sealer) === rotation.mark))
+    if (ciphertext === undefined && !this.sealers.some((sealer) => keyFingerprint(sealer) === rotation.mark))
       throw new ReplicationError(
         'KEY_DIFFERS',
         `${rotation.by} has removed this folder from '${share}': it receives no more changes, and its local files are kept`,
@@ -134,7 +134,7 @@ export class ShareKeyring {
     this.#rotation = rotation;
     if (ciphertext === undefined) return;
     const keys =
-      toHex(openAsSigner(fromHex(key), fromBase64(ciphertext), this.#contextFor(region))).match(/.{64}/g) ?? [];
+      toHex(openAsSigner(fromHex(key), fromBase64(ciphertext), this.#sealContextFor(region))).match(/.{64}/g) ?? [];
     if (keys.every((shareKey) => this.#sealers.has(shareKey))) return;
     this.#sealers = this.#createSealers([...keys, ...this.#sealers.keys()]);
     onKeys?.([...this.#sealers.keys()]);
@@ -146,9 +146,9 @@ export class ShareKeyring {
     const text = entry.slice(separatorIndex + 1);
     try {
       const rotation = rotationSchema.parse(JSON.parse(text));
-      const author = decodeNkeyPublic((await lookUpPublicKey(rotation.by)) ?? '');
-      const signed = signedBytes('share keys', this.#owner.share, utf8(text));
-      return ed25519Verify(author, signed, fromBase64(entry.slice(0, separatorIndex))) ? rotation : undefined;
+      const authorKey = decodeNkeyPublic((await lookUpPublicKey(rotation.by)) ?? '');
+      const signedData = signedBytes('share keys', this.#owner.share, utf8(text));
+      return ed25519Verify(authorKey, signedData, fromBase64(entry.slice(0, separatorIndex))) ? rotation : undefined;
     } catch (error) {
       if (isMalformed(error)) return undefined;
       throw error;
@@ -160,13 +160,13 @@ export class ShareKeyring {
     return new Map(keys.map((key) => [key, new Sealer(fromHex(key), share, (length) => random.bytes(length))]));
   }
 
-  #contextFor(region: string): SealContext {
+  #sealContextFor(region: string): SealContext {
     return { info: keySealInfo, aad: utf8(`${this.#owner.share} ${region}`) };
   }
 }
 
 const fingerprintChars = 32;
-const fingerprintOf = (sealer: Sealer): string =>
+const keyFingerprint = (sealer: Sealer): string =>
   toHex(sealer.fingerprint('present key', new Uint8Array())).slice(0, fingerprintChars);
 
 const isMalformed = (error: unknown): boolean =>

@@ -10,7 +10,7 @@ import { fromHex, fromUtf8, toHex, u32Bytes } from '../../protocol/bytes.ts';
 import type { World } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { every } from '../../timing/waiting.ts';
-import { acquirePiece, blobBytesMax, pieceBytes, releasePiece } from '../messages/content.ts';
+import { acquirePieceBuffer, blobBytesMax, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 
 const keyBytes = 32;
 const lengthBytes = 4;
@@ -32,7 +32,7 @@ const listenerLifetimeMs = 60_000;
 /** Node.js supports pre-shared keys only with TLS 1.2. */
 const tlsOptions = { ciphers: 'PSK-AES128-GCM-SHA256', minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const;
 
-const familyOf = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
+const ipFamily = (address: string): 'ipv4' | 'ipv6' => (isIP(address) === 6 ? 'ipv6' : 'ipv4');
 
 /** Returns this machine's LAN addresses, or its loopback addresses if it has no network. */
 const ownAddresses = () => {
@@ -46,15 +46,15 @@ const ownAddresses = () => {
  * advertise any address.
  */
 export const localPeerAddresses = (
-  advertised: readonly string[],
+  advertisedAddresses: readonly string[],
   interfaces: readonly Pick<NetworkInterfaceInfo, 'address' | 'cidr'>[],
 ): readonly string[] => {
   const subnets = new BlockList();
   for (const { address, cidr } of interfaces)
-    if (cidr !== null) subnets.addSubnet(address, Number(cidr.split('/')[1]), familyOf(address));
-  return advertised
+    if (cidr !== null) subnets.addSubnet(address, Number(cidr.split('/')[1]), ipFamily(address));
+  return advertisedAddresses
     .slice(0, addressesMax)
-    .filter((address) => isIP(address) !== 0 && subnets.check(address, familyOf(address)));
+    .filter((address) => isIP(address) !== 0 && subnets.check(address, ipFamily(address)));
 };
 
 // ── Server side
@@ -90,6 +90,7 @@ export class PeerListener {
   async close(): Promise<void> {
     const listener = this.#listener;
     this.#listener = undefined;
+    // If the port failed to open, there is nothing to close.
     (await listener?.catch(() => undefined))?.close();
   }
 
@@ -132,22 +133,22 @@ export class PeerListener {
         const names = partialLine.split('\n');
         partialLine = names.pop() ?? '';
         if (partialLine.length > nameCharsMax) break;
-        for (const name of names) await send(socket, this.#findBlob(name) ?? new Uint8Array());
+        for (const name of names) await sendBlob(socket, this.#findBlob(name) ?? new Uint8Array());
       }
     } catch {
-      // Ignore the error. The peer falls back to the server.
+      // A broken connection needs no handling here, because the peer then fetches the blob through the server.
     }
     socket.destroy();
   }
 }
 
 /** Sends one blob and resolves when it has been written. */
-const send = (socket: TLSSocket, content: Uint8Array): Promise<void> =>
+const sendBlob = (socket: TLSSocket, content: Uint8Array): Promise<void> =>
   new Promise((resolve, reject) => {
     socket.write(u32Bytes(content.length));
     socket.write(content, (error) => {
       if (error) return reject(error);
-      releasePiece(content);
+      releasePieceBuffer(content);
       resolve();
     });
   });
@@ -162,11 +163,11 @@ interface PendingRequest {
 /** A pipelined connection to a peer. Replies arrive in request order. */
 class PeerConnection {
   readonly #socket: TLSSocket;
-  readonly #pending: PendingRequest[] = [];
+  readonly #pendingRequests: PendingRequest[] = [];
   readonly #header = new Uint8Array(lengthBytes);
-  #headerLength = 0;
+  #headerBytesRead = 0;
   #content: Uint8Array | undefined;
-  #contentLength = 0;
+  #contentBytesRead = 0;
 
   constructor(host: string, port: number, key: Uint8Array) {
     // Reuse one read buffer instead of allocating one per read.
@@ -178,9 +179,10 @@ class PeerConnection {
       ...{ host, port, onread, pskCallback, checkServerIdentity: () => undefined },
     });
     this.#socket.setTimeout(connectTimeoutMs, () => this.#socket.destroy());
+    // Every error is followed by a `close` event, which rejects the pending requests.
     this.#socket.on('error', () => undefined);
     this.#socket.once('close', () => {
-      for (const { reject } of this.#pending.splice(0)) reject(new Error('the connection was closed'));
+      for (const { reject } of this.#pendingRequests.splice(0)) reject(new Error('the connection was closed'));
     });
   }
 
@@ -206,7 +208,7 @@ class PeerConnection {
   request(name: string): Promise<Uint8Array> {
     return new Promise((resolve, reject) => {
       if (!this.isOpen) return reject(new Error('the connection was closed'));
-      this.#pending.push({ resolve, reject });
+      this.#pendingRequests.push({ resolve, reject });
       this.#socket.write(`${name}\n`);
     });
   }
@@ -219,32 +221,32 @@ class PeerConnection {
   }
 
   #readHeader(data: Uint8Array, offset: number): number {
-    const part = data.subarray(offset, offset + lengthBytes - this.#headerLength);
-    this.#header.set(part, this.#headerLength);
-    this.#headerLength += part.length;
-    if (this.#headerLength < lengthBytes) return part.length;
-    this.#headerLength = 0;
+    const part = data.subarray(offset, offset + lengthBytes - this.#headerBytesRead);
+    this.#header.set(part, this.#headerBytesRead);
+    this.#headerBytesRead += part.length;
+    if (this.#headerBytesRead < lengthBytes) return part.length;
+    this.#headerBytesRead = 0;
     const length = new DataView(this.#header.buffer).getUint32(0);
     if (length > blobBytesMax) this.close();
-    else this.#content = length === pieceBytes ? acquirePiece() : new Uint8Array(length);
+    else this.#content = length === pieceBytes ? acquirePieceBuffer() : new Uint8Array(length);
     if (length === 0) this.#completeReply();
     return part.length;
   }
 
   #readBody(data: Uint8Array, offset: number): number {
     const content = this.#content ?? new Uint8Array();
-    const part = data.subarray(offset, offset + content.length - this.#contentLength);
-    content.set(part, this.#contentLength);
-    this.#contentLength += part.length;
-    if (this.#contentLength === content.length) this.#completeReply();
+    const part = data.subarray(offset, offset + content.length - this.#contentBytesRead);
+    content.set(part, this.#contentBytesRead);
+    this.#contentBytesRead += part.length;
+    if (this.#contentBytesRead === content.length) this.#completeReply();
     return part.length;
   }
 
   #completeReply(): void {
     const content = this.#content ?? new Uint8Array();
     this.#content = undefined;
-    this.#contentLength = 0;
-    this.#pending.shift()?.resolve(content);
+    this.#contentBytesRead = 0;
+    this.#pendingRequests.shift()?.resolve(content);
   }
 }
 
@@ -253,9 +255,11 @@ const connectToPeer = async (endpoint: string): Promise<PeerConnection | undefin
   const connections = localPeerAddresses(addresses, ownAddresses()).map(
     (address) => new PeerConnection(address, Number(port), fromHex(key)),
   );
-  const fastest = await Promise.any(connections.map((connection) => connection.open())).catch(() => undefined);
-  for (const connection of connections) if (connection !== fastest) connection.close();
-  return fastest;
+  const fastestConnection = await Promise.any(connections.map((connection) => connection.open())).catch(
+    () => undefined,
+  );
+  for (const connection of connections) if (connection !== fastestConnection) connection.close();
+  return fastestConnection;
 };
 
 interface PeerEntry {
@@ -296,9 +300,9 @@ export class LanPeers {
       .catch(() => undefined);
     const entry: PeerEntry = { connecting: connection, attemptedAtMs: this.#clock.elapsed() };
     this.#peers.set(region, entry);
-    return connection.then((established) => {
-      if (established !== undefined) entry.connection = established;
-      return established;
+    return connection.then((openConnection) => {
+      if (openConnection !== undefined) entry.connection = openConnection;
+      return openConnection;
     });
   }
 

@@ -2,6 +2,9 @@
  * Content-addressed blob storage in a JetStream object store (NATS ADR-20). Blobs with identical parts share them.
  *
  * Trade-off: other NATS clients can read only the objects that share no parts.
+ *
+ * A blob is stored as one *object*: a message for each 128 kB *part*, and a metadata message. The stream sequence of
+ * the metadata message is the blob's *revision*.
  */
 import {
   JetStreamApiError,
@@ -18,7 +21,7 @@ import { concatBytes } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
 import { deleteMessages, ignoreMissing, isWriteConflict } from '../../storage/jetstream/jetStream.ts';
 import type { fetchLeaderInfo } from '../../storage/jetstream/leaderInfo.ts';
-import { acquirePiece, partBytes, pieceBytes } from '../messages/content.ts';
+import { acquirePieceBuffer, partBytes, pieceBytes } from '../messages/content.ts';
 
 /**
  * Number of parts or messages in flight. A connection that is unresponsive for six seconds counts as lost, so a slow
@@ -80,10 +83,10 @@ export const mapConcurrently = async <T, R>(
   const remainingItems = (function* () {
     yield* items.entries();
   })();
-  const run = async (): Promise<void> => {
+  const runWorker = async (): Promise<void> => {
     for (const [index, item] of remainingItems) results[index] = await work(item, index);
   };
-  const outcomes = await Promise.allSettled(Array.from({ length: concurrency }, run));
+  const outcomes = await Promise.allSettled(Array.from({ length: concurrency }, runWorker));
   for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
   return results;
 };
@@ -94,14 +97,14 @@ export const partOffsets = (size: number, step = partBytes): readonly number[] =
 /** Length of a part hash, enough to avoid collisions. The hash of the whole blob is verified as well. */
 const partHashBytes = 16;
 const partHashChars = 22;
-export const partHashOf = (content: Uint8Array, offset: number): string =>
+export const hashPart = (content: Uint8Array, offset: number): string =>
   Buffer.from(sha256(content.subarray(offset, offset + partBytes)).subarray(0, partHashBytes)).toString('base64url');
 
 const splitWords = (text = ''): readonly string[] => text.match(/[^ ]+/g) ?? [];
 
 /** Returns the sequences of an object's parts, by part hash. */
-const partsByHash = ({ metadata: { parts, sums = '' } = {} }: ObjectInfo): ReadonlyMap<string, string> =>
-  new Map(splitWords(parts).map((seq, i) => [sums.slice(i * partHashChars, (i + 1) * partHashChars), seq]));
+const partsByHash = ({ metadata: { parts, sums: partHashes = '' } = {} }: ObjectInfo): ReadonlyMap<string, string> =>
+  new Map(splitWords(parts).map((seq, i) => [partHashes.slice(i * partHashChars, (i + 1) * partHashChars), seq]));
 
 /** The blob store of one share, with deduplication of parts. */
 export abstract class NatsBlobStore {
@@ -114,45 +117,45 @@ export abstract class NatsBlobStore {
     this.stream = stream;
   }
 
-  protected abstract handles(): Promise<BlobStoreHandles>;
+  protected abstract getHandles(): Promise<BlobStoreHandles>;
   /** Returns a stream's information, and rejects unless it comes from a leader that has a quorum. */
   protected abstract fetchStreamInfo(stream: string, options?: InfoOptions): Promise<StreamInfo>;
   /** Rethrows an error with advice for the user. */
   protected abstract rethrowExplained(error: unknown): Promise<never>;
 
-  async has(hash: string): Promise<boolean> {
-    const object = await this.#find(hash);
+  async touchBlob(hash: string): Promise<boolean> {
+    const object = await this.#findObject(hash);
     if (object?.exists !== true) return false;
     try {
       await this.#writeInfo(hash, object.data, object.revision);
       return true;
     } catch (error) {
-      // Another replica has touched or deleted the blob in the meantime.
-      if (isWriteConflict(error)) return this.has(hash);
+      // Retry if another replica has updated or deleted the blob's metadata in the meantime.
+      if (isWriteConflict(error)) return this.touchBlob(hash);
       return this.rethrowExplained(error);
     }
   }
 
   async listBlobs(): Promise<readonly string[]> {
-    const names = await this.subjectSuffixes(this.contentStream, `$O.${this.stream}.M.`);
+    const names = await this.listSubjectSuffixes(this.contentStream, `$O.${this.stream}.M.`);
     return names.map((name) => Buffer.from(name, 'base64url').toString());
   }
 
-  async revisionOf(hash: string): Promise<number | undefined> {
-    return (await this.#find(hash))?.revision;
+  async blobRevision(hash: string): Promise<number | undefined> {
+    return (await this.#findObject(hash))?.revision;
   }
 
-  async removeContent(hash: string, revision: number): Promise<void> {
-    const { connection, manager } = await this.handles();
-    const object = await this.#find(hash);
+  async removeBlob(hash: string, revision: number): Promise<void> {
+    const { connection, manager } = await this.getHandles();
+    const object = await this.#findObject(hash);
     if (object?.revision !== revision) return;
     // Erasing makes a deletion durable on older servers, but it is slow, so only the metadata is erased. Parts that
     // reappear after a crash have no metadata, so the next garbage collection removes them.
     const mustErase = !isAtLeast(connection.info?.version ?? '0', durableDeletionVersionMin);
     // Deleting by sequence affects only this revision, and works on a full server.
     const isDeleted = await manager.streams.deleteMessage(this.contentStream, revision, mustErase).catch(ignoreMissing);
-    // A concurrent `has` may have created a new revision.
-    if (!isDeleted || (await this.#find(hash)) !== undefined) return;
+    // Keep the parts if a concurrent `touchBlob` has written a new revision, because the blob is then still in use.
+    if (!isDeleted || (await this.#findObject(hash)) !== undefined) return;
     const { metadata, nuid } = object.info;
     if (metadata?.from !== undefined || metadata?.isShared !== undefined) this.#deletedObjects.push(object.info);
     else if (metadata?.parts === undefined) await this.#removeParts(nuid);
@@ -160,24 +163,25 @@ export abstract class NatsBlobStore {
   }
 
   /**
-   * Deletes parts one by one. After a purge by subject, some server versions count them as stored until they restart.
+   * Deletes an object's parts one by one. A purge by subject is avoided, because some server versions count purged
+   * messages against the storage limit until they restart.
    */
   async #removeParts(id: string): Promise<void> {
-    const { manager } = await this.handles();
+    const { manager } = await this.getHandles();
     const sequences: number[] = [];
     for (let seq = 1; ; seq = (sequences.at(-1) ?? 0) + 1) {
-      const next = await this.#fetchNextPart(id, seq);
-      if (next === null) break;
-      sequences.push(next.seq);
+      const nextPart = await this.#fetchNextPart(id, seq);
+      if (nextPart === null) break;
+      sequences.push(nextPart.seq);
     }
     await deleteMessages(manager, this.contentStream, sequences);
   }
 
   /**
-   * Lists the stream's subjects that start with `start + prefix`, without `start`. The listings in nats.js hang if a
-   * message is replaced while they are being read.
+   * Lists the stream's subjects that start with `start + prefix`, without `start`. The listing functions of nats.js are
+   * avoided, because they hang if a message is replaced while they run.
    */
-  protected async subjectSuffixes(stream: string, start: string, prefix = ''): Promise<readonly string[]> {
+  protected async listSubjectSuffixes(stream: string, start: string, prefix = ''): Promise<readonly string[]> {
     const { state } = await this.fetchStreamInfo(stream, { subjects_filter: `${start}${prefix}>` });
     return Object.keys(state.subjects ?? {})
       .map((subject) => subject.slice(start.length))
@@ -198,8 +202,8 @@ export abstract class NatsBlobStore {
     return `$O.${this.stream}.C.${id}`;
   }
 
-  async #find(hash: string): Promise<StoredObject | undefined> {
-    const { manager } = await this.handles();
+  async #findObject(hash: string): Promise<StoredObject | undefined> {
+    const { manager } = await this.getHandles();
     const message = await manager.streams.getMessage(this.contentStream, {
       last_by_subj: this.#metadataSubjectOf(hash),
     });
@@ -212,7 +216,7 @@ export abstract class NatsBlobStore {
   async #writeInfo(hash: string, info: Uint8Array | string, revision: number): Promise<void> {
     const rollupHeaders = headers();
     rollupHeaders.set(JsHeaders.RollupHdr, JsHeaders.RollupValueSubject);
-    const { js } = await this.handles();
+    const { js } = await this.getHandles();
     await js.publish(this.#metadataSubjectOf(hash), info, {
       headers: rollupHeaders,
       expect: { lastSubjectSequence: revision },
@@ -224,18 +228,19 @@ export abstract class NatsBlobStore {
    * JavaScript and sends parts serially. It also deletes the parts of an identical object while other clients are
    * reading them, which makes their `get` hang.
    */
-  async store(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
-    const existingObject = await this.#find(hash);
+  async storeBlob(hash: string, content: Uint8Array, deltaBase?: string): Promise<void> {
+    const existingObject = await this.#findObject(hash);
     if (existingObject?.exists === true) return;
-    const { connection, js } = await this.handles();
-    // Readers expect shared parts to have the standard size. If it exceeds `max_payload`, a plain object is stored.
+    const { connection, js } = await this.getHandles();
+    // Parts can be shared only if they have the standard size. If that exceeds the server's `max_payload`, store a
+    // plain NATS object with smaller parts and without Isochron's extensions.
     const size = Math.min(partBytes, connection.info?.max_payload ?? partBytes);
-    const isPlain = size < partBytes;
-    const base = deltaBase === undefined || isPlain ? undefined : await this.#markShared(deltaBase);
+    const isPlainObject = size < partBytes;
+    const base = deltaBase === undefined || isPlainObject ? undefined : await this.#markShared(deltaBase);
     const reusableParts = base === undefined ? new Map<string, string>() : partsByHash(base);
     const id = nuid.next();
     const offsets = partOffsets(content.length, size);
-    const partHashes = isPlain ? [] : offsets.map((offset) => partHashOf(content, offset));
+    const partHashes = isPlainObject ? [] : offsets.map((offset) => hashPart(content, offset));
     const baseIds = base === undefined ? '' : [...new Set([base.nuid, ...splitWords(base.metadata?.from)])].join(' ');
     let isInfoSent = false;
     try {
@@ -243,8 +248,8 @@ export abstract class NatsBlobStore {
         String((await js.publish(this.#partsSubjectOf(id), content.subarray(offset, offset + size))).seq);
       const storePart = async (offset: number, i: number) =>
         reusableParts.get(partHashes[i] ?? '') ?? (await publish(offset));
-      // The parts of a plain object are read in stream order.
-      const parts = await mapConcurrently(offsets, storePart, isPlain ? 1 : partConcurrency);
+      // Publish the parts of a plain object one at a time, because readers assemble them in stream order.
+      const parts = await mapConcurrently(offsets, storePart, isPlainObject ? 1 : partConcurrency);
       const info: ObjectInfo = {
         name: hash,
         bucket: this.stream,
@@ -253,7 +258,7 @@ export abstract class NatsBlobStore {
         chunks: offsets.length,
         digest: `SHA-256=${Buffer.from(hash, 'hex').toString('base64url')}=`,
         options: { max_chunk_size: size },
-        ...(!isPlain && {
+        ...(!isPlainObject && {
           metadata: { parts: parts.join(' '), sums: partHashes.join(''), ...(baseIds === '' ? {} : { from: baseIds }) },
         }),
       };
@@ -265,7 +270,7 @@ export abstract class NatsBlobStore {
       // collection.
       if (error instanceof JetStreamApiError || !(isInfoSent || error instanceof TimeoutError))
         await this.#removeParts(id);
-      // Another replica may have stored the blob in the meantime.
+      // A write conflict is not a failure, because it means that another replica has stored the same blob.
       if (!isWriteConflict(error)) await this.rethrowExplained(error);
     }
   }
@@ -275,7 +280,7 @@ export abstract class NatsBlobStore {
    * undefined if it does not exist or has no part hashes.
    */
   async #markShared(hash: string): Promise<ObjectInfo | undefined> {
-    const object = await this.#find(hash);
+    const object = await this.#findObject(hash);
     if (object?.exists !== true || object.info.metadata?.sums === undefined) return undefined;
     const info = { ...object.info, metadata: { ...object.info.metadata, isShared: 'true' } };
     try {
@@ -288,8 +293,9 @@ export abstract class NatsBlobStore {
   }
 
   async listOrphanedUploads(): Promise<readonly string[]> {
-    const ids = await this.subjectSuffixes(this.contentStream, this.#partsSubjectOf(''));
-    // Usually every upload has metadata. If the counts match, skip reading it.
+    const ids = await this.listSubjectSuffixes(this.contentStream, this.#partsSubjectOf(''));
+    // If there are no more uploads than blobs, assume that none is orphaned, and avoid reading the metadata of every
+    // blob.
     if (ids.length <= (await this.listBlobs()).length) return [];
     const referencedIds = new Set(
       (await this.#listObjectInfos()).flatMap((info) => [info.nuid, ...splitWords(info.metadata?.from)]),
@@ -298,7 +304,7 @@ export abstract class NatsBlobStore {
   }
 
   async #listObjectInfos(): Promise<readonly ObjectInfo[]> {
-    const objects = await mapConcurrently(await this.listBlobs(), (name) => this.#find(name));
+    const objects = await mapConcurrently(await this.listBlobs(), (name) => this.#findObject(name));
     return objects.flatMap((object) => (object === undefined ? [] : [object.info]));
   }
 
@@ -315,22 +321,22 @@ export abstract class NatsBlobStore {
     const unusedParts = new Set(
       deletedObjects.flatMap(({ metadata }) => splitWords(metadata?.parts)).filter((seq) => !usedParts.has(seq)),
     );
-    await deleteMessages((await this.handles()).manager, this.contentStream, [...unusedParts].map(Number));
+    await deleteMessages((await this.getHandles()).manager, this.contentStream, [...unusedParts].map(Number));
   }
 
-  async load(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
-    const object = await this.#find(hash);
+  async loadBlob(hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
+    const object = await this.#findObject(hash);
     if (object?.exists !== true) return undefined;
     const { chunks, metadata, size } = object.info;
     if (metadata?.parts === undefined) {
       const parts = await this.#readPartsInOrder(object.info);
       return parts.length < chunks ? undefined : concatBytes(...parts);
     }
-    const content = size === pieceBytes ? acquirePiece() : new Uint8Array(size);
+    const content = size === pieceBytes ? acquirePieceBuffer() : new Uint8Array(size);
     const localPartOffsets = new Map(
       deltaBase === undefined
         ? []
-        : partOffsets(deltaBase.length).map((offset) => [partHashOf(deltaBase, offset), offset]),
+        : partOffsets(deltaBase.length).map((offset) => [hashPart(deltaBase, offset), offset]),
     );
     const arePartsFound = await mapConcurrently(splitWords(metadata.parts), async (seq, i) => {
       const offset = localPartOffsets.get((metadata.sums ?? '').slice(i * partHashChars, (i + 1) * partHashChars));
@@ -345,7 +351,7 @@ export abstract class NatsBlobStore {
   }
 
   async #fetchPart(seq: number): Promise<StoredMsg | null> {
-    const { manager } = await this.handles();
+    const { manager } = await this.getHandles();
     // A direct get may reach a server that has not replicated the part yet, so fall back to the leader.
     const message = await manager.direct.getMessage(this.contentStream, { seq });
     return message ?? manager.streams.getMessage(this.contentStream, { seq });
@@ -353,7 +359,7 @@ export abstract class NatsBlobStore {
 
   /** Returns an object's first part at or after a sequence. Only the leader can tell that there is none. */
   async #fetchNextPart(id: string, seq: number): Promise<StoredMsg | null> {
-    const { manager } = await this.handles();
+    const { manager } = await this.getHandles();
     const query = { seq, next_by_subj: this.#partsSubjectOf(id) };
     return (
       (await manager.direct.getMessage(this.contentStream, query)) ??
@@ -365,10 +371,10 @@ export abstract class NatsBlobStore {
   async #readPartsInOrder({ chunks, nuid }: ObjectInfo): Promise<readonly Uint8Array[]> {
     const parts: Uint8Array[] = [];
     for (let seq = 1; parts.length < chunks; seq++) {
-      const next = await this.#fetchNextPart(nuid, seq);
-      if (next === null) break;
-      parts.push(next.data);
-      seq = next.seq;
+      const nextPart = await this.#fetchNextPart(nuid, seq);
+      if (nextPart === null) break;
+      parts.push(nextPart.data);
+      seq = nextPart.seq;
     }
     return parts;
   }

@@ -52,7 +52,13 @@ import {
 import { askHost } from './hostLink.ts';
 import { LanPeers, PeerListener } from './lanTransfer.ts';
 import { type BlobStoreHandles, type InfoOptions, mapConcurrently, NatsBlobStore } from './natsBlobStore.ts';
-import { type PeerSource, type PeerTransferStatus, peerRequestHandler, requestFromPeer } from './peerProtocol.ts';
+import {
+  encodeStatusReport,
+  type PeerSource,
+  type PeerTransferStatus,
+  peerRequestHandler,
+  requestFromPeer,
+} from './peerProtocol.ts';
 
 /** Request timeout. The server may have to write to a slow disk. */
 const timeoutMs = 10_000;
@@ -83,10 +89,10 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   readonly #world: CoordinatorWorld;
   readonly #lanPeers: LanPeers;
   #connection: NatsConnection | undefined;
-  #opening: Promise<BlobStoreHandles> | undefined;
+  #handlesPromise: Promise<BlobStoreHandles> | undefined;
   #provisioner: Provisioner | undefined;
-  #quorum: QuorumWatch | undefined;
-  #hasLostContents = false;
+  #quorumWatch: QuorumWatch | undefined;
+  #hasLostBlobs = false;
   #connectionId = '';
 
   constructor(access: JetStreamAccess, share: string, world: CoordinatorWorld, isHosted: boolean) {
@@ -95,7 +101,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     this.#share = share;
     this.#world = world;
     this.#lanPeers = new LanPeers(world.clock);
-    if (isHosted) this.askHost = async (request) => askHost((await this.handles()).connection, request);
+    if (isHosted) this.askHost = async (request) => askHost((await this.getHandles()).connection, request);
   }
 
   get maxPayload(): number | undefined {
@@ -104,10 +110,10 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   async open(): Promise<StreamState> {
     // Reopen the buckets, because the server may have lost its data.
-    this.#opening = undefined;
-    await this.handles();
-    const state = { ...(await this.state()), hasLostContents: this.#hasLostContents };
-    this.#hasLostContents = false;
+    this.#handlesPromise = undefined;
+    await this.getHandles();
+    const state = { ...(await this.state()), hasLostContents: this.#hasLostBlobs };
+    this.#hasLostBlobs = false;
     return state;
   }
 
@@ -123,7 +129,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   }
 
   async read(from: number, to: number): Promise<readonly StoredMessage[]> {
-    const { manager } = await this.handles();
+    const { manager } = await this.getHandles();
     const sequences = Array.from({ length: to - from + 1 }, (_, i) => from + i);
     const messages = await mapConcurrently(sequences, (seq) => manager.streams.getMessage(this.stream, { seq }));
     await this.#checkDeleted(sequences.filter((_, i) => messages[i] === null));
@@ -134,40 +140,41 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
    * Verifies that missing messages were really deleted. Before 2.11, a server also replies "not found" if it cannot
    * read a message or has not replicated it yet.
    */
-  async #checkDeleted(missing: readonly number[]): Promise<void> {
-    if (missing.length === 0) return;
+  async #checkDeleted(missingSequences: readonly number[]): Promise<void> {
+    if (missingSequences.length === 0) return;
     const { state } = await this.fetchStreamInfo(this.stream, { deleted_details: true });
-    const deleted = new Set(state.deleted);
-    const unreadableSeq = missing.find((seq) => seq >= state.first_seq && !deleted.has(seq));
+    const deletedSequences = new Set(state.deleted);
+    const unreadableSeq = missingSequences.find((seq) => seq >= state.first_seq && !deletedSequences.has(seq));
     if (unreadableSeq !== undefined)
       throw new BusUnavailableError(`the NATS server is temporarily unable to read message ${unreadableSeq}`);
   }
 
   async publish(region: string, id: string, data: Uint8Array): Promise<number> {
-    const { js } = await this.handles();
+    const { js } = await this.getHandles();
     return publishIdempotent(js, `replication.${this.#share}.${region}`, data, id).catch((error) =>
       this.rethrowExplained(error),
     );
   }
 
   async deleteMessages(sequences: readonly number[]): Promise<void> {
-    await deleteMessages((await this.handles()).manager, this.stream, sequences);
+    await deleteMessages((await this.getHandles()).manager, this.stream, sequences);
   }
 
   async announce(region: string, data: Uint8Array, kind: AnnouncementKind = 'announced'): Promise<void> {
-    const { connection } = await this.handles();
+    const { connection } = await this.getHandles();
     connection.publish(`replication.${this.#share}.${region}.${kind}`, data);
   }
 
-  serve(region: string, peerSource: PeerSource): () => void {
-    const peerListener = new PeerListener((name) => peerSource.find(name), this.#world);
+  serveToPeers(region: string, peerSource: PeerSource): () => void {
+    const peerListener = new PeerListener((name) => peerSource.readBlob(name), this.#world);
     const handler = peerRequestHandler(peerSource, peerListener);
     let stop = (): void => undefined;
     let isStopped = false;
     const start = ({ connection }: BlobStoreHandles): void => {
-      if (!isStopped) stop = listen(connection, this.#peerSubject(region), handler);
+      if (!isStopped) stop = subscribe(connection, this.#peerSubject(region), handler);
     };
-    this.handles().then(start, () => undefined);
+    // If the connection fails, the sync round reports the error, and serving restarts after the reconnect.
+    this.getHandles().then(start, () => undefined);
     return () => {
       isStopped = true;
       stop();
@@ -176,12 +183,18 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   }
 
   async fetchFromPeer(from: string, hash: string, deltaBase?: Uint8Array): Promise<Uint8Array | undefined> {
-    return requestFromPeer((await this.handles()).connection, this.#peerSubject(from), hash, deltaBase, this.#lanPeers);
+    return requestFromPeer(
+      (await this.getHandles()).connection,
+      this.#peerSubject(from),
+      hash,
+      deltaBase,
+      this.#lanPeers,
+    );
   }
 
-  async acknowledge(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void> {
-    const { connection } = await this.handles();
-    connection.publish(this.#peerSubject(from), `${outcome} ${hash} ${region}`);
+  async reportToPeer(from: string, region: string, hash: string, outcome: PeerTransferStatus): Promise<void> {
+    const { connection } = await this.getHandles();
+    connection.publish(this.#peerSubject(from), encodeStatusReport(outcome, hash, region));
   }
 
   #peerSubject(region: string): string {
@@ -194,7 +207,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   ): () => void {
     const cleanups: (() => void)[] = [];
     let isStopped = false;
-    this.handles()
+    this.getHandles()
       .then(async ({ connection }) => {
         if (isStopped) return;
         const changesSubject = `replication.${this.#share}.*`;
@@ -202,13 +215,13 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
         if (onAnnouncement !== undefined)
           for (const kind of announcementKinds)
             cleanups.push(
-              listen(connection, `${changesSubject}.${kind}`, (message) => onAnnouncement(toAnnouncement(message))),
+              subscribe(connection, `${changesSubject}.${kind}`, (message) => onAnnouncement(toAnnouncement(message))),
             );
         await connection.flush();
         // Trigger a fetch for any messages sent before the subscription was active.
         listener('message');
       })
-      .catch(() => listener('away'));
+      .catch(() => listener('disconnected'));
     return () => {
       isStopped = true;
       for (const stop of cleanups) stop();
@@ -217,20 +230,20 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   // ── Entries ───────────────────────────────────────────────────────────────
 
-  async entry(key: string): Promise<ShareEntry | undefined> {
-    const entry = await (await this.handles()).entries.get(key);
+  async getEntry(key: string): Promise<ShareEntry | undefined> {
+    const entry = await (await this.getHandles()).entries.get(key);
     if (entry === null || entry.operation !== 'PUT') return undefined;
     return { text: entry.string(), revision: entry.revision, storedMs: entry.created.getTime() };
   }
 
-  async keys(prefix: string): Promise<readonly string[]> {
-    const keys = await this.subjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix);
-    const entries = await Promise.all(keys.map((key) => this.entry(key)));
+  async listEntryKeys(prefix: string): Promise<readonly string[]> {
+    const keys = await this.listSubjectSuffixes(`KV_${this.stream}`, `$KV.${this.stream}.`, prefix);
+    const entries = await Promise.all(keys.map((key) => this.getEntry(key)));
     return keys.filter((_, index) => entries[index] !== undefined);
   }
 
   async setEntry(key: string, text: string, expectedRevision?: number): Promise<void> {
-    const { entries } = await this.handles();
+    const { entries } = await this.getHandles();
     const write = (): Promise<number> => {
       if (expectedRevision === undefined) return entries.put(key, text);
       return expectedRevision === 0 ? entries.create(key, text) : entries.update(key, text, expectedRevision);
@@ -239,13 +252,14 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   }
 
   async removeEntry(key: string, revision: number): Promise<boolean> {
-    if ((await this.entry(key))?.revision !== revision) return false;
-    const { manager, entries } = await this.handles();
+    if ((await this.getEntry(key))?.revision !== revision) return false;
+    const { manager, entries } = await this.getHandles();
     // An invitation is written only once, so it needs no tombstone. Deleting its message also erases the share keys in
     // it from the server's disk.
     if (key.startsWith(invitationPrefix))
       return manager.streams.deleteMessage(`KV_${this.stream}`, revision).catch(ignoreMissing);
-    // Without a tombstone, the value that this one replaced would return after a server crash.
+    // Other entries need a tombstone. If only their latest message were deleted, an older value could reappear after a
+    // server crash.
     return entries.delete(key, { previousSeq: revision }).then(
       () => true,
       (error: unknown) => (isWriteConflict(error) ? false : this.rethrowExplained(error)),
@@ -254,21 +268,22 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
 
   async close(): Promise<void> {
     this.#lanPeers.close();
-    await this.#opening?.catch(() => undefined);
+    // Wait for a pending attempt, so that its connection is closed too. Its caller receives any error.
+    await this.#handlesPromise?.catch(() => undefined);
     if (this.#connection?.isClosed() === false) await this.#connection.close();
   }
 
   protected async fetchStreamInfo(stream: string, options?: InfoOptions): Promise<StreamInfo> {
-    const { connection, manager } = await this.handles();
+    const { connection, manager } = await this.getHandles();
     const info = await fetchLeaderInfo(connection, manager, stream, options).catch((error: unknown) => {
       throw isBrokerFailure(error, 'unavailable') ? noQuorumError(error) : error;
     });
-    if (this.#quorum?.isInDoubt) throw noQuorumError();
+    if (this.#quorumWatch?.isInDoubt) throw noQuorumError();
     return info;
   }
 
   protected async rethrowExplained(error: unknown): Promise<never> {
-    // In a cluster, the usual cause of a timeout is an election or a partition, and not a stalled server.
+    // In a NATS cluster, report a timeout as a lost quorum, because an election or a partition is its usual cause.
     if (error instanceof TimeoutError && this.#access.replicas > 1) throw noQuorumError(error);
     if (error instanceof TimeoutError || (this.askHost !== undefined && mayIndicateFullDisk(error)))
       await this.#diagnose(error);
@@ -315,22 +330,22 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   }
 
   /** Opens the connection and buckets once. After a failure, the next call retries. */
-  protected handles(): Promise<BlobStoreHandles> {
-    this.#opening ??= this.#open().catch((error: unknown) => {
-      this.#opening = undefined;
+  protected getHandles(): Promise<BlobStoreHandles> {
+    this.#handlesPromise ??= this.#open().catch((error: unknown) => {
+      this.#handlesPromise = undefined;
       return this.rethrowExplained(error);
     });
-    return this.#opening;
+    return this.#handlesPromise;
   }
 
   async #open(): Promise<BlobStoreHandles> {
     if (this.#connection?.isClosed() !== false) {
       this.#connection = await this.#connect();
       this.#provisioner = new Provisioner(this.#connection, this.#access, this.#access.clock, timeoutMs);
-      this.#quorum = this.#watchQuorum(this.#connection);
+      this.#quorumWatch = this.#watchQuorum(this.#connection);
     }
     const connection = this.#connection;
-    for (const { config } of this.#streamPlans()) this.#quorum?.add(config.name);
+    for (const { config } of this.#streamPlans()) this.#quorumWatch?.add(config.name);
     this.#connectionId = connectionIdOf(connection);
     const js = jetstream(connection, jetStreamOptions(this.#access, timeoutMs));
     const manager = await js.jetstreamManager(true);
@@ -339,7 +354,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const [, wereContentsMissing, wereChangesMissing] = await Promise.all(
       this.#streamPlans().map((plan) => provisioner?.ensure({ ...plan, timeoutMs })),
     ).catch(rethrowStreamCreationError);
-    this.#hasLostContents ||= wereContentsMissing === true && wereChangesMissing === false;
+    this.#hasLostBlobs ||= wereContentsMissing === true && wereChangesMissing === false;
     const entries = await new Kvm(js).open(this.stream, { allow_direct: false });
     // Disable rollups, because a client that may write one entry could otherwise delete all others with a `Nats-Rollup`
     // header. Update the stream only if needed: an update rewrites its metadata file, which can fail on a full disk.
@@ -362,14 +377,14 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
   }
 
   #streamPlans(): readonly StreamPlan[] {
-    const changes = {
+    const changeStreamConfig = {
       name: this.stream,
       description: `changes of the files in '${this.#share}'`,
       subjects: [`replication.${this.#share}.*`],
       duplicate_window: deduplicationWindowNs,
     };
     // This is the stream of an object store (NATS ADR-20).
-    const contents = {
+    const blobStreamConfig = {
       name: this.contentStream,
       subjects: [`$O.${this.stream}.C.>`, `$O.${this.stream}.M.>`],
       discard: DiscardPolicy.New,
@@ -379,8 +394,8 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     const { maxBytes } = this.#access;
     return [
       { config: bucketConfig(this.stream) },
-      { config: contents, maxBytes, share: contentStorageFraction },
-      { config: changes },
+      { config: blobStreamConfig, maxBytes, share: contentStorageFraction },
+      { config: changeStreamConfig },
     ];
   }
 
@@ -413,7 +428,7 @@ const announcementKinds = ['announced', 'offered'] as const;
 const toAnnouncement = ({ data, subject }: Msg): Announcement => ({ region: subject.split('.').at(-2) ?? '', data });
 
 /** Calls the listener until the returned function is called. */
-const listen = (connection: NatsConnection, subject: string, listener: (message: Msg) => void): (() => void) => {
+const subscribe = (connection: NatsConnection, subject: string, listener: (message: Msg) => void): (() => void) => {
   const callback = (error: Error | null, message: Msg): void => {
     if (error === null) listener(message);
   };
@@ -429,14 +444,17 @@ const watchMessagesAndStatus = (
   listener: (event: CoordinatorEvent) => void,
 ): readonly (() => void)[] => {
   const statuses = connection.status();
-  const run = async (): Promise<void> => {
+  const forwardStatuses = async (): Promise<void> => {
     for await (const { type } of statuses) {
-      if (type === 'disconnect') listener('away');
-      if (type === 'reconnect') listener('back');
+      if (type === 'disconnect') listener('disconnected');
+      if (type === 'reconnect') listener('reconnected');
     }
   };
-  void run();
-  return [listen(connection, subject, () => listener('message')), () => (statuses as { stop?: () => void }).stop?.()];
+  void forwardStatuses();
+  return [
+    subscribe(connection, subject, () => listener('message')),
+    () => (statuses as { stop?: () => void }).stop?.(),
+  ];
 };
 
 /**

@@ -5,21 +5,22 @@
 import { createInbox, errors, type Msg, type NatsConnection } from 'nats';
 import { fromUtf8, utf8 } from '../../protocol/bytes.ts';
 import { inboxPrefixOf } from '../../storage/jetstream/connection.ts';
-import { acquirePiece, blobBytesMax, partBytes, pieceBytes, releasePiece } from '../messages/content.ts';
+import { acquirePieceBuffer, blobBytesMax, partBytes, pieceBytes, releasePieceBuffer } from '../messages/content.ts';
 import { peerInbox } from '../messages/hosting.ts';
 import type { LanPeers, PeerListener } from './lanTransfer.ts';
-import { mapConcurrently, partHashOf, partOffsets } from './natsBlobStore.ts';
+import { hashPart, mapConcurrently, partOffsets } from './natsBlobStore.ts';
 
-/**
- * A peer's status for an offered file. `works`: it has one more piece, possibly from its own old version. `took`: it
- * has the whole file. `ignored`: it does not want the file. `left`: it could not download the file.
- */
-export type PeerTransferStatus = 'works' | 'took' | 'ignored' | 'left';
+/** The statuses that a peer reports while it downloads an offered file, with their spellings on the wire. */
+const statusCommands = { pieceReceived: 'works', completed: 'took', ignored: 'ignored', failed: 'left' } as const;
+export type PeerTransferStatus = keyof typeof statusCommands;
+
+export const encodeStatusReport = (status: PeerTransferStatus, hash: string, region: string): string =>
+  `${statusCommands[status]} ${hash} ${region}`;
 
 /** Provides blobs to peers and receives their status reports. */
 export interface PeerSource {
-  find(hash: string): Uint8Array | undefined;
-  onStatus(region: string, hash: string, outcome: PeerTransferStatus): void;
+  readBlob(hash: string): Uint8Array | undefined;
+  onStatus(region: string, hash: string, status: PeerTransferStatus): void;
 }
 
 /** Number of parts per reply. NATS limits messages to 1 MB by default. */
@@ -29,14 +30,14 @@ const timeoutMs = 5_000;
 const cachedPiecesMax = 8;
 
 const emptyReply = new Uint8Array();
-const lanRequest = utf8('near');
+const lanEndpointRequest = utf8('near');
 
 /**
  * Handles one space-separated request. `about NAME` returns the length, `sums NAME` adds a hash of each part, and
  * `parts NAME FROM TO` returns data. `near` returns the LAN endpoint, and a status such as `took NAME REGION` reports
  * progress.
  */
-type Handler = (name: string, from: string, to: string) => Uint8Array;
+type CommandHandler = (name: string, from: string, to: string) => Uint8Array;
 
 export const peerRequestHandler = (
   peerSource: PeerSource,
@@ -44,38 +45,38 @@ export const peerRequestHandler = (
 ): ((message: Pick<Msg, 'data' | 'respond'>) => void) => {
   const pieceCache = new Map<string, Uint8Array>();
   const loadPiece = (name: string): Uint8Array | undefined => {
-    const piece = pieceCache.get(name) ?? peerSource.find(name);
+    const piece = pieceCache.get(name) ?? peerSource.readBlob(name);
     if (piece !== undefined) pieceCache.set(name, piece);
     for (const [oldestName, oldestPiece] of pieceCache) {
       if (pieceCache.size <= cachedPiecesMax) break;
       pieceCache.delete(oldestName);
       // Release the buffer in a microtask, after nats.js has copied this tick's replies.
-      void Promise.resolve(oldestPiece).then(releasePiece);
+      void Promise.resolve(oldestPiece).then(releasePieceBuffer);
     }
     return piece;
   };
   const statusHandler =
-    (outcome: PeerTransferStatus): Handler =>
+    (status: PeerTransferStatus): CommandHandler =>
     (name, region) => {
-      peerSource.onStatus(region, name, outcome);
+      peerSource.onStatus(region, name, status);
       return emptyReply;
     };
-  const handlers: Readonly<Record<string, Handler>> = {
+  const handlers: Readonly<Record<string, CommandHandler>> = {
     about: (name) => utf8(String(loadPiece(name)?.length ?? '')),
     sums: (name) => {
       const piece = loadPiece(name);
       return utf8(
         piece === undefined
           ? ''
-          : [piece.length, ...partOffsets(piece.length).map((offset) => partHashOf(piece, offset))].join(' '),
+          : [piece.length, ...partOffsets(piece.length).map((offset) => hashPart(piece, offset))].join(' '),
       );
     },
     parts: (name, from, to) =>
       loadPiece(name)?.subarray(Number(from) * partBytes, Number(to) * partBytes) ?? emptyReply,
-    works: statusHandler('works'),
-    took: statusHandler('took'),
-    ignored: statusHandler('ignored'),
-    left: statusHandler('left'),
+    [statusCommands.pieceReceived]: statusHandler('pieceReceived'),
+    [statusCommands.completed]: statusHandler('completed'),
+    [statusCommands.ignored]: statusHandler('ignored'),
+    [statusCommands.failed]: statusHandler('failed'),
   };
   const replyTo = (data: Uint8Array): Uint8Array => {
     try {
@@ -87,7 +88,7 @@ export const peerRequestHandler = (
     }
   };
   return (message) => {
-    if (peerListener === undefined || Buffer.compare(message.data, lanRequest) !== 0)
+    if (peerListener === undefined || Buffer.compare(message.data, lanEndpointRequest) !== 0)
       message.respond(replyTo(message.data));
     else
       void peerListener.open().then(
@@ -120,13 +121,13 @@ export const requestFromPeer = async (
   try {
     const lanContent = deltaBase === undefined ? await loadOverLan() : undefined;
     if (lanContent !== undefined) return lanContent;
-    const [size = '', ...partHashes] = fromUtf8(await request(deltaBase === undefined ? 'about' : 'sums', name)).split(
-      ' ',
-    );
+    const blobInfo = await request(deltaBase === undefined ? 'about' : 'sums', name);
+    const [size = '', ...partHashes] = fromUtf8(blobInfo).split(' ');
     if (!/^\d+$/.test(size) || Number(size) > blobBytesMax) return undefined;
-    const content = Number(size) === pieceBytes ? acquirePiece() : new Uint8Array(Number(size));
+    const content = Number(size) === pieceBytes ? acquirePieceBuffer() : new Uint8Array(Number(size));
     const parts = partOffsets(content.length).map((_, i) => i);
     const missingParts = parts.filter((i) => !copyPart(content, deltaBase, i, partHashes[i]));
+    // If most parts have changed, fetch the whole blob over the LAN instead of the changed parts through NATS.
     const lanFallback =
       deltaBase !== undefined && missingParts.length > parts.length / 2 ? await loadOverLan() : undefined;
     if (lanFallback !== undefined) return lanFallback;
@@ -153,7 +154,7 @@ const copyPart = (
   partHash: string | undefined,
 ): boolean => {
   const offset = partIndex * partBytes;
-  if (deltaBase === undefined || offset >= deltaBase.length || partHashOf(deltaBase, offset) !== partHash) return false;
+  if (deltaBase === undefined || offset >= deltaBase.length || hashPart(deltaBase, offset) !== partHash) return false;
   content.set(deltaBase.subarray(offset, Math.min(offset + partBytes, content.length)), offset);
   return true;
 };
@@ -165,8 +166,8 @@ const groupIntoRanges = (
 ): readonly { readonly from: number; readonly to: number }[] => {
   const ranges: { from: number; to: number }[] = [];
   for (const part of parts) {
-    const last = ranges.at(-1);
-    if (last?.to === part && part - last.from < countMax) last.to = part + 1;
+    const lastRange = ranges.at(-1);
+    if (lastRange?.to === part && part - lastRange.from < countMax) lastRange.to = part + 1;
     else ranges.push({ from: part, to: part + 1 });
   }
   return ranges;

@@ -14,21 +14,21 @@ interface SupervisorContext {
 export const restartBudget: Invariant = {
   promise: 'a supervisor never exceeds its restart budget',
   watch: ({ nowMs }, reportViolation) => {
-    const restarts = new Map<string, number[]>();
+    const restartTimesBySupervisor = new Map<string, number[]>();
     return {
       handled: ({ node, actor, incarnation, context }) => {
         const { actions, state } = context as Partial<SupervisorContext>;
         if (actions === undefined || state === undefined) return;
         const { intensity, periodMs } = state.rules;
         const key = `${node}/${actor}/${incarnation}`;
-        const restartsNow = actions
+        const newRestartTimes = actions
           .filter(({ type, next }) => type === 'report' && next === 'restart')
           .map(() => nowMs());
-        if (restartsNow.length === 0) return;
-        const recentRestarts = [...(restarts.get(key) ?? []), ...restartsNow].filter(
+        if (newRestartTimes.length === 0) return;
+        const recentRestarts = [...(restartTimesBySupervisor.get(key) ?? []), ...newRestartTimes].filter(
           (atMs) => nowMs() - atMs <= periodMs,
         );
-        restarts.set(key, recentRestarts);
+        restartTimesBySupervisor.set(key, recentRestarts);
         if (recentRestarts.length > intensity)
           reportViolation(`${actor} restarted ${recentRestarts.length} times in ${periodMs} ms`, node);
       },
@@ -40,14 +40,15 @@ export const restartBudget: Invariant = {
 export const oneIncarnation: Invariant = {
   promise: 'no message is handled by two incarnations',
   watch: (_run, reportViolation) => {
-    const handledBy = new WeakMap<object, Map<string, number>>();
+    const incarnationsByEvent = new WeakMap<object, Map<string, number>>();
     return {
       handled: ({ node, actor, incarnation, event }) => {
-        // Statechart timer events are not messages, and their event objects are shared by all incarnations.
+        // Skip XState's internal events, such as timers. All incarnations share those objects, so they would look like
+        // duplicates.
         if (event.type.startsWith('xstate.')) return;
         const id = `${node}/${actor}`;
-        const incarnations = handledBy.get(event) ?? new Map<string, number>();
-        handledBy.set(event, incarnations);
+        const incarnations = incarnationsByEvent.get(event) ?? new Map<string, number>();
+        incarnationsByEvent.set(event, incarnations);
         const previousIncarnation = incarnations.get(id);
         incarnations.set(id, incarnation);
         if (previousIncarnation !== undefined && previousIncarnation !== incarnation)
@@ -60,13 +61,13 @@ export const oneIncarnation: Invariant = {
   },
 };
 
-interface Tree {
+interface MailboxTree {
   readonly id: string;
   readonly mailbox: number;
-  readonly children: readonly Tree[];
+  readonly children: readonly MailboxTree[];
 }
 
-const fullestMailbox = (tree: Tree): Tree =>
+const fullestMailbox = (tree: MailboxTree): MailboxTree =>
   tree.children.map(fullestMailbox).reduce((max, child) => (child.mailbox > max.mailbox ? child : max), tree);
 
 /** A flood of messages cannot exhaust a node's memory. */
@@ -84,6 +85,7 @@ export const boundedMailboxes: Invariant<OutsideView> = {
   }),
 };
 
+/** No node exits on its own, for example because a failure has escalated to its root supervisor. */
 export const nobodyGivesUp: Invariant = {
   promise: 'no node gives up',
   watch: ({ cluster }, reportViolation) => ({

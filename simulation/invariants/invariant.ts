@@ -18,7 +18,10 @@ export interface OutsideView {
     readonly nodes: readonly string[];
     /** The largest wall clock error of any node so far, in ms. */
     readonly clockErrorMs: number;
-    /** This function is absent for clusters of real processes, whose traces have `silent` entries instead. */
+    /**
+     * Whether a node is running. It is absent for real processes, where a `silent` trace entry marks an unresponsive
+     * node.
+     */
     readonly isRunning?: (node: string) => boolean;
     /** Returns the supervision tree of a running node. */
     tree(node: string): TreeNode | undefined;
@@ -40,12 +43,13 @@ export interface RunView extends OutsideView {
 
 /** The callbacks of an invariant. All are optional. */
 export interface Watcher {
+  /** Called for each new trace entry. */
   entry?(entry: TraceEntry): void;
   /** Called for every event that an actor handles. */
   handled?(handled: HandledEvent): void;
   /** Called for every sent message, with the delay of each delivered copy. */
   heard?: MessageListener;
-  /** Called every `lookEveryMs` of virtual time. */
+  /** The periodic check, which is called every five seconds of virtual time (`lookEveryMs`). */
   look?(): void;
   /** Called when the last fault has ended, in scenarios that set `liveness`. */
   healed?(): void;
@@ -67,5 +71,5 @@ export interface Invariant<View = RunView> {
   readonly watch: (run: View, reportViolation: (description: string, node?: string) => void) => Watcher;
 }
 
-/** Interval between calls of `Watcher.look`, in virtual ms. */
+/** Interval between an invariant's periodic checks (`Watcher.look`), in virtual ms. */
 export const lookEveryMs = 5_000;

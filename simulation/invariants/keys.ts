@@ -1,7 +1,7 @@
 /**
- * The invariant that both ends of a link get the same keys. It acts as the applications on a device and on every
- * validator. They also send requests during faults, but their replies are compared only while all nodes can reach one
- * leader, because each side of a partition has its own keys.
+ * The invariant that both ends of a link get the same keys. In each *round*, it requests a device's keys on that device
+ * and on every validator, as applications would. Rounds also run during faults, but their replies are compared only
+ * while all nodes can reach one leader, because each side of a partition has its own keys.
  */
 import { clockFact } from '../../actors/facts.ts';
 import { currentSnapshot } from '../../actors/membership/currentSnapshot.ts';
@@ -20,10 +20,15 @@ export const localApiOf = (cluster: SimulatedCluster, node: string) => {
   return createServiceMethods({ ...world, askOwn: (...request) => (world.bus as BusCore).askOwn(...request) });
 };
 
-/** Number of `look` calls between rounds, around faults and at other times. A round costs milliseconds of CPU time. */
+/**
+ * Number of periodic checks between two rounds of key requests. Rounds cost CPU time, so they are rare when no fault is
+ * recent.
+ */
 const checksPerRound = 3;
 const checksPerQuietRound = 120;
-/** A slower message can make a node fall back to its cached keys. */
+/**
+ * A round is not evaluated if a message takes longer than this, because a node may then fall back to its cached keys.
+ */
 const messageDelayMsMax = 100;
 
 /** Returns the leader and the term that all nodes follow, or undefined if there is none. */
@@ -31,46 +36,50 @@ const commonLeader = (cluster: SimulatedCluster): string | undefined => {
   const leaders = cluster.nodes.map((node) => {
     const clock = cluster.isRunning(node) ? cluster.facts(node).get(clockFact) : undefined;
     if (!clock?.synchronized) return undefined;
-    // Until a node has learned of another node's new keys, the two cannot decrypt each other's replies.
-    const revokedKeys = currentSnapshot(cluster.world(node))?.snapshot.revoked?.length;
-    return `${clock.head} ${clock.term} ${revokedKeys}`;
+    // The nodes must also agree on the revoked keys. Until a node has learned of another node's new keys, the two
+    // cannot decrypt each other's replies.
+    const revokedKeyCount = currentSnapshot(cluster.world(node))?.snapshot.revoked?.length;
+    return `${clock.head} ${clock.term} ${revokedKeyCount}`;
   });
   return new Set(leaders).size === 1 ? leaders[0] : undefined;
 };
 
-interface Round {
+interface KeyRequestRound {
   readonly cluster: SimulatedCluster;
-  readonly number: number;
+  readonly roundNumber: number;
   readonly device: string;
   readonly validators: readonly string[];
-  /** Whether the round is still undisturbed. */
-  readonly isClean: () => boolean;
+  /** Whether no fault, slow message or leader change has affected the round so far. */
+  readonly isUndisturbed: () => boolean;
 }
 
-/** Requests keys as the client library does, in turn without a measurement, with a vector and with agreed bits. */
+/**
+ * Requests keys as the client library does. Successive rounds send quantised bits, a feature vector or no measurement.
+ */
 const deriveOverNats = async (
-  { cluster, device, number }: Round,
+  { cluster, device, roundNumber }: KeyRequestRound,
   keyRequest: KeyRequest,
 ): Promise<KeyMaterialReply> => {
   const featureVector = Array.from({ length: cluster.parameters.subcarrierCount }, (_, index) =>
-    Math.sin(index + number),
+    Math.sin(index + roundNumber),
   );
   const measurements = [{ features: { count: 8, bits: 'Wg==' } }, { featureVector }, {}];
-  const request = { ...keyRequest, ...measurements[number % measurements.length] };
+  const request = { ...keyRequest, ...measurements[roundNumber % measurements.length] };
   return (await cluster.ask('any', 'keys.derive', request, device)) as KeyMaterialReply;
 };
 
 /** Returns a description of the first disagreement, if any. */
-const runRound = async (round: Round): Promise<string | undefined> => {
-  const { cluster, device, isClean, number, validators } = round;
+const runRound = async (round: KeyRequestRound): Promise<string | undefined> => {
+  const { cluster, device, isUndisturbed, roundNumber, validators } = round;
   const keyRequest = { deviceMac: toHex(cluster.member(device).mac), epoch: cluster.epochNow(device) };
   const earlierKeys =
-    number % 2 === 0 ? await localApiOf(cluster, device).generate_or_get_key_material(keyRequest) : undefined;
-  // A delayed round must not replace keys in the middle of the next round.
-  if (earlierKeys !== undefined && !isClean()) return undefined;
+    roundNumber % 2 === 0 ? await localApiOf(cluster, device).generate_or_get_key_material(keyRequest) : undefined;
+  // Abandon a disturbed round here. If it was delayed, deriving keys now could replace them in the middle of the next
+  // round.
+  if (earlierKeys !== undefined && !isUndisturbed()) return undefined;
   const derivedKeys = await deriveOverNats(round, keyRequest);
-  if (!isClean()) return undefined;
-  const hasSentFeatures = number % 3 === 0;
+  if (!isUndisturbed()) return undefined;
+  const hasSentFeatures = roundNumber % 3 === 0;
   if (earlierKeys !== undefined && !hasSentFeatures && earlierKeys.pseudonym !== derivedKeys.pseudonym)
     return 'a repeated request returned different keys';
   const deviceKeys = await localApiOf(cluster, device).get_key_material(keyRequest);
@@ -93,24 +102,24 @@ export const keysAgree: Invariant = {
   promise: 'under one leader, the applications on a device and on every validator get the same keys',
   watch: ({ cluster, nowMs, operator, settleMs, traitors }, reportViolation) => {
     let checkCount = 0;
-    let rounds = 0;
+    let roundCount = 0;
     let lastFaultMs = 0;
     let lastDelayMs = -1;
     const startRound = async (): Promise<void> => {
-      const number = rounds++;
+      const roundNumber = roundCount++;
       const { devices, validators } = operator;
-      const device = devices[number % devices.length];
+      const device = devices[roundNumber % devices.length];
       if (device === undefined || !cluster.isRunning(device)) return;
       const startMs = nowMs();
       const leader = commonLeader(cluster);
       const lastEpoch = cluster.epochNow(device) + cluster.parameters.epochTolerance;
-      const isClean = (): boolean => {
-        const isCalm = lastFaultMs + lookEveryMs <= startMs && lastDelayMs < startMs && traitors.size === 0;
-        if (!isCalm || leader === undefined || commonLeader(cluster) !== leader) return false;
+      const isUndisturbed = (): boolean => {
+        const isFaultFree = lastFaultMs + lookEveryMs <= startMs && lastDelayMs < startMs && traitors.size === 0;
+        if (!isFaultFree || leader === undefined || commonLeader(cluster) !== leader) return false;
         return cluster.nodes.every((node) => cluster.epochNow(node) <= lastEpoch);
       };
-      const problem = await runRound({ cluster, number, device, validators, isClean }).catch(errorText);
-      if (problem !== undefined && isClean()) reportViolation(problem, device);
+      const problem = await runRound({ cluster, roundNumber, device, validators, isUndisturbed }).catch(errorText);
+      if (problem !== undefined && isUndisturbed()) reportViolation(problem, device);
     };
     return {
       entry: (entry) => {

@@ -10,6 +10,7 @@ const acceptedLeader = (entry: TraceEntry): { readonly name: string; readonly te
   return { name: entry.value.head, term: entry.value.term };
 };
 
+/** Election safety: each term has at most one leader (cluster head). */
 export const oneHeadATerm: Invariant<OutsideView> = {
   promise: 'no two heads are accepted in one term',
   watch: (_run, reportViolation) => {
@@ -27,10 +28,10 @@ export const oneHeadATerm: Invariant<OutsideView> = {
   },
 };
 
-type Groups = readonly (readonly string[])[];
+type PartitionGroups = readonly (readonly string[])[];
 
 /** Describes each side of a partition whose running validators do not agree on a leader from that side. */
-const findLeaderDisagreements = (cluster: SimulatedCluster, groups: Groups): readonly string[] => {
+const findLeaderDisagreements = (cluster: SimulatedCluster, groups: PartitionGroups): readonly string[] => {
   const validatorNames = new Set(
     cluster.material.nodes.flatMap(({ role, name }) => (role === 'validator' ? [name] : [])),
   );
@@ -43,20 +44,23 @@ const findLeaderDisagreements = (cluster: SimulatedCluster, groups: Groups): rea
   });
 };
 
-/** This invariant is checked at the end of each partition that was the only active fault for at least `settleMs`. */
+/**
+ * Each side of a partition elects one leader. This is checked at the end of each partition that was the only active
+ * fault for at least `settleMs`.
+ */
 export const oneHeadASide: Invariant = {
   promise: 'some time after a partition there is one head among the validators that reach each other',
   watch: ({ cluster, nowMs, settleMs, traitors }, reportViolation) => {
     const { beaconTimeoutMs, electionTimeoutMs } = cluster.parameters;
-    /** Packet loss alone can disrupt a healthy side for this long. */
-    const interruptionMs = beaconTimeoutMs + electionTimeoutMs;
+    /** A disagreement shorter than this is tolerated, because packet loss alone can trigger an election. */
+    const toleratedOutageMs = beaconTimeoutMs + electionTimeoutMs;
     let activeFaults = 0;
-    let changedMs = 0;
-    let groups: Groups = [];
+    let lastFaultChangeMs = 0;
+    let groups: PartitionGroups = [];
     let agreedAtMs = Number.NEGATIVE_INFINITY;
     const check = (): void => {
-      const isSettled = activeFaults === 1 && traitors.size === 0 && nowMs() - changedMs >= settleMs;
-      if (!isSettled || nowMs() - agreedAtMs < interruptionMs) return;
+      const isSettled = activeFaults === 1 && traitors.size === 0 && nowMs() - lastFaultChangeMs >= settleMs;
+      if (!isSettled || nowMs() - agreedAtMs < toleratedOutageMs) return;
       for (const description of findLeaderDisagreements(cluster, groups)) reportViolation(description);
     };
     return {
@@ -70,7 +74,7 @@ export const oneHeadASide: Invariant = {
         if (phase === 'ends') activeFaults--;
         else if ('forMs' in value) activeFaults++;
         groups = phase === 'begins' && value.type === 'partition' ? value.groups : [];
-        changedMs = nowMs();
+        lastFaultChangeMs = nowMs();
       },
     };
   },
@@ -96,23 +100,27 @@ const recoveryProblems = (cluster: SimulatedCluster): readonly RecoveryProblem[]
   return problems;
 };
 
-/** This invariant is checked before each fault and at the end of the run. */
+/**
+ * The cluster recovers fully: all nodes are running and synchronised under one leader. This is checked before each
+ * fault and at the end of the run.
+ */
 export const everyoneIsBack: Invariant = {
   promise: 'some time after all faults there is one head, and everybody knows the time',
   watch: ({ cluster, nowMs, settleMs }, reportViolation) => {
     const { beaconTimeoutMs, electionTimeoutMs } = cluster.parameters;
-    /** Packet loss alone can disrupt a healthy cluster for this long. */
-    const interruptionMs = beaconTimeoutMs + electionTimeoutMs;
+    /** An outage shorter than this is tolerated, because packet loss alone can trigger an election. */
+    const toleratedOutageMs = beaconTimeoutMs + electionTimeoutMs;
     let activeFaults = 0;
     let quietSinceMs = 0;
-    let completeAtMs = Number.NEGATIVE_INFINITY;
+    let lastHealthyAtMs = Number.NEGATIVE_INFINITY;
     const check = (): void => {
-      if (activeFaults > 0 || nowMs() - quietSinceMs < settleMs || nowMs() - completeAtMs < interruptionMs) return;
+      if (activeFaults > 0 || nowMs() - quietSinceMs < settleMs || nowMs() - lastHealthyAtMs < toleratedOutageMs)
+        return;
       for (const { description, node } of recoveryProblems(cluster)) reportViolation(description, node);
     };
     return {
       look: () => {
-        if (recoveryProblems(cluster).length === 0) completeAtMs = nowMs();
+        if (recoveryProblems(cluster).length === 0) lastHealthyAtMs = nowMs();
       },
       entry: (entry) => {
         if (entry.type !== 'fault') return;

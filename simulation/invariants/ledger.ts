@@ -4,8 +4,9 @@ import { blockHash, headerAt } from '../../protocol/ledger/block.ts';
 import type { Invariant } from './invariant.ts';
 
 /**
- * A lost block also violates this invariant, as soon as another block takes its height. Validators are inspected before
- * every fault, so a block counts even if it was stored only on a disk that is then destroyed.
+ * A committed block is never replaced. Losing a block also counts, as soon as another block takes its height.
+ * Validators are inspected before every fault, so this covers a block that was stored only on a disk that is then
+ * destroyed.
  */
 export const blocksAreFinal: Invariant = {
   promise: 'a committed ledger block is never replaced',

@@ -1,7 +1,10 @@
 /**
  * Liveness invariants. Once all faults have ended, every part of the cluster must make progress again by a deadline,
- * without operator intervention other than `ledger recover` after a key loss.
- * The invariants also generate load while the faults are active.
+ * without operator intervention other than `ledger recover` after a key loss. The invariants also generate load while
+ * the faults are active.
+ *
+ * Each invariant's `missing` callback describes the progress that is still lacking. `healed` is called when the last
+ * fault ends, and `look` is called periodically.
  */
 import { clockFact, leaderFact } from '../../actors/facts.ts';
 import { keyring } from '../../actors/identity/keyring.ts';
@@ -14,7 +17,7 @@ import type { SimulatedOperator } from '../operator.ts';
 import type { Invariant, Watcher } from './invariant.ts';
 import { blocksAreFinal } from './ledger.ts';
 
-/** Calls `work` on every `period`-th call of `look` until the faults end. Its failures are expected and ignored. */
+/** Runs `work` at every `period`-th periodic check until the faults end. Its failures are expected and ignored. */
 const repeatDuringFaults = (period: number, work: () => Promise<unknown>): Pick<Watcher, 'look' | 'healed'> => {
   let callCount = 0;
   let isHealed = false;
@@ -28,7 +31,10 @@ const repeatDuringFaults = (period: number, work: () => Promise<unknown>): Pick<
   };
 };
 
-/** Periods, in calls of `look`. They are coprime, so the operations overlap in many combinations. */
+/**
+ * Number of periodic checks between two operations of each kind. The numbers are coprime, so that the operations
+ * overlap in many combinations.
+ */
 const operationPeriods = { revocation: 3, token: 4, membership: 5 } as const;
 
 /** Lists each node's value, or returns undefined if all values are equal. */
@@ -76,9 +82,9 @@ const keysRotate: Invariant = {
   watch: ({ cluster, operator: { devices } }) => {
     let healedInEpoch = 0;
     const lacksKeys = (node: string, epoch: number): boolean => {
-      const ring = keyring.of(cluster.world(node));
-      if (devices.includes(node)) return ring.receivedFor(epoch, toHex(cluster.member(node).mac)) === undefined;
-      return devices.some((device) => ring.derivedFor(epoch, toHex(cluster.member(device).mac)) === undefined);
+      const nodeKeyring = keyring.of(cluster.world(node));
+      if (devices.includes(node)) return nodeKeyring.receivedFor(epoch, toHex(cluster.member(node).mac)) === undefined;
+      return devices.some((device) => nodeKeyring.derivedFor(epoch, toHex(cluster.member(device).mac)) === undefined);
     };
     return {
       healed: () => {
@@ -141,7 +147,8 @@ const revocationsSpread: Invariant = {
         const id = (await getRevokedIds()).at(-1) ?? '';
         const unawareValidator = operator.validators.find((node) => !revocationList(node).has(id));
         if (unawareValidator !== undefined) return `${unawareValidator} has not received the latest revocation`;
-        // Revocations made during the faults did not reach every validator by broadcast, so this checks gossip.
+        // Compare the totals too. Revocations made during the faults missed some validators, and only gossip can repair
+        // that.
         const epoch = latestEpoch(cluster);
         return describeDisagreement(operator.validators, (node) => `${revocationList(node).count(epoch)} revocations`);
       },
@@ -165,7 +172,8 @@ const membershipChanges: Invariant = {
 };
 
 /**
- * The new block must record a revocation made after the faults, so that a block proposed during them does not count.
+ * The ledger commits a new block. That block must contain a revocation made after the faults, which rules out a block
+ * left over from before the recovery.
  */
 const ledgerGrows: Invariant = {
   promise: 'after all faults, every validator has a new ledger block',
@@ -174,12 +182,12 @@ const ledgerGrows: Invariant = {
     const getRevokedIds = createRevoker(cluster, operator);
     let hasGrown = false;
     return {
-      // The administrator also tries during the faults, so that they can interrupt a recovery.
+      // Attempt ledger recovery during the faults too, so that faults can interrupt a recovery in progress.
       look: () => void operator.recoverLedger().catch(ignoreIsochronError),
       missing: async () => {
         const keys = hasGrown ? [] : (await getRevokedIds()).map((id) => `revoked.${id}`);
         const statuses = await Promise.all(validators.map((node) => operator.ask(node, 'ledger.status', {})));
-        const nonVoterIndex = statuses.findIndex(({ votes }) => !votes);
+        const nonVoterIndex = statuses.findIndex(({ votes: isVoting }) => !isVoting);
         if (nonVoterIndex >= 0)
           return `${validators[nonVoterIndex]} is not voting: ${statuses[nonVoterIndex]?.reason ?? statuses[nonVoterIndex]?.state}`;
         const mismatch = describeDisagreement(

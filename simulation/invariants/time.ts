@@ -10,7 +10,10 @@ import type { Invariant, OutsideView } from './invariant.ts';
 
 // ── Beacons ──────────────────────────────────────────────────────────────────
 
-/** Maximum age of a beacon, in freshness windows. The receiver's own clock may be off by one window. */
+/**
+ * Maximum real age of an accepted beacon, as a multiple of `beaconFreshnessMs`. It is 2 because the receiver judges the
+ * age by its own clock, which may itself be off by that much.
+ */
 const freshnessWindows = 2;
 
 interface SentBeacon {
@@ -38,6 +41,7 @@ const extractBeacon = ({ subject, data }: InTransit): Beacon | undefined => {
     if (message.type === 'beacon') return message;
     return message.type === 'sync_reply' ? message.beacon : undefined;
   } catch {
+    // Nodes reject a malformed message too, so it cannot become an accepted beacon.
     return undefined;
   }
 };
@@ -53,11 +57,11 @@ export const acceptedBeacons: Invariant = {
      * Returns the maximum age of a beacon. A beacon in a reply may be older, because the nonce proves that the reply is
      * fresh.
      */
-    const windowMs = (type: string): number =>
+    const maxAgeMs = (type: string): number =>
       freshnessWindows * beaconFreshnessMs + (type === 'timeReply.received' ? beaconTimeoutMs : 0);
     /**
-     * A new leader's time may differ from its predecessor's. Until the receiver has measured it, freshness can be
-     * checked only against the receiver's own clock.
+     * Whether a new leader's beacon is fresh by the receiver's clock. The new leader's time may differ from its
+     * predecessor's, so the receiver cannot know the beacon's real age until it has measured that offset.
      */
     const isFreshFromNewLeader = (
       node: string,
@@ -69,18 +73,18 @@ export const acceptedBeacons: Invariant = {
       Math.abs((cluster.clockOf(node)?.elapsed() ?? 0) + baseMs - beacon.timestampMs) <= beaconFreshnessMs;
     const checkAccepted = (node: string, accepted: AcceptedBeacon, type: string): void => {
       const { beacon, leader } = accepted;
-      const origin = sentBeacons.get(beaconKey(beacon));
+      const sentBeacon = sentBeacons.get(beaconKey(beacon));
       const previousBeacon = lastBeacons.get(node);
       lastBeacons.set(node, beacon);
       if (leader === node) return;
-      if (origin?.from !== leader && !traitors.has(leader))
+      if (sentBeacon?.from !== leader && !traitors.has(leader))
         reportViolation(`accepted a beacon from ${leader} that ${leader} never sent`, node);
       else if (
-        origin !== undefined &&
-        nowMs() - origin.atMs > windowMs(type) &&
+        sentBeacon !== undefined &&
+        nowMs() - sentBeacon.atMs > maxAgeMs(type) &&
         !isFreshFromNewLeader(node, accepted, previousBeacon)
       )
-        reportViolation(`a beacon from ${leader} was ${Math.round(nowMs() - origin.atMs)} ms old`, node);
+        reportViolation(`a beacon from ${leader} was ${Math.round(nowMs() - sentBeacon.atMs)} ms old`, node);
       const isStale =
         previousBeacon !== undefined &&
         (beacon.term - previousBeacon.term || beacon.beaconSeq - previousBeacon.beaconSeq) <= 0;
@@ -113,52 +117,53 @@ export const acceptedBeacons: Invariant = {
  * Tracks which nodes may lose their epoch and term in a crash. That happens if the last write is lost, or if a full
  * disk left the value only in memory.
  */
-class DiskTracker {
+class StateLossTracker {
   readonly #fullDisks = new Set<string>();
-  readonly #outdatedDisks = new Set<string>();
+  readonly #nodesWithUnsavedState = new Set<string>();
 
   /** Returns whether the fault may make the node lose its epoch and term. */
   onFault(node: string, fault: Fault, phase: 'begins' | 'ends'): boolean {
     if (fault.type === 'fullDisk') {
       if (phase === 'begins') this.#fullDisks.add(node);
       else this.#fullDisks.delete(node);
-      this.#outdatedDisks.add(node);
+      this.#nodesWithUnsavedState.add(node);
     }
     return (
-      (fault.type === 'crash' || fault.type === 'keyLoss') && (fault.disk !== 'keep' || this.#outdatedDisks.has(node))
+      (fault.type === 'crash' || fault.type === 'keyLoss') &&
+      (fault.disk !== 'keep' || this.#nodesWithUnsavedState.has(node))
     );
   }
 
-  /** Records that the node has a new value, which it persists unless its disk is full. */
+  /** Records that the node has reached a higher epoch or term, which it persists unless its disk is full. */
   onNewValue(node: string): void {
-    if (!this.#fullDisks.has(node)) this.#outdatedDisks.delete(node);
+    if (!this.#fullDisks.has(node)) this.#nodesWithUnsavedState.delete(node);
   }
 }
 
-const neverDecreases = (field: 'epoch' | 'term', promise: string): Invariant<OutsideView> => ({
-  promise,
+const neverDecreases = (field: 'epoch' | 'term', guarantee: string): Invariant<OutsideView> => ({
+  promise: guarantee,
   watch: (_run, reportViolation) => {
     const highestValues = new Map<string, number>();
-    const disks = new DiskTracker();
+    const stateLoss = new StateLossTracker();
     return {
       entry: (entry) => {
-        if (entry.type === 'fault' && disks.onFault(entry.node, entry.value, entry.phase))
+        if (entry.type === 'fault' && stateLoss.onFault(entry.node, entry.value, entry.phase))
           highestValues.delete(entry.node);
         if (entry.type !== 'clock') return;
         const highestValue = highestValues.get(entry.node) ?? 0;
         const value = entry.value[field];
         if (value < highestValue) reportViolation(`${highestValue}, then ${value}`, entry.node);
-        if (value > highestValue) disks.onNewValue(entry.node);
+        if (value > highestValue) stateLoss.onNewValue(entry.node);
         highestValues.set(entry.node, Math.max(highestValue, value));
       },
     };
   },
 });
 
-/** This invariant also holds across restarts, because the highest epoch is persisted. */
+/** A node's epoch never decreases, even across restarts, because the highest epoch is persisted. */
 export const epochsNeverGoBack = neverDecreases('epoch', 'epochs never go back');
 
-/** A node persists a term before it sends any message that uses it. */
+/** A node's term never decreases, even across crashes, because it is persisted before any message uses it. */
 export const termsPersist = neverDecreases('term', 'terms persist across crashes');
 
 /**
@@ -184,9 +189,9 @@ export const followersAgree: Invariant<OutsideView> = {
         if (!synchronized || leader === null || traitors.has(leader) || traitors.has(entry.node)) return;
         latestClocks.set(entry.node, { epoch, term });
         for (const [node, otherClock] of latestClocks) {
-          const differs = otherClock.term === term && Math.abs(otherClock.epoch - epoch) > epochTolerance;
-          // A node that died during a write still has an entry in `latestClocks`.
-          if (differs && cluster.isRunning?.(node) !== false)
+          const epochsDiffer = otherClock.term === term && Math.abs(otherClock.epoch - epoch) > epochTolerance;
+          // Skip nodes that are down. A node that crashed during a write still has a stale entry in `latestClocks`.
+          if (epochsDiffer && cluster.isRunning?.(node) !== false)
             reportViolation(`${entry.node} is in epoch ${epoch}, ${node} in ${otherClock.epoch}`, entry.node);
         }
       },
@@ -205,7 +210,7 @@ export const soonResynchronized: Invariant = {
     'a node that has been in holdover for too long resynchronises within one beacon interval of receiving a beacon',
   watch: ({ cluster, nowMs, traitors }, reportViolation) => {
     const { beaconIntervalMs, answerTimeoutMs } = cluster.parameters;
-    const withinMs = beaconIntervalMs + answerTimeoutMs;
+    const resyncTimeoutMs = beaconIntervalMs + answerTimeoutMs;
     /** The time at which each node first received a beacon after its holdover expired. */
     const receivedAtMs = new Map<string, number>();
     const isResyncing = (node: string): boolean =>
@@ -214,7 +219,7 @@ export const soonResynchronized: Invariant = {
       if (receivedAtMs.get(node) !== sinceMs) return;
       receivedAtMs.delete(node);
       if (isResyncing(node))
-        reportViolation(`received a beacon ${withinMs} ms ago and is still not synchronised`, node);
+        reportViolation(`received a beacon ${resyncTimeoutMs} ms ago and is still not synchronised`, node);
     };
     return {
       entry: ({ type }) => {
@@ -230,7 +235,7 @@ export const soonResynchronized: Invariant = {
         if (receivedAtMs.has(node) || !isResyncing(node)) return;
         const sinceMs = nowMs();
         receivedAtMs.set(node, sinceMs);
-        cluster.clock.after(withinMs, () => check(node, sinceMs));
+        cluster.clock.after(resyncTimeoutMs, () => check(node, sinceMs));
       },
     };
   },
@@ -248,15 +253,15 @@ export const refusedReplays: Invariant = {
     // Nodes remember a nonce for all epochs in which an old message could be accepted.
     const nonceRetentionEpochs = 2 * keyRetentionEpochs(cluster.parameters) + 1;
     /** The epoch in which each node accepted each request. A restart clears the node's entries. */
-    const accepted = new Map<string, Map<string, number>>();
+    const acceptedNonces = new Map<string, Map<string, number>>();
     return {
       entry: ({ node, type }) => {
-        if (type === 'started') accepted.set(node, new Map());
+        if (type === 'started') acceptedNonces.set(node, new Map());
       },
       handled: ({ node, actor, event }) => {
         if (actor !== 'epoch' || event.type !== 'timeRequest.received') return;
         const { from, nonce } = event as TimeRequestEvent;
-        const nodeNonces = accepted.get(node);
+        const nodeNonces = acceptedNonces.get(node);
         const key = `${from} ${toHex(nonce)}`;
         const epoch = cluster.epochNow(node);
         const acceptedInEpoch = nodeNonces?.get(key);

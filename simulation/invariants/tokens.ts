@@ -1,4 +1,4 @@
-/** Invariants for keys and tokens. */
+/** Invariants for epoch keys and admission tokens (`Mat`): both expire, and revoked tokens are rejected. */
 import { clockFact } from '../../actors/facts.ts';
 import { keyring, storedEpochs } from '../../actors/identity/keyring.ts';
 import { toHex, u32Bytes } from '../../protocol/bytes.ts';
@@ -17,7 +17,10 @@ export const keysEnd: Invariant = {
   promise: 'no node has the keys of an epoch that is no longer tolerated',
   watch: ({ cluster }, reportViolation) => {
     const retainedEpochs = keyRetentionEpochs(cluster.parameters);
-    /** Each node's epoch at the previous check. Nodes need a moment to delete old keys after an epoch begins. */
+    /**
+     * Each node's epoch at the previous check. Keys are compared with this epoch, because a node needs a moment to
+     * delete old keys after a new epoch begins.
+     */
     const previousEpochs = new Map<string, number>();
     return {
       entry: ({ node, type }) => {
@@ -66,17 +69,17 @@ class TestTokens {
   constructor(cluster: SimulatedCluster) {
     this.#cluster = cluster;
     const share = cluster.material.nodes.find(({ groupShare }) => groupShare !== undefined)?.groupShare;
-    void parseGroupShare(share ?? new Uint8Array()).then((parsed) => {
-      if (parsed.scheme === 'ed25519') this.#sign = createSigner(parsed.seed).sign;
+    void parseGroupShare(share ?? new Uint8Array()).then((groupKey) => {
+      if (groupKey.scheme === 'ed25519') this.#sign = createSigner(groupKey.seed).sign;
     });
   }
 
-  get live(): readonly Mat[] {
+  get liveTokens(): readonly Mat[] {
     return this.#liveTokens;
   }
 
   /** Creates the token that a validator would issue now. Returns undefined if the validator could not issue one. */
-  make(validator: string): Mat | undefined {
+  issue(validator: string): Mat | undefined {
     const time = readClusterTime(this.#cluster, validator);
     const issuer = this.#cluster.material.nodes.find(({ name }) => name === validator);
     if (time === undefined || issuer === undefined || this.#sign === undefined) return undefined;
@@ -93,18 +96,20 @@ class TestTokens {
       matId,
       issuedAtMs: Math.floor(time.nowMs),
     } as const;
-    const mat = decodeMat(signMessage(fields, 'sim', this.#sign));
+    const token = decodeMat(signMessage(fields, 'sim', this.#sign));
     // Tokens are retained for two epochs after they expire, to catch a validator that still accepts one.
     const oldestEpoch = time.epoch - epochTolerance - 2;
-    if (mat !== undefined) this.#liveTokens = [...this.#liveTokens, mat].filter(({ epoch }) => epoch >= oldestEpoch);
-    return mat;
+    if (token !== undefined)
+      this.#liveTokens = [...this.#liveTokens, token].filter(({ epoch }) => epoch >= oldestEpoch);
+    return token;
   }
 }
 
 // ── Tokens expire ────────────────────────────────────────────────────────────
 
 /**
- * Number of `look` calls between new tokens. With every preset, this keeps tokens from several epochs valid at once.
+ * Number of periodic checks between new test tokens. With every preset, tokens from several epochs are then valid at
+ * once.
  */
 const checksPerToken = 3;
 
@@ -116,11 +121,11 @@ const expiryReason = (
 ): string | undefined => {
   if (time === undefined) return 'without knowing the time';
   if (Math.abs(time.epoch - epoch) > epochTolerance) return `from epoch ${epoch} in epoch ${time.epoch}`;
-  const lateMs = time.nowMs - issuedAtMs - ttlMs;
-  return lateMs > 0 ? `${Math.round(lateMs)} ms after it expired` : undefined;
+  const overdueMs = time.nowMs - issuedAtMs - ttlMs;
+  return overdueMs > 0 ? `${Math.round(overdueMs)} ms after it expired` : undefined;
 };
 
-/** Expiry limits how long a stolen token can be used. */
+/** No validator accepts an expired token, which limits how long a stolen token can be used. */
 export const tokensEnd: Invariant = {
   promise: 'no validator accepts a token after its end, or outside the tolerated epochs',
   watch: ({ cluster }, reportViolation) => {
@@ -130,12 +135,12 @@ export const tokensEnd: Invariant = {
       look: () => {
         const validators = runningValidators(cluster);
         const validator = validators[callCount % validators.length];
-        if (callCount++ % checksPerToken === 0 && validator !== undefined) tokens.make(validator);
+        if (callCount++ % checksPerToken === 0 && validator !== undefined) tokens.issue(validator);
         for (const node of validators) {
           const time = readClusterTime(cluster, node);
-          for (const mat of tokens.live) {
-            const reason = expiryReason(mat, time, cluster.parameters.epochTolerance);
-            if (reason !== undefined && cluster.judge(node, mat.bytes) === 'ok')
+          for (const token of tokens.liveTokens) {
+            const reason = expiryReason(token, time, cluster.parameters.epochTolerance);
+            if (reason !== undefined && cluster.judge(node, token.bytes) === 'ok')
               reportViolation(`accepted a token ${reason}`, node);
           }
         }
@@ -148,10 +153,16 @@ export const tokensEnd: Invariant = {
 
 /** Number of gossip rounds after which every reachable validator must know a revocation. */
 const gossipRoundsMax = 4;
-/** Maximum loss rate at which this is checked. Above it, a run of many days would occasionally lose all four rounds. */
-const lossMax = 0.05;
+/**
+ * Maximum packet loss at which revocations are checked. Above it, a long run would occasionally lose all four gossip
+ * rounds and report a false violation.
+ */
+const packetLossMax = 0.05;
 
-/** Revocations are two minutes apart, so that there are also periods without any. */
+/**
+ * Number of periodic checks between revocations. They are two minutes apart, so that the run also has periods without
+ * any.
+ */
 const checksPerRevocation = 24;
 
 interface RevokedToken {
@@ -159,22 +170,25 @@ interface RevokedToken {
   readonly atMs: number;
 }
 
-/** A partitioned validator may accept a revoked token until the epoch ends, so only fault-free periods are checked. */
+/**
+ * Validators reject a revoked token. Only fault-free periods are checked, because a partitioned validator may accept
+ * the token until the epoch ends.
+ */
 export const revokedStaysRevoked: Invariant = {
   promise: 'no validator accepts a revoked token after four rounds of gossip',
   watch: ({ cluster, nowMs, settleMs, traitors }, reportViolation) => {
     const tokens = new TestTokens(cluster);
-    const spreadMs = gossipRoundsMax * cluster.parameters.gossipIntervalMs;
+    const propagationMs = gossipRoundsMax * cluster.parameters.gossipIntervalMs;
     let revokedTokens: readonly RevokedToken[] = [];
     let callCount = 0;
     let lastFaultMs = 0;
     const revoke = (validator: string): void => {
-      const mat = tokens.make(validator);
-      if (mat === undefined) return;
-      const revocation = cluster.ask(validator, 'mat.revoke', { matId: toHex(mat.matId) });
+      const token = tokens.issue(validator);
+      if (token === undefined) return;
+      const revocation = cluster.ask(validator, 'mat.revoke', { matId: toHex(token.matId) });
       revocation.then(
         () => {
-          revokedTokens = [...revokedTokens, { bytes: mat.bytes, atMs: nowMs() }].slice(-gossipRoundsMax);
+          revokedTokens = [...revokedTokens, { bytes: token.bytes, atMs: nowMs() }].slice(-gossipRoundsMax);
         },
         // If the revocation failed, there is nothing to check.
         () => undefined,
@@ -187,14 +201,15 @@ export const revokedStaysRevoked: Invariant = {
         if (entry.type === 'fault') lastFaultMs = Math.max(lastFaultMs, nowMs(), endOf(entry.value));
       },
       look: () => {
-        const isQuiet = nowMs() - lastFaultMs > settleMs && cluster.network.loss <= lossMax && traitors.size === 0;
-        if (!isQuiet) {
+        const isFaultFree =
+          nowMs() - lastFaultMs > settleMs && cluster.network.loss <= packetLossMax && traitors.size === 0;
+        if (!isFaultFree) {
           revokedTokens = [];
           return;
         }
         const validators = runningValidators(cluster);
         for (const { bytes, atMs } of revokedTokens) {
-          if (nowMs() - atMs < spreadMs) continue;
+          if (nowMs() - atMs < propagationMs) continue;
           for (const node of validators)
             if (cluster.judge(node, bytes) === 'ok') reportViolation('accepted a revoked token', node);
         }

@@ -68,17 +68,17 @@ export const createTestSyncManager = async (chain: TestChain, options: TestSyncO
     ...managerOptions
   } = options;
   const random = createSeededRandom(seed);
-  const ownClock = clock.clockOf();
-  const busOptions = { node: 'me', role: 'validator', clock: ownClock, random } as const;
+  const nodeClock = clock.clockOf();
+  const busOptions = { node: 'me', role: 'validator', clock: nodeClock, random } as const;
   const bus = new MemoryHub({ clock }).connect({ cluster: 'local', ...busOptions });
   const observability = { ...(log === undefined ? {} : { log }), ...(metrics === undefined ? {} : { metrics }) };
-  const world = createWorld({ name: 'me', clock: ownClock, random, bus, store, ...observability });
-  const network = createTestNetwork(ownClock, peers, bytesPerSecond);
+  const world = createWorld({ name: 'me', clock: nodeClock, random, bus, store, ...observability });
+  const network = createTestNetwork(nodeClock, peers, bytesPerSecond);
   const state = chain.state === undefined ? undefined : new KeyValueMachine(store);
   const { chain: name, validators } = chain;
-  const starting = createSyncManager({ ...managerOptions, chain: name, validators, link: network, state, world });
+  const managerPromise = createSyncManager({ ...managerOptions, chain: name, validators, link: network, state, world });
   await clock.settle();
-  const manager = await starting;
+  const manager = await managerPromise;
   const settle = async (height: number, limitMs = syncTimeoutMs): Promise<number> => {
     const isSynced = (): boolean => manager.context.blocks.height >= height && manager.isInStep;
     const elapsedMs = await clock.runUntil(isSynced, limitMs, `height ${height}`);
@@ -86,9 +86,9 @@ export const createTestSyncManager = async (chain: TestChain, options: TestSyncO
     return elapsedMs;
   };
   const close = async (): Promise<void> => {
-    const closing = manager.close();
+    const closePromise = manager.close();
     await clock.settle();
-    await closing;
+    await closePromise;
   };
   return { manager, network, clock, store, settle, close };
 };
@@ -148,7 +148,8 @@ interface ScenarioRun {
   /** Number of blocks that the node has before it falls behind. */
   readonly initialHeight?: number;
   readonly targetHeight: number;
-  readonly during?: NetworkScenario;
+  /** A network fault to inject before the node catches up. */
+  readonly networkFault?: NetworkScenario;
   readonly bytesPerSecond?: number;
 }
 
@@ -195,14 +196,14 @@ export class SyncTestFramework {
   }
 
   testNetworkPartitionRecovery(partitionMs: number): Promise<ScenarioResult> {
-    const during = simulateNetworkPartitionScenario(partitionMs);
-    return this.#run({ peers: honestPeers(3), initialHeight: 100, targetHeight: 1_000, during });
+    const networkFault = simulateNetworkPartitionScenario(partitionMs);
+    return this.#run({ peers: honestPeers(3), initialHeight: 100, targetHeight: 1_000, networkFault });
   }
 
   /** Syncs from three honest peers and one malicious peer of each given kind. */
-  testMaliciousPeerDetection(lies: readonly PeerMisbehaviour[]): Promise<ScenarioResult> {
+  testMaliciousPeerDetection(misbehaviours: readonly PeerMisbehaviour[]): Promise<ScenarioResult> {
     const peers = (chain: TestChain) => ({
-      ...Object.fromEntries(lies.map((lie) => [lie, liar(chain, lie)])),
+      ...Object.fromEntries(misbehaviours.map((misbehaviour) => [misbehaviour, liar(chain, misbehaviour)])),
       ...honestPeers(3)(chain),
     });
     return this.#run({ peers, config: { peerTimeoutMs: 1_000 }, targetHeight: 20_000 });
@@ -228,7 +229,7 @@ export class SyncTestFramework {
     config = {},
     initialHeight = 0,
     targetHeight,
-    during,
+    networkFault,
     bytesPerSecond = 0,
   }: ScenarioRun): Promise<ScenarioResult> {
     const chain = new TestChain();
@@ -239,7 +240,7 @@ export class SyncTestFramework {
       await sync.settle(initialHeight);
       chain.extend(targetHeight - initialHeight);
     }
-    await during?.(sync);
+    await networkFault?.(sync);
     const virtualMs = await sync.settle(targetHeight);
     const { downloads, peers: peerTable } = sync.manager.context;
     const { doneBytes, wastedBytes } = downloads.getDownloadStatistics();

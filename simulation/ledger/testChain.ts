@@ -56,23 +56,25 @@ export interface TestChainOptions {
 
 /** Number of blocks per write. Blocks are batched because each store call has a high fixed cost. */
 const blocksPerWrite = 512;
-const batchBytes = 600_000;
-const blockMs = 1_000;
+const batchBytesMax = 600_000;
+const blockIntervalMs = 1_000;
 
 const createSigners = (seed: number, set: number, count: number): readonly Signer[] =>
   Array.from({ length: count }, (_, i) => createSigner(sha256(Uint8Array.of(seed, set, i >> 8, i & 0xff))));
 
-const createValidatorSet = (number: number, signers: readonly Signer[]): ValidatorSet =>
+const createValidatorSet = (setNumber: number, signers: readonly Signer[]): ValidatorSet =>
   new ValidatorSet(
-    number,
+    setNumber,
     signers.map(({ publicKey }) => ({ key: publicKey, power: 1 })),
   );
 
 export class TestChain {
   readonly chain: string;
   readonly blocks: BlockStore;
+  /** The validator sets, by number. */
   readonly sets: KnownSets;
   readonly state: KeyValueMachine | undefined;
+  /** Serves the chain's blocks to syncing peers. */
   readonly supplier: Supplier;
   readonly #seed: number;
   readonly #signers: (readonly Signer[])[];
@@ -104,7 +106,8 @@ export class TestChain {
   }
 
   /**
-   * Appends blocks and proves the last one. `payload` builds the payload for a height, by default a small state change.
+   * Appends blocks and creates a commit proof for the last one. `payload` builds the payload for a height, by default a
+   * small state change.
    */
   extend(count: number, payload = defaultPayload): this {
     const lastHeight = this.blocks.height + count;
@@ -116,12 +119,12 @@ export class TestChain {
   }
 
   changeValidators(count: number): this {
-    const number = this.sets.newest.number + 1;
-    const signers = createSigners(this.#seed, number, count);
-    const set = createValidatorSet(number, signers);
+    const setNumber = this.sets.newest.number + 1;
+    const signers = createSigners(this.#seed, setNumber, count);
+    const set = createValidatorSet(setNumber, signers);
     this.#append(1, defaultPayload, set);
-    const fault = this.sets.learn(this.chain, { proven: this.proven(), set });
-    if (fault !== undefined) throw new Error(`the chain does not accept its own validators: ${fault}`);
+    const problem = this.sets.learn(this.chain, { proven: this.proven(), set });
+    if (problem !== undefined) throw new Error(`the chain does not accept its own validators: ${problem}`);
     this.#signers.push(signers);
     return this;
   }
@@ -142,15 +145,15 @@ export class TestChain {
   }
 
   certificate(header: BlockHeader, phase: Phase, voters?: readonly number[]): Certificate {
-    const { set: number, view, height } = header;
-    const set = this.sets.lookup(number) ?? this.sets.newest;
-    const signers = this.#signers[number] ?? [];
-    const ballot: Ballot = { phase, set: number, view, height, block: blockHash(header) };
-    const signed = votedBytes(this.chain, ballot);
+    const { set: setNumber, view, height } = header;
+    const set = this.sets.lookup(setNumber) ?? this.sets.newest;
+    const signers = this.#signers[setNumber] ?? [];
+    const ballot: Ballot = { phase, set: setNumber, view, height, block: blockHash(header) };
+    const signedBytes = votedBytes(this.chain, ballot);
     const votes = (voters ?? signers.map((_, i) => i)).map((voter) => ({
       ballot,
       voter,
-      signature: signers[voter]?.sign(signed) ?? new Uint8Array(64),
+      signature: signers[voter]?.sign(signedBytes) ?? new Uint8Array(64),
     }));
     return certify(ballot, votes, set);
   }
@@ -161,14 +164,14 @@ export class TestChain {
     const set = this.sets.newest;
     let { height, hash: parent } = this.blocks.link;
     let bytes = 0;
-    for (let i = 0; i < count && bytes < batchBytes; i++) {
+    for (let i = 0; i < count && bytes < batchBytesMax; i++) {
       const content = payload(++height);
       bytes += content.length;
       this.state?.apply(content);
       const header = {
         height,
         view: ++this.#view,
-        timeMs: height * blockMs,
+        timeMs: height * blockIntervalMs,
         set: set.number,
         proposer: height % set.validators.length,
         payloadBytes: content.length,
@@ -177,9 +180,9 @@ export class TestChain {
         stateRoot: this.state?.root ?? noStateRoot,
         nextSet: nextSet.hash,
       };
-      const encoded = encodeHeader(header);
-      parent = blockHash(encoded);
-      headers.push(encoded);
+      const encodedHeader = encodeHeader(header);
+      parent = blockHash(encodedHeader);
+      headers.push(encodedHeader);
       payloads.push(content);
     }
     const entries = this.state?.takeChanges() ?? {};
@@ -209,7 +212,9 @@ export type TestPeer = (request: SyncPeerRequest, from: PeerId) => SyncPeerReply
 
 export interface TestNetwork extends PeerLink {
   readonly peers: Map<PeerId, TestPeer>;
+  /** The peers that are currently unreachable. */
   readonly cut: Set<PeerId>;
+  /** The log of all requests sent so far. */
   readonly asked: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly atMs: number }[];
   delayMs: number;
 }
@@ -258,8 +263,10 @@ type Misbehaviour = (
 /** Creates a misbehaviour that alters the bytes of replies to one kind of request. */
 const tamperWith =
   (requestKind: SyncPeerRequest['want'], change: (bytes: Uint8Array, chain: TestChain) => Uint8Array): Misbehaviour =>
-  ({ bytes, ...reply }, { want }, chain) =>
-    want === requestKind ? { ...reply, bytes: change(bytes ?? new Uint8Array(1), chain) } : { ...reply, bytes };
+  ({ bytes, ...reply }, { want: requestedKind }, chain) =>
+    requestedKind === requestKind
+      ? { ...reply, bytes: change(bytes ?? new Uint8Array(1), chain) }
+      : { ...reply, bytes };
 
 const flipMiddleBit = (bytes: Uint8Array): Uint8Array => {
   const index = bytes.length >> 1;
@@ -278,12 +285,14 @@ export const lies = {
     const { header, proof } = chain.proven();
     return encodeProven({ header: { ...header, height: Number.MAX_SAFE_INTEGER }, proof });
   }),
+  /** Proves its chain tip with only two votes. */
   fewVotes: tamperWith('head', (_, chain) => {
     const { header } = chain.proven();
     const prepared = chain.certificate(header, 'prepare', [0, 1]);
     const committed = chain.certificate(header, 'commit', [0, 1]);
     return encodeProven({ header, proof: { kind: 'double', prepared, committed } });
   }),
+  /** Sends only the first half of the payload bytes. */
   half: tamperWith('payloads', (bytes) => bytes.subarray(0, bytes.length >> 1)),
   /** Sends a reply far above the size limit. */
   huge: tamperWith('payloads', () => new Uint8Array(4 * replyBytesMax)),
@@ -301,7 +310,7 @@ export const lies = {
 export type PeerMisbehaviour = keyof typeof lies;
 
 /** Creates a malicious peer that serves the chain with one kind of misbehaviour. */
-export const liar = (chain: TestChain, lie: PeerMisbehaviour): TestPeer => {
-  const misbehave: Misbehaviour = lies[lie];
+export const liar = (chain: TestChain, misbehaviour: PeerMisbehaviour): TestPeer => {
+  const misbehave: Misbehaviour = lies[misbehaviour];
   return (request, from) => misbehave(chain.supplier.answer(from, request), request, chain);
 };

@@ -26,7 +26,7 @@ import { signer } from '../../actors/tokens/signer.ts';
 import { allMachines } from '../../cli/allMachines.ts';
 import { deliveryMachine } from '../../machines/delivery.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
-import { replicationTree } from '../../replication/replica/actors.ts';
+import { defineReplicaSupervisor } from '../../replication/replica/actors.ts';
 import type { ReplicaContext } from '../../replication/replica/context.ts';
 import {
   type AnyDefinition,
@@ -53,7 +53,7 @@ const actorsIn = (children: readonly ChildDefinition[]): readonly AnyDefinition[
     if (kind === 'supervisor') return actorsIn(definition.children);
     return kind === 'actor' ? [definition] : [];
   });
-const replication = actorsIn(replicationTree({ disk: {} } as ReplicaContext, () => {}).children);
+const replication = actorsIn(defineReplicaSupervisor({ disk: {} } as ReplicaContext, () => {}).children);
 const ledger = actorsIn(ledgerChildren(createVirtualWorld().world));
 
 const definitions: Readonly<Record<string, AnyDefinition>> = {

@@ -3,6 +3,9 @@
  * (github.com/StevenMHernandez/ESP32-CSI-Tool, _components/csi_component.h) or esp-csi (github.com/espressif/esp-csi).
  * Serial ports drop characters at any speed, so incomplete lines are rejected. Lines that are not in the tools' native
  * format fall back to `esp32Rows.ts`.
+ *
+ * A line starts with the marker `CSI_DATA`, continues with comma-separated metadata columns, and ends with the *list*
+ * of CSI values in brackets. The *legacy field* is the part of that list measured on the legacy training field (L-LTF).
  */
 import { readMac } from '../../../protocol/bytes.ts';
 import { type CsiFrame, csiFrame } from '../../ports.ts';
@@ -13,17 +16,17 @@ import {
   type CaptureRecordReader,
   damagedRecord,
   headerRecord,
+  incompleteRecord,
   lostSync,
   measuredDbm,
-  needMore,
-  otherRecord,
+  nonCsiRecord,
   type ParsedRecord,
   signedDbm,
 } from '../records.ts';
 import {
   ColumnFinder,
+  type ColumnIndices,
   type ColumnLayout,
-  type Columns,
   type Esp32Row,
   findPcTime,
   joinNumberCells,
@@ -37,23 +40,29 @@ import {
 } from './esp32Rows.ts';
 import { mapEsp32Tones } from './esp32Tones.ts';
 
-const marker = 'CSI_DATA,';
+const lineMarker = 'CSI_DATA,';
 /** Maximum line length in bytes. The columns plus 612 numbers of up to five characters need 4 kB. */
 const lineBytesMax = 16_384;
 const valuesPerLineMax = 2048;
 const csiValueMax = 32_767;
-/** ESP32-CSI-Tool may print only the legacy field while reporting the length of all fields. */
+/**
+ * Number of values from the legacy training field. ESP32-CSI-Tool may print only these, while reporting a larger
+ * length.
+ */
 const legacyFieldValueCount = 128;
 const columnsMax = 64;
 export const columnsMissingReason = 'columns are missing';
 export const listTruncatedReason = 'the list was shortened';
 export const amplitudesOnlyReason = 'amplitudes instead of channel values';
 
+const markerFirstByte = lineMarker.charCodeAt(0);
+const lineFeed = 0x0a;
+const decimalPoint = 0x2e;
 const comma = 0x2c;
 const space = 0x20;
 const minus = 0x2d;
-const zero = 0x30;
-const nine = 0x39;
+const digitZero = 0x30;
+const digitNine = 0x39;
 const openBracket = 0x5b;
 const closeBracket = 0x5d;
 
@@ -65,17 +74,20 @@ const parseInteger = (buffer: Buffer, from: number, to: number): number | undefi
   if (offset >= to || to - offset > 10) return undefined;
   let value = 0;
   for (; offset < to; offset++) {
-    const digit = (buffer[offset] ?? 0) - 0x30;
+    const digit = (buffer[offset] ?? 0) - digitZero;
     if (digit < 0 || digit > 9) return undefined;
     value = value * 10 + digit;
   }
   return isNegative ? -value : value;
 };
 
-/** The list is normally followed by a quote, CR and LF. A longer suffix may contain a timestamp. */
+/**
+ * Maximum length of a plain line ending after the value list (a quote, CR and LF). Longer text is searched for a
+ * timestamp.
+ */
 const lineSuffixBytesMax = 8;
-const macBytes = 17;
-/** Unix time in seconds has ten digits. */
+const macTextBytes = 17;
+/** Minimum length of a PC timestamp, because Unix time in seconds has ten digits. */
 const pcTimeBytesMin = 10;
 
 /**
@@ -86,8 +98,8 @@ const isPreviousLineRemainder = (prefix: string): boolean =>
   !/^[\s"\d,;\u00EF\u00BB\u00BF]*$/.test(prefix) && findPcTime(prefix) === undefined;
 
 /** A parsed line, independent of its original formatting. */
-interface Line {
-  readonly columns: Columns;
+interface ParsedLine {
+  readonly columns: ColumnIndices;
   /** Real and imaginary parts alternate. */
   readonly csi: Float64Array;
   readonly sender: string | undefined;
@@ -111,13 +123,13 @@ const nullToneIndices: readonly (readonly number[])[] = [
  */
 const holdsAmplitudesOrPhases = (csi: Float64Array): boolean => {
   if (csi.some((value) => !Number.isInteger(value))) return true;
-  const isField =
+  const isLegacyField =
     csi.length === legacyFieldValueCount &&
     nullToneIndices.some((indices) => indices.every((index) => csi[index] === 0));
-  return !isField && csi.every((value) => value >= 0);
+  return !isLegacyField && csi.every((value) => value >= 0);
 };
 
-const validateNumbers = ({ columns, csi, integerAt }: Line): string | undefined => {
+const validateNumbers = ({ columns, csi, integerAt }: ParsedLine): string | undefined => {
   const count = csi.length;
   const length = columns.length < 0 ? count : integerAt(columns.length);
   if (2 * count === length && holdsAmplitudesOrPhases(csi)) return amplitudesOnlyReason;
@@ -126,7 +138,7 @@ const validateNumbers = ({ columns, csi, integerAt }: Line): string | undefined 
   return isComplete && count > 0 && count % 2 === 0 ? undefined : 'numbers are missing';
 };
 
-const readDetails = ({ columns, pcTime, integerAt }: Line): CsiFrame['details'] => {
+const readDetails = ({ columns, pcTime, integerAt }: ParsedLine): CsiFrame['details'] => {
   const details: Record<string, number | string> = {};
   for (const { column, name } of columns.details) {
     const value = integerAt(column);
@@ -139,7 +151,7 @@ const readDetails = ({ columns, pcTime, integerAt }: Line): CsiFrame['details'] 
 /** Whether a column exists but does not contain a number. */
 const isInvalidColumn = (column: number, value: number | undefined): boolean => column >= 0 && value === undefined;
 
-const toFrame = (line: Line): CsiFrame | string => {
+const toFrame = (line: ParsedLine): CsiFrame | string => {
   const problem = validateNumbers(line);
   if (problem !== undefined) return problem;
   const { columns, csi, integerAt } = line;
@@ -153,9 +165,9 @@ const toFrame = (line: Line): CsiFrame | string => {
   )
     return 'columns are damaged';
   if (columns.mac >= 0 && line.sender === undefined) return 'columns are damaged';
-  const isWide = integerAt(columns.bandwidth) === 1;
+  const is40Mhz = integerAt(columns.bandwidth) === 1;
   const isPreWifi6 = columns.bandwidth >= 0 || columns.signalMode >= 0;
-  const mapping = mapEsp32Tones(csi, { secondary: integerAt(columns.secondary), isWide, isPreWifi6 });
+  const mapping = mapEsp32Tones(csi, { secondary: integerAt(columns.secondary), isWide: is40Mhz, isPreWifi6 });
   if (typeof mapping === 'string') return mapping;
   return csiFrame({
     format: 'esp32',
@@ -165,14 +177,18 @@ const toFrame = (line: Line): CsiFrame | string => {
     rssiDbm: rssi === undefined ? undefined : signedDbm(rssi),
     noiseDbm: measuredDbm(noise),
     channel: integerAt(columns.channel),
-    bandwidthMhz: isWide || mapping.isWide ? 40 : 20,
+    bandwidthMhz: is40Mhz || mapping.isWide ? 40 : 20,
     tones: mapping.tones,
     csi: mapping.csi,
     details: readDetails(line),
   });
 };
 
-const parseRow = ({ cells, listIndex }: Esp32Row, { columns, start }: ColumnLayout, numbers: Float64Array): Line => {
+const parseRow = (
+  { cells, listIndex }: Esp32Row,
+  { columns, start }: ColumnLayout,
+  numbers: Float64Array,
+): ParsedLine => {
   const cell = (column: number): string | undefined => (column < 0 ? undefined : cells[start + column]);
   const hasDecimals = /[.,]/.test(cell(columns.length) ?? '');
   const sender = cell(columns.mac);
@@ -198,26 +214,26 @@ const parseRow = ({ cells, listIndex }: Esp32Row, { columns, start }: ColumnLayo
 };
 
 class Esp32Reader implements CaptureRecordReader {
-  readonly headerBytes = marker.length;
+  readonly headerBytes = lineMarker.length;
   readonly #columnFinder = new ColumnFinder();
   readonly #commaOffsets = new Int32Array(columnsMax);
   readonly #numbers = new Float64Array(valuesPerLineMax);
   /** The last parsed MAC address, cached because most lines come from the same sender. */
-  #sender: { readonly text: string; readonly mac: string | undefined } = { text: '', mac: undefined };
+  #lastSender: { readonly text: string; readonly mac: string | undefined } = { text: '', mac: undefined };
 
   isRecordStart({ buffer, end }: CaptureBytes, offset: number): boolean {
     return (
-      offset + marker.length <= end &&
-      buffer[offset] === 0x43 &&
-      buffer.toString('latin1', offset, offset + marker.length) === marker
+      offset + lineMarker.length <= end &&
+      buffer[offset] === markerFirstByte &&
+      buffer.toString('latin1', offset, offset + lineMarker.length) === lineMarker
     );
   }
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
     const { buffer, end, isAtEnd: isFinal } = bytes;
-    const newline = buffer.indexOf(0x0a, offset);
+    const newline = buffer.indexOf(lineFeed, offset);
     const hasLineEnd = newline >= 0 && newline < end;
-    if (!hasLineEnd && !isFinal && end - offset <= lineBytesMax) return needMore(end - offset + 1);
+    if (!hasLineEnd && !isFinal && end - offset <= lineBytesMax) return incompleteRecord(end - offset + 1);
     const lineEnd = hasLineEnd ? newline + 1 : end;
     // Fast path: nearly all lines are in the native format and end with the number list.
     if (
@@ -228,11 +244,12 @@ class Esp32Reader implements CaptureRecordReader {
       if (typeof frame === 'object') return { kind: 'frame', bytes: lineEnd - offset, frame };
     }
     const text = buffer.toString('latin1', offset, Math.min(lineEnd, offset + lineBytesMax));
-    const from = text.indexOf(marker);
-    if (from > 0 && text.includes('[', from) && isPreviousLineRemainder(text.slice(0, from))) return otherRecord(from);
-    // If the end of a line was lost, the next line begins within it.
-    const next = from < 0 ? -1 : text.indexOf(marker, from + marker.length);
-    const recordBytes = next < 0 ? lineEnd - offset : next;
+    const from = text.indexOf(lineMarker);
+    if (from > 0 && text.includes('[', from) && isPreviousLineRemainder(text.slice(0, from))) return nonCsiRecord(from);
+    // If the serial port dropped the end of a line, a second marker follows in the same line, and this record ends
+    // there.
+    const nextOffset = from < 0 ? -1 : text.indexOf(lineMarker, from + lineMarker.length);
+    const recordBytes = nextOffset < 0 ? lineEnd - offset : nextOffset;
     if (recordBytes > lineBytesMax)
       return from < 0 ? lostSync('line is too long') : damagedRecord(recordBytes, 'line is too long');
     const fastResult = from < 0 ? undefined : this.#readLine(buffer, offset, offset + from, offset + recordBytes);
@@ -251,24 +268,24 @@ class Esp32Reader implements CaptureRecordReader {
     fastPathProblem: string | undefined,
   ): ParsedRecord {
     const totalBytes = lengthWithContinuation(bytes, offset, recordBytes);
-    if (totalBytes === undefined) return needMore(bytes.end - offset + 1);
+    if (totalBytes === undefined) return incompleteRecord(bytes.end - offset + 1);
     const text = bytes.buffer.toString('utf8', offset, offset + totalBytes);
     if (text.trim() === '') return headerRecord(totalBytes);
     const slowResult = this.#readText(text);
     if (typeof slowResult === 'object') return { kind: 'frame', bytes: totalBytes, frame: slowResult };
-    if (slowResult === 'header') return { ...otherRecord(recordBytes), headerPart: 'first' };
+    if (slowResult === 'header') return { ...nonCsiRecord(recordBytes), headerPart: 'first' };
     const prefersSlowReason =
       fastPathProblem === columnsMissingReason ||
       slowResult === amplitudesOnlyReason ||
       slowResult === listTruncatedReason;
     const reason = prefersSlowReason ? slowResult : (fastPathProblem ?? slowResult);
-    return reason === undefined ? otherRecord(recordBytes) : damagedRecord(recordBytes, reason);
+    return reason === undefined ? nonCsiRecord(recordBytes) : damagedRecord(recordBytes, reason);
   }
 
   /** Returns a frame, the reason why the line is invalid, or `undefined` for a line without CSI. */
   #readText(text: string): CsiFrame | string | undefined {
-    const isMarked = markerPattern.test(text);
-    if (!isMarked && !this.#columnFinder.hasHeader && !/mac|rssi/i.test(text)) return undefined;
+    const hasMarker = markerPattern.test(text);
+    if (!hasMarker && !this.#columnFinder.hasHeader && !/mac|rssi/i.test(text)) return undefined;
     const parsedRow = splitRow(text);
     const numberCells =
       parsedRow.listIndex < 0 && parsedRow.markerIndex >= 0
@@ -277,11 +294,11 @@ class Esp32Reader implements CaptureRecordReader {
     const row = numberCells === undefined ? parsedRow : joinNumberCells(parsedRow, numberCells);
     if (row.listIndex < 0) {
       if (this.#columnFinder.readHeader(row.cells)) return 'header';
-      if (!isMarked) return undefined;
+      if (!hasMarker) return undefined;
       return areAmplitudes(parseFractionalCells(row.cells)) ? amplitudesOnlyReason : 'numbers are missing';
     }
     const layout = this.#columnFinder.find(row.cells, row.markerIndex, row.listIndex);
-    if (layout === undefined) return isMarked ? columnsMissingReason : undefined;
+    if (layout === undefined) return hasMarker ? columnsMissingReason : undefined;
     const numbers = parseNumberList(row.cells[row.listIndex] ?? '');
     if (numbers === undefined)
       return row.cells[row.listIndex]?.includes('...') ? listTruncatedReason : 'numbers are damaged';
@@ -303,8 +320,8 @@ class Esp32Reader implements CaptureRecordReader {
       columns,
       csi: this.#numbers.slice(0, listEnd.count),
       sender:
-        buffer[macOffset + macBytes] === comma
-          ? this.#parseSender(buffer.toString('latin1', macOffset, macOffset + macBytes))
+        buffer[macOffset + macTextBytes] === comma
+          ? this.#parseSender(buffer.toString('latin1', macOffset, macOffset + macTextBytes))
           : undefined,
       pcTime: findPcTimestamp(buffer, lineStart, from, listEnd.offset, to) ?? this.#pcTimeAt(buffer, columns.pcTime),
       integerAt: (column) => this.#integerAt(buffer, from, column),
@@ -312,11 +329,11 @@ class Esp32Reader implements CaptureRecordReader {
   }
 
   #parseSender(text: string): string | undefined {
-    if (text !== this.#sender.text) this.#sender = { text, mac: readMac(text) };
-    return this.#sender.mac;
+    if (text !== this.#lastSender.text) this.#lastSender = { text, mac: readMac(text) };
+    return this.#lastSender.mac;
   }
 
-  #findColumns(buffer: Buffer, from: number, to: number): Columns | undefined {
+  #findColumns(buffer: Buffer, from: number, to: number): ColumnIndices | undefined {
     let count = 0;
     for (let offset = from; offset < to; offset++) {
       if (buffer[offset] !== comma) continue;
@@ -328,8 +345,8 @@ class Esp32Reader implements CaptureRecordReader {
 
   #integerAt(buffer: Buffer, from: number, column: number): number | undefined {
     if (column < 0) return undefined;
-    const begin = column === 0 ? from : (this.#commaOffsets[column - 1] ?? 0) + 1;
-    return parseInteger(buffer, begin, this.#commaOffsets[column] ?? 0);
+    const cellStart = column === 0 ? from : (this.#commaOffsets[column - 1] ?? 0) + 1;
+    return parseInteger(buffer, cellStart, this.#commaOffsets[column] ?? 0);
   }
 
   #pcTimeAt(buffer: Buffer, column: number): string | undefined {
@@ -356,11 +373,11 @@ class Esp32Reader implements CaptureRecordReader {
       if (byte === closeBracket) return { count, offset: offset - 1 };
       const isNegative = byte === minus;
       if (isNegative) byte = buffer[offset++] as number;
-      let value = byte - zero;
+      let value = byte - digitZero;
       if (value < 0 || value > 9) return undefined;
-      for (byte = buffer[offset] as number; byte >= zero && byte <= nine; byte = buffer[++offset] as number)
-        value = value * 10 + byte - zero;
-      // Values have 8 or 12 bits, and are multiplied by the gain if the firmware compensates for it.
+      for (byte = buffer[offset] as number; byte >= digitZero && byte <= digitNine; byte = buffer[++offset] as number)
+        value = value * 10 + byte - digitZero;
+      // Reject implausibly large values. The chip produces 8 or 12 bits, which some firmware multiplies by the gain.
       if (
         value > csiValueMax ||
         count === valuesPerLineMax ||
@@ -392,7 +409,7 @@ const findPcTimestamp = (
 
 /** Whether a byte can belong to a list that continues on the next line, as NumPy prints it. */
 const isListByte = (byte: number): boolean =>
-  byte <= comma || byte === minus || byte === 0x2e || (byte >= 0x30 && byte <= 0x39);
+  byte <= comma || byte === minus || byte === decimalPoint || (byte >= digitZero && byte <= digitNine);
 
 /**
  * Returns the length of a line including the continuation lines of its list, or `undefined` if they have not arrived
@@ -405,12 +422,12 @@ const lengthWithContinuation = (
 ): number | undefined => {
   const line = buffer.subarray(offset, offset + recordBytes);
   const listOffset = line.lastIndexOf(openBracket);
-  if (listOffset < 0 || line.includes(closeBracket, listOffset) || line.at(-1) !== 0x0a) return recordBytes;
-  let next = offset + recordBytes;
-  while (next < end && next - offset < lineBytesMax && isListByte(buffer[next] ?? 0)) next++;
-  if (next === end && !isFinal) return undefined;
-  if (buffer[next] !== closeBracket) return recordBytes;
-  const lineEnd = buffer.indexOf(0x0a, next);
+  if (listOffset < 0 || line.includes(closeBracket, listOffset) || line.at(-1) !== lineFeed) return recordBytes;
+  let nextOffset = offset + recordBytes;
+  while (nextOffset < end && nextOffset - offset < lineBytesMax && isListByte(buffer[nextOffset] ?? 0)) nextOffset++;
+  if (nextOffset === end && !isFinal) return undefined;
+  if (buffer[nextOffset] !== closeBracket) return recordBytes;
+  const lineEnd = buffer.indexOf(lineFeed, nextOffset);
   if (lineEnd >= 0 && lineEnd < end) return lineEnd + 1 - offset;
   return isFinal ? end - offset : undefined;
 };

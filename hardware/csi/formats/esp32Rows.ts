@@ -12,7 +12,7 @@ export interface Esp32Row {
   readonly cells: readonly string[];
   /** Index of the cell with `CSI_DATA`; −1 if there is none. */
   readonly markerIndex: number;
-  /** Index of the list; −1 if there is none. */
+  /** Index of the cell that holds the list of CSI values, or −1 if there is none. */
   readonly listIndex: number;
 }
 
@@ -28,7 +28,7 @@ const detectSeparator = (text: string): string => {
 const splitCells = (text: string): readonly string[] => {
   const { data } = Papa.parse<readonly string[]>(text.trim(), { delimiter: detectSeparator(text) });
   const cells = data.flat().map((cell) => cell.replace(/^[\s\uFEFF]+|\s+$/g, ''));
-  // A spreadsheet may have put a whole line into one cell.
+  // A spreadsheet may have put a whole line into one cell, in which case that cell is split again.
   const isSingleCell = cells.length === 1 && cells[0] !== text.trim();
   const nestedLineIndex = isSingleCell ? 0 : cells.findIndex((cell) => /csi_data\W?[,;\t|]/i.test(cell));
   return nestedLineIndex < 0
@@ -43,7 +43,7 @@ const splitCells = (text: string): readonly string[] => {
 const base64Pattern = /^[A-Za-z0-9+/]{64,}={0,2}$/;
 /** A list encoded as hex, with two digits per 8-bit number. */
 const hexPattern = /^(?:[0-9a-f]{2}){64,}$/i;
-const isList = (cell: string): boolean =>
+const isNumberList = (cell: string): boolean =>
   /^\[+\s*(?:-?[\d.]+(?:e[+-]?\d+)?\s*(?:[\s,;|\]]|$)|$)/i.test(cell) ||
   base64Pattern.test(cell) ||
   /^(-?\d+[\s,]+){16}/.test(cell);
@@ -68,16 +68,16 @@ const normaliseList = (text: string): string =>
 
 export const splitRow = (text: string): Esp32Row => {
   const cells = splitCells(normaliseList(text));
-  const listIndex = cells.findIndex(isList);
-  // In an unquoted list, each number has become a separate cell.
+  const listIndex = cells.findIndex(isNumberList);
+  // An unquoted list has been split into one cell per number, so rejoin the cells up to the closing bracket.
   const end = cells[listIndex]?.startsWith('[')
     ? cells.findIndex((cell, index) => index >= listIndex && cell.includes(']'))
     : -1;
-  const joined =
+  const joinedCells =
     end < 0
       ? cells
       : [...cells.slice(0, listIndex), cells.slice(listIndex, end + 1).join(' '), ...cells.slice(end + 1)];
-  return { cells: joined, markerIndex: joined.findIndex((cell) => /^csi_data$/i.test(cell)), listIndex };
+  return { cells: joinedCells, markerIndex: joinedCells.findIndex((cell) => /^csi_data$/i.test(cell)), listIndex };
 };
 
 /** Joins numbers that are spread over separate cells into one list cell. */
@@ -108,10 +108,10 @@ export const parseLocaleNumber = (cell: string | undefined, hasDecimals: boolean
     .replace(/^['+]/, '')
     // Accounting formats write −5 as `(5)` or `5-`.
     .replace(/^\((.+)\)$|^([\d.,]+)-$/, '-$1$2');
-  const isGrouped =
+  const hasThousandsSeparators =
     thousandsPattern.test(text) && (!hasDecimals || text.replace(/\d/g, '').replace('-', '').length > 1);
-  const plain = isGrouped ? text.replace(/[^\d-]/g, '') : text.replace(',', '.');
-  return /^-?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(plain) ? Number(plain) : undefined;
+  const normalisedText = hasThousandsSeparators ? text.replace(/[^\d-]/g, '') : text.replace(',', '.');
+  return /^-?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?$/i.test(normalisedText) ? Number(normalisedText) : undefined;
 };
 
 /** The numbers of a list, or `undefined` if one is damaged. */
@@ -179,7 +179,7 @@ const layouts: readonly (readonly string[])[] = [
 ].map((columns) => columns.split(','));
 
 /** Index of each column, counted from the one with `CSI_DATA`; −1 if there is none. */
-export interface Columns {
+export interface ColumnIndices {
   readonly mac: number;
   readonly rssi: number;
   readonly noise: number;
@@ -201,7 +201,7 @@ export interface Columns {
 
 const detailColumns = ['rate', 'sig_mode', 'mcs', 'stbc', 'ant', 'agc_gain', 'fft_gain', 'first_word', 'len'];
 
-const indexColumns = (names: readonly string[]): Columns => ({
+const indexColumns = (names: readonly string[]): ColumnIndices => ({
   mac: names.indexOf('mac'),
   rssi: names.indexOf('rssi'),
   noise: names.indexOf('noise_floor'),
@@ -257,12 +257,12 @@ const csiColumnNames: readonly string[] = [
 
 /** Normalises a column title, for example `RSSI (dBm)` to `rssi`. */
 const normaliseTitle = (title: string): string => {
-  const words = title
+  const columnName = title
     .toLowerCase()
     .replace(/[([].*$/, '')
     .replace(/[^\p{L}\p{N}]+/gu, '_')
     .replace(/^_+|_+$/g, '');
-  return columnAliases[words] ?? words;
+  return columnAliases[columnName] ?? columnName;
 };
 
 /** A header must name one of these columns, which distinguish an ESP32 table from other tables with a list. */
@@ -276,7 +276,7 @@ export const lacksEssentialColumns = (line: string): boolean => {
 
 /** The column layout of a line. */
 export interface ColumnLayout {
-  readonly columns: Columns;
+  readonly columns: ColumnIndices;
   /** Index of the first column. */
   readonly start: number;
 }
@@ -297,7 +297,8 @@ export class ColumnFinder {
     const firstColumn = Math.max(0, names.indexOf('type'));
     const standardLayout = layoutsByLength.get(listIndex - firstColumn);
     const headerNames = names.slice(firstColumn);
-    // A header with other names for the columns, or one meant for another chip, does not change the layout.
+    // The standard layout still applies if the header only uses unfamiliar column names. It is overridden only if a
+    // standard column appears at a different position.
     const isStandard =
       standardLayout?.names.every(
         (name, index) => headerNames[index] === name || !standardLayout.names.includes(headerNames[index] ?? ''),
@@ -312,7 +313,7 @@ export class ColumnFinder {
   }
 
   /** Returns the native layout that has this many columns before the list. */
-  nativeLayout(count: number): Columns | undefined {
+  nativeLayout(count: number): ColumnIndices | undefined {
     return count === this.#customColumnCount ? undefined : layoutsByLength.get(count)?.columns;
   }
 

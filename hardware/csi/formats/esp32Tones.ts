@@ -2,6 +2,8 @@
  * Maps an ESP32's CSI values to tones. A frame has up to three consecutive training fields, each covering the tones
  * common to the channel and the packet. See ESP-IDF, docs/en/api-guides/wifi-driver/wifi-vendor-features.rst. For the
  * tone order and null tones of the ESP32-C5 and -C6, see esp-csi, csi_sub_carrier_table.c.
+ *
+ * A *tone* is an OFDM subcarrier, numbered from the carrier (0). *Narrow* means 20 MHz, and *wide* means 40 MHz.
  */
 import { fftOrder, toneRanges, usedTonesForCount } from '../tones.ts';
 
@@ -39,7 +41,7 @@ const layoutsWithoutNullTones = (legacy: Int16Array, highThroughput: Int16Array)
 const wideUsedTones = toneRanges([2, 29], [31, 58], [-58, -31], [-29, -2]);
 const wideUsedToneCount = 164;
 
-/** All fields in a 40 MHz channel, by the total number of tones. */
+/** Returns the possible tone layouts in a 40 MHz channel, by their total number of tones. */
 const wideLayouts = (legacy: ToneRange, stbc: ToneRange): TonesByCount => {
   const [from] = legacy;
   const usedLegacyTones = toneRanges([from + 6, from + 31], [from + 33, from + 58]);
@@ -72,15 +74,18 @@ const narrowLayouts = indexByToneCount([
 
 // ── ESP32-C5 and -C6 ────────────────────────────────────────────────────────
 
-/** These chips list tones in ascending order. A C5 omits the band edges, whereas a C6 writes zeros there. */
-const centredTones = (last: number): Int16Array => toneRanges([-last, last]);
+/**
+ * Returns the tones from −`outermostTone` to `outermostTone` in ascending order. A C5 omits the band edges, whereas a C6 writes zeros
+ * there.
+ */
+const centredTones = (outermostTone: number): Int16Array => toneRanges([-outermostTone, outermostTone]);
 const ascendingLayouts = indexByToneCount([
   // With 12-bit numbers, a C5 reports only every second tone of the legacy field.
   toneRanges([-26, -2, 2], [2, 26, 2]),
   usedTonesForCount(52),
   usedTonesForCount(56),
   ...[26, 28, 58, 122].map(centredTones),
-  ...[28, 58].map((last) => repeatTones(centredTones(last), 2)),
+  ...[28, 58].map((outermostTone) => repeatTones(centredTones(outermostTone), 2)),
   toneRanges([-32, 31]),
   toneRanges([-64, 63]),
   toneRanges([-128, 127]),
@@ -114,10 +119,10 @@ const beginsWithCarrier = (csi: Float64Array): boolean =>
   (areZero(csi, carrierFirstEdgeIndices) || (csi.length === 128 && isZero(csi, 0)));
 
 /**
- * The legacy field of a C5 has 12-bit numbers. Each of its 53 byte pairs is then one 16-bit word, and the last pair is
- * unused.
+ * Number of byte pairs in a C5's legacy field if it has 12-bit values. Each pair is then one 16-bit word, and the last
+ * is unused.
  */
-const wordPairs = 53;
+const legacyWordCount = 53;
 const nibbleMax = 15;
 
 /**
@@ -125,7 +130,7 @@ const nibbleMax = 15;
  * always has a negative real part.
  */
 const has16BitWords = (csi: Float64Array): boolean => {
-  if (csi.length !== 2 * wordPairs) return false;
+  if (csi.length !== 2 * legacyWordCount) return false;
   for (let i = 0; i < csi.length; i += 2) if ((csi[i] ?? -1) < 0) return false;
   return csi.some((value) => value !== 0);
 };
@@ -152,7 +157,7 @@ const wordAt = (csi: Float64Array, pair: number): number =>
   ((((csi[2 * pair] ?? 0) << 8) | ((csi[2 * pair + 1] ?? 0) & 0xff)) << 20) >> 20;
 
 const decode16BitWords = (csi: Float64Array): Float64Array =>
-  Float64Array.from({ length: wordPairs - 1 }, (_, i) => wordAt(csi, i % 2 === 0 ? i + 1 : i - 1));
+  Float64Array.from({ length: legacyWordCount - 1 }, (_, i) => wordAt(csi, i % 2 === 0 ? i + 1 : i - 1));
 
 // ── All chips
 
@@ -160,7 +165,7 @@ export interface ReceptionInfo {
   /** The position of the secondary channel, or undefined if the chip does not report it, as on the ESP32-C5 and -C6. */
   readonly secondary: number | undefined;
   readonly isWide: boolean;
-  /** Whether it is a chip up to Wi-Fi 4. */
+  /** Whether the chip supports only Wi-Fi 4 or earlier. */
   readonly isPreWifi6: boolean;
 }
 
@@ -182,12 +187,12 @@ const withTones = (csi: Float64Array, tones: Int16Array | undefined, isWide = fa
 const mapAscendingTones = (csi: Float64Array): MappedTones | string => {
   if (has16BitWords(csi) && areWordsIntact(csi)) return mapAscendingTones(decode16BitWords(csi));
   if (has16BitWords(csi) && !isSmooth(csi)) return 'numbers are damaged';
-  const count = csi.length / 2;
-  if (beginsWithCarrier(csi)) return withTones(csi, narrowLayouts.get(count));
-  const layout = twoFieldLayouts.get(count);
+  const toneCount = csi.length / 2;
+  if (beginsWithCarrier(csi)) return withTones(csi, narrowLayouts.get(toneCount));
+  const layout = twoFieldLayouts.get(toneCount);
   if (layout !== undefined && areZero(csi, layout.zeroIndices))
     return withTones(csi, layout.tones, layout.tones === wideTwoFieldTones);
-  return withTones(csi, ascendingLayouts.get(count), wideToneCounts.includes(count));
+  return withTones(csi, ascendingLayouts.get(toneCount), wideToneCounts.includes(toneCount));
 };
 
 /** Maps the values to tones. Returns the reason as a string if the layout is unknown. */
@@ -195,16 +200,17 @@ export const mapEsp32Tones = (
   csi: Float64Array,
   { secondary, isWide, isPreWifi6 }: ReceptionInfo,
 ): MappedTones | string => {
-  const count = csi.length / 2;
+  const toneCount = csi.length / 2;
   if (secondary === undefined) {
     // On older chips, multiple fields can be distinguished only if the secondary channel is known.
-    const isKnown = !isPreWifi6 || count === 64 || beginsWithCarrier(csi) || count === 52;
-    return isKnown ? mapAscendingTones(csi) : 'the secondary channel is missing';
+    const isLayoutKnown = !isPreWifi6 || toneCount === 64 || beginsWithCarrier(csi) || toneCount === 52;
+    return isLayoutKnown ? mapAscendingTones(csi) : 'the secondary channel is missing';
   }
-  if (isWide && secondary !== 0 && count === wideSingleFieldTones.length) return withTones(csi, wideSingleFieldTones);
-  if (isWide && secondary !== 0 && count === wideUsedToneCount)
+  if (isWide && secondary !== 0 && toneCount === wideSingleFieldTones.length)
+    return withTones(csi, wideSingleFieldTones);
+  if (isWide && secondary !== 0 && toneCount === wideUsedToneCount)
     return withTones(csi, secondary === secondaryBelow ? wideUsedTonesSecondaryBelow : wideUsedTonesSecondaryAbove);
-  if (secondary === secondaryBelow) return withTones(csi, wideLayoutsSecondaryBelow.get(count));
-  if (secondary === secondaryAbove) return withTones(csi, wideLayoutsSecondaryAbove.get(count));
-  return withTones(csi, narrowLayouts.get(count));
+  if (secondary === secondaryBelow) return withTones(csi, wideLayoutsSecondaryBelow.get(toneCount));
+  if (secondary === secondaryAbove) return withTones(csi, wideLayoutsSecondaryAbove.get(toneCount));
+  return withTones(csi, narrowLayouts.get(toneCount));
 };

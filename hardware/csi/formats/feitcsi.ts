@@ -8,9 +8,9 @@ import {
   type CaptureBytes,
   type CaptureFormat,
   type CaptureRecordReader,
+  incompleteRecord,
   lostSync,
   macAt,
-  needMore,
   type ParsedRecord,
   pcTimeDetail,
   readUint64,
@@ -18,18 +18,32 @@ import {
 import { usedTonesForCount } from '../tones.ts';
 
 const headerBytes = 272;
+/** Byte offsets of the fields in a record's header. */
+const headerFields = {
+  csiBytes: 0,
+  ftmClock: 8,
+  pcTime: 12,
+  receivers: 46,
+  transmitters: 47,
+  toneCount: 52,
+  rssi1: 60,
+  rssi2: 64,
+  sender: 68,
+  timeUs: 88,
+  rate: 92,
+} as const;
 const chainsMax = 4;
-/** A legacy packet has 52 tones, and a 320 MHz packet has 3,984. */
+/** The range of valid subcarrier counts. A legacy packet has 52, and a 320 MHz packet has 3,984. */
 const tonesMin = 52;
 const tonesMax = 4096;
 /** Bytes of one complex value: two int16 from the device, or two doubles after processing by FeitCSI. */
 const rawValueBytes = 4;
 const processedValueBytes = 16;
 
-/** `rate_n_flags`, version 2 (iwlwifi, fw/api/rs.h). */
+/** Modulation names by their code in the driver's `rate_n_flags` field, version 2 (iwlwifi, fw/api/rs.h). */
 const modulations = ['CCK', 'legacy', 'HT', 'VHT', 'HE', 'EHT'];
-const modulationOf = (rate: number): string => modulations[(rate >> 8) & 7] ?? 'unknown';
-const bandwidthOf = (rate: number): number => 20 << ((rate >> 11) & 7);
+const decodeModulation = (rate: number): string => modulations[(rate >> 8) & 7] ?? 'unknown';
+const decodeBandwidthMhz = (rate: number): number => 20 << ((rate >> 11) & 7);
 
 /**
  * Returns the first and last invalid tone. Some firmware leaves invalid values in the middle of a 160 MHz channel (see
@@ -40,7 +54,7 @@ const invalidToneRange = (modulation: string, tones: number): { from: number; to
   return modulation === 'HE' && tones === 2020 ? { from: 996, to: 1023 } : undefined;
 };
 
-export interface Matrix {
+export interface CsiMatrixLayout {
   readonly tones: number;
   readonly pairs: number;
   readonly modulation: string;
@@ -48,16 +62,16 @@ export interface Matrix {
 }
 
 /** Reads int16 pairs at `offset`, without the invalid tones. */
-export const readInt16Pairs = (buffer: Buffer, offset: number, matrix: Matrix): Float64Array => {
-  const { tones, pairs, modulation, isImaginaryFirst = false } = matrix;
-  const values = new Float64Array(2 * pairs * tones);
+export const readInt16Pairs = (buffer: Buffer, offset: number, matrix: CsiMatrixLayout): Float64Array => {
+  const { tones, pairs: antennaPairs, modulation, isImaginaryFirst = false } = matrix;
+  const values = new Float64Array(2 * antennaPairs * tones);
   readInt16(buffer, offset, values, isImaginaryFirst);
   const invalidRange = invalidToneRange(modulation, tones);
   if (invalidRange === undefined) return values;
   const { from, to } = invalidRange;
   const validTones = tones - (to - from + 1);
-  const csi = new Float64Array(2 * pairs * validTones);
-  for (let pair = 0; pair < pairs; pair++) {
+  const csi = new Float64Array(2 * antennaPairs * validTones);
+  for (let pair = 0; pair < antennaPairs; pair++) {
     const sourceStart = 2 * pair * tones;
     const targetStart = 2 * pair * validTones;
     csi.set(values.subarray(sourceStart, sourceStart + 2 * from), targetStart);
@@ -72,27 +86,31 @@ const readDoubles = (view: DataView, offset: number, count: number): Float64Arra
 /**
  * Returns the RSSI of the stronger antenna in dBm. The chip reports each level in dB below 1 mW, with 0 for no signal.
  */
-const strongestRssi = (a: number, b: number): number | undefined => {
-  const levels = [a, b].filter((level) => level > 0 && level < 128);
+const strongestRssi = (firstLevel: number, secondLevel: number): number | undefined => {
+  const levels = [firstLevel, secondLevel].filter((level) => level > 0 && level < 128);
   return levels.length === 0 ? undefined : -Math.min(...levels);
 };
 
 const readFrame = ({ buffer, view }: CaptureBytes, offset: number): CsiFrame => {
   const readWord = (fieldOffset: number): number => view.getUint32(offset + fieldOffset, true);
-  const receivers = view.getUint8(offset + 46);
-  const transmitters = view.getUint8(offset + 47);
-  const rate = readWord(92);
-  const matrix = { tones: readWord(52), pairs: receivers * transmitters, modulation: modulationOf(rate) };
-  const isRaw = readWord(0) === rawValueBytes * matrix.tones * matrix.pairs;
+  const receivers = view.getUint8(offset + headerFields.receivers);
+  const transmitters = view.getUint8(offset + headerFields.transmitters);
+  const rate = readWord(headerFields.rate);
+  const matrix = {
+    tones: readWord(headerFields.toneCount),
+    pairs: receivers * transmitters,
+    modulation: decodeModulation(rate),
+  };
+  const isRaw = readWord(headerFields.csiBytes) === rawValueBytes * matrix.tones * matrix.pairs;
   const csi = isRaw
     ? readInt16Pairs(buffer, offset + headerBytes, matrix)
     : readDoubles(view, offset + headerBytes, 2 * matrix.tones * matrix.pairs);
   return csiFrame({
     format: 'feitcsi',
-    timeUs: readWord(88),
-    sender: macAt(buffer, offset + 68),
-    rssiDbm: strongestRssi(readWord(60), readWord(64)),
-    bandwidthMhz: bandwidthOf(rate),
+    timeUs: readWord(headerFields.timeUs),
+    sender: macAt(buffer, offset + headerFields.sender),
+    rssiDbm: strongestRssi(readWord(headerFields.rssi1), readWord(headerFields.rssi2)),
+    bandwidthMhz: decodeBandwidthMhz(rate),
     receivers,
     transmitters,
     tones: usedTonesForCount(csi.length / 2 / matrix.pairs, matrix.modulation === 'VHT'),
@@ -100,15 +118,15 @@ const readFrame = ({ buffer, view }: CaptureBytes, offset: number): CsiFrame => 
     details: {
       modulation: matrix.modulation,
       rate,
-      rssi1: readWord(60),
-      rssi2: readWord(64),
-      ftmClock: readWord(8),
-      ...pcTimeDetail(readUint64(view, offset + 12, true)),
+      rssi1: readWord(headerFields.rssi1),
+      rssi2: readWord(headerFields.rssi2),
+      ftmClock: readWord(headerFields.ftmClock),
+      ...pcTimeDetail(readUint64(view, offset + headerFields.pcTime, true)),
     },
   });
 };
 
-class FeitReader implements CaptureRecordReader {
+class FeitCsiReader implements CaptureRecordReader {
   readonly headerBytes = headerBytes;
 
   warningFor(): string {
@@ -116,9 +134,9 @@ class FeitReader implements CaptureRecordReader {
   }
 
   isRecordStart({ view }: CaptureBytes, offset: number): boolean {
-    const receivers = view.getUint8(offset + 46);
-    const transmitters = view.getUint8(offset + 47);
-    const tones = view.getUint32(offset + 52, true);
+    const receivers = view.getUint8(offset + headerFields.receivers);
+    const transmitters = view.getUint8(offset + headerFields.transmitters);
+    const tones = view.getUint32(offset + headerFields.toneCount, true);
     if (receivers < 1 || receivers > chainsMax || transmitters < 1 || transmitters > chainsMax) return false;
     if (tones < tonesMin || tones > tonesMax) return false;
     const bytesPerValue = view.getUint32(offset, true) / (receivers * transmitters * tones);
@@ -126,17 +144,17 @@ class FeitReader implements CaptureRecordReader {
   }
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
-    if (bytes.end - offset < headerBytes) return needMore(headerBytes);
+    if (bytes.end - offset < headerBytes) return incompleteRecord(headerBytes);
     if (!this.isRecordStart(bytes, offset)) return lostSync('no record');
     const recordBytes = headerBytes + bytes.view.getUint32(offset, true);
     return bytes.end - offset < recordBytes
-      ? needMore(recordBytes)
+      ? incompleteRecord(recordBytes)
       : { kind: 'frame', bytes: recordBytes, frame: readFrame(bytes, offset) };
   }
 }
 
 /** The reader is stateless, so all captures share one instance. */
-const reader = new FeitReader();
+const reader = new FeitCsiReader();
 
 export const feitcsi: CaptureFormat = {
   format: 'feitcsi',

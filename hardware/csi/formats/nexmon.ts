@@ -3,6 +3,8 @@
  * spatial stream. The layout is defined in github.com/seemoo-lab/nexmon_csi, src/csi_extractor.c, and the float format
  * of the 4358 and 4366c0 in utils/matlab/unpack_float.c. All firmware versions share one magic number, so the header
  * variant is identified by its length and fields.
+ *
+ * A *tone* is an OFDM subcarrier. The *chanspec* is Broadcom's 16-bit encoding of the channel and its width.
  */
 import { type CsiFrame, csiFrame } from '../../ports.ts';
 import { readInt16 } from '../int16.ts';
@@ -37,42 +39,42 @@ const chips: ReadonlyMap<number, Chip> = new Map([
 /** Number of words that firmware since June 2020 overwrites with receiver state. */
 const receiverStateWords = 3;
 /** Index of the first overwritten word: among the unused tones at 20 MHz, otherwise at the carrier. */
-const receiverStateIndex = (chanspec: number): number => (bandwidthCodeOf(chanspec) === narrowestWidth ? 28 : 0);
+const receiverStateIndex = (chanspec: number): number => (bandwidthCodeOf(chanspec) === bandwidthCode20Mhz ? 28 : 0);
 
 /**
  * Counts the words that are invalid in each number format. An int16 value uses 14 bits and repeats its sign bit, and
  * the smaller float format leaves nine bits zero.
  */
 const countInvalidWords = (view: DataView, offset: number, tones: number) => {
-  let notInt16 = 0;
-  let notFloat9 = 0;
+  let invalidAsInt16 = 0;
+  let invalidAsFloat9 = 0;
   for (let i = 0; i < tones; i++) {
     const word = view.getUint32(offset + 4 * i, true);
     const low = (word << 16) >> 29;
     const high = word >> 29;
-    if ((low !== 0 && low !== -1) || (high !== 0 && high !== -1)) notInt16++;
-    if (word >>> 23 !== 0) notFloat9++;
+    if ((low !== 0 && low !== -1) || (high !== 0 && high !== -1)) invalidAsInt16++;
+    if (word >>> 23 !== 0) invalidAsFloat9++;
   }
-  return { notInt16, notFloat9 };
+  return { notInt16: invalidAsInt16, notFloat9: invalidAsFloat9 };
 };
 
 /** Guesses the number format of an unknown chip. */
 const guessNumberFormat = (view: DataView, offset: number, tones: number): NumberFormat => {
-  const { notInt16, notFloat9 } = countInvalidWords(view, offset, tones);
-  if (notInt16 <= receiverStateWords) return int16;
-  return notFloat9 <= receiverStateWords ? float9 : float12;
+  const { notInt16: invalidAsInt16, notFloat9: invalidAsFloat9 } = countInvalidWords(view, offset, tones);
+  if (invalidAsInt16 <= receiverStateWords) return int16;
+  return invalidAsFloat9 <= receiverStateWords ? float9 : float12;
 };
 
 /** Whether most words are impossible in this format. Any word is a valid `float12`. */
 const contradictsFormat = (numberFormat: NumberFormat, view: DataView, offset: number, tones: number): boolean => {
-  const { notInt16, notFloat9 } = countInvalidWords(view, offset, tones);
-  if (numberFormat === int16) return 2 * notInt16 > tones;
-  return numberFormat === float9 && 2 * notFloat9 > tones;
+  const { notInt16: invalidAsInt16, notFloat9: invalidAsFloat9 } = countInvalidWords(view, offset, tones);
+  if (numberFormat === int16) return 2 * invalidAsInt16 > tones;
+  return numberFormat === float9 && 2 * invalidAsFloat9 > tones;
 };
 
-const guessChip = (view: DataView, offset: number, tones: number, chip: number): Chip => {
+const guessChip = (view: DataView, offset: number, tones: number, chipId: number): Chip => {
   const numberFormat = guessNumberFormat(view, offset, tones);
-  const name = chip === placeholderChipId && numberFormat === float9 ? '4358' : `0x${chip.toString(16)}`;
+  const name = chipId === placeholderChipId && numberFormat === float9 ? '4358' : `0x${chipId.toString(16)}`;
   return { name, numberFormat };
 };
 
@@ -109,15 +111,15 @@ const readFloats = (
     const bits = ((word >>> (exponentBits + mantissaBits)) | (word >>> exponentBits)) & mask;
     if (bits !== 0) largestExponent = Math.max(largestExponent, exponentOf(word) + 31 - Math.clz32(bits));
   }
-  const sign = 2 ** (mantissaBits - 1);
+  const signBit = 2 ** (mantissaBits - 1);
   for (let i = 0; i < csi.length / 2; i++) {
     if (isStateWord(i)) continue;
     const word = view.getUint32(offset + 4 * i, true);
     const shift = exponentOf(word) + scaledBits - largestExponent;
     const real = word >>> (exponentBits + mantissaBits);
     const imaginary = word >>> exponentBits;
-    csi[2 * i] = scaleMantissa(real & mask, (real & sign) !== 0, shift);
-    csi[2 * i + 1] = scaleMantissa(imaginary & mask, (imaginary & sign) !== 0, shift);
+    csi[2 * i] = scaleMantissa(real & mask, (real & signBit) !== 0, shift);
+    csi[2 * i + 1] = scaleMantissa(imaginary & mask, (imaginary & signBit) !== 0, shift);
   }
 };
 
@@ -126,7 +128,7 @@ const tonesByCount: ReadonlyMap<number, Int16Array> = new Map(fftSizes.map((coun
 
 /** The valid bandwidth codes in a chanspec: 0 if the firmware does not report it, then 20, 40 and 80 MHz. */
 const bandwidthCodes: readonly number[] = [0, 2, 3, 4];
-const [, narrowestWidth] = bandwidthCodes;
+const [, bandwidthCode20Mhz] = bandwidthCodes;
 const bandwidthCodeOf = (chanspec: number): number => (chanspec >> 11) & 7;
 
 /**
@@ -135,9 +137,9 @@ const bandwidthCodeOf = (chanspec: number): number => (chanspec >> 11) & 7;
  */
 const countTones = (chanspec: number, words: number): number => {
   const width = bandwidthCodeOf(chanspec);
-  const expected = width === 0 ? 64 : 16 << width;
+  const expectedTones = width === 0 ? 64 : 16 << width;
   const availableTones = fftSizes.findLast((size) => size <= words) ?? 0;
-  return availableTones >= expected ? availableTones : 0;
+  return availableTones >= expectedTones ? availableTones : 0;
 };
 
 // ── Headers ─────────────────────────────────────────────────────────────────
@@ -163,7 +165,7 @@ const plusRssiOffset = 26;
 /** The header of the first Nexus 5 firmware (2018): sender and rate, followed by 255 tones for 80 MHz. */
 const nexus5Header = { bytes: 14, sender: 4, tones: fftOrder(256).subarray(0, 255) };
 
-/** Sent instead of the chip ID until October 2019. */
+/** The value that firmware from before October 2019 sends instead of a chip ID. */
 const placeholderChipId = 0xdead;
 
 export const chipChangedReason = 'the chip ID changes';
@@ -182,24 +184,24 @@ const invalidIdsMax = 2;
  * as in a merged capture of two devices.
  */
 export class ChipIdValidator {
-  readonly #accepted = new Set<number>();
-  readonly #invalid = new Set<number>();
+  readonly #acceptedIds = new Set<number>();
+  readonly #invalidIds = new Set<number>();
 
   /**
    * Returns the reason why the frame whose values start at `offset` cannot come from this chip, or undefined if it can.
    */
-  validate(chip: number, view: DataView, offset: number, tones: number): string | undefined {
-    if (this.#accepted.has(chip)) return undefined;
-    if (this.#invalid.size >= invalidIdsMax) return chipChangedReason;
-    const numberFormat = chips.get(chip)?.numberFormat;
-    const isFirst = this.#accepted.size + this.#invalid.size === 0;
+  validate(chipId: number, view: DataView, offset: number, tones: number): string | undefined {
+    if (this.#acceptedIds.has(chipId)) return undefined;
+    if (this.#invalidIds.size >= invalidIdsMax) return chipChangedReason;
+    const numberFormat = chips.get(chipId)?.numberFormat;
+    const isFirst = this.#acceptedIds.size + this.#invalidIds.size === 0;
     const isMismatch = numberFormat !== undefined && contradictsFormat(numberFormat, view, offset, tones);
-    const isKnown = chip === placeholderChipId || numberFormat === guessNumberFormat(view, offset, tones);
+    const isKnown = chipId === placeholderChipId || numberFormat === guessNumberFormat(view, offset, tones);
     if (isMismatch || !(isFirst || isKnown)) {
-      this.#invalid.add(chip);
+      this.#invalidIds.add(chipId);
       return isMismatch ? chipMismatchReason : chipChangedReason;
     }
-    this.#accepted.add(chip);
+    this.#acceptedIds.add(chipId);
     return undefined;
   }
 }
@@ -207,11 +209,11 @@ export class ChipIdValidator {
 const matchesHeader = (view: DataView, offset: number, bytes: number, header: HeaderLayout): boolean => {
   if (bytes < header.bytes) return false;
   const chanspec = view.getUint16(offset + header.bytes - 4, true);
-  const chip = view.getUint16(offset + header.bytes - 2, true);
-  return (chips.has(chip) || chip === placeholderChipId) && bandwidthCodes.includes(bandwidthCodeOf(chanspec));
+  const chipId = view.getUint16(offset + header.bytes - 2, true);
+  return (chips.has(chipId) || chipId === placeholderChipId) && bandwidthCodes.includes(bandwidthCodeOf(chanspec));
 };
 
-const headerLayoutOf = (view: DataView, offset: number, bytes: number): HeaderLayout | undefined => {
+const detectHeaderLayout = (view: DataView, offset: number, bytes: number): HeaderLayout | undefined => {
   if (view.getUint32(offset, true) !== longMagic) return currentHeader;
   return [legacyHeader, plusFirmwareHeader].find((header) => matchesHeader(view, offset, bytes, header));
 };
@@ -247,7 +249,7 @@ export const readNexmon = (
   timeUs: number | undefined,
   chipIds: ChipIdValidator,
 ) => {
-  const header = headerLayoutOf(view, offset, bytes);
+  const header = detectHeaderLayout(view, offset, bytes);
   if (header === undefined)
     return bytes === nexus5Header.bytes + 4 * nexus5Header.tones.length
       ? readNexus5Frame(buffer, view, offset, timeUs)
@@ -255,19 +257,19 @@ export const readNexmon = (
   const start = offset + header.bytes;
   const fieldsOffset = offset + header.bytes - 6;
   const chanspec = view.getUint16(fieldsOffset + 2, true);
-  // Modified firmware may send other fields.
+  // Validate the channel width, because modified firmware may put other data in this field.
   if (!bandwidthCodes.includes(bandwidthCodeOf(chanspec))) return 'unknown channel width';
   const tones = tonesByCount.get(countTones(chanspec, (bytes - header.bytes) >> 2));
   if (tones === undefined) return 'tones are missing';
-  const chip = view.getUint16(fieldsOffset + 4, true);
-  const problem = chipIds.validate(chip, view, start, tones.length);
+  const chipId = view.getUint16(fieldsOffset + 4, true);
+  const problem = chipIds.validate(chipId, view, start, tones.length);
   if (problem !== undefined) return problem;
-  // Only one of these two bytes is used. Router firmware swaps them, so they are combined.
-  const csiconf = view.getUint8(fieldsOffset) | view.getUint8(fieldsOffset + 1);
-  const core = csiconf & 7;
-  const stream = (csiconf >> 3) & 7;
+  // The core and stream are in one of these two bytes, depending on the firmware. The other byte is zero.
+  const coreAndStream = view.getUint8(fieldsOffset) | view.getUint8(fieldsOffset + 1);
+  const core = coreAndStream & 7;
+  const stream = (coreAndStream >> 3) & 7;
   if (core >= chainsMax || stream >= chainsMax) return unknownCoreReason;
-  const { name, numberFormat } = chips.get(chip) ?? guessChip(view, start, tones.length, chip);
+  const { name, numberFormat } = chips.get(chipId) ?? guessChip(view, start, tones.length, chipId);
   const csi = new Float64Array(2 * tones.length);
   if (numberFormat === int16) readInt16(buffer, start, csi, header.isImaginaryFirst);
   else readFloats(view, start, csi, numberFormat, header === currentHeader ? receiverStateIndex(chanspec) : undefined);

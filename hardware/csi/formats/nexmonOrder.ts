@@ -15,20 +15,23 @@ import { isAlwaysUsedTone } from '../tones.ts';
  * shift of two.
  */
 const timingOffsetMin = 2.5;
-/** The lead, in packets, that one order needs to be chosen. In 28 public captures, the wrong order never led by two. */
+/**
+ * Each packet votes for real-first or imaginary-first, and an order is chosen once it leads by this many votes. In 28
+ * public captures, the wrong order never led by two.
+ */
 const voteMarginMin = 5;
 const finalVoteMarginMin = 3;
 /** Maximum number of frames buffered until the order is known, a few seconds of a live capture. */
 const bufferedFramesMax = 1_024;
 
-/** Tones in 20 MHz. */
+/** Number of subcarriers in a 20 MHz channel. */
 const subbandTones = 64;
 
 /**
  * Returns how many samples early the receiver started, from the phase slope across tones. The result is negative if the
  * phase rises.
  */
-const timingOffsetOf = ({ csi, tones }: CsiFrame): number => {
+const estimateTimingOffset = ({ csi, tones }: CsiFrame): number => {
   const isWide = tones.length > subbandTones;
   let real = 0;
   let imaginary = 0;
@@ -54,7 +57,7 @@ const swapRealAndImaginary = ({ csi }: CsiFrame): void => {
  * Whether the order is ambiguous for this frame. That requires the old header, which has no RSSI, and one of the two
  * chips that have been seen with both orders.
  */
-const isAmbiguous = ({ details, rssiDbm, channel }: CsiFrame): boolean =>
+const hasAmbiguousOrder = ({ details, rssiDbm, channel }: CsiFrame): boolean =>
   rssiDbm === undefined && channel !== undefined && (details.chip === '43455c0' || details.chip === '4339');
 
 /** `assumed`: the packets were inconclusive, so the order of the older firmware is used. */
@@ -71,16 +74,18 @@ export class IqOrderDetector {
    * @param isFinal whether these are the last frames of the capture
    */
   releaseFrames(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
-    if (this.#order === 'unknown') return this.#decide(frames, isFinal);
-    if (this.#order === 'realFirst') for (const frame of frames) if (isAmbiguous(frame)) swapRealAndImaginary(frame);
+    if (this.#order === 'unknown') return this.#detectOrder(frames, isFinal);
+    if (this.#order === 'realFirst')
+      for (const frame of frames) if (hasAmbiguousOrder(frame)) swapRealAndImaginary(frame);
     return frames;
   }
 
-  #decide(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
-    if (this.#bufferedFrames.length === 0 && !frames.some(isAmbiguous)) return frames;
+  #detectOrder(frames: readonly CsiFrame[], isFinal: boolean): readonly CsiFrame[] {
+    if (this.#bufferedFrames.length === 0 && !frames.some(hasAmbiguousOrder)) return frames;
     for (const frame of frames) {
-      const shift = isAmbiguous(frame) && Math.abs(this.#earlyVoteMargin) < voteMarginMin ? timingOffsetOf(frame) : 0;
-      if (Math.abs(shift) >= timingOffsetMin) this.#earlyVoteMargin += Math.sign(shift);
+      const timingOffset =
+        hasAmbiguousOrder(frame) && Math.abs(this.#earlyVoteMargin) < voteMarginMin ? estimateTimingOffset(frame) : 0;
+      if (Math.abs(timingOffset) >= timingOffsetMin) this.#earlyVoteMargin += Math.sign(timingOffset);
     }
     const bufferedFrames = [...this.#bufferedFrames, ...frames];
     this.#bufferedFrames = [];
@@ -93,7 +98,7 @@ export class IqOrderDetector {
 
   /** Returns a warning if the order had to be assumed. It is called with the first returned frame. */
   warningFor(frame: CsiFrame): string | undefined {
-    return this.#order === 'assumed' && isAmbiguous(frame)
+    return this.#order === 'assumed' && hasAmbiguousOrder(frame)
       ? 'phases may be inverted: this firmware can write either the real or the imaginary part first, and the order cannot be determined from these packets'
       : undefined;
   }

@@ -9,9 +9,9 @@ import {
   type CaptureRecordReader,
   damagedRecord,
   headerRecord,
+  incompleteRecord,
   lostSync,
-  needMore,
-  otherRecord,
+  nonCsiRecord,
   type ParsedRecord,
 } from '../records.ts';
 import { ChipIdValidator, isNexmon, readNexmon } from './nexmon.ts';
@@ -33,6 +33,8 @@ const headerBytesByLinkType: ReadonlyMap<number, number> = new Map([
 const packetBytesMax = 262_144;
 const csiPort = 5500;
 const udpProtocol = 17;
+const ipHeaderBytesMin = 20;
+const udpHeaderBytes = 8;
 const secondsPerDay = 86_400;
 
 const ethernetLinkType = 1;
@@ -55,10 +57,12 @@ const ipHeaderOffset = (view: DataView, packet: number, end: number, linkType: n
 /** Returns the payload offset of a UDP datagram sent to the Nexmon port, or `undefined` for any other packet. */
 const csiPayloadOffset = (view: DataView, packet: number, end: number, linkType: number): number | undefined => {
   const ipOffset = ipHeaderOffset(view, packet, end, linkType);
-  if (ipOffset + 28 > end || view.getUint8(ipOffset) >> 4 !== 4 || view.getUint8(ipOffset + 9) !== udpProtocol)
-    return undefined;
-  const datagram = ipOffset + 4 * (view.getUint8(ipOffset) & 15);
-  return datagram + 8 <= end && view.getUint16(datagram + 2) === csiPort ? datagram + 8 : undefined;
+  if (ipOffset + ipHeaderBytesMin + udpHeaderBytes > end) return undefined;
+  const ipVersion = view.getUint8(ipOffset) >> 4;
+  if (ipVersion !== 4 || view.getUint8(ipOffset + 9) !== udpProtocol) return undefined;
+  const udpOffset = ipOffset + 4 * (view.getUint8(ipOffset) & 15);
+  const payloadOffset = udpOffset + udpHeaderBytes;
+  return payloadOffset <= end && view.getUint16(udpOffset + 2) === csiPort ? payloadOffset : undefined;
 };
 
 interface Packet {
@@ -82,9 +86,10 @@ abstract class PacketReader {
     recordLength: number,
   ): ParsedRecord {
     const { view } = capture;
-    const payload = csiPayloadOffset(view, offset, offset + bytes, linkType);
-    if (payload === undefined || !isNexmon(view, payload, offset + bytes - payload)) return otherRecord(recordLength);
-    const frame = readNexmon(capture, payload, offset + bytes - payload, timeUs, this.#chipIds);
+    const payloadOffset = csiPayloadOffset(view, offset, offset + bytes, linkType);
+    if (payloadOffset === undefined || !isNexmon(view, payloadOffset, offset + bytes - payloadOffset))
+      return nonCsiRecord(recordLength);
+    const frame = readNexmon(capture, payloadOffset, offset + bytes - payloadOffset, timeUs, this.#chipIds);
     return typeof frame === 'string'
       ? damagedRecord(recordLength, frame)
       : { kind: 'frame', bytes: recordLength, frame };
@@ -105,7 +110,7 @@ const fileHeaderBytes = 24;
 const recordHeaderBytes = 16;
 
 /** Byte order and ticks per microsecond, by the first four bytes (big-endian). */
-const magics = new Map([
+const variantsByMagic = new Map([
   [0xa1b2c3d4, { isLittleEndian: false, ticksPerMicrosecond: 1 }],
   [0xd4c3b2a1, { isLittleEndian: true, ticksPerMicrosecond: 1 }],
   [0xa1b23c4d, { isLittleEndian: false, ticksPerMicrosecond: 1000 }],
@@ -117,7 +122,7 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
   #isLittleEndian = true;
   #ticksPerMicrosecond = 1;
   #linkType = 0;
-  /** Time of the last frame; other records may have an invalid time. */
+  /** The timestamp of the last CSI frame, in seconds. Other records are not used, because their time may be invalid. */
   #lastSeconds: number | undefined;
 
   /**
@@ -125,7 +130,7 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
    * last frame or, before the first frame, to that of the next record.
    */
   isRecordStart({ view, end }: CaptureBytes, offset: number): boolean {
-    if (magics.has(view.getUint32(offset))) return true;
+    if (variantsByMagic.has(view.getUint32(offset))) return true;
     if (!this.#isRecordHeader(view, offset)) return false;
     const seconds = view.getUint32(offset, this.#isLittleEndian);
     const nextOffset = offset + recordHeaderBytes + view.getUint32(offset + 8, this.#isLittleEndian);
@@ -150,18 +155,18 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
 
   /** Reads a file header. Concatenated captures have several. */
   #readFileHeader({ view, end }: CaptureBytes, offset: number): ParsedRecord | undefined {
-    const magic = magics.get(view.getUint32(offset));
-    if (magic === undefined) return undefined;
-    if (end - offset < fileHeaderBytes) return needMore(fileHeaderBytes);
-    this.#isLittleEndian = magic.isLittleEndian;
-    this.#ticksPerMicrosecond = magic.ticksPerMicrosecond;
+    const variant = variantsByMagic.get(view.getUint32(offset));
+    if (variant === undefined) return undefined;
+    if (end - offset < fileHeaderBytes) return incompleteRecord(fileHeaderBytes);
+    this.#isLittleEndian = variant.isLittleEndian;
+    this.#ticksPerMicrosecond = variant.ticksPerMicrosecond;
     this.#linkType = view.getUint32(offset + 20, this.#isLittleEndian) & 0xffff;
     this.#lastSeconds = undefined;
     return { ...headerRecord(fileHeaderBytes), headerPart: 'first' };
   }
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
-    if (bytes.end - offset < recordHeaderBytes) return needMore(recordHeaderBytes);
+    if (bytes.end - offset < recordHeaderBytes) return incompleteRecord(recordHeaderBytes);
     return this.#readFileHeader(bytes, offset) ?? this.#readRecord(bytes, offset);
   }
 
@@ -170,7 +175,7 @@ class PcapReader extends PacketReader implements CaptureRecordReader {
     if (!this.#isRecordHeader(view, offset)) return lostSync('no packet');
     const capturedBytes = view.getUint32(offset + 8, this.#isLittleEndian);
     const recordLength = recordHeaderBytes + capturedBytes;
-    if (bytes.end - offset < recordLength) return needMore(recordLength);
+    if (bytes.end - offset < recordLength) return incompleteRecord(recordLength);
     const seconds = view.getUint32(offset, this.#isLittleEndian);
     const timeUs =
       seconds * 1e6 + Math.floor(view.getUint32(offset + 4, this.#isLittleEndian) / this.#ticksPerMicrosecond);
@@ -185,17 +190,21 @@ export const pcap: CaptureFormat = {
   format: 'nexmon',
   name: 'Nexmon (pcap)',
   open({ view, end }, offset) {
-    return end - offset >= fileHeaderBytes && magics.has(view.getUint32(offset)) ? new PcapReader() : undefined;
+    return end - offset >= fileHeaderBytes && variantsByMagic.has(view.getUint32(offset))
+      ? new PcapReader()
+      : undefined;
   },
 };
 
 // ── pcapng ──────────────────────────────────────────────────────────────────
 
 const sectionBlock = 0x0a0d0d0a;
+/** The first byte of a section's byte-order magic if the section is little-endian. */
+const littleEndianMagicByte = 0x4d;
 const interfaceBlock = 1;
 /** Packet block types: enhanced (current), obsolete (written until 2012) and simple (no timestamp or interface). */
 const packetBlock = 6;
-const oldPacketBlock = 2;
+const obsoletePacketBlock = 2;
 const simplePacketBlock = 3;
 /** Size of the fixed block fields: the type, the length, and the trailing copy of the length. */
 const blockOverheadBytes = 12;
@@ -223,8 +232,8 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
   /** Accepts only known block types, because a search after damage may find data that looks like a block. */
   isRecordStart({ view }: CaptureBytes, offset: number): boolean {
     const type = view.getUint32(offset, this.#isLittleEndian);
-    const isKnown = type === sectionBlock || (type > 0 && type <= 10);
-    return isKnown && this.#isValidLength(view.getUint32(offset + 4, this.#isLittleEndian), packetBytesMax + 1024);
+    const isKnownType = type === sectionBlock || (type > 0 && type <= 10);
+    return isKnownType && this.#isValidLength(view.getUint32(offset + 4, this.#isLittleEndian), packetBytesMax + 1024);
   }
 
   #isValidLength(length: number, max: number): boolean {
@@ -232,42 +241,42 @@ class PcapngReader extends PacketReader implements CaptureRecordReader {
   }
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
-    if (bytes.end - offset < blockOverheadBytes) return needMore(blockOverheadBytes);
+    if (bytes.end - offset < blockOverheadBytes) return incompleteRecord(blockOverheadBytes);
     const { view } = bytes;
     if (view.getUint32(offset) === sectionBlock) {
-      this.#isLittleEndian = view.getUint8(offset + 8) === 0x4d;
+      this.#isLittleEndian = view.getUint8(offset + 8) === littleEndianMagicByte;
       this.#interfaces = [];
     }
     const recordLength = view.getUint32(offset + 4, this.#isLittleEndian);
     if (!this.#isValidLength(recordLength, otherBlockBytesMax)) return lostSync('no block');
-    if (bytes.end - offset < recordLength) return needMore(recordLength);
+    if (bytes.end - offset < recordLength) return incompleteRecord(recordLength);
     if (view.getUint32(offset + recordLength - 4, this.#isLittleEndian) !== recordLength) return lostSync('no block');
     const type = view.getUint32(offset, this.#isLittleEndian);
     if (type === interfaceBlock && recordLength >= 20) this.#addInterface(view, offset, recordLength);
     if (type === sectionBlock || type === interfaceBlock)
       return { ...headerRecord(recordLength), headerPart: type === sectionBlock ? 'first' : 'next' };
     if (type === simplePacketBlock && recordLength >= 16) return this.#readSimplePacket(bytes, offset, recordLength);
-    const isPacket = (type === packetBlock || type === oldPacketBlock) && recordLength >= 32;
+    const isPacket = (type === packetBlock || type === obsoletePacketBlock) && recordLength >= 32;
     return isPacket
-      ? this.#readBlock(bytes, offset, recordLength, type === oldPacketBlock)
+      ? this.#readBlock(bytes, offset, recordLength, type === obsoletePacketBlock)
       : headerRecord(recordLength);
   }
 
   #addInterface(view: DataView, offset: number, recordLength: number): void {
     let ticksPerMicrosecond = 1;
     let offsetSeconds = 0;
-    for (let option = offset + 16; option + 8 <= offset + recordLength - 4; ) {
-      const code = view.getUint16(option, this.#isLittleEndian);
-      const length = view.getUint16(option + 2, this.#isLittleEndian);
-      // if_tsresol: an exponent of 10, or of 2 if the highest bit is set.
+    for (let optionOffset = offset + 16; optionOffset + 8 <= offset + recordLength - 4; ) {
+      const code = view.getUint16(optionOffset, this.#isLittleEndian);
+      const length = view.getUint16(optionOffset + 2, this.#isLittleEndian);
+      // The if_tsresol option gives the timestamp resolution as a power of 10, or of 2 if the highest bit is set.
       if (code === 9) {
-        const power = view.getUint8(option + 4);
-        ticksPerMicrosecond = (power & 0x80 ? 2 ** (power & 0x7f) : 10 ** power) / 1e6;
+        const exponent = view.getUint8(optionOffset + 4);
+        ticksPerMicrosecond = (exponent & 0x80 ? 2 ** (exponent & 0x7f) : 10 ** exponent) / 1e6;
       }
-      // if_tsoffset: seconds to add.
-      if (code === 14 && length === 8 && option + 12 <= offset + recordLength)
-        offsetSeconds = Number(view.getBigInt64(option + 4, this.#isLittleEndian));
-      option += 4 + 4 * Math.ceil(length / 4);
+      // The if_tsoffset option gives a number of seconds to add to every timestamp.
+      if (code === 14 && length === 8 && optionOffset + 12 <= offset + recordLength)
+        offsetSeconds = Number(view.getBigInt64(optionOffset + 4, this.#isLittleEndian));
+      optionOffset += 4 + 4 * Math.ceil(length / 4);
     }
     const linkType = view.getUint16(offset + 8, this.#isLittleEndian);
     if (this.#interfaces.length < interfacesMax)
@@ -313,6 +322,6 @@ export const pcapng: CaptureFormat = {
   name: 'Nexmon (pcapng)',
   open({ view, end }, offset) {
     const isPcapng = end - offset >= blockOverheadBytes && view.getUint32(offset) === sectionBlock;
-    return isPcapng ? new PcapngReader(view.getUint8(offset + 8) === 0x4d) : undefined;
+    return isPcapng ? new PcapngReader(view.getUint8(offset + 8) === littleEndianMagicByte) : undefined;
   },
 };

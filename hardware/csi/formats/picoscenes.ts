@@ -8,16 +8,16 @@ import {
   type CaptureBytes,
   type CaptureFormat,
   type CaptureRecordReader,
-  channelOf,
   damagedRecord,
+  incompleteRecord,
   lostSync,
   measuredDbm,
-  needMore,
-  otherRecord,
+  nonCsiRecord,
   type ParsedRecord,
   pcTimeDetail,
   readSenderMac,
   readUint64,
+  wifiChannelNumber,
 } from '../records.ts';
 import { readPicoCsi, type Segment } from './picoscenesCsi.ts';
 
@@ -31,18 +31,18 @@ const segmentHeaderBytes = 7;
 /** Returns the segments of a frame and their end offset, or `undefined` if a segment extends beyond the frame. */
 const readSegments = ({ buffer, view }: CaptureBytes, offset: number, end: number) => {
   const segments: Segment[] = [];
-  let next = offset + headerBytes;
+  let segmentOffset = offset + headerBytes;
   for (let remainingSegments = view.getUint8(offset + 10); remainingSegments > 0; remainingSegments--) {
-    if (next + segmentHeaderBytes > end) return undefined;
-    const segmentEnd = next + 4 + view.getUint32(next, true);
-    const nameEnd = next + 5 + view.getUint8(next + 4);
+    if (segmentOffset + segmentHeaderBytes > end) return undefined;
+    const segmentEnd = segmentOffset + 4 + view.getUint32(segmentOffset, true);
+    const nameEnd = segmentOffset + 5 + view.getUint8(segmentOffset + 4);
     if (segmentEnd > end || nameEnd + 2 > segmentEnd) return undefined;
     // In some versions, the name length includes the terminating NUL.
-    const name = buffer.toString('latin1', next + 5, buffer[nameEnd - 1] === 0 ? nameEnd - 1 : nameEnd);
+    const name = buffer.toString('latin1', segmentOffset + 5, buffer[nameEnd - 1] === 0 ? nameEnd - 1 : nameEnd);
     segments.push({ name, version: view.getUint16(nameEnd, true), offset: nameEnd + 2, end: segmentEnd });
-    next = segmentEnd;
+    segmentOffset = segmentEnd;
   }
-  return { segments, end: next };
+  return { segments, end: segmentOffset };
 };
 
 // ── The RxSBasic segment (reception metadata)
@@ -96,9 +96,9 @@ const readReception = (view: DataView, { version, offset, end }: Segment): Recep
 const chipClockOffset = 2 + 88;
 
 const readChipClock = (view: DataView, segments: readonly Segment[]): number | undefined => {
-  const extra = segments.find(({ name }) => name === 'MVMExtra');
-  if (extra === undefined || extra.offset + chipClockOffset + 4 > extra.end) return undefined;
-  return view.getUint32(extra.offset + chipClockOffset, true) || undefined;
+  const extraSegment = segments.find(({ name }) => name === 'MVMExtra');
+  if (extraSegment === undefined || extraSegment.offset + chipClockOffset + 4 > extraSegment.end) return undefined;
+  return view.getUint32(extraSegment.offset + chipClockOffset, true) || undefined;
 };
 
 /**
@@ -107,17 +107,17 @@ const readChipClock = (view: DataView, segments: readonly Segment[]): number | u
  */
 class Timeline {
   /** The last frame that had both clocks. */
-  #clockReference: { readonly basicUs: number; readonly chipUs: number } | undefined;
+  #clockReference: { readonly receptionUs: number; readonly chipUs: number } | undefined;
   #isOnChipClock = false;
 
-  timeOf(basicUs: number | undefined, chipUs: number | undefined): number | undefined {
-    if (chipUs === undefined) return basicUs;
-    if (basicUs !== undefined && !this.#isOnChipClock) this.#clockReference = { basicUs, chipUs };
+  toCaptureTimeUs(receptionUs: number | undefined, chipUs: number | undefined): number | undefined {
+    if (chipUs === undefined) return receptionUs;
+    if (receptionUs !== undefined && !this.#isOnChipClock) this.#clockReference = { receptionUs, chipUs };
     this.#isOnChipClock = this.#clockReference === undefined;
-    // The chip clock wraps at 32 bits.
+    // The chip clock wraps at 32 bits, so the difference is taken modulo 2³².
     return this.#clockReference === undefined
       ? chipUs
-      : this.#clockReference.basicUs + ((chipUs - this.#clockReference.chipUs) >>> 0);
+      : this.#clockReference.receptionUs + ((chipUs - this.#clockReference.chipUs) >>> 0);
   }
 }
 
@@ -130,7 +130,7 @@ interface CaptureState {
 const readFrame = (
   bytes: CaptureBytes,
   segments: readonly Segment[],
-  packet: number,
+  packetOffset: number,
   end: number,
   state: CaptureState,
 ) => {
@@ -143,14 +143,14 @@ const readFrame = (
   const reception = basicSegment && readReception(view, basicSegment);
   if (basicSegment !== undefined && reception === undefined) return 'unknown version of RxSBasic';
   state.device = measurement.device;
-  const basicUs = reception?.ticks ? Math.floor(reception.ticks / measurement.ticksPerMicrosecond) : undefined;
+  const receptionUs = reception?.ticks ? Math.floor(reception.ticks / measurement.ticksPerMicrosecond) : undefined;
   return csiFrame({
     format: 'picoscenes',
-    timeUs: state.timeline.timeOf(basicUs, readChipClock(view, segments)),
-    sender: readSenderMac(buffer, packet, end),
+    timeUs: state.timeline.toCaptureTimeUs(receptionUs, readChipClock(view, segments)),
+    sender: readSenderMac(buffer, packetOffset, end),
     rssiDbm: reception?.rssiDbm,
     noiseDbm: reception?.noiseDbm,
-    channel: channelOf(measurement.carrierHz / 1e6),
+    channel: wifiChannelNumber(measurement.carrierHz / 1e6),
     bandwidthMhz: measurement.bandwidthMhz,
     receivers: measurement.receivers,
     transmitters: measurement.transmitters,
@@ -165,7 +165,7 @@ const readFrame = (
   });
 };
 
-class PicoReader implements CaptureRecordReader {
+class PicoScenesReader implements CaptureRecordReader {
   readonly headerBytes = headerBytes;
   readonly #state: CaptureState = { timeline: new Timeline(), device: undefined };
 
@@ -174,34 +174,34 @@ class PicoReader implements CaptureRecordReader {
   }
 
   read(bytes: CaptureBytes, offset: number): ParsedRecord {
-    if (bytes.end - offset < headerBytes) return needMore(headerBytes);
+    if (bytes.end - offset < headerBytes) return incompleteRecord(headerBytes);
     const recordBytes = 4 + bytes.view.getUint32(offset, true);
     if (!this.isRecordStart(bytes, offset) || recordBytes > frameBytesMax) return lostSync('no frame');
-    if (bytes.end - offset < recordBytes) return needMore(recordBytes);
+    if (bytes.end - offset < recordBytes) return incompleteRecord(recordBytes);
     const segmentList = readSegments(bytes, offset, offset + recordBytes);
     if (segmentList === undefined) return lostSync('segments reach beyond the frame');
     // If no frame follows, the length may be damaged. In that case skip only the segments, so that no valid frame is
     // lost.
-    const isFollowed =
+    const isFollowedByFrame =
       bytes.end - offset < recordBytes + headerBytes || this.isRecordStart(bytes, offset + recordBytes);
-    const consumedBytes = isFollowed ? recordBytes : segmentList.end - offset;
+    const consumedBytes = isFollowedByFrame ? recordBytes : segmentList.end - offset;
     const frame = readFrame(bytes, segmentList.segments, segmentList.end, offset + recordBytes, this.#state);
-    if (frame === undefined) return otherRecord(consumedBytes);
+    if (frame === undefined) return nonCsiRecord(consumedBytes);
     return typeof frame === 'string'
       ? damagedRecord(consumedBytes, frame)
       : { kind: 'frame', bytes: consumedBytes, frame };
   }
 }
 
-/** Used only to recognise the format. */
-const detectionReader = new PicoReader();
+/** A reader that is used only to test whether a file has this format. */
+const detectionReader = new PicoScenesReader();
 
 export const picoscenes: CaptureFormat = {
   format: 'picoscenes',
   name: 'PicoScenes',
   open(bytes, offset) {
     return bytes.end - offset >= headerBytes && detectionReader.isRecordStart(bytes, offset)
-      ? new PicoReader()
+      ? new PicoScenesReader()
       : undefined;
   },
 };

@@ -1,8 +1,12 @@
+/**
+ * Parses the `CSI` segment of a PicoScenes frame. It has a versioned header, followed by the channel values in the
+ * native format of the device: Atheros, Intel 5300, Intel AX or a software-defined radio (SDR).
+ */
 import { type CaptureBytes, readUint64 } from '../records.ts';
 import { intelTones20Mhz, intelTones40Mhz, usedTonesForCount } from '../tones.ts';
 import { atherosCsiBytes, readTenBitCsi } from './atheros.ts';
 import { readInt16Pairs } from './feitcsi.ts';
-import { intelCsiBytes, readGroups } from './intel5300.ts';
+import { intelCsiBytes, readIntelCsi } from './intel5300.ts';
 
 export interface Segment {
   readonly name: string;
@@ -43,7 +47,7 @@ interface CsiHeader {
   readonly receivers: number;
   readonly antennas: number;
   readonly toneOffset: number;
-  /** Start and length of the numbers. */
+  /** The byte offset at which the CSI values start. `bytes` is their length. */
   readonly offset: number;
   readonly bytes: number;
 }
@@ -63,17 +67,17 @@ interface PicoCsi {
 
 const readCsiHeader = (view: DataView, offset: number, version: number, bytes: number): CsiHeader => {
   const firmwareBytes = version >= 4 ? 1 : 0;
-  const from = offset + firmwareBytes;
+  const fieldsOffset = offset + firmwareBytes;
   const end = offset + bytes;
-  const countsBase = from + (version >= secondCarrierVersionMin ? secondCarrierBytes : 0);
+  const countsOffset = fieldsOffset + (version >= secondCarrierVersionMin ? secondCarrierBytes : 0);
   return {
     device: view.getUint16(offset, true),
-    modulation: modulations[view.getInt8(from + 2)] ?? 'unknown',
-    bandwidthMhz: view.getUint16(from + 3, true),
-    carrierHz: readUint64(view, from + 5, true),
-    toneCount: view.getUint16(countsBase + 25, true),
-    transmitters: view.getUint8(countsBase + 27),
-    receivers: view.getUint8(countsBase + 28),
+    modulation: modulations[view.getInt8(fieldsOffset + 2)] ?? 'unknown',
+    bandwidthMhz: view.getUint16(fieldsOffset + 3, true),
+    carrierHz: readUint64(view, fieldsOffset + 5, true),
+    toneCount: view.getUint16(countsOffset + 25, true),
+    transmitters: view.getUint8(countsOffset + 27),
+    receivers: view.getUint8(countsOffset + 28),
     antennas: view.getUint8(end - (version === 1 ? 5 : 7)),
     toneOffset: version === 1 ? 0 : view.getInt16(end - 6, true),
     offset: end,
@@ -87,10 +91,13 @@ interface CsiValues {
   readonly csi: Float64Array;
 }
 
-/** Reads the numbers of a device; `undefined` if there are too few. */
+/** Reads the CSI values in one device's format. Returns `undefined` if they are incomplete. */
 type CsiValuesReader = (view: DataView, header: CsiHeader, buffer: Buffer) => CsiValues | undefined;
 
-/** The data may contain extra sounding streams, which the header does not count. */
+/**
+ * Reads Atheros values. The transmitter count is derived from the length, because the header omits extra sounding
+ * streams.
+ */
 const readAtheros: CsiValuesReader = (view, { offset, bytes, toneCount, receivers }) => {
   const transmitters = Math.floor(bytes / atherosCsiBytes(toneCount, receivers));
   if (transmitters < 1 || transmitters > chainsMax) return undefined;
@@ -101,34 +108,43 @@ const readAtheros: CsiValuesReader = (view, { offset, bytes, toneCount, receiver
   };
 };
 
-const readIntel: CsiValuesReader = (view, { offset, bytes, receivers, antennas, bandwidthMhz }) => {
+const readIntel5300: CsiValuesReader = (view, { offset, bytes, receivers, antennas, bandwidthMhz }) => {
   const transmitters = Math.floor((bytes - 12) / 60 / receivers);
   if (receivers > 3 || transmitters < 1 || transmitters > chainsMax || bytes < intelCsiBytes(receivers * transmitters))
     return undefined;
   const tones = bandwidthMhz === 40 ? intelTones40Mhz : intelTones20Mhz;
-  return { transmitters, tones, csi: readGroups(view, offset, receivers, transmitters, antennas) };
+  return { transmitters, tones, csi: readIntelCsi(view, offset, receivers, transmitters, antennas) };
 };
 
-const readAx: CsiValuesReader = (_view, { offset, bytes, toneCount, receivers, transmitters, modulation }, buffer) => {
-  const pairs = receivers * transmitters;
-  if (bytes < 4 * toneCount * pairs) return undefined;
-  const csi = readInt16Pairs(buffer, offset, { tones: toneCount, pairs, modulation, isImaginaryFirst: true });
-  return { transmitters, tones: usedTonesForCount(csi.length / 2 / pairs, modulation === 'VHT'), csi };
+const readIntelAx: CsiValuesReader = (
+  _view,
+  { offset, bytes, toneCount, receivers, transmitters, modulation },
+  buffer,
+) => {
+  const antennaPairs = receivers * transmitters;
+  if (bytes < 4 * toneCount * antennaPairs) return undefined;
+  const csi = readInt16Pairs(buffer, offset, {
+    tones: toneCount,
+    pairs: antennaPairs,
+    modulation,
+    isImaginaryFirst: true,
+  });
+  return { transmitters, tones: usedTonesForCount(csi.length / 2 / antennaPairs, modulation === 'VHT'), csi };
 };
 
 /** Reads the header of a matrix: "BB", version, number of dimensions, their sizes, and the number format. */
-const readMatrix = (view: DataView, offset: number, end: number) => {
+const readMatrixHeader = (view: DataView, offset: number, end: number) => {
   const dimensions = view.getUint8(offset + 4);
-  const sizeBytes = view.getUint8(offset + 3) === 0x31 ? 4 : 8;
+  const sizeBytes = view.getUint8(offset + 3) === '1'.charCodeAt(0) ? 4 : 8;
   const typeOffset = offset + 5 + dimensions * sizeBytes;
   if (view.getUint16(offset) !== 0x4242 || dimensions < 1 || dimensions > 4 || typeOffset + 4 > end) return undefined;
   const sizes = Array.from({ length: 4 }, (_, i) =>
     i < dimensions ? view.getUint32(offset + 5 + i * sizeBytes, true) : 1,
   );
   const bits = view.getUint8(typeOffset + 2);
-  const isComplex = view.getUint8(typeOffset) === 0x43;
+  const isComplex = view.getUint8(typeOffset) === 'C'.charCodeAt(0);
   return isComplex && (bits === 64 || bits === 32)
-    ? { sizes, bits, isRowMajor: view.getUint8(typeOffset + 3) === 0x52, offset: typeOffset + 4 }
+    ? { sizes, bits, isRowMajor: view.getUint8(typeOffset + 3) === 'R'.charCodeAt(0), offset: typeOffset + 4 }
     : undefined;
 };
 
@@ -137,7 +153,7 @@ const readSdr: CsiValuesReader = (
   { offset, bytes, toneCount, receivers, transmitters: declaredTransmitters },
 ) => {
   const end = offset + bytes;
-  const matrix = 2 * toneCount + 5 > bytes ? undefined : readMatrix(view, offset + 2 * toneCount, end);
+  const matrix = 2 * toneCount + 5 > bytes ? undefined : readMatrixHeader(view, offset + 2 * toneCount, end);
   if (matrix === undefined) return undefined;
   const [tones = 0, transmitters = 0, receiverCount = 0, measurements = 0] = matrix.sizes;
   const valueBytes = matrix.bits / 4;
@@ -180,16 +196,16 @@ interface Device {
   readonly name: string;
   readonly read: CsiValuesReader;
   /** Returns the length of its values for a number of tones and antenna pairs. */
-  readonly csiBytes?: (tones: number, pairs: number) => number;
+  readonly csiBytes?: (tones: number, antennaPairs: number) => number;
 }
 
-const axCsiBytes = (tones: number, pairs: number): number => 4 * tones * pairs;
+const axCsiBytes = (tones: number, antennaPairs: number): number => 4 * tones * antennaPairs;
 
 const devices: ReadonlyMap<number, Device> = new Map<number, Device>([
   [0x9300, { name: 'QCA9300', read: readAtheros, csiBytes: atherosCsiBytes }],
-  [0x5300, { name: 'IWL5300', read: readIntel, csiBytes: (_, pairs) => intelCsiBytes(pairs) }],
-  [0x2000, { name: 'AX200', read: readAx, csiBytes: axCsiBytes }],
-  [0x2100, { name: 'AX210', read: readAx, csiBytes: axCsiBytes }],
+  [0x5300, { name: 'IWL5300', read: readIntel5300, csiBytes: (_, antennaPairs) => intelCsiBytes(antennaPairs) }],
+  [0x2000, { name: 'AX200', read: readIntelAx, csiBytes: axCsiBytes }],
+  [0x2100, { name: 'AX210', read: readIntelAx, csiBytes: axCsiBytes }],
   [0x1234, { name: 'USRP', read: readSdr }],
 ]);
 
@@ -202,8 +218,8 @@ const paddingBytesMax = 3;
  * file is accepted only if the length matches.
  */
 const matchesDevice = ({ bytes, toneCount, device, receivers, transmitters }: CsiHeader): boolean => {
-  const expected = devices.get(device)?.csiBytes?.(toneCount, receivers * transmitters) ?? bytes;
-  return Math.abs(bytes - expected) <= paddingBytesMax;
+  const expectedBytes = devices.get(device)?.csiBytes?.(toneCount, receivers * transmitters) ?? bytes;
+  return Math.abs(bytes - expectedBytes) <= paddingBytesMax;
 };
 
 const shiftTones = (tones: Int16Array, offset: number): Int16Array =>
@@ -223,9 +239,9 @@ export const readPicoCsi = (
   if (offset + bytes > end) return 'CSI is too short';
   const header = readCsiHeader(view, offset, version, bytes);
   const { toneCount, receivers, transmitters } = header;
-  const isSane =
+  const areCountsValid =
     toneCount > 0 && toneCount <= tonesMax && receivers > 0 && receivers <= chainsMax && transmitters <= chainsMax;
-  if (!isSane || transmitters < 1 || header.offset + header.bytes > end) return 'CSI is too short';
+  if (!areCountsValid || transmitters < 1 || header.offset + header.bytes > end) return 'CSI is too short';
   // An unknown device is treated as a software radio.
   const { name: device, read } = devices.get(header.device) ?? {
     name: `0x${header.device.toString(16)}`,

@@ -8,7 +8,7 @@ import type { FileMetadata } from '../../messages/change.ts';
 import { hashOf, inlineBytesMax } from '../../messages/content.ts';
 import { inlineLines, isGitInternal, tablesListSuffix } from '../../messages/gitFiles.ts';
 import { joinPath, parentOf } from '../../messages/paths.ts';
-import { losersOf } from '../../messages/versions.ts';
+import { losingVersions } from '../../messages/versions.ts';
 import type { FolderContext } from '../context.ts';
 import { type ReadPart, tryRead } from '../disk.ts';
 import { findLocalReaders } from '../history/rewinding.ts';
@@ -18,7 +18,7 @@ import type { Replica } from '../replica.ts';
 export interface ReftableConflict {
   /** The git directory, such as `site/.git`. */
   readonly directory: string;
-  /** The losing lists that still exist next to `tables.list`, by file name. */
+  /** The conflict copies of `tables.list` that still exist, each with its author and file name. */
   readonly others: readonly { readonly region: string; readonly name: string }[];
 }
 
@@ -28,7 +28,7 @@ export const describeReftableConflict = (
   { path, versions }: FileRecord,
 ): ReftableConflict | undefined => {
   if (!isGitInternal(path) || !path.endsWith(tablesListSuffix)) return undefined;
-  const losersWithCopies = losersOf(versions).filter((version) => replica.hasConflictCopy(version));
+  const losersWithCopies = losingVersions(versions).filter((version) => replica.hasConflictCopy(version));
   return {
     directory: path.slice(0, -tablesListSuffix.length),
     others: losersWithCopies.map((version) => ({
@@ -50,16 +50,19 @@ export const restoreListedTables = async (context: FolderContext): Promise<void>
     }
 };
 
-const readLastContent = (context: FolderContext, { disk: onDisk, path }: FileRecord): FileMetadata | undefined => {
-  if (onDisk?.kind !== 'file') {
+const readLastContent = (context: FolderContext, { disk: diskRecord, path }: FileRecord): FileMetadata | undefined => {
+  if (diskRecord?.kind !== 'file') {
     const lastVersion = context.replica.history.list(path, 1)[0]?.file;
     return lastVersion && withInlineContent(lastVersion, findLocalReaders(context, lastVersion));
   }
-  const { clock: _clock, isIgnored: _isIgnored, stamp: _stamp, ...file } = onDisk;
+  const { clock: _clock, isIgnored: _isIgnored, stamp: _stamp, ...file } = diskRecord;
   return withInlineContent({ ...file, path }, [(offset, length) => context.disk.read(path, offset, length)]);
 };
 
-/** Inlines the content of a small file, as its change requires. */
+/**
+ * Adds a small file's content to its metadata, because changes carry small files inline. Returns undefined if the
+ * content is unavailable.
+ */
 const withInlineContent = (file: FileMetadata, [read]: readonly ReadPart[]): FileMetadata | undefined => {
   if (read === undefined) return undefined;
   if (file.size > inlineBytesMax) return file;

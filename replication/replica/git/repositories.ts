@@ -3,10 +3,10 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import type { ChangeEvent } from '../../messages/change.ts';
 import { hashOf, pieceBytes } from '../../messages/content.ts';
 import { isGitBranch, parentOf, pathProblem, repositoryOf } from '../../messages/paths.ts';
-import { losersOf } from '../../messages/versions.ts';
+import { losingVersions } from '../../messages/versions.ts';
 import type { FolderContext } from '../context.ts';
 import { type Disk, type TargetFile, tryRead } from '../disk.ts';
-import { makeParents } from '../history/retention.ts';
+import { createParentDirectories } from '../history/retention.ts';
 import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
 
@@ -24,7 +24,7 @@ export interface BranchConflict {
 }
 
 const headsPrefix = 'refs/heads/';
-const branchOf = (path: string): string => path.slice(path.indexOf(headsPrefix) + headsPrefix.length);
+const branchNameFromPath = (path: string): string => path.slice(path.indexOf(headsPrefix) + headsPrefix.length);
 
 /** Describes a branch conflict. Returns undefined if the path is not a branch. */
 export const describeBranchConflict = (
@@ -35,12 +35,12 @@ export const describeBranchConflict = (
   const repository = path.slice(0, path.indexOf(`/${headsPrefix}`));
   const revisionName = (version: ChangeEvent): string =>
     replica.hasConflictCopy(version)
-      ? branchOf(replica.conflictCopyPathOf(version))
+      ? branchNameFromPath(replica.conflictCopyPathOf(version))
       : new TextDecoder().decode(version.file.data).trim();
-  const losers = losersOf(versions).filter(({ file }) => file.kind === 'file');
+  const losers = losingVersions(versions).filter(({ file }) => file.kind === 'file');
   return {
     repository: /(?:^|\/)\.git$/.test(repository) ? parentOf(repository) : repository,
-    branch: branchOf(path),
+    branch: branchNameFromPath(path),
     others: losers.map((loser) => ({ region: loser.region, name: revisionName(loser) })),
   };
 };
@@ -73,8 +73,8 @@ const wasPackedLocally = (record: FileRecord | undefined, packedRefs: Uint8Array
  * `packed-refs`. Git prunes only refs that match `packed-refs`, so if any other ref disappears, the repository is being
  * deleted.
  */
-const wasPrunedLocally = (branch: FileRecord | undefined, text: Uint8Array): boolean =>
-  branch?.disk?.hash === hashOf(text) && branch.versions[0].file.kind !== 'deleted';
+const wasPrunedLocally = (branch: FileRecord | undefined, refContent: Uint8Array): boolean =>
+  branch?.disk?.hash === hashOf(refContent) && branch.versions[0].file.kind !== 'deleted';
 
 /**
  * Writes a loose ref. Returns false on failure, because a full disk or a case collision (`Fix` and `fix` on macOS) must
@@ -83,17 +83,18 @@ const wasPrunedLocally = (branch: FileRecord | undefined, text: Uint8Array): boo
 const writeLooseRef = async (
   disk: Disk,
   targetFile: TargetFile,
-  text: Uint8Array,
-  isCurrent: () => boolean,
+  refContent: Uint8Array,
+  isPackedRefsUnchanged: () => boolean,
 ): Promise<boolean> => {
   try {
-    await disk.stage(stagedRefFileName, 0, text);
+    await disk.stage(stagedRefFileName, 0, refContent);
     return (
-      isCurrent() &&
-      makeParents(disk, targetFile.path) &&
+      isPackedRefsUnchanged() &&
+      createParentDirectories(disk, targetFile.path) &&
       disk.install(targetFile, stagedRefFileName, undefined) !== undefined
     );
   } catch {
+    // The branch is still in `packed-refs`, so the repository remains valid without the loose ref.
     return false;
   } finally {
     disk.dropStaged(stagedRefFileName);
@@ -118,16 +119,16 @@ export const unpackBranches = async (
   const isPackedLocally = wasPackedLocally(records.file(packedRefsPath), bytes);
   // Stop if `packed-refs` changes, because a branch may have been deleted. A ref that git has just written is never
   // overwritten.
-  const isCurrent = (): boolean => disk.stat(packedRefsPath)?.stamp === packedRefsEntry.stamp;
-  const unpacked: string[] = [];
+  const isPackedRefsUnchanged = (): boolean => disk.stat(packedRefsPath)?.stamp === packedRefsEntry.stamp;
+  const unpackedPaths: string[] = [];
   for (const [, commit, name] of new TextDecoder().decode(bytes).matchAll(packedBranchPattern)) {
     const path = `${repository}/${name}`;
-    const text = utf8(`${commit}\n`);
-    if (pathProblem(path) !== undefined || disk.isIgnored(path, false) || !disk.isGone(path)) continue;
-    if (!isPackedLocally && !wasPrunedLocally(records.file(path), text)) continue;
+    const refContent = utf8(`${commit}\n`);
+    if (pathProblem(path) !== undefined || disk.isIgnored(path, false) || !disk.isDeleted(path)) continue;
+    if (!isPackedLocally && !wasPrunedLocally(records.file(path), refContent)) continue;
     const targetFile = { path, modifiedMs: packedRefsEntry.modifiedMs, isExecutable: false, stamp: undefined };
-    if (await writeLooseRef(disk, targetFile, text, isCurrent)) unpacked.push(path);
-    else if (!isCurrent()) break;
+    if (await writeLooseRef(disk, targetFile, refContent, isPackedRefsUnchanged)) unpackedPaths.push(path);
+    else if (!isPackedRefsUnchanged()) break;
   }
-  return unpacked;
+  return unpackedPaths;
 };

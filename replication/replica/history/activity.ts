@@ -19,7 +19,7 @@ export interface FolderActivity {
 const groupGapMs = 600_000;
 const rowsMax = 1_000;
 const groupsMax = 20;
-const pathsMax = 100;
+const pathsPerGroupMax = 100;
 
 type Activity = Pick<FolderActivity, 'region' | 'what' | 'atMs'> & { readonly path: string };
 
@@ -45,24 +45,34 @@ export const recentActivity = ({ history, records }: Replica): readonly FolderAc
   return groupActivities([...additions, ...modifications].sort((a, b) => b.atMs - a.atMs));
 };
 
+interface ActivityGroup {
+  readonly newestActivity: Activity;
+  readonly paths: Set<string>;
+  /** The time of the oldest activity in the group. */
+  sinceMs: number;
+}
+
 const groupActivities = (newestFirst: readonly Activity[]): readonly FolderActivity[] => {
-  const groups: { readonly first: Activity; readonly paths: Set<string>; sinceMs: number }[] = [];
+  const groups: ActivityGroup[] = [];
   for (const activity of newestFirst) {
-    const acceptsActivity = ({ first, sinceMs }: (typeof groups)[number]): boolean =>
-      first.region === activity.region && first.what === activity.what && sinceMs - activity.atMs < groupGapMs;
+    const acceptsActivity = ({ newestActivity, sinceMs }: ActivityGroup): boolean =>
+      newestActivity.region === activity.region &&
+      newestActivity.what === activity.what &&
+      sinceMs - activity.atMs < groupGapMs;
     const group = groups.findLast(acceptsActivity);
     if (group === undefined && groups.length === groupsMax) break;
-    if (group === undefined) groups.push({ first: activity, paths: new Set([activity.path]), sinceMs: activity.atMs });
+    if (group === undefined)
+      groups.push({ newestActivity: activity, paths: new Set([activity.path]), sinceMs: activity.atMs });
     else {
       group.paths.add(activity.path);
       group.sinceMs = activity.atMs;
     }
   }
-  return groups.map(({ first: { atMs, region, what }, paths }) => ({
+  return groups.map(({ newestActivity: { atMs, region, what }, paths }) => ({
     region,
     what,
     atMs,
     count: paths.size,
-    paths: [...paths].slice(0, pathsMax),
+    paths: [...paths].slice(0, pathsPerGroupMax),
   }));
 };

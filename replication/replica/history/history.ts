@@ -1,4 +1,8 @@
-/** The version history of each path. Most old versions have a file in `.isochron/versions/`. */
+/**
+ * The version history of each path, stored in the `version` table. Most old versions also have a file in the archive,
+ * `.isochron/versions/`. The column `until` holds the time at which a version was replaced, and `needed` the time from
+ * which its retention period counts.
+ */
 import { decodeCbor, encodeCbor } from '../../../bus/codec.ts';
 import type { Row, SqlValue, Tables } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
@@ -6,7 +10,7 @@ import type { ChangeEvent, ChangeType, FileMetadata } from '../../messages/chang
 import { repositoryOf } from '../../messages/paths.ts';
 import { isDiskFull } from '../disk.ts';
 import { pathRangeOf } from '../pagination.ts';
-import type { DiskRecord, FileRecord, RegionRecords } from '../records.ts';
+import type { DiskRecord, FileRecord, ReplicaRecords } from '../records.ts';
 
 export interface OldVersion {
   readonly file: FileMetadata;
@@ -47,12 +51,10 @@ const toOldVersion = ([path, until, region, type, file, name, stamp]: Row): OldV
   stamp: (stamp ?? undefined) as string | undefined,
 });
 
-/**
- * Minimum interval between updates to a conflicting version's `needed` column, from which its retention period counts.
- */
+/** How often the retention period of a version is restarted, at most, while a conflict still needs that version. */
 const retentionRefreshIntervalMs = 3_600_000;
 /** Only the first version within this interval is kept, because some applications save every second. */
-const coalesceMs = 10_000;
+const coalesceWindowMs = 10_000;
 /** How long an archived file is assumed to be still open. Most applications close a file within this time. */
 const assumedOpenMs = 60_000;
 /** Maximum bytes of inlined old content stored in the database for local edits. */
@@ -61,15 +63,15 @@ const hourMs = 3_600_000;
 
 export class VersionHistory {
   readonly #tables: Tables;
-  readonly #records: RegionRecords;
+  readonly #records: ReplicaRecords;
   readonly #region: string;
   readonly #clock: Pick<Clock, 'now'>;
   /** Bytes of inlined content in the table, computed lazily. */
   #inlineBytes: number | undefined;
-  /** When the history was last thinned. */
+  /** When `thinBefore` last reduced the history to one version per hour, in Unix ms. */
   #lastThinnedMs = 0;
 
-  constructor(tables: Tables, records: RegionRecords, region: string, clock: Pick<Clock, 'now'>) {
+  constructor(tables: Tables, records: ReplicaRecords, region: string, clock: Pick<Clock, 'now'>) {
     this.#tables = tables;
     this.#records = records;
     this.#region = region;
@@ -88,7 +90,7 @@ export class VersionHistory {
     const record = this.#records.file(path);
     // Attribute the replacement to the pending remote change, if there is one. Otherwise the user is restoring an older
     // version.
-    const replacingChange = record !== undefined && record.writing !== 'done' ? record.versions[0] : undefined;
+    const replacingChange = record !== undefined && record.writeState !== 'done' ? record.versions[0] : undefined;
     const type = replacingChange?.file.kind === 'deleted' ? 'DELETE' : 'UPDATE';
     const file = toFileMetadata(path, record?.disk) ?? {
       path,
@@ -117,7 +119,7 @@ export class VersionHistory {
     // Skip the version if a restore has already archived it, or if another one was recorded moments ago.
     const sql = 'SELECT 1 FROM version WHERE path = ? AND until > ? AND (hash = ? OR (name IS NULL AND ?))';
     const isEdit = type === 'DELETE' ? 0 : 1;
-    if (this.#tables.row(sql, path, this.nowMs - coalesceMs, file.hash, isEdit) !== undefined) return;
+    if (this.#tables.row(sql, path, this.nowMs - coalesceWindowMs, file.hash, isEdit) !== undefined) return;
     const data = versions.find((version) => version.file.hash === file.hash)?.file.data;
     this.#inlineBytes ??= Number(
       this.#tables.row('SELECT sum(length(file)) FROM version WHERE name IS NULL')?.[0] ?? 0,
@@ -185,13 +187,16 @@ export class VersionHistory {
     return this.#queryVersions('name = ?', name)[0];
   }
 
-  /** Returns the stamps of all archived files by name, which is ten times faster than querying each one. */
-  stamps(): Map<string, string> {
+  /**
+   * Returns the recorded size and mtime of every archived file, by name. This is ten times faster than a query per
+   * file.
+   */
+  archivedStamps(): Map<string, string> {
     const rows = this.#tables.rows('SELECT name, stamp FROM version WHERE name IS NOT NULL');
     return new Map(rows.map(([name, stamp]) => [name as string, stamp as string]));
   }
 
-  /** Returns the stamps of recently archived files. */
+  /** Returns the recorded size and mtime of the files archived so recently that they may still be open, by name. */
   recentStamps(): Map<string, string> {
     const sql = 'SELECT name, stamp FROM version WHERE needed > ? AND name IS NOT NULL';
     return new Map(
@@ -206,11 +211,11 @@ export class VersionHistory {
 
   /**
    * Returns the old versions of a file, or of all files in a directory, newest first. Only paths that contain all of
-   * `words` are included. Git's internal files change with every commit, so they are omitted unless `path` is inside a
+   * `searchText` are included. Git's internal files change with every commit, so they are omitted unless `path` is inside a
    * git directory.
    */
-  list(path: string, limit: number, words = ''): readonly OldVersion[] {
-    const searchWords = words.split(/\s+/).filter((word) => word !== '');
+  list(path: string, limit: number, searchText = ''): readonly OldVersion[] {
+    const searchWords = searchText.split(/\s+/).filter((word) => word !== '');
     const wordFilters = searchWords.map(() => 'AND instr(lower(path), lower(?)) > 0').join(' ');
     const isInGitDirectory = repositoryOf(`${path}/`) !== undefined;
     const gitFilter = isInGitDirectory ? '' : "AND path NOT LIKE '%.git/%'";

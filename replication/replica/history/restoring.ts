@@ -9,16 +9,16 @@ import { pathProblem } from '../../messages/paths.ts';
 import type { Coordinator } from '../../server/coordinator.ts';
 import { copyToStaging, tryRead } from '../disk.ts';
 import { Yielder } from '../yielder.ts';
-import { makeParents } from './retention.ts';
+import { createParentDirectories } from './retention.ts';
 import {
   archiveNewerFiles,
+  buildPointInTimeView,
   destinationPathOf,
   findLocalReaders,
   hashFileOnDisk,
   type RestoreContext,
   type RestoreRequest,
   type TaskContext,
-  viewAtTime,
 } from './rewinding.ts';
 
 export interface RestoreResult {
@@ -46,8 +46,8 @@ export const restoreVersions = async (
   const { clock, signal } = context;
   const { atMs, path } = request;
   const yielder = new Yielder(clock, signal);
-  const { files, later } = await viewAtTime(restoreContext, request, yielder);
-  if (files.length + later.length === 0)
+  const { files, later: newerFiles } = await buildPointInTimeView(restoreContext, request, yielder);
+  if (files.length + newerFiles.length === 0)
     throw new ReplicationError('VERSION_UNKNOWN', explainNoVersion(restoreContext, path));
   const result = {
     restored: [] as string[],
@@ -78,9 +78,11 @@ export const restoreVersions = async (
     await Promise.all(batch.map(tryRestore));
     await restoreContext.disk.flush();
   }
-  if (request.removeLater === true) result.removed = await archiveNewerFiles(restoreContext, later, yielder);
-  const removed = new Set(result.removed);
-  result.newer = later.filter((file) => file.kind !== 'folder' && !removed.has(file.path)).map((file) => file.path);
+  if (request.removeLater === true) result.removed = await archiveNewerFiles(restoreContext, newerFiles, yielder);
+  const removedPaths = new Set(result.removed);
+  result.newer = newerFiles
+    .filter((file) => file.kind !== 'folder' && !removedPaths.has(file.path))
+    .map((file) => file.path);
   if (missingFiles.length > 0) await requestDownloads(restoreContext, missingFiles, result, context);
   return result;
 };
@@ -110,8 +112,9 @@ const restoreFile = async (
     if (currentHash === file.hash && entry?.isExecutable === file.isExecutable) return 'same';
     const stagedName = await stageLocalContent(restoreContext, file, yielder);
     if (stagedName === undefined) return 'missing';
-    if (!makeParents(disk, path)) throw new Error('its folder has been replaced by a file');
-    // The stamp check is atomic with the replacement. A concurrent edit is preserved and causes a retry.
+    if (!createParentDirectories(disk, path)) throw new Error('its folder has been replaced by a file');
+    // `install` replaces the file only if it is unchanged since `stat`, so a concurrent edit is preserved and causes a
+    // retry.
     const isStateKnown = entry === undefined || currentHash !== undefined;
     const installedEntry = isStateKnown
       ? disk.install({ ...file, path, stamp: entry?.stamp }, stagedName, currentHash)
@@ -155,7 +158,8 @@ export const loadContent = async (
     .map((read) => tryRead(() => read(0, file.size)))
     .find(matchesHash);
   if (localContent !== undefined) return localContent;
-  const serverContent = await restoreContext.coordinator?.load(file.hash).catch(() => undefined);
+  // If the server is unreachable, the version is displayed without its content.
+  const serverContent = await restoreContext.coordinator?.loadBlob(file.hash).catch(() => undefined);
   return matchesHash(serverContent) ? serverContent : undefined;
 };
 
@@ -173,7 +177,7 @@ const requestDownloads = async (
   result: { readonly coming: string[]; readonly failed: { path: string; reason: string }[] },
   { clock, signal }: TaskContext,
 ): Promise<void> => {
-  const { coordinator, downloads, peers, publishRequests } = restoreContext;
+  const { coordinator, downloads, peers, publishMissingBlobs: publishRequests } = restoreContext;
   const hasNoPeers = peers === undefined || peers.size === 0;
   const pendingFiles = new Set(files);
   let reason =
@@ -181,23 +185,26 @@ const requestDownloads = async (
       ? 'its content is not on this disk; retry while isochron replicate is running'
       : 'its content is not on this disk, and no other computer has sent it';
   try {
-    for (let endMs = clock.elapsed() + peerUploadTimeoutMs, lastPieceCount = 0; coordinator !== undefined; ) {
-      const scheduledPaths = await scheduleAvailable(restoreContext, coordinator, pendingFiles);
+    let deadlineMs = clock.elapsed() + peerUploadTimeoutMs;
+    let lastPieceCount = 0;
+    while (coordinator !== undefined) {
+      const scheduledPaths = await scheduleAvailableDownloads(restoreContext, coordinator, pendingFiles);
       result.coming.push(...scheduledPaths);
       const pieceCount = countUploadedPieces(restoreContext);
-      if (scheduledPaths.length > 0 || pieceCount !== lastPieceCount) endMs = clock.elapsed() + peerUploadTimeoutMs;
+      if (scheduledPaths.length > 0 || pieceCount !== lastPieceCount)
+        deadlineMs = clock.elapsed() + peerUploadTimeoutMs;
       lastPieceCount = pieceCount;
-      if (pendingFiles.size === 0 || hasNoPeers || clock.elapsed() > endMs) break;
+      if (pendingFiles.size === 0 || hasNoPeers || clock.elapsed() > deadlineMs) break;
       publishRequests?.();
       await delay(clock, retryMs, signal);
     }
   } catch (error) {
     signal.throwIfAborted();
-    // Files that were available locally have been restored regardless.
+    // Report the error only for the pending files. Those that were available locally have already been restored.
     reason = `its content is not on this disk, and ${simplifyErrorText(errorText(error))}`;
   } finally {
     // Withdraw the requests, or other replicas would keep trying to serve them.
-    for (const { hash } of pendingFiles) downloads?.missing.delete(hash);
+    for (const { hash } of pendingFiles) downloads?.missingBlobs.delete(hash);
   }
   result.failed.push(...[...pendingFiles].map(({ path }) => ({ path, reason })));
 };
@@ -206,19 +213,19 @@ const requestDownloads = async (
  * Schedules the files that the server has, removes them from `pendingFiles` and returns their paths. The rest are
  * requested from other replicas.
  */
-const scheduleAvailable = async (
+const scheduleAvailableDownloads = async (
   { downloads, replica }: RestoreContext,
   coordinator: Coordinator,
   pendingFiles: Set<FileMetadata>,
 ): Promise<readonly string[]> => {
   const scheduledPaths: string[] = [];
   for (const file of pendingFiles) {
-    downloads?.missing.set(file.hash, file.size);
-    if (!(await coordinator.has(file.hash))) continue;
-    downloads?.missing.delete(file.hash);
+    downloads?.missingBlobs.set(file.hash, file.size);
+    if (!(await coordinator.touchBlob(file.hash))) continue;
+    downloads?.missingBlobs.delete(file.hash);
     pendingFiles.delete(file);
     // Small files must be inlined in their change.
-    const data = file.size > inlineBytesMax ? undefined : await coordinator.load(file.hash);
+    const data = file.size > inlineBytesMax ? undefined : await coordinator.loadBlob(file.hash);
     await replica.tables.write(() => replica.overrideVersions(data === undefined ? file : { ...file, data }));
     scheduledPaths.push(file.path);
   }
@@ -230,5 +237,5 @@ const scheduleAvailable = async (
  */
 const countUploadedPieces = ({ downloads }: RestoreContext): number =>
   [...(downloads?.incoming.values() ?? [])]
-    .filter(({ file }) => downloads?.missing.has(file.hash))
+    .filter(({ file }) => downloads?.missingBlobs.has(file.hash))
     .reduce((sum, { hashes }) => sum + hashes.length, 0);

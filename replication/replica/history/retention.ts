@@ -6,6 +6,9 @@
  * fill that with one file, so versions older than a day are thinned to one per hour, and to one per day when space runs
  * out. Versions younger than a day are evicted only when the disk is full, because most accidental deletions are
  * noticed within a day.
+ *
+ * A *late write* is a write to a file after it was archived. It is detected by a changed *stamp* (size and mtime), and
+ * the file is then moved back into the folder as a conflict copy.
  */
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { parentOf } from '../../messages/paths.ts';
@@ -42,18 +45,18 @@ export const maintainArchive = async (
 ): Promise<void> => {
   const { disk, replica } = context;
   const yielder = new Yielder(world.clock, signal);
-  const stamps = replica.history.stamps();
+  const stamps = replica.history.archivedStamps();
   for (const name of disk.archive.names()) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     await recoverLateWrite(world, context, name, stamps.get(name), report, yielder);
     stamps.delete(name);
   }
-  // These files were deleted manually, or the process was killed between writing the row and the file.
+  // Remove the rows that have no file. The file was deleted manually, or the process was killed before it was archived.
   for (const name of stamps.keys()) if (disk.archive.stat(name) === undefined) replica.history.remove(name);
   await expireVersions(context, yielder);
 };
 
-/** Recovers late writes, checking only recently archived files. Most late writes happen soon after archiving. */
+/** Recovers the recently archived files that an application has written to since. It is cheap enough for every scan. */
 export const recoverRecentLateWrites = async (
   world: ActorWorld,
   context: FolderContext,
@@ -62,7 +65,7 @@ export const recoverRecentLateWrites = async (
 ): Promise<void> => {
   const yielder = new Yielder(world.clock, signal);
   for (const [name, stamp] of context.replica.history.recentStamps()) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     await recoverLateWrite(world, context, name, stamp, report, yielder);
   }
 };
@@ -105,19 +108,19 @@ const ensureHistoryRow = async (
   const { history } = replica;
   const existingRow = history.findByName(name);
   if (existingRow !== undefined) return existingRow;
-  const origin = disk.archive.parseName(name);
-  const hash = origin.hash ?? (await hashArchivedFile(disk, name, yielder));
+  const parsedName = disk.archive.parseName(name);
+  const hash = parsedName.hash ?? (await hashArchivedFile(disk, name, yielder));
   const archivedFile = disk.archive.stat(name);
-  // The file has just been moved back into the folder.
+  // No row is needed if the file has left the archive in the meantime.
   if (archivedFile === undefined || hash === undefined) return undefined;
   const { isExecutable, archivedAtMs, modifiedMs, size, stamp } = archivedFile;
   const recoveredRow: OldVersion = {
-    file: { path: origin.path ?? name, kind: 'file', size, hash, modifiedMs, isExecutable },
+    file: { path: parsedName.path ?? name, kind: 'file', size, hash, modifiedMs, isExecutable },
     untilMs: Math.floor(archivedAtMs),
     region: '',
     type: '',
     name,
-    stamp: origin.stamp ?? stamp,
+    stamp: parsedName.stamp ?? stamp,
   };
   // A concurrent task may have created the row in the meantime.
   return history.findByName(name) ?? history.record(recoveredRow);
@@ -144,7 +147,7 @@ const expireVersions = async (context: FolderContext, yielder: Yielder): Promise
     ...(hasCustomRetention ? [] : history.thinBefore(yesterdayMs)),
   ];
   for (const { hash, name } of expiredVersions) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     if (!neededHashes.has(hash)) disk.archive.drop(name);
   }
   const { bytes } = history.totals();
@@ -161,7 +164,7 @@ export const evictionCandidates = async (
   const { disk, replica } = context;
   const files: OldVersion[] = [];
   for (const name of disk.archive.names()) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     const version = await ensureHistoryRow(context, name, yielder);
     if (version === undefined || version.untilMs >= beforeMs) continue;
     if (disk.archive.stat(name)?.stamp === version.stamp) files.push(version);
@@ -169,15 +172,20 @@ export const evictionCandidates = async (
   if (files.length === 0) return [];
   const neededHashes = hashesInConflict(replica);
   await addPendingWriteHashes(neededHashes, replica, yielder);
-  const evictable = files.filter(({ file }) => !neededHashes.has(file.hash)).sort((a, b) => b.untilMs - a.untilMs);
-  const laterInDay = laterVersionsOfDay(evictable, replica.history.nowMs - dayMs);
-  return [...evictable.filter((version) => !laterInDay.has(version)), ...laterInDay].map(({ file, name = '' }) => ({
-    name,
-    size: file.size,
-  }));
+  const candidates = files.filter(({ file }) => !neededHashes.has(file.hash)).sort((a, b) => b.untilMs - a.untilMs);
+  const intradayVersions = laterVersionsOfDay(candidates, replica.history.nowMs - dayMs);
+  return [...candidates.filter((version) => !intradayVersions.has(version)), ...intradayVersions].map(
+    ({ file, name = '' }) => ({
+      name,
+      size: file.size,
+    }),
+  );
 };
 
-/** Returns all but the first version of each file on each day. The state at the start of a day is the most valuable. */
+/**
+ * Returns all but the first version of each file on each day. These are evicted first, so that the state at the start
+ * of each day survives longest.
+ */
 const laterVersionsOfDay = (newestFirst: readonly OldVersion[], beforeMs: number): ReadonlySet<OldVersion> => {
   const firstVersionByDay = new Map(newestFirst.map((version) => [dailyGroupKey(version), version]));
   return new Set(
@@ -195,10 +203,10 @@ export interface EvictionCandidate {
 }
 
 /** Evicts files until this many bytes are freed. Returns false if nothing can be evicted. */
-export const evictVersions = ({ disk }: FolderContext, evictable: EvictionCandidate[], bytes: number): boolean => {
-  if (evictable.length === 0) return false;
+export const evictVersions = ({ disk }: FolderContext, candidates: EvictionCandidate[], bytes: number): boolean => {
+  if (candidates.length === 0) return false;
   for (let freedBytes = 0; freedBytes < Math.max(1, bytes); ) {
-    const oldest = evictable.pop();
+    const oldest = candidates.pop();
     if (oldest === undefined) break;
     disk.archive.evict(oldest.name);
     freedBytes += oldest.size;
@@ -217,7 +225,7 @@ const addPendingWriteHashes = async (
 ): Promise<void> => {
   for (const pendingWrites of paginate((after, limit) => records.pendingWrites(after, limit))) {
     for (const { versions } of pendingWrites) neededHashes.add(versions[0].file.hash);
-    await yielder.step();
+    await yielder.yieldIfDue();
   }
 };
 
@@ -247,17 +255,17 @@ const hashArchivedFile = (disk: Disk, name: string, yielder: Yielder): Promise<s
  * writes by the application are detected as normal changes.
  */
 const unarchiveAsCopy = (disk: Disk, name: string, path: string, region: string): string | undefined => {
-  if (!makeParents(disk, path)) return undefined;
+  if (!createParentDirectories(disk, path)) return undefined;
   for (let count = 1; ; count++) {
     const copyPath = forkCopyPath(originalPathOf(path), count === 1 ? region : `${region}-${count}`);
     if (disk.unarchive(name, copyPath)) return copyPath;
   }
 };
 
-export const makeParents = (disk: Disk, path: string): boolean => {
+export const createParentDirectories = (disk: Disk, path: string): boolean => {
   const parent = parentOf(path);
   if (parent === '') return true;
   const entry = disk.stat(parent);
   if (entry !== undefined) return entry.kind === 'folder';
-  return makeParents(disk, parent) && disk.makeFolder(parent) !== undefined;
+  return createParentDirectories(disk, parent) && disk.makeFolder(parent) !== undefined;
 };

@@ -33,7 +33,7 @@ export interface RestoreContext
   readonly replica: Replica;
   readonly disk: Disk;
   /** Makes the replica publish the list of content that it is missing. */
-  readonly publishRequests?: () => void;
+  readonly publishMissingBlobs?: () => void;
 }
 
 export interface TaskContext {
@@ -64,52 +64,55 @@ export interface PointInTimeView {
 }
 
 /** Returns the destination path of a restored file. */
-export const destinationPathOf = ({ path, to = path }: RestoreRequest, file: FileMetadata): string =>
-  path === '' ? joinPath(to, file.path) : `${to}${file.path.slice(path.length)}`;
+export const destinationPathOf = ({ path, to: destination = path }: RestoreRequest, file: FileMetadata): string =>
+  path === '' ? joinPath(destination, file.path) : `${destination}${file.path.slice(path.length)}`;
 
-export const viewAtTime = async (
+export const buildPointInTimeView = async (
   { disk, replica }: RestoreContext,
   request: RestoreRequest,
   yielder: Yielder,
 ): Promise<PointInTimeView> => {
-  const { atMs, only, path, to = path } = request;
+  const { atMs, only: requestedPaths, path, to: destination = path } = request;
   const skippedRepositories = new Set<string>();
   const isSkipped = (file: FileMetadata): boolean => {
     const repository = repositoryOf(file.path);
-    if (to !== path || repository === undefined || isWithin(path, repository)) return false;
+    if (destination !== path || repository === undefined || isWithin(path, repository)) return false;
     if (!skippedRepositories.has(repository) && disk.stat(`${repository}/HEAD`) === undefined) return false;
     skippedRepositories.add(repository);
     return true;
   };
   const oldVersions = replica.history.versionsAt(path, atMs).map(({ file }) => file);
-  const isLater = (file: FileMetadata): boolean => file.path !== path && file.modifiedMs > atMs;
-  const selectedPaths = only === undefined ? undefined : new Set(only);
+  const isNewerThanTarget = (file: FileMetadata): boolean => file.path !== path && file.modifiedMs > atMs;
+  const selectedPaths = requestedPaths === undefined ? undefined : new Set(requestedPaths);
   const changedFiles = oldVersions.filter((file) => selectedPaths?.has(file.path) !== false && !isSkipped(file));
   const unchangedRecords =
-    only === undefined
+    requestedPaths === undefined
       ? await findFilesWithoutHistory(replica, path, new Set(oldVersions.map((file) => file.path)), yielder)
       : [];
   const shareCreatedMs = unchangedRecords.some((record) => addedAtMs(record) > atMs)
     ? await findShareCreationTime(replica, yielder)
     : 0;
   const isNew = (record: FileRecord): boolean => addedAtMs(record) > atMs && atMs >= shareCreatedMs;
-  const currentFiles = (isAddedLater: boolean) =>
-    unchangedRecords.filter((record) => isNew(record) === isAddedLater).map(({ versions: [{ file }] }) => file);
+  const addedFiles = unchangedRecords.filter(isNew).map(winningFile);
+  const unchangedFiles = unchangedRecords.filter((record) => !isNew(record)).map(winningFile);
   return {
     // A restore to another destination also needs the files that have not changed.
-    files: [...changedFiles.filter((file) => !isLater(file)), ...(to === path ? [] : currentFiles(false))].filter(
-      isFile,
-    ),
-    later: [...changedFiles.filter(isLater), ...currentFiles(true)]
+    files: [
+      ...changedFiles.filter((file) => !isNewerThanTarget(file)),
+      ...(destination === path ? [] : unchangedFiles),
+    ].filter(isFile),
+    later: [...changedFiles.filter(isNewerThanTarget), ...addedFiles]
       .filter((file) => !isSkipped(file))
       .sort((a, b) => (a.path < b.path ? 1 : -1)),
     repositories: [...skippedRepositories],
   };
 };
 
+const winningFile = ({ versions: [winner] }: FileRecord): FileMetadata => winner.file;
+
 const isFile = ({ kind }: FileMetadata): boolean => kind === 'file';
 
-/** Returns the files in a directory that have no relevant old version. */
+/** Returns the records of the files below `path` that are on disk and not in `pathsWithHistory`. */
 const findFilesWithoutHistory = async (
   { records }: Replica,
   path: string,
@@ -118,7 +121,7 @@ const findFilesWithoutHistory = async (
 ): Promise<readonly FileRecord[]> => {
   const matches: FileRecord[] = [];
   for (const page of paginate((after, limit) => records.filesBelow(path, after, limit))) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     matches.push(...page.filter((record) => record.disk !== undefined && !pathsWithHistory.has(record.path)));
   }
   return matches;
@@ -128,14 +131,17 @@ const findFilesWithoutHistory = async (
 const addedAtMs = ({ versions: [winner] }: FileRecord): number =>
   winner.type === 'CREATE' ? Math.max(detectedAtMs(winner), winner.updatedAt.ms) : 0;
 
-/** Returns when the share was created. Files added at that time existed earlier, so they do not count as new. */
+/**
+ * Returns when the sync group was created. The files of its first scan existed before then, so a restore to an earlier
+ * time must not treat them as new.
+ */
 const findShareCreationTime = async ({ records }: Replica, yielder: Yielder): Promise<number> => {
-  let firstMs = Number.POSITIVE_INFINITY;
+  let earliestMs = Number.POSITIVE_INFINITY;
   for (const page of paginate((after, limit) => records.filesBelow('', after, limit))) {
-    await yielder.step();
-    for (const { versions } of page) firstMs = Math.min(firstMs, detectedAtMs(versions[0]) || firstMs);
+    await yielder.yieldIfDue();
+    for (const { versions } of page) earliestMs = Math.min(earliestMs, detectedAtMs(versions[0]) || earliestMs);
   }
-  return firstMs;
+  return earliestMs;
 };
 
 export const previewRestore = async (
@@ -145,10 +151,10 @@ export const previewRestore = async (
 ): Promise<RestorePreview> => {
   const { disk } = context;
   const yielder = new Yielder(clock, signal);
-  const { files, later, repositories } = await viewAtTime(context, request, yielder);
+  const { files, later: newerFiles, repositories } = await buildPointInTimeView(context, request, yielder);
   const preview = { missing: [] as string[], changed: [] as string[], same: 0, elsewhere: 0 };
   for (const file of files) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     const target = destinationPathOf(request, file);
     const entry = disk.stat(target);
     if (entry?.kind === 'file' && (await hashFileOnDisk(context, target, entry, yielder)) === file.hash) {
@@ -160,7 +166,7 @@ export const previewRestore = async (
   }
   return {
     ...preview,
-    later: later
+    later: newerFiles
       .filter(({ kind, path }) => kind !== 'folder' && disk.stat(path) !== undefined)
       .map((file) => file.path),
     repositories,

@@ -1,7 +1,7 @@
 /** Downloads file content to the staging area. The source is the change itself, a local copy, a peer or the server. */
 import type { Clock } from '../../../timing/clock.ts';
 import type { FileMetadata } from '../../messages/change.ts';
-import { decodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
+import { decodePieceList, hashOf, pieceBytes, releasePieceBuffer } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import { isOnline } from '../../messages/regionState.ts';
 import type { Concurrency, FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
@@ -36,11 +36,12 @@ export const runTransfer = async <T>(
   }
 };
 
-interface OrderedWork<T> {
+interface MapInOrderOptions<T> {
   /** Returns the current concurrency limit, which may change during the run. */
   readonly concurrency: () => number;
-  readonly from: number;
-  readonly to: () => number;
+  readonly startIndex: number;
+  /** Returns the exclusive end index, which may grow during the run. */
+  readonly endIndex: () => number;
   /** Whether to stop starting new work. */
   readonly shouldStop: () => boolean;
   readonly work: (index: number) => Promise<T>;
@@ -50,16 +51,17 @@ interface OrderedWork<T> {
 /** Processes pieces concurrently and delivers the results in order. The first piece is always started. */
 export const mapInOrder = async <T>({
   concurrency,
-  from,
+  startIndex,
   shouldStop,
   onResult,
-  to,
+  endIndex,
   work,
-}: OrderedWork<T>): Promise<void> => {
+}: MapInOrderOptions<T>): Promise<void> => {
   const tasks: Promise<T>[] = [];
   try {
-    for (let nextIndex = from, index = from; index < to(); index++) {
-      while (nextIndex < to() && tasks.length < concurrency() && (nextIndex === from || !shouldStop())) {
+    let nextIndex = startIndex;
+    for (let index = startIndex; index < endIndex(); index++) {
+      while (nextIndex < endIndex() && tasks.length < concurrency() && (nextIndex === startIndex || !shouldStop())) {
         const result = work(nextIndex++);
         // Avoid an unhandled rejection while an earlier piece is awaited. The error is thrown below, when this piece is
         // awaited.
@@ -100,14 +102,15 @@ export class ContentFetcher {
   async stage(file: FileMetadata): Promise<string | undefined> {
     try {
       const name = await this.#stage(file);
-      // Peers keep supplying content only for as long as this replica reports it as missing.
+      // An incomplete download stays on the list of missing blobs, because peers stop supplying content that is not
+      // listed.
       if (name === undefined) return undefined;
       this.#context.downloads.stagedPieces.delete(file.hash);
-      this.#context.downloads.missing.delete(file.hash);
+      this.#context.downloads.missingBlobs.delete(file.hash);
       return name;
     } catch (error) {
       if (error instanceof ReplicationError && error.code === 'CONTENT_MISSING')
-        this.#context.downloads.missing.set(file.hash, file.size);
+        this.#context.downloads.missingBlobs.set(file.hash, file.size);
       throw error;
     }
   }
@@ -157,9 +160,9 @@ export class ContentFetcher {
   async #stagePieces(file: FileMetadata): Promise<boolean> {
     const { hash, path } = file;
     const { disk, downloads } = this.#context;
-    const hashes = [...decodePieceList(await this.#load(hash, path))];
+    const hashes = [...decodePieceList(await this.#loadVerified(hash, path))];
     const peerOffer = [...downloads.incoming.values()].find(
-      (transfer) => transfer.from !== undefined && transfer.file.hash === hash,
+      (transfer) => transfer.sourcePeer !== undefined && transfer.file.hash === hash,
     );
     if ((await this.downloadPieces(peerOffer ?? { file, hashes })) < hashes.length) return false;
     await disk.flushStaged(hash);
@@ -167,39 +170,42 @@ export class ContentFetcher {
   }
 
   /** Downloads pieces until the time slice ends. Returns the number of pieces staged so far. */
-  async downloadPieces(incoming: IncomingFile, isReplaced = () => false): Promise<number> {
+  async downloadPieces(incomingFile: IncomingFile, isReplaced = () => false): Promise<number> {
     const { concurrency, coordinator, disk, downloads, onProgress, replica } = this.#context;
-    const { file, from, hashes, isStreaming } = incoming;
+    const { file, sourcePeer, hashes, isStreaming } = incomingFile;
     const { hash, path, size } = file;
-    const stagedHashes = isStreaming ? this.#streamedPieces(incoming) : await this.#stagedPieces(incoming);
+    const stagedHashes = isStreaming
+      ? this.#streamedPieces(incomingFile)
+      : await this.#verifyStagedPieces(incomingFile);
     downloads.stagedPieces.set(hash, stagedHashes);
     await mapInOrder({
       concurrency: () => concurrency.receiving,
-      from: stagedHashes.length,
-      to: () => hashes.length,
+      startIndex: stagedHashes.length,
+      endIndex: () => hashes.length,
       shouldStop: () => isReplaced() || this.#isOutOfTime(),
       work: async (index) => {
         disk.checkFreeSpace(pieceBytes);
         const name = hashes[index] ?? '';
         const piece = await (isStreaming
-          ? this.#fetchStreamedPiece(name, incoming)
-          : this.#fetchPiece(name, path, index * pieceBytes, from));
+          ? this.#fetchStreamedPiece(name, incomingFile)
+          : this.#fetchPiece(name, path, index * pieceBytes, sourcePeer));
         return { piece, name: isStreaming ? hashOf(piece) : name };
       },
       onResult: async ({ name, piece }, index) => {
-        await this.#yielder.step();
+        await this.#yielder.yieldIfDue();
         await disk.stage(hash, index * pieceBytes, piece);
-        releasePiece(piece);
+        releasePieceBuffer(piece);
         stagedHashes.push(name);
-        if (from !== undefined && !isStreaming) await coordinator.acknowledge?.(from, replica.region, hash, 'works');
+        if (sourcePeer !== undefined && !isStreaming)
+          await coordinator.reportToPeer?.(sourcePeer, replica.region, hash, 'pieceReceived');
         onProgress?.({ doing: 'receiving', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
       },
     });
     return stagedHashes.length;
   }
 
-  async #fetchStreamedPiece(name: string, { file: { path }, from = '' }: IncomingFile): Promise<Uint8Array> {
-    const fetchFromPeer = async () => this.#context.coordinator.fetchFromPeer?.(from, name);
+  async #fetchStreamedPiece(name: string, { file: { path }, sourcePeer = '' }: IncomingFile): Promise<Uint8Array> {
+    const fetchFromPeer = async () => this.#context.coordinator.fetchFromPeer?.(sourcePeer, name);
     const piece = await runTransfer(
       this.#context,
       this.#clock,
@@ -207,23 +213,24 @@ export class ContentFetcher {
       fetchFromPeer,
       (result) => result?.length === pieceBytes,
     );
-    if (piece === undefined) throw new ReplicationError('CONTENT_MISSING', `${path}: ${from} stopped sending the file`);
+    if (piece === undefined)
+      throw new ReplicationError('CONTENT_MISSING', `${path}: ${sourcePeer} stopped sending the file`);
     return piece;
   }
 
   /** Returns the hashes of the pieces already staged, including those from before a restart. */
-  async #stagedPieces({ file: { hash, size }, hashes }: IncomingFile): Promise<string[]> {
+  async #verifyStagedPieces({ file: { hash, size }, hashes }: IncomingFile): Promise<string[]> {
     const { disk, downloads } = this.#context;
-    if (disk.stagedBytes(hash) === 0) await this.#adoptStreamed(hash, hashes[0]);
+    if (disk.stagedBytes(hash) === 0) await this.#adoptStreamedPieces(hash, hashes[0]);
     const cachedHashes = downloads.stagedPieces.get(hash) ?? [];
     const stagedHashes: string[] = [];
     const stagedBytes = disk.stagedBytes(hash);
     const count = stagedBytes === size ? hashes.length : Math.min(hashes.length, Math.floor(stagedBytes / pieceBytes));
     for (let index = 0; index < count; index++) {
-      const name = cachedHashes[index] ?? this.#hashOfStaged(hash, index * pieceBytes);
+      const name = cachedHashes[index] ?? this.#hashStagedPiece(hash, index * pieceBytes);
       if (name !== hashes[index]) break;
       stagedHashes.push(name);
-      await this.#yielder.step();
+      await this.#yielder.yieldIfDue();
     }
     return stagedHashes;
   }
@@ -238,13 +245,13 @@ export class ContentFetcher {
   }
 
   /** Resumes from pieces that were streamed before the content hash was known. */
-  async #adoptStreamed(hash: string, firstPieceHash: string | undefined): Promise<void> {
+  async #adoptStreamedPieces(hash: string, firstPieceHash: string | undefined): Promise<void> {
     const { disk, downloads, peers } = this.#context;
     const { stagedPieces } = downloads;
     for (const stagedName of [...peers.keys()].map(streamingStageName)) {
       if (disk.stagedBytes(stagedName) < pieceBytes) continue;
       const cachedHashes = stagedPieces.get(stagedName);
-      if ((cachedHashes?.[0] ?? this.#hashOfStaged(stagedName, 0)) !== firstPieceHash) continue;
+      if ((cachedHashes?.[0] ?? this.#hashStagedPiece(stagedName, 0)) !== firstPieceHash) continue;
       await disk.renameStaged(stagedName, hash);
       if (cachedHashes !== undefined) stagedPieces.set(hash, cachedHashes);
       stagedPieces.delete(stagedName);
@@ -252,37 +259,37 @@ export class ContentFetcher {
     }
   }
 
-  #hashOfStaged(hash: string, offset: number): string {
+  #hashStagedPiece(hash: string, offset: number): string {
     const piece = this.#context.disk.readStaged(hash, offset, pieceBytes);
     const name = hashOf(piece);
-    releasePiece(piece);
+    releasePieceBuffer(piece);
     return name;
   }
 
   /** Fetches a piece as a delta against the old version at `path`, which usually has most of the data. */
-  async #fetchPiece(hash: string, path: string, offset: number, from?: string): Promise<Uint8Array> {
+  async #fetchPiece(hash: string, path: string, offset: number, sourcePeer?: string): Promise<Uint8Array> {
     const { disk } = this.#context;
     // Read only regular files, because opening a pipe would block until it has a writer.
     const oldPiece = disk.stat(path)?.kind === 'file' ? tryRead(() => disk.read(path, offset, pieceBytes)) : undefined;
-    if (oldPiece === undefined || oldPiece.length === 0) return this.#load(hash, path, undefined, from);
+    if (oldPiece === undefined || oldPiece.length === 0) return this.#loadVerified(hash, path, undefined, sourcePeer);
     if (hashOf(oldPiece) === hash) return oldPiece;
-    const piece = await this.#load(hash, path, oldPiece, from);
-    releasePiece(oldPiece);
+    const piece = await this.#loadVerified(hash, path, oldPiece, sourcePeer);
+    releasePieceBuffer(oldPiece);
     return piece;
   }
 
-  async #load(hash: string, path: string, deltaBase?: Uint8Array, from?: string): Promise<Uint8Array> {
+  async #loadVerified(hash: string, path: string, deltaBase?: Uint8Array, sourcePeer?: string): Promise<Uint8Array> {
     const isFullPiece = (result: Uint8Array | undefined) => result?.length === pieceBytes && deltaBase === undefined;
     const { coordinator } = this.#context;
     const load = async () =>
-      (from === undefined ? undefined : await coordinator.fetchFromPeer?.(from, hash, deltaBase)) ??
-      (await coordinator.load(hash, deltaBase)) ??
+      (sourcePeer === undefined ? undefined : await coordinator.fetchFromPeer?.(sourcePeer, hash, deltaBase)) ??
+      (await coordinator.loadBlob(hash, deltaBase)) ??
       this.#fetchFromReadOnlyReplicas(hash, deltaBase);
     const piece = await runTransfer(this.#context, this.#clock, 'receiving', load, isFullPiece);
     if (piece === undefined)
       throw new ReplicationError('CONTENT_MISSING', `${path}: the server does not have its content yet`);
     if (hashOf(piece) === hash) return piece;
-    if (deltaBase !== undefined) return this.#load(hash, path, undefined, from);
+    if (deltaBase !== undefined) return this.#loadVerified(hash, path, undefined, sourcePeer);
     throw new ReplicationError('HASH_MISMATCH', `${path}: the content on the server is damaged`);
   }
 
@@ -292,9 +299,9 @@ export class ContentFetcher {
    */
   async #fetchFromReadOnlyReplicas(hash: string, deltaBase: Uint8Array | undefined): Promise<Uint8Array | undefined> {
     const { coordinator, host, peers } = this.#context;
-    for (const { may, region } of host?.people ?? []) {
+    for (const { may: accessLevel, region } of host?.people ?? []) {
       const state = peers.get(region);
-      if (may !== 'read' || state === undefined || !isOnline(state, this.#clock.now())) continue;
+      if (accessLevel !== 'read' || state === undefined || !isOnline(state, this.#clock.now())) continue;
       const piece = await coordinator.fetchFromPeer?.(region, hash, deltaBase);
       // Keep trying other replicas if this one sends wrong data.
       if (piece !== undefined && hashOf(piece) === hash) return piece;

@@ -5,6 +5,8 @@
  * Collection has two phases. The collector publishes a plan, then waits until every replica has read at least as far
  * and has nothing to send or write. Only then does it delete, skipping anything used since. No change in flight can
  * therefore depend on deleted data, and with `fork` every replica has already made its copies.
+ *
+ * In a replica's published state, `mark` is the ID of its own plan, and `seen` lists the plans that it acknowledges.
  */
 
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
@@ -16,8 +18,8 @@ import type { RegionState } from '../../messages/regionState.ts';
 import { addVersion, type Versions } from '../../messages/versions.ts';
 import { removeOldInvitations } from '../../server/coordinatorEncrypted.ts';
 import type { GarbageCollectionPlan, ReplicaContext } from '../context.ts';
-import { type ReceivedChanges, validateReceived } from '../replica.ts';
-import { openRegionMessage } from './receiving.ts';
+import { type ReceivedChanges, validateReceivedChange } from '../replica.ts';
+import { verifyAndDecodeMessage } from './receiving.ts';
 
 const collectIntervalMsDefault = 3_600_000;
 /**
@@ -29,14 +31,14 @@ export const inactiveAfterMsDefault = 30 * 86_400_000;
  * The replica whose name sorts first runs garbage collection. If it is offline for this long, the next replica takes
  * over.
  */
-const takeoverMs = 300_000;
+const collectorTakeoverMs = 300_000;
 const messagesPerRead = 32;
 
 /** Whether another replica has a pending plan that may delete blobs. */
-export const isRemovalPlanned = ({ peers }: ReplicaContext): boolean =>
+export const isGarbageCollectionPending = ({ peers }: ReplicaContext): boolean =>
   [...peers.values()].some((peer) => peer.mark !== undefined && peer.keepsShared === true);
 
-/** Runs the next collection step, if one is due. Nothing else may send during the call. */
+/** Runs the next garbage collection step, if one is due. This replica must not upload anything during the call. */
 export const collectGarbage = async (
   world: ActorWorld,
   context: ReplicaContext,
@@ -46,7 +48,7 @@ export const collectGarbage = async (
   const { garbageCollection, peers, replica } = context;
   const { plan } = garbageCollection;
   const isCollector = [...peers.values()].every(
-    (peer) => peer.region > replica.region || peer.atMs < nowMs - takeoverMs || peer.keepsShared !== true,
+    (peer) => peer.region > replica.region || peer.atMs < nowMs - collectorTakeoverMs || peer.keepsShared !== true,
   );
   if (replica.records.queue.size > 0) return;
   if (plan !== undefined) {
@@ -66,8 +68,11 @@ export const collectGarbage = async (
   }
 };
 
-const hasAcknowledged = ({ seen, sequence = 0 }: RegionState, region: string, plan: GarbageCollectionPlan): boolean =>
-  seen?.[region] === plan.id && sequence >= plan.sequence;
+const hasAcknowledged = (
+  { seen: acknowledgedPlans, sequence = 0 }: RegionState,
+  region: string,
+  plan: GarbageCollectionPlan,
+): boolean => acknowledgedPlans?.[region] === plan.id && sequence >= plan.sequence;
 
 /** Replays the server's stream to compute the live versions. */
 export const fetchLiveVersions = async (
@@ -75,10 +80,10 @@ export const fetchLiveVersions = async (
   context: ReplicaContext,
   signal: AbortSignal,
 ): Promise<LiveVersions> => {
-  const { first, last } = await context.coordinator.state();
+  const { first: firstSequence, last: lastSequence } = await context.coordinator.state();
   const liveVersions = new LiveVersions();
-  for await (const { sequence, received } of readMessages(world, context, first, last, signal))
-    liveVersions.add(sequence, received);
+  for await (const { sequence, received: batch } of readMessages(world, context, firstSequence, lastSequence, signal))
+    liveVersions.add(sequence, batch);
   return liveVersions;
 };
 
@@ -88,72 +93,75 @@ const planCollection = async (
   signal: AbortSignal,
 ): Promise<GarbageCollectionPlan | undefined> => {
   const { coordinator } = context;
-  const { last } = await coordinator.state();
+  const { last: lastSequence } = await coordinator.state();
   const liveVersions = await fetchLiveVersions(world, context, signal);
-  const neededHashes = await collectBlobHashes(context, liveVersions.contents());
-  const contents = new Map<string, number>();
+  const neededHashes = await collectBlobHashes(context, liveVersions.referencedBlobs());
+  const blobs = new Map<string, number>();
   for (const hash of await coordinator.listBlobs()) {
-    const revision = neededHashes.has(hash) ? undefined : await coordinator.revisionOf(hash);
-    if (revision !== undefined) contents.set(hash, revision);
+    const revision = neededHashes.has(hash) ? undefined : await coordinator.blobRevision(hash);
+    if (revision !== undefined) blobs.set(hash, revision);
   }
   const messages = liveVersions.supersededSequences();
   const orphanedUploads = await coordinator.listOrphanedUploads();
-  if (messages.length + contents.size + orphanedUploads.length === 0) return undefined;
-  return { id: Math.floor(world.clock.now()), sequence: last, messages, contents, orphanedUploads };
+  if (messages.length + blobs.size + orphanedUploads.length === 0) return undefined;
+  return { id: Math.floor(world.clock.now()), sequence: lastSequence, messages, unusedBlobs: blobs, orphanedUploads };
 };
 
 const executePlan = async (
   world: ActorWorld,
   context: ReplicaContext,
-  { contents, messages, sequence, orphanedUploads }: GarbageCollectionPlan,
+  { unusedBlobs: blobs, messages, sequence, orphanedUploads }: GarbageCollectionPlan,
   signal: AbortSignal,
 ): Promise<void> => {
   const { coordinator } = context;
-  // A change published since the plan may reference one of these blobs.
-  const { last } = await coordinator.state();
-  const recentlyReferenced: Content[] = [];
-  for await (const { received } of readMessages(world, context, sequence + 1, last, signal))
-    for (const wire of received.changes)
-      if (Array.isArray(wire))
-        recentlyReferenced.push({ hash: String(wire[wireFieldIndex.hash]), size: Number(wire[wireFieldIndex.size]) });
+  // Read the changes published since the plan was made, and keep every blob that they reference.
+  const { last: lastSequence } = await coordinator.state();
+  const recentlyReferenced: BlobRef[] = [];
+  for await (const { received: batch } of readMessages(world, context, sequence + 1, lastSequence, signal))
+    for (const wireChange of batch.changes)
+      if (Array.isArray(wireChange))
+        recentlyReferenced.push({
+          hash: String(wireChange[wireFieldIndex.hash]),
+          size: Number(wireChange[wireFieldIndex.size]),
+        });
   const neededHashes = await collectBlobHashes(context, recentlyReferenced);
-  for (const [hash, revision] of contents) if (!neededHashes.has(hash)) await coordinator.removeContent(hash, revision);
-  // An upload that was in progress at planning time has since been completed or abandoned.
+  for (const [hash, revision] of blobs) if (!neededHashes.has(hash)) await coordinator.removeBlob(hash, revision);
+  // Every replica has been idle since the plan was made, so an upload that is still incomplete was abandoned.
   await coordinator.removeOrphanedUploads(orphanedUploads);
   await coordinator.deleteMessages(messages);
-  world.log.info('server_cleared', { changes: messages.length, contents: contents.size });
+  world.log.info('server_cleared', { changes: messages.length, contents: blobs.size });
 };
 
 async function* readMessages(
   world: ActorWorld,
   context: ReplicaContext,
-  first: number,
-  last: number,
+  firstSequence: number,
+  lastSequence: number,
   signal: AbortSignal,
 ): AsyncIterable<{ readonly sequence: number; readonly received: ReceivedChanges }> {
-  for (let from = first; from <= last; from += messagesPerRead) {
+  for (let from = firstSequence; from <= lastSequence; from += messagesPerRead) {
     signal.throwIfAborted();
-    for (const message of await context.coordinator.read(from, Math.min(last, from + messagesPerRead - 1))) {
-      const received = await openRegionMessage(world, context, message);
-      if (received !== undefined) yield { sequence: message.sequence, received };
+    for (const message of await context.coordinator.read(from, Math.min(lastSequence, from + messagesPerRead - 1))) {
+      const batch = await verifyAndDecodeMessage(world, context, message);
+      if (batch !== undefined) yield { sequence: message.sequence, received: batch };
     }
   }
 }
 
-type Content = Pick<ChangeEvent['file'], 'hash' | 'size'>;
+type BlobRef = Pick<ChangeEvent['file'], 'hash' | 'size'>;
 
 const collectBlobHashes = async (
   { coordinator }: ReplicaContext,
-  contents: Iterable<Content>,
+  blobs: Iterable<BlobRef>,
 ): Promise<ReadonlySet<string>> => {
-  const names = new Set<string>();
-  for (const { hash, size } of contents) {
-    names.add(hash);
+  const hashes = new Set<string>();
+  for (const { hash, size } of blobs) {
+    hashes.add(hash);
     if (size <= pieceBytes) continue;
-    const list = await coordinator.load(hash);
-    for (const piece of list === undefined ? [] : decodePieceList(list)) names.add(piece);
+    const pieceList = await coordinator.loadBlob(hash);
+    for (const piece of pieceList === undefined ? [] : decodePieceList(pieceList)) hashes.add(piece);
   }
-  return names;
+  return hashes;
 };
 
 /** Tracks which changes in the stream are still live, using the same merge rule as the replicas. */
@@ -162,18 +170,19 @@ class LiveVersions {
   readonly #sequences = new Map<ChangeEvent, number>();
   /** Number of live changes in each message. */
   readonly #liveCounts = new Map<number, number>();
-  readonly #unknownBlobs: Content[] = [];
+  readonly #unknownBlobs: BlobRef[] = [];
 
-  add(sequence: number, received: ReceivedChanges): void {
+  add(sequence: number, batch: ReceivedChanges): void {
     this.#liveCounts.set(sequence, 0);
-    for (const wire of received.changes) {
+    for (const wireChange of batch.changes) {
       try {
-        this.#add(sequence, validateReceived(wire, received));
+        this.#add(sequence, validateReceivedChange(wireChange, batch));
       } catch (error) {
         if (!(error instanceof ReplicationError)) throw error;
         // Keep a change that fails validation, because a later release may understand it.
         this.#adjustLiveCount(sequence, 1);
-        if (Array.isArray(wire)) this.#unknownBlobs.push({ hash: String(wire[wireFieldIndex.hash]), size: 0 });
+        if (Array.isArray(wireChange))
+          this.#unknownBlobs.push({ hash: String(wireChange[wireFieldIndex.hash]), size: 0 });
       }
     }
   }
@@ -201,11 +210,11 @@ class LiveVersions {
   }
 
   /** Whether the stream has this version or one that supersedes it. */
-  covers({ clock, file: { path } }: ChangeEvent): boolean {
+  hasVersionOrSuccessor({ clock, file: { path } }: ChangeEvent): boolean {
     return this.#versions.get(path)?.some((version) => dominatesOrEquals(version.clock, clock)) === true;
   }
 
-  *contents(): Iterable<Content> {
+  *referencedBlobs(): Iterable<BlobRef> {
     yield* this.#unknownBlobs;
     for (const versions of this.#versions.values())
       for (const { file } of versions) if (file.kind === 'file' && file.size > inlineBytesMax) yield file;

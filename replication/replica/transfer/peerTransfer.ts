@@ -7,7 +7,7 @@ import { encodeCbor } from '../../../bus/codec.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import { type FileMetadata, signBody } from '../../messages/change.ts';
-import { contentHash, encodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
+import { contentHash, encodePieceList, hashOf, pieceBytes, releasePieceBuffer } from '../../messages/content.ts';
 import { isOnline } from '../../messages/regionState.ts';
 import type { PeerSource } from '../../server/peerProtocol.ts';
 import { type FolderContext, hasDisk, type PeerTransfer, type ReplicaContext } from '../context.ts';
@@ -32,7 +32,7 @@ const slowPieceMs = 2_000;
 /** Delay before a failed offer is repeated. */
 const reofferDelayMs = 30_000;
 
-type Content = Pick<FileMetadata, 'hash' | 'path' | 'size'>;
+type FileContentRef = Pick<FileMetadata, 'hash' | 'path' | 'size'>;
 /** Reads the piece that starts at this offset. */
 type ReadPiece = (offset: number) => Uint8Array;
 
@@ -58,9 +58,9 @@ export const availablePeers = (
 export const sendToPeers = async (
   world: ActorWorld,
   context: ReplicaContext,
-  file: Content,
-  read: ReadPiece,
-  endMs: number,
+  file: FileContentRef,
+  readPiece: ReadPiece,
+  deadlineMs: number,
   signal: AbortSignal,
 ): Promise<'delivered' | 'inProgress' | 'refused'> => {
   const { clock } = world;
@@ -69,31 +69,32 @@ export const sendToPeers = async (
     context.sending.peerTransfer?.file.hash === file.hash ? context.sending.peerTransfer : undefined;
   const canReoffer =
     previousTransfer?.state === 'refused' && clock.elapsed() - previousTransfer.startMs > reofferDelayMs;
-  const isNew = previousTransfer === undefined || canReoffer;
+  const needsOffer = previousTransfer === undefined || canReoffer;
   const hashes =
-    isNew && availablePeers(world, context).length > 0
-      ? await computePieceHashes(world, context, file, read, endMs, signal)
+    needsOffer && availablePeers(world, context).length > 0
+      ? await computePieceHashes(world, context, file, readPiece, deadlineMs, signal)
       : [];
   if (hashes === undefined) return 'inProgress';
-  const peerTransfer = isNew ? await offerToPeers(world, context, file, hashes) : previousTransfer;
+  const peerTransfer = needsOffer ? await offerToPeers(world, context, file, hashes) : previousTransfer;
   context.sending.peerTransfer = peerTransfer;
-  const polling = { intervalMs: pollMs, timeoutMs: endMs - clock.elapsed(), signal };
-  const isOver = await pollUntil(clock, () => isTransferOver(clock.elapsed(), peerTransfer), polling);
-  if (!isOver) return 'inProgress';
+  const pollOptions = { intervalMs: pollMs, timeoutMs: deadlineMs - clock.elapsed(), signal };
+  const isFinished = await pollUntil(clock, () => checkTransferFinished(clock.elapsed(), peerTransfer), pollOptions);
+  if (!isFinished) return 'inProgress';
   context.sending.streamingTransfer = undefined;
   if (peerTransfer.state === 'refused') return 'refused';
-  const old = context.sending.deltaBases.get(file.hash)?.old;
-  await addPendingUploads(context.replica, [{ ...file, ...(old && { old }) }]);
-  context.background.lastServedMs = clock.elapsed();
-  // A replica that needs the file later gets a new offer.
+  const previousContent = context.sending.deltaBases.get(file.hash)?.previousContent;
+  await addPendingUploads(context.replica, [{ ...file, ...(previousContent && { old: previousContent }) }]);
+  context.backgroundUploads.lastServedMs = clock.elapsed();
+  // Discard the finished transfer, so that the file can be offered again to a replica that needs it later.
   context.sending.peerTransfer = undefined;
   return 'delivered';
 };
 
 /** Whether the transfer has completed or must fall back to the server. */
-const isTransferOver = (nowMs: number, peerTransfer: PeerTransfer): boolean => {
+const checkTransferFinished = (nowMs: number, peerTransfer: PeerTransfer): boolean => {
   const { acknowledgedPieces, lastActiveMs, pendingPeers, startMs, state } = peerTransfer;
-  const isSlow = pendingPeers.size > 1 && nowMs - startMs > slowPieceMs * (1 + acknowledgedPieces / pendingPeers.size);
+  const piecesPerPeer = acknowledgedPieces / pendingPeers.size;
+  const isSlow = pendingPeers.size > 1 && nowMs - startMs > slowPieceMs * (1 + piecesPerPeer);
   const isStalled = pendingPeers.size > 0 && nowMs - lastActiveMs > idleTimeoutMs;
   // If every peer ignores the file, it goes to the server for replicas that join later.
   const isIgnoredByAll = pendingPeers.size === 0 && state === 'offered';
@@ -108,22 +109,22 @@ const isTransferOver = (nowMs: number, peerTransfer: PeerTransfer): boolean => {
 export const computePieceHashes = async (
   { clock }: ActorWorld,
   { sending: { deltaBases } }: ReplicaContext,
-  { hash, size }: Content,
-  read: ReadPiece,
-  endMs: number,
+  { hash, size }: FileContentRef,
+  readPiece: ReadPiece,
+  deadlineMs: number,
   signal: AbortSignal,
 ): Promise<readonly string[] | undefined> => {
   const deltaBase = deltaBases.get(hash);
   const hashes = [...(deltaBase?.hashes ?? [])];
   const yielder = new Yielder(clock, signal);
   for (let offset = hashes.length * pieceBytes; offset < size; offset += pieceBytes) {
-    if (clock.elapsed() >= endMs) return undefined;
-    await yielder.step();
-    const piece = tryRead(() => read(offset));
-    // The file has changed since the scan.
+    if (clock.elapsed() >= deadlineMs) return undefined;
+    await yielder.yieldIfDue();
+    const piece = tryRead(() => readPiece(offset));
+    // The file has become unreadable since the scan. An empty list tells the caller that the content is unavailable.
     if (piece === undefined) return [];
     hashes.push(hashOf(piece));
-    releasePiece(piece);
+    releasePieceBuffer(piece);
     deltaBases.set(hash, { ...deltaBase, hashes });
   }
   if (contentHash(hashes) === hash) return hashes;
@@ -134,7 +135,7 @@ export const computePieceHashes = async (
 const offerToPeers = async (
   world: ActorWorld,
   context: ReplicaContext,
-  file: Content,
+  file: FileContentRef,
   hashes: readonly string[],
 ): Promise<PeerTransfer> => {
   const { coordinator } = context;
@@ -142,8 +143,8 @@ const offerToPeers = async (
   const pendingPeers = new Set(availablePeers(world, context));
   const offsets = new Map(hashes.map((hash, index) => [hash, index * pieceBytes]));
   const state =
-    pendingPeers.size === 0 || hashes.length === 0 || coordinator.serve === undefined ? 'refused' : 'offered';
-  if (state === 'offered') await coordinator.store(file.hash, encodePieceList(hashes));
+    pendingPeers.size === 0 || hashes.length === 0 || coordinator.serveToPeers === undefined ? 'refused' : 'offered';
+  if (state === 'offered') await coordinator.storeBlob(file.hash, encodePieceList(hashes));
   const startMs = clock.elapsed();
   const peerTransfer: PeerTransfer = {
     file,
@@ -190,7 +191,7 @@ const readServedBlob = (context: FolderContext, name: string): Uint8Array | unde
 
 /** Returns the handler that serves this replica's content to peers. */
 export const createPeerSource = ({ clock }: ActorWorld, context: ReplicaContext): PeerSource => ({
-  find: (name) => {
+  readBlob: (name) => {
     if (!hasDisk(context)) return undefined;
     const { disk, onProgress, replica, sending } = context;
     const { streamingTransfer, peerTransfer } = sending;
@@ -203,18 +204,18 @@ export const createPeerSource = ({ clock }: ActorWorld, context: ReplicaContext)
       transfer === peerTransfer ? replica.records.findByContent(peerTransfer.file.hash, size)?.path : path;
     if (sourcePath === undefined) return undefined;
     transfer.lastActiveMs = clock.elapsed();
-    context.background.lastServedMs = transfer.lastActiveMs;
+    context.backgroundUploads.lastServedMs = transfer.lastActiveMs;
     const length = Math.min(pieceBytes, size - offset);
     onProgress?.({ doing: 'sending', path, bytes: offset + length, of: size });
     return tryRead(() => disk.read(sourcePath, offset, length));
   },
-  onStatus: (region, hash, outcome) => {
+  onStatus: (region, hash, status) => {
     const { peerTransfer } = context.sending;
     if (peerTransfer?.file.hash !== hash || !peerTransfer.pendingPeers.has(region)) return;
     peerTransfer.lastActiveMs = clock.elapsed();
-    if (outcome === 'works') peerTransfer.acknowledgedPieces++;
-    else if (outcome === 'left') peerTransfer.state = 'refused';
+    if (status === 'pieceReceived') peerTransfer.acknowledgedPieces++;
+    else if (status === 'failed') peerTransfer.state = 'refused';
     else peerTransfer.pendingPeers.delete(region);
-    if (outcome === 'took' && peerTransfer.state === 'offered') peerTransfer.state = 'taken';
+    if (status === 'completed' && peerTransfer.state === 'offered') peerTransfer.state = 'delivered';
   },
 });

@@ -7,7 +7,7 @@ import type { FileRecord } from '../records.ts';
 import type { Replica } from '../replica.ts';
 
 export interface PendingUpload extends Pick<FileMetadata, 'hash' | 'path' | 'size'> {
-  /** The content that this file replaced. Most of an edited file is already on the server. */
+  /** The content that this file replaced. The upload skips the pieces that both have in common. */
   readonly old?: Pick<FileMetadata, 'hash' | 'size'>;
 }
 

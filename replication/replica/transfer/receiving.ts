@@ -1,4 +1,8 @@
-/** The inbound side of replication: joins the share, and fetches and merges remote changes. */
+/**
+ * The inbound side of replication: joins the share, and fetches and merges remote changes.
+ *
+ * A `share` is a sync group, and a `region` is the name of one replica in it.
+ */
 import { decodeCbor } from '../../../bus/codec.ts';
 import { ed25519Verify } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
@@ -28,7 +32,7 @@ const strategyEntryKey = 'strategy';
  */
 export const joinShare = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica, strategy } = context;
-  const { hasLostContents = false } = await coordinator.open();
+  const { hasLostBlobs: hasLostContents = false } = await coordinator.open();
   // An empty stream ID matches no stream, so the next fetch reports the loss and resends everything.
   if (hasLostContents && replica.position !== undefined)
     await replica.tables.write(() => replica.records.setMetadata('position', { stream: '', sequence: 0 }));
@@ -44,15 +48,16 @@ export const joinShare = async (world: ActorWorld, context: ReplicaContext): Pro
       );
   }
   context.link.serverFullError = undefined;
-  // The server may have been restored from a backup and be reusing sequence numbers.
+  // Discard everything cached about the server, which may have been restored from a backup and be reusing sequence
+  // numbers.
   context.garbageCollection.plan = undefined;
   context.sending.uploads.clear();
-  context.background.verifiedHashes.clear();
+  context.backgroundUploads.verifiedHashes.clear();
   const publishInitialState = async (): Promise<void> => {
     checkHostDisk(context);
     await checkClock(world, context);
     // Other replicas must know about this one before it uses data that they might garbage-collect.
-    await exchangeState(world, context, true);
+    await exchangeState(world, context, { isJoining: true });
   };
   await publishInitialState().catch((error: unknown) => {
     if (!(error instanceof ReplicationError) || error.code !== 'STORE_FULL') throw error;
@@ -67,7 +72,7 @@ type JoinContext = Pick<ReplicaContext, 'coordinator' | 'share' | 'strategy'>;
  * @throws ReplicationError `KEY_DIFFERS`, `STRATEGY_DIFFERS`
  */
 export const checkJoinable = async (context: JoinContext): Promise<void> => {
-  const storedStrategy = await context.coordinator.entry(strategyEntryKey);
+  const storedStrategy = await context.coordinator.getEntry(strategyEntryKey);
   if (storedStrategy !== undefined) checkStrategy(context, storedStrategy);
 };
 
@@ -82,14 +87,15 @@ const checkStrategy = ({ share, strategy }: JoinContext, { text }: Pick<ShareEnt
 
 /** Creates an entry if it does not exist, and returns the stored entry. */
 const getOrCreateEntry = async ({ coordinator }: ReplicaContext, key: string, text: string) => {
-  const existingEntry = await coordinator.entry(key);
+  const existingEntry = await coordinator.getEntry(key);
   if (existingEntry !== undefined) return existingEntry;
   let failure: unknown;
-  // Another replica may create the entry first.
+  // The write fails if another replica creates the entry first, so its error matters only if the entry is still
+  // missing.
   await coordinator.setEntry(key, text, 0).catch((error: unknown) => {
     failure = error;
   });
-  const storedEntry = await coordinator.entry(key);
+  const storedEntry = await coordinator.getEntry(key);
   if (storedEntry === undefined) throw failure ?? new Error(`entry ${key} was deleted right after it was created`);
   return storedEntry;
 };
@@ -114,17 +120,17 @@ export const checkClockJump = async (world: ActorWorld, context: ReplicaContext)
 const checkClock = async ({ clock }: ActorWorld, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica } = context;
   const key = `clock.${replica.region}`;
-  const beforeMs = clock.now();
-  await coordinator.setEntry(key, String(Math.floor(beforeMs)));
-  const aheadMs = beforeMs - ((await coordinator.entry(key))?.storedMs ?? beforeMs);
-  context.link.clockOffsets = { aheadMs, fromMonotonicMs: beforeMs - clock.elapsed() };
+  const sentAtMs = clock.now();
+  await coordinator.setEntry(key, String(Math.floor(sentAtMs)));
+  const aheadMs = sentAtMs - ((await coordinator.getEntry(key))?.storedMs ?? sentAtMs);
+  context.link.clockOffsets = { aheadMs, fromMonotonicMs: sentAtMs - clock.elapsed() };
   if (aheadMs > clockSkewMaxMs)
     throw new ReplicationError(
       'CLOCK_AHEAD',
       `this machine's clock is ${Math.round(aheadMs / 60_000)} minutes ahead of the server's: nothing is sent until it is corrected`,
       { aheadMs },
     );
-  await replica.tables.write(() => replica.records.setMetadata(clockConfirmedKey, beforeMs));
+  await replica.tables.write(() => replica.records.setMetadata(clockConfirmedKey, sentAtMs));
 };
 
 // ── Fetching
@@ -134,23 +140,29 @@ export const fetchMessages = async (world: ActorWorld, context: ReplicaContext):
   const { coordinator } = context;
   const state = await coordinator.state();
   const position = await resolveStartPosition(world, context, state);
-  const from = Math.max(position.sequence + 1, state.first);
-  const to = Math.min(state.last, from + messagesPerRound - 1);
-  const storedMessages = from > to ? [] : await coordinator.read(from, to);
+  const firstSequence = Math.max(position.sequence + 1, state.first);
+  const lastSequence = Math.min(state.last, firstSequence + messagesPerRound - 1);
+  const storedMessages = firstSequence > lastSequence ? [] : await coordinator.read(firstSequence, lastSequence);
   const messages: ReceivedChanges[] = [];
   for (const message of storedMessages) {
-    const received = await openRegionMessage(world, context, message);
-    if (received !== undefined) messages.push(received);
+    const batch = await verifyAndDecodeMessage(world, context, message);
+    if (batch !== undefined) messages.push(batch);
   }
-  context.link.received = { messages, position: { stream: state.id, sequence: Math.max(position.sequence, to) } };
-  // Any remaining messages are fetched in the next round.
+  context.link.unmergedBatch = {
+    messages,
+    position: { stream: state.id, sequence: Math.max(position.sequence, lastSequence) },
+  };
+  // Record whether unread messages remain for the next round. The timestamp is used to report the replication lag.
   context.link.backlogSinceMs =
-    to < state.last ? (storedMessages.at(-1)?.storedMs ?? context.link.backlogSinceMs ?? world.clock.now()) : undefined;
+    lastSequence < state.last
+      ? (storedMessages.at(-1)?.storedMs ?? context.link.backlogSinceMs ?? world.clock.now())
+      : undefined;
   const isUnknownSender = ({ region }: ReceivedChanges): boolean =>
     region !== context.replica.region && !context.peers.has(region);
   // Force a state exchange, because a previously unknown replica has joined.
-  if (to === state.last && messages.some(isUnknownSender)) context.lastPublished.atMs = Number.NEGATIVE_INFINITY;
-  return { isMore: to < state.last };
+  if (lastSequence === state.last && messages.some(isUnknownSender))
+    context.lastPublished.atMs = Number.NEGATIVE_INFINITY;
+  return { hasMoreWork: lastSequence < state.last };
 };
 
 /**
@@ -165,7 +177,7 @@ const resolveStartPosition = async (
   const { position } = replica;
   if (position !== undefined && position.stream === state.id && position.sequence <= state.last) return position;
   if (position !== undefined) await replica.requeueOwnVersions();
-  // A missing stream is reported once it has been recreated.
+  // An empty ID means that the stream is still missing. The loss is reported only after the stream has been recreated.
   if (position !== undefined && state.id !== '') {
     log.warn('share_data_lost', { share });
     onDataLost?.();
@@ -174,7 +186,7 @@ const resolveStartPosition = async (
 };
 
 /** Verifies and decodes a message. Returns undefined, and records the error, if it is forged or malformed. */
-export const openRegionMessage = async (
+export const verifyAndDecodeMessage = async (
   world: ActorWorld,
   context: ReplicaContext,
   message: StoredMessage,
@@ -200,15 +212,15 @@ export const openRegionMessage = async (
 };
 
 const fetchRegionKey = async (
-  { coordinator, link: { keys } }: ReplicaContext,
+  { coordinator, link: { publicKeys } }: ReplicaContext,
   region: string,
 ): Promise<Uint8Array | undefined> => {
-  const cachedKey = keys.get(region);
+  const cachedKey = publicKeys.get(region);
   if (cachedKey !== undefined) return cachedKey;
-  const entry = await coordinator.entry(regionEntryKey(region));
+  const entry = await coordinator.getEntry(regionEntryKey(region));
   if (entry === undefined) return undefined;
   const key = parsePublicKey(entry.text);
-  if (key !== undefined) keys.set(region, key);
+  if (key !== undefined) publicKeys.set(region, key);
   return key;
 };
 
@@ -226,19 +238,19 @@ const parsePublicKey = (text: string): Uint8Array | undefined => {
 /** Merges the fetched changes into the replica, keeping both sides of each conflict. */
 export const mergeFetchedChanges = async (world: ActorWorld, context: ReplicaContext): Promise<DetectResult> => {
   const { link, replica } = context;
-  const { received } = link;
-  link.received = undefined;
-  if (received === undefined) return { isMore: true, conflicts: 0 };
+  const { unmergedBatch: batch } = link;
+  link.unmergedBatch = undefined;
+  if (batch === undefined) return { hasMoreWork: true, conflicts: 0 };
   const { region } = replica;
-  const isNew =
-    received.messages.length > 0 ||
-    replica.position?.sequence !== received.position.sequence ||
-    replica.position.stream !== received.position.stream;
-  const outcome = isNew ? await replica.receive(received.messages, received.position) : { changes: [], refused: 0 };
+  const hasAdvanced =
+    batch.messages.length > 0 ||
+    replica.position?.sequence !== batch.position.sequence ||
+    replica.position.stream !== batch.position.stream;
+  const outcome = hasAdvanced ? await replica.receive(batch.messages, batch.position) : { changes: [], refused: 0 };
   const countsByType = new Map<string, number>();
   for (const { type } of outcome.changes) countsByType.set(type, (countsByType.get(type) ?? 0) + 1);
   for (const [type, count] of countsByType) world.metrics.count('sync_events_total', { region, type }, count);
   if (outcome.refused > 0) world.metrics.count('sync_failures_total', { region }, outcome.refused);
   if (outcome.changes.length > 0) world.log.info('changes_received', { changes: outcome.changes.length });
-  return { isMore: false, conflicts: replica.records.undecidedConflicts(1).length };
+  return { hasMoreWork: false, conflicts: replica.records.undecidedConflicts(1).length };
 };

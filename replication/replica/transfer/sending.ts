@@ -23,7 +23,7 @@ import {
   inlineBytesMax,
   isLarge,
   pieceBytes,
-  releasePiece,
+  releasePieceBuffer,
   takeBatch,
 } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
@@ -33,7 +33,7 @@ import { type QueuedChange, retryMaxMs } from '../outgoingQueue.ts';
 import { clockSkewMaxMs } from '../replica.ts';
 import { Yielder } from '../yielder.ts';
 import { mapInOrder, runTransfer } from './contentFetcher.ts';
-import { isRemovalPlanned } from './garbageCollection.ts';
+import { isGarbageCollectionPending } from './garbageCollection.ts';
 import { createPieceReader, peerTransferBytesMin, sendToPeers } from './peerTransfer.ts';
 import { checkClockJump } from './receiving.ts';
 import { announcePiece } from './streamingDownload.ts';
@@ -54,53 +54,57 @@ const deltaBasesMax = 1_000;
 /** Number of pieces that are looked up on the server concurrently. */
 const lookupConcurrency = 16;
 
-/** Sends queued changes for at most `limitMs`. */
+/** Sends queued changes for at most `timeSliceMs`. */
 export const pushQueued = async (
   world: ActorWorld,
   context: ReplicaContext,
-  limitMs: number,
+  timeSliceMs: number,
   signal: AbortSignal,
 ): Promise<StepResult> => {
   const { clock } = world;
   const { records } = context.replica;
-  const endMs = clock.elapsed() + limitMs;
+  const deadlineMs = clock.elapsed() + timeSliceMs;
   if (records.queue.size > 0) await checkClockJump(world, context);
   else context.failures.delete(rejectedFailureKey);
-  for (let batchNumber = 1; clock.elapsed() < endMs; batchNumber++) {
-    const queued = records.queue.ready(clock.now(), changesPerBatch, batchNumber % oldestFirstInterval === 0);
-    if (queued.length === 0) return { isMore: false };
-    if (await withdrawIgnored(context, queued)) continue;
+  for (let batchNumber = 1; clock.elapsed() < deadlineMs; batchNumber++) {
+    const orderBy = batchNumber % oldestFirstInterval === 0 ? 'age' : 'priority';
+    const queuedChanges = records.queue.listReady(clock.now(), changesPerBatch, orderBy);
+    if (queuedChanges.length === 0) return { hasMoreWork: false };
+    if (await withdrawIgnored(context, queuedChanges)) continue;
     if (context.link.serverFullError !== undefined) throw context.link.serverFullError;
-    const serverMs = clock.now() - context.link.clockOffsets.aheadMs;
-    const futureDated = queued.filter(({ change }) => change.updatedAt.ms > serverMs + clockSkewMaxMs);
-    if (futureDated.length > 0) {
-      await context.replica.resetTimestamps(futureDated, serverMs);
+    const serverNowMs = clock.now() - context.link.clockOffsets.aheadMs;
+    const futureDatedChanges = queuedChanges.filter(({ change }) => change.updatedAt.ms > serverNowMs + clockSkewMaxMs);
+    if (futureDatedChanges.length > 0) {
+      await context.replica.resetTimestamps(futureDatedChanges, serverNowMs);
       continue;
     }
-    const readyChanges = queued.filter(({ change }) => !hasContent(change));
+    const readyChanges = queuedChanges.filter(({ change }) => !needsUpload(change));
     if (readyChanges.length > 0) await sendChanges(world, context, readyChanges);
-    for (let remainingChanges = smallFirst(queued); remainingChanges.length > 0 && clock.elapsed() < endMs; ) {
+    for (
+      let remainingChanges = orderSmallFilesFirst(queuedChanges);
+      remainingChanges.length > 0 && clock.elapsed() < deadlineMs;
+    ) {
       signal.throwIfAborted();
       const batch = takeBatch(remainingChanges, ({ change }) => change.file);
       remainingChanges = remainingChanges.slice(batch.length);
-      if (!(await sendWithContents(world, context, batch, endMs, signal))) break;
+      if (!(await sendWithContents(world, context, batch, deadlineMs, signal))) break;
     }
   }
-  return { isMore: true };
+  return { hasMoreWork: true };
 };
 
 /** Withdraws new files that became ignored before they were sent. Returns whether there were any. */
 const withdrawIgnored = async (
   { disk, replica }: ReplicaContext,
-  queued: readonly QueuedChange[],
+  queuedChanges: readonly QueuedChange[],
 ): Promise<boolean> => {
-  // The ignore file may have just arrived from another replica.
-  disk?.check();
-  const ignoredChanges = queued.filter(({ change: { file } }) => {
+  // Reload the ignore rules first, because a new ignore file may have just arrived from another replica.
+  disk?.refresh();
+  const ignoredChanges = queuedChanges.filter(({ change: { file } }) => {
     const { kind, path } = file;
     return disk?.isMasked(path) === false && kind !== 'deleted' && disk.isIgnored(path, kind === 'folder');
   });
-  return ignoredChanges.length > 0 && replica.withdraw(ignoredChanges);
+  return ignoredChanges.length > 0 && replica.withdrawUnsent(ignoredChanges);
 };
 
 /**
@@ -110,21 +114,22 @@ const withdrawIgnored = async (
 export const uploadMissing = async (
   world: ActorWorld,
   context: ReplicaContext,
-  limitMs: number,
+  timeSliceMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
-  const endMs = world.clock.elapsed() + limitMs;
+  const deadlineMs = world.clock.elapsed() + timeSliceMs;
   const { history, records } = context.replica;
-  const missing = missingOnPeers(context);
+  const missingBlobs = blobsMissingOnPeers(context);
   if (records.queue.size === 0)
-    for (const hash of context.sending.uploads.keys()) if (!missing.has(hash)) context.sending.uploads.delete(hash);
-  for (const [hash, size] of missing) {
+    for (const hash of context.sending.uploads.keys())
+      if (!missingBlobs.has(hash)) context.sending.uploads.delete(hash);
+  for (const [hash, size] of missingBlobs) {
     const path = records.findByContent(hash, size)?.path ?? history.findByContent(hash)?.file.path;
     if (path === undefined) continue;
     // The server may have lost the previous version too, so do not use it as a delta base.
-    const base = context.sending.deltaBases.get(hash);
-    if (base?.old !== undefined) context.sending.deltaBases.set(hash, { hashes: base.hashes });
-    const state = await uploadOrRollBack(world, context, { hash, path, size }, endMs, signal);
+    const deltaBase = context.sending.deltaBases.get(hash);
+    if (deltaBase?.previousContent !== undefined) context.sending.deltaBases.set(hash, { hashes: deltaBase.hashes });
+    const state = await uploadOrRollBack(world, context, { hash, path, size }, deadlineMs, signal);
     if (state === 'inProgress') return true;
     context.sending.uploads.delete(hash);
   }
@@ -132,8 +137,8 @@ export const uploadMissing = async (
 };
 
 /** Returns the sizes of the blobs that other replicas need but could not get from the server, by hash. */
-export const missingOnPeers = ({ peers }: ReplicaContext): ReadonlyMap<string, number> =>
-  new Map([...peers.values()].flatMap(({ lacks = {} }) => Object.entries(lacks)));
+export const blobsMissingOnPeers = ({ peers }: ReplicaContext): ReadonlyMap<string, number> =>
+  new Map([...peers.values()].flatMap(({ lacks: missingBlobs = {} }) => Object.entries(missingBlobs)));
 
 export const isServerFull = (error: unknown): boolean =>
   error instanceof ReplicationError && error.code === 'STORE_FULL';
@@ -147,40 +152,40 @@ export const rollBackUploads = async (context: ReplicaContext): Promise<void> =>
   context.sending.peerTransfer = undefined;
   unfinishedPieces.clear();
   uploads.clear();
-  for (const [name, revision] of pieces) await coordinator.removeContent(name, revision);
+  for (const [pieceHash, revision] of pieces) await coordinator.removeBlob(pieceHash, revision);
 };
 
 /** Uploads content and then sends the changes. Returns false if the time slice ended before all content was stored. */
 const sendWithContents = async (
   world: ActorWorld,
   context: ReplicaContext,
-  queued: readonly QueuedChange[],
-  endMs: number,
+  queuedChanges: readonly QueuedChange[],
+  deadlineMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
-  const uploads = queued.map(({ change }) => uploadOrRollBack(world, context, change.file, endMs, signal));
-  const states = await Promise.all(uploads).catch(async (error: unknown) => {
+  const uploads = queuedChanges.map(({ change }) => uploadOrRollBack(world, context, change.file, deadlineMs, signal));
+  const outcomes = await Promise.all(uploads).catch(async (error: unknown) => {
     // If the server is full, postpone only the large files, because smaller ones may still fit.
-    const rejectedChanges = isServerFull(error) ? queued.filter(({ change }) => isLarge(change.file)) : [];
+    const rejectedChanges = isServerFull(error) ? queuedChanges.filter(({ change }) => isLarge(change.file)) : [];
     for (const entry of rejectedChanges) await postpone(world, context, entry);
     if (rejectedChanges.length > 0) context.failures.set(rejectedFailureKey, errorText(error));
     throw error;
   });
-  const finishedChanges = queued.filter((_, i) => states[i] !== 'inProgress');
+  const finishedChanges = queuedChanges.filter((_, i) => outcomes[i] !== 'inProgress');
   for (const { change } of finishedChanges)
     for (const cache of [context.sending.uploads, context.sending.deltaBases]) cache.delete(change.file.hash);
-  const readyChanges = queued.filter(
-    (entry, i) => states[i] === 'stored' || (states[i] === 'changed' && isContentLost(context, entry)),
+  const readyChanges = queuedChanges.filter(
+    (entry, i) => outcomes[i] === 'stored' || (outcomes[i] === 'changed' && isContentLost(context, entry)),
   );
   await sendChanges(world, context, readyChanges);
   if (readyChanges.some(({ attempts }) => attempts > 0)) context.failures.delete(rejectedFailureKey);
   for (const entry of finishedChanges) if (!readyChanges.includes(entry)) await postpone(world, context, entry);
-  return finishedChanges.length === queued.length;
+  return finishedChanges.length === queuedChanges.length;
 };
 
 /**
- * Whether this is a losing version or conflict copy whose content has been deleted. Other replicas must still learn of
- * it.
+ * Whether the change is a losing version or conflict copy whose content can no longer be read. Such a change is sent
+ * without its content, because other replicas must still learn of the version.
  */
 const isContentLost = ({ replica }: ReplicaContext, { attempts, change }: QueuedChange): boolean => {
   const record = replica.records.file(change.file.path);
@@ -189,70 +194,74 @@ const isContentLost = ({ replica }: ReplicaContext, { attempts, change }: Queued
 };
 
 /** Returns the changes that have content, small files first. Changes to the same path keep their order. */
-const smallFirst = (queued: readonly QueuedChange[]): readonly QueuedChange[] => {
+const orderSmallFilesFirst = (queuedChanges: readonly QueuedChange[]): readonly QueuedChange[] => {
   const deferredPaths = new Set<string>();
-  const small: QueuedChange[] = [];
-  const large: QueuedChange[] = [];
-  for (const entry of queued.filter(({ change }) => hasContent(change))) {
+  const smallChanges: QueuedChange[] = [];
+  const largeChanges: QueuedChange[] = [];
+  for (const entry of queuedChanges.filter(({ change }) => needsUpload(change))) {
     const { file } = entry.change;
     if (isLarge(file)) deferredPaths.add(file.path);
-    (deferredPaths.has(file.path) ? large : small).push(entry);
+    (deferredPaths.has(file.path) ? largeChanges : smallChanges).push(entry);
   }
-  return [...small, ...large];
+  return [...smallChanges, ...largeChanges];
 };
 
 /** Whether the file has content that is not inlined. */
-const hasContent = ({ file }: ChangeEvent): boolean => file.kind === 'file' && file.data === undefined;
+const needsUpload = ({ file }: ChangeEvent): boolean => file.kind === 'file' && file.data === undefined;
 
 /** Publishes messages one at a time, so that every replica receives them in the same order. */
 const sendChanges = async (
   world: ActorWorld,
   context: ReplicaContext,
-  queued: readonly QueuedChange[],
+  queuedChanges: readonly QueuedChange[],
 ): Promise<void> => {
   // Aim for at most half of the server's limit, because a message can exceed the target by one change and a signature.
   const targetBytes = Math.min(targetMessageBytes, (context.coordinator.maxPayload ?? Number.POSITIVE_INFINITY) / 2);
-  for (let index = 0; index < queued.length; ) {
+  for (let index = 0; index < queuedChanges.length; ) {
     const first = index;
-    for (let bytes = 0; index < queued.length && bytes < targetBytes; index++) bytes += queued[index]?.wire.length ?? 0;
-    await publish(world, context, queued.slice(first, index));
+    for (let bytes = 0; index < queuedChanges.length && bytes < targetBytes; index++)
+      bytes += queuedChanges[index]?.encodedChange.length ?? 0;
+    await publish(world, context, queuedChanges.slice(first, index));
   }
 };
 
 const publish = async (
   { identity }: ActorWorld,
   { coordinator, replica, share }: ReplicaContext,
-  queued: readonly QueuedChange[],
+  queuedChanges: readonly QueuedChange[],
 ): Promise<void> => {
   const { region } = replica;
-  const message = signBody(share, region, encodeCborArray(queued.map(({ wire }) => wire)), (bytes) =>
-    identity.sign(bytes),
+  const message = signBody(
+    share,
+    region,
+    encodeCborArray(queuedChanges.map(({ encodedChange }) => encodedChange)),
+    (bytes) => identity.sign(bytes),
   );
   const sequence = await coordinator.publish(region, hashOf(message), message);
-  await replica.markSent(queued, sequence);
+  await replica.markSent(queuedChanges, sequence);
 };
 
 const postpone = async (
   { clock, metrics, self }: ActorWorld,
   { replica }: ReplicaContext,
-  { attempts, number }: QueuedChange,
+  { attempts, rowId }: QueuedChange,
 ): Promise<void> => {
   metrics.count('sync_failures_total', { region: replica.region });
   const waitMs = backoffMs(attempts, { minMs: retryMinMs, maxMs: retryMaxMs });
-  await replica.tables.write(() => replica.records.queue.postpone(number, clock.now() + waitMs));
+  await replica.tables.write(() => replica.records.queue.postpone(rowId, clock.now() + waitMs));
   clock.after(waitMs, () => void self.send({ type: 'changes.queued' }));
 };
 
 /** Whether the server has every piece of this content. */
 const isStoredOnServer = async ({ coordinator }: ReplicaContext, hash: string, size: number): Promise<boolean> => {
-  if (!(await coordinator.has(hash))) return false;
+  if (!(await coordinator.touchBlob(hash))) return false;
   if (size <= pieceBytes) return true;
-  const list = await coordinator.load(hash);
-  if (list === undefined) return false;
-  const pieces = decodePieceList(list);
+  const pieceList = await coordinator.loadBlob(hash);
+  if (pieceList === undefined) return false;
+  const pieces = decodePieceList(pieceList);
   for (let index = 0; index < pieces.length; index += lookupConcurrency) {
     const arePresent = await Promise.all(
-      pieces.slice(index, index + lookupConcurrency).map((piece) => coordinator.has(piece)),
+      pieces.slice(index, index + lookupConcurrency).map((piece) => coordinator.touchBlob(piece)),
     );
     if (arePresent.includes(false)) return false;
   }
@@ -266,10 +275,13 @@ export const rememberDeltaBase = (
   hash: string,
   hashes: readonly string[],
 ): void => {
-  const previous = replica.records.file(path)?.disk;
-  const isChanged = previous?.kind === 'file' && previous.size > inlineBytesMax && previous.hash !== hash;
+  const diskRecord = replica.records.file(path)?.disk;
+  const isChanged = diskRecord?.kind === 'file' && diskRecord.size > inlineBytesMax && diskRecord.hash !== hash;
   if (!isChanged && hashes.length === 1) return;
-  deltaBases.set(hash, { hashes, ...(isChanged && { old: { hash: previous.hash, size: previous.size } }) });
+  deltaBases.set(hash, {
+    hashes,
+    ...(isChanged && { previousContent: { hash: diskRecord.hash, size: diskRecord.size } }),
+  });
   // Bound the cache, because files may change faster than they can be sent.
   for (const oldestHash of deltaBases.keys()) if (deltaBases.size > deltaBasesMax) deltaBases.delete(oldestHash);
 };
@@ -280,24 +292,24 @@ export const fetchPieceList = async (
   { hash, size }: Pick<FileMetadata, 'hash' | 'size'>,
 ): Promise<readonly string[] | undefined> => {
   if (size <= pieceBytes) return [hash];
-  const list = await coordinator.load(hash);
-  return list === undefined ? undefined : decodePieceList(list);
+  const pieceList = await coordinator.loadBlob(hash);
+  return pieceList === undefined ? undefined : decodePieceList(pieceList);
 };
 
 /** Uploads one piece. `deltaBase` names a stored piece whose identical parts are reused. */
 export const storePiece = async (
   { clock }: ActorWorld,
   context: ReplicaContext,
-  name: string,
+  pieceHash: string,
   piece: Uint8Array,
   deltaBase: string | undefined,
 ): Promise<void> => {
   const { coordinator, sending } = context;
   const isFullPiece = piece.length === pieceBytes && deltaBase === undefined;
-  const store = () => coordinator.store(name, piece, deltaBase);
+  const store = () => coordinator.storeBlob(pieceHash, piece, deltaBase);
   await runTransfer(context, clock, 'sending', store, () => isFullPiece);
-  const revision = await coordinator.revisionOf(name);
-  if (revision !== undefined) sending.unfinishedPieces.set(name, revision);
+  const revision = await coordinator.blobRevision(pieceHash);
+  if (revision !== undefined) sending.unfinishedPieces.set(pieceHash, revision);
 };
 
 /**
@@ -320,7 +332,7 @@ const uploadContent = async (
   world: ActorWorld,
   context: ReplicaContext,
   file: Pick<FileMetadata, 'hash' | 'path' | 'size'>,
-  endMs: number,
+  deadlineMs: number,
   signal: AbortSignal,
 ): Promise<'stored' | 'changed' | 'inProgress'> => {
   const { concurrency, coordinator, onProgress, replica, sending } = context;
@@ -332,42 +344,45 @@ const uploadContent = async (
   const source = replica.records.findByContent(hash, size);
   if (!hasDisk(context)) return 'changed';
   const read = createPieceReader(context, hash, size);
-  const base = context.sending.deltaBases.get(hash);
-  const isOffered = source !== undefined && hashes.length === 0;
-  const peerOutcome = isOffered ? await sendToPeers(world, context, file, read, endMs, signal) : 'refused';
+  const deltaBase = context.sending.deltaBases.get(hash);
+  const canOfferToPeers = source !== undefined && hashes.length === 0;
+  const peerOutcome = canOfferToPeers ? await sendToPeers(world, context, file, read, deadlineMs, signal) : 'refused';
   if (peerOutcome !== 'refused') return peerOutcome === 'delivered' ? 'stored' : 'inProgress';
-  const oldPieces = base?.old === undefined ? [] : ((await fetchPieceList(context, base.old)) ?? []);
-  // While a garbage collection is pending, every piece must be checked on the server.
-  const storedPieces = new Set(isRemovalPlanned(context) ? [] : oldPieces);
+  const oldPieces =
+    deltaBase?.previousContent === undefined ? [] : ((await fetchPieceList(context, deltaBase.previousContent)) ?? []);
+  // The old version's pieces are assumed to be on the server, unless a pending garbage collection may delete them.
+  const storedPieces = new Set(isGarbageCollectionPending(context) ? [] : oldPieces);
   const yielder = new Yielder(world.clock, signal);
   const pieceCount = Math.ceil(size / pieceBytes);
   uploads.set(hash, hashes);
   let isChanged = false;
   await mapInOrder({
     concurrency: () => concurrency.sending,
-    from: hashes.length,
-    to: () => pieceCount,
-    shouldStop: () => isChanged || world.clock.elapsed() >= endMs,
+    startIndex: hashes.length,
+    endIndex: () => pieceCount,
+    shouldStop: () => isChanged || world.clock.elapsed() >= deadlineMs,
     work: async (index) => {
-      const scannedHash = base?.hashes[index] ?? '';
-      // The server may not have the pieces of a file that was transferred peer to peer.
-      if (storedPieces.has(scannedHash) && (size < peerTransferBytesMin || (await coordinator.has(scannedHash))))
+      const scannedHash = deltaBase?.hashes[index] ?? '';
+      // Skip an unchanged piece. For a large file, ask the server first, because the old version may have been
+      // transferred only peer to peer.
+      if (storedPieces.has(scannedHash) && (size < peerTransferBytesMin || (await coordinator.touchBlob(scannedHash))))
         return scannedHash;
-      await yielder.step();
+      await yielder.yieldIfDue();
       const piece = tryRead(() => read(index * pieceBytes));
-      const name = piece === undefined ? '' : hashOf(piece);
-      if (piece === undefined || (pieceCount === 1 && name !== hash)) isChanged = true;
+      const pieceHash = piece === undefined ? '' : hashOf(piece);
+      if (piece === undefined || (pieceCount === 1 && pieceHash !== hash)) isChanged = true;
       else if (pieceCount === 1) {
         const isFullPiece = piece.length === pieceBytes && oldPieces[index] === undefined;
-        const store = () => coordinator.store(name, piece, oldPieces[index]);
+        const store = () => coordinator.storeBlob(pieceHash, piece, oldPieces[index]);
         await runTransfer(context, world.clock, 'sending', store, () => isFullPiece);
-      } else if (!(await coordinator.has(name))) await storePiece(world, context, name, piece, oldPieces[index]);
-      if (piece !== undefined) releasePiece(piece);
-      return name;
+      } else if (!(await coordinator.touchBlob(pieceHash)))
+        await storePiece(world, context, pieceHash, piece, oldPieces[index]);
+      if (piece !== undefined) releasePieceBuffer(piece);
+      return pieceHash;
     },
-    onResult: async (name, index) => {
+    onResult: async (pieceHash, index) => {
       if (isChanged) return;
-      hashes.push(name);
+      hashes.push(pieceHash);
       if (pieceCount > 1) await announcePiece(world, context, file, hashes);
       onProgress?.({ doing: 'sending', path, bytes: Math.min(size, (index + 1) * pieceBytes), of: size });
     },
@@ -375,7 +390,7 @@ const uploadContent = async (
   if (isChanged) return 'changed';
   if (hashes.length < pieceCount) return 'inProgress';
   if (contentHash(hashes) !== hash) return 'changed';
-  if (pieceCount > 1) await coordinator.store(hash, encodePieceList(hashes));
-  for (const name of hashes) unfinishedPieces.delete(name);
+  if (pieceCount > 1) await coordinator.storeBlob(hash, encodePieceList(hashes));
+  for (const pieceHash of hashes) unfinishedPieces.delete(pieceHash);
   return 'stored';
 };

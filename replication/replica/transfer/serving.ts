@@ -6,27 +6,27 @@ import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { encodePieceList, pieceBytes } from '../../messages/content.ts';
 import type { FolderContext } from '../context.ts';
 import { computePieceHashes, createPieceReader } from './peerTransfer.ts';
-import { fetchPieceList, missingOnPeers } from './sending.ts';
+import { blobsMissingOnPeers, fetchPieceList } from './sending.ts';
 
-/** Indexes the missing content for at most `limitMs`. Returns true if another round is needed immediately. */
-export const serveMissing = async (
+/** Indexes the missing content for at most `timeSliceMs`. Returns true if another round is needed immediately. */
+export const serveMissingBlobs = async (
   world: ActorWorld,
   context: FolderContext,
-  limitMs: number,
+  timeSliceMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
-  const endMs = world.clock.elapsed() + limitMs;
+  const deadlineMs = world.clock.elapsed() + timeSliceMs;
   const { history, records } = context.replica;
   const { servedBlobs } = context.sending;
-  const missing = missingOnPeers(context);
-  for (const hash of servedBlobs.keys()) if (!missing.has(hash)) servedBlobs.delete(hash);
-  for (const [hash, size] of missing) {
+  const missingBlobs = blobsMissingOnPeers(context);
+  for (const hash of servedBlobs.keys()) if (!missingBlobs.has(hash)) servedBlobs.delete(hash);
+  for (const [hash, size] of missingBlobs) {
     const path = records.findByContent(hash, size)?.path ?? history.findByContent(hash)?.file.path;
     if (path === undefined || servedBlobs.has(hash)) continue;
     const file = { hash, path, size };
     const pieces =
       (await fetchPieceList(context, file)) ??
-      (await computePieceHashes(world, context, file, createPieceReader(context, hash, size), endMs, signal));
+      (await computePieceHashes(world, context, file, createPieceReader(context, hash, size), deadlineMs, signal));
     if (pieces === undefined) return true;
     if (pieces.length === 0) continue;
     const offsets = new Map(pieces.map((piece, index) => [piece, index * pieceBytes]));

@@ -1,5 +1,6 @@
 /**
  * Prefetches large files while another replica is still uploading or hashing them, before their changes are published.
+ * The sender reports its progress in *announcements*, which are signed messages that the server does not store.
  */
 import { z } from 'zod';
 import { encodeCbor } from '../../../bus/codec.ts';
@@ -13,24 +14,21 @@ import type { Announcement } from '../../server/coordinator.ts';
 import type { PeerTransferStatus } from '../../server/peerProtocol.ts';
 import type { FolderContext, IncomingFile, ReplicaContext } from '../context.ts';
 import { ContentFetcher } from './contentFetcher.ts';
-import { openRegionMessage } from './receiving.ts';
+import { verifyAndDecodeMessage } from './receiving.ts';
 import { placeholderNames, streamingStageName } from './streamingUpload.ts';
 
-const hashPattern = /^[0-9a-f]{64}$/;
+const pathSchema = z.string().refine((path) => pathProblem(path) === undefined);
+const hashSchema = z.string().regex(/^[0-9a-f]{64}$/);
+const sizeSchema = z.int().min(pieceBytes);
+
 /** Announces an uploaded piece: the file's path, hash and size, followed by the piece's index and hash. */
-const pieceStoredSchema = z.tuple([
-  z.string().refine((path) => pathProblem(path) === undefined),
-  z.string().regex(hashPattern),
-  z.int().min(pieceBytes),
-  z.int().min(0),
-  z.string().regex(hashPattern),
-]);
+const pieceStoredSchema = z.tuple([pathSchema, hashSchema, sizeSchema, z.int().min(0), hashSchema]);
 
 /** Path, hash and size of a file that is offered peer to peer (peerTransfer.ts). */
-const peerOfferSchema = z.tuple(pieceStoredSchema.def.items.slice(0, 3) as [z.ZodString, z.ZodString, z.ZodInt]);
+const peerOfferSchema = z.tuple([pathSchema, hashSchema, sizeSchema]);
 
 /** Path and size of a file that the sender is still hashing. */
-const streamingOfferSchema = z.tuple([pieceStoredSchema.def.items[0], pieceStoredSchema.def.items[2]]);
+const streamingOfferSchema = z.tuple([pathSchema, sizeSchema]);
 
 /** Announces that another piece of a file has been stored on the server. */
 export const announcePiece = async (
@@ -54,49 +52,54 @@ export const handleAnnouncement = async (
   { data, region }: Announcement,
 ): Promise<boolean> => {
   if (region === context.replica.region) return false;
-  const received = await openRegionMessage(world, context, { region, data, sequence: 0, storedMs: world.clock.now() });
-  if (received?.changes.length === 0) {
-    // An empty announcement means that the sender's state has changed.
+  const message = await verifyAndDecodeMessage(world, context, {
+    region,
+    data,
+    sequence: 0,
+    storedMs: world.clock.now(),
+  });
+  if (message?.changes.length === 0) {
+    // An empty announcement means that the sender has published a new state, so force a state exchange to read it.
     context.lastPublished.atMs = Number.NEGATIVE_INFINITY;
     return true;
   }
-  const peerOffer = peerOfferSchema.safeParse(received?.changes);
+  const peerOffer = peerOfferSchema.safeParse(message?.changes);
   if (peerOffer.success) return handleOffer(context, region, ...peerOffer.data);
-  const streamingOffer = streamingOfferSchema.safeParse(received?.changes);
+  const streamingOffer = streamingOfferSchema.safeParse(message?.changes);
   if (streamingOffer.success) return handleStreamingOffer(context, region, ...streamingOffer.data);
-  const { data: payload } = pieceStoredSchema.safeParse(received?.changes);
+  const { data: payload } = pieceStoredSchema.safeParse(message?.changes);
   if (payload === undefined) return false;
-  const [path, hash, size, pieceIndex, name] = payload;
+  const [path, hash, size, pieceIndex, pieceHash] = payload;
   const transfer = context.downloads.incoming.get(region);
-  if (pieceIndex === 0) context.downloads.incoming.set(region, { file: { hash, path, size }, hashes: [name] });
-  else if (transfer?.file.hash === hash && transfer.hashes.length === pieceIndex) transfer.hashes.push(name);
+  if (pieceIndex === 0) context.downloads.incoming.set(region, { file: { hash, path, size }, hashes: [pieceHash] });
+  else if (transfer?.file.hash === hash && transfer.hashes.length === pieceIndex) transfer.hashes.push(pieceHash);
   return context.downloads.incoming.has(region);
 };
 
 const handleOffer = async (
   context: ReplicaContext,
-  from: string,
+  sourcePeer: string,
   path: string,
   hash: string,
   size: number,
 ): Promise<boolean> => {
-  const list = await context.coordinator.load(hash);
-  if (list === undefined || hashOf(list) !== hash) return false;
-  const hashes = [...decodePieceList(list)];
+  const pieceList = await context.coordinator.loadBlob(hash);
+  if (pieceList === undefined || hashOf(pieceList) !== hash) return false;
+  const hashes = [...decodePieceList(pieceList)];
   if (context.downloads.stagedPieces.get(hash)?.length === hashes.length)
-    await context.coordinator.acknowledge?.(from, context.replica.region, hash, 'took');
-  context.downloads.incoming.set(from, { file: { hash, path, size }, hashes, from });
+    await context.coordinator.reportToPeer?.(sourcePeer, context.replica.region, hash, 'completed');
+  context.downloads.incoming.set(sourcePeer, { file: { hash, path, size }, hashes, sourcePeer });
   return true;
 };
 
-const handleStreamingOffer = (context: ReplicaContext, from: string, path: string, size: number): boolean => {
-  const hash = streamingStageName(from);
-  // Anything staged under this name belongs to an earlier file.
+const handleStreamingOffer = (context: ReplicaContext, sourcePeer: string, path: string, size: number): boolean => {
+  const hash = streamingStageName(sourcePeer);
+  // All files streamed by this peer use the same staging name, so discard the piece hashes of the previous file.
   context.downloads.stagedPieces.delete(hash);
-  context.downloads.incoming.set(from, {
+  context.downloads.incoming.set(sourcePeer, {
     file: { hash, path, size },
     hashes: [...placeholderNames({ path, size })],
-    from,
+    sourcePeer,
     isStreaming: true,
   });
   return true;
@@ -113,16 +116,16 @@ const pollMs = 50;
 export const prefetch = async (
   world: ActorWorld,
   context: FolderContext,
-  limitMs: number,
+  timeSliceMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
   const { clock } = world;
-  const endMs = clock.elapsed() + limitMs;
+  const deadlineMs = clock.elapsed() + timeSliceMs;
   const hasNewPieces = ({ file, hashes }: IncomingFile): boolean =>
     hashes.length > (context.downloads.stagedPieces.get(file.hash)?.length ?? 0);
   if (![...context.downloads.incoming.values()].some(hasNewPieces)) return false;
   context.downloads.hasNewChanges = false;
-  const shouldStop = (): boolean => context.downloads.hasNewChanges || clock.elapsed() >= endMs;
+  const shouldStop = (): boolean => context.downloads.hasNewChanges || clock.elapsed() >= deadlineMs;
   const fetcher = new ContentFetcher(clock, context, shouldStop, signal);
   for (let lastProgressMs = clock.elapsed(); !shouldStop() && clock.elapsed() < lastProgressMs + idleTimeoutMs; ) {
     for (const [region, transfer] of context.downloads.incoming)
@@ -142,24 +145,25 @@ const prefetchFile = async (
 ): Promise<boolean> => {
   const { coordinator, disk, downloads, replica } = context;
   const { stagedPieces, incoming } = downloads;
-  const { file, from, hashes, isStreaming } = transfer;
+  const { file, sourcePeer, hashes, isStreaming } = transfer;
   const { hash, path, size } = file;
   const previousCount = stagedPieces.get(hash)?.length ?? 0;
   const finish = async (outcome: PeerTransferStatus): Promise<void> => {
     if (incoming.get(region) === transfer) incoming.delete(region);
-    if (from !== undefined && !isStreaming) await coordinator.acknowledge?.(from, replica.region, hash, outcome);
+    if (sourcePeer !== undefined && !isStreaming)
+      await coordinator.reportToPeer?.(sourcePeer, replica.region, hash, outcome);
   };
   try {
     const localCopy = isStreaming ? replica.records.file(path)?.disk : replica.records.findByContent(hash, size);
     const isNeeded = localCopy === undefined && !disk.isIgnored(path);
     const stagedCount = isNeeded ? await fetcher.downloadPieces(transfer, () => incoming.get(region) !== transfer) : 0;
-    if (!isNeeded) await finish(localCopy === undefined ? 'ignored' : 'took');
-    else if (from !== undefined && stagedCount === hashes.length) await finish('took');
+    if (!isNeeded) await finish(localCopy === undefined ? 'ignored' : 'completed');
+    else if (sourcePeer !== undefined && stagedCount === hashes.length) await finish('completed');
     return stagedCount > previousCount;
   } catch (error) {
-    // The file will be downloaded normally when its change arrives.
+    // Prefetching is optional. The file will be downloaded normally when its change arrives.
     log.info('not_loaded_ahead', { path, error: errorText(error) });
-    await finish('left');
+    await finish('failed');
   }
   return false;
 };

@@ -41,12 +41,13 @@ export const offerStreaming = async (
   if (
     isBusy ||
     isReadOnlyReplica(context) ||
-    coordinator.serve === undefined ||
+    coordinator.serveToPeers === undefined ||
     availablePeers(world, context).length === 0
   )
     return false;
-  // A known file of the same size suggests a move or copy, whose content the peers already have.
-  if (replica.records.hasSize(file.size)) return false;
+  // Do not stream if a known file has the same size. This file is then probably a move or a copy, which peers already
+  // have.
+  if (replica.records.hasFileOfSize(file.size)) return false;
   const offsets = new Map(placeholderNames(file).map((name, index) => [name, index * pieceBytes]));
   sending.streamingTransfer = { file, offsets, lastActiveMs: clock.elapsed() };
   try {

@@ -10,7 +10,7 @@ import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
 import { Timeout } from '../../../timing/timeout.ts';
-import { encodePieceList, hashOf, pieceBytes, releasePiece } from '../../messages/content.ts';
+import { encodePieceList, hashOf, pieceBytes, releasePieceBuffer } from '../../messages/content.ts';
 import { isOnline } from '../../messages/regionState.ts';
 import type { FolderContext, Upload } from '../context.ts';
 import { tryRead } from '../disk.ts';
@@ -41,52 +41,53 @@ const recipientExtraDelayMs = 5_000;
 const retryMinMs = 2_000;
 /** Number of pieces that are looked up on the server concurrently. */
 const lookupConcurrency = 16;
-/** Metadata key that is set once the large files transferred by version 0.4 have been listed. */
+/** Metadata key that is set once `backfillPendingUploads` has added the files that version 0.4 never uploaded. */
 const backfilledKey = 'unstoredBackfilled';
 /** The key under which a failed upload is reported in `ReplicaContext.failures`. */
 const uploadFailureKey = 'upload_failed';
 
-/** Checks and uploads pending files for at most `limitMs`. Returns true if another round is needed immediately. */
+/** Checks and uploads pending files for at most `timeSliceMs`. Returns true if another round is needed immediately. */
 export const processPendingUploads = async (
   world: ActorWorld,
   context: FolderContext,
-  limitMs: number,
+  timeSliceMs: number,
   signal: AbortSignal,
 ): Promise<boolean> => {
   const { clock } = world;
-  const { background, downloads, replica } = context;
+  const { backgroundUploads, downloads, replica } = context;
   // Wait until the backlog has been read, because unread changes may replace these files.
   if (context.link.backlogSinceMs !== undefined) return false;
   await backfillPendingUploads(context, new Yielder(clock, signal));
-  const endMs = clock.elapsed() + limitMs;
+  const deadlineMs = clock.elapsed() + timeSliceMs;
   downloads.hasNewChanges = false;
-  const slice = {
+  const timeSlice = {
     world,
     context,
     signal,
-    endMs,
-    shouldStop: () => downloads.hasNewChanges || clock.elapsed() >= endMs,
+    endMs: deadlineMs,
+    shouldStop: () => downloads.hasNewChanges || clock.elapsed() >= deadlineMs,
   };
   const finishedHashes = new Set<string>();
-  let nextMs = Number.POSITIVE_INFINITY;
+  let earliestCheckMs = Number.POSITIVE_INFINITY;
   try {
     for (const file of listPendingUploads(replica)) {
-      const nextCheckMs = await processUpload(slice, file);
+      const nextCheckMs = await processUpload(timeSlice, file);
       if (nextCheckMs === 'finished') finishedHashes.add(file.hash);
-      else nextMs = Math.min(nextMs, nextCheckMs);
-      if (nextCheckMs === 0 || slice.shouldStop()) return true;
+      else earliestCheckMs = Math.min(earliestCheckMs, nextCheckMs);
+      if (nextCheckMs === 0 || timeSlice.shouldStop()) return true;
     }
   } finally {
     if (finishedHashes.size > 0) await removePendingUploads(replica, finishedHashes);
-    for (const hash of finishedHashes) background.uploads.delete(hash);
-    if ([...background.uploads.values()].every(({ isRejected }) => !isRejected))
+    for (const hash of finishedHashes) backgroundUploads.uploads.delete(hash);
+    if ([...backgroundUploads.uploads.values()].every(({ isRejected }) => !isRejected))
       context.failures.delete(uploadFailureKey);
   }
-  background.timer?.cancel();
+  backgroundUploads.timer?.cancel();
   // The context outlives a restart of the actor, so the timer is recreated on the current actor's clock.
-  background.timer = new Timeout(clock);
-  const wake = (): void => void world.actor('replication').send({ type: 'changes.queued' });
-  if (Number.isFinite(nextMs)) background.timer.start(Math.max(0, nextMs - clock.elapsed()), wake);
+  backgroundUploads.timer = new Timeout(clock);
+  const requestSyncRound = (): void => void world.actor('replication').send({ type: 'changes.queued' });
+  if (Number.isFinite(earliestCheckMs))
+    backgroundUploads.timer.start(Math.max(0, earliestCheckMs - clock.elapsed()), requestSyncRound);
   return false;
 };
 
@@ -99,10 +100,10 @@ const backfillPendingUploads = async ({ replica }: FolderContext, yielder: Yield
   if (records.metadata(backfilledKey) !== undefined) return;
   const largeFiles: PendingUpload[] = [];
   for (const page of paginate((after, limit) => records.diskRecordsBelow('', after, limit))) {
-    await yielder.step();
+    await yielder.yieldIfDue();
     // Skip queued changes. They are sent with their content, or not at all if the replica is read-only.
     largeFiles.push(
-      ...page.filter(({ path, size }) => size >= peerTransferBytesMin && records.queue.forPath(path).length === 0),
+      ...page.filter(({ path, size }) => size >= peerTransferBytesMin && records.queue.listForPath(path).length === 0),
     );
   }
   if (largeFiles.length > 0) await addPendingUploads(replica, largeFiles);
@@ -113,46 +114,50 @@ interface TimeSlice {
   readonly world: ActorWorld;
   readonly context: FolderContext;
   readonly signal: AbortSignal;
-  readonly endMs: number;
+  readonly deadlineMs: number;
   readonly shouldStop: () => boolean;
 }
 
+/** A next-check time that sets no timer, so the file is checked again in the next sync round. */
 const untilNextEvent = Number.POSITIVE_INFINITY;
 
 /** Checks or uploads one file. Returns the monotonic time of its next check, or 0 if its upload was interrupted. */
-const processUpload = async (slice: TimeSlice, file: PendingUpload): Promise<number | 'finished'> => {
-  const { context, world } = slice;
-  const { background, replica } = context;
+const processUpload = async (timeSlice: TimeSlice, file: PendingUpload): Promise<number | 'finished'> => {
+  const { context, world } = timeSlice;
+  const { backgroundUploads, replica } = context;
   const nowMs = world.clock.elapsed();
-  const source = findLocalCopy(replica, file);
-  if (source === undefined) return isAboutToBeWritten(context, file) ? untilNextEvent : 'finished';
-  const isAuthor = source.versions[0].region === replica.region;
-  const isNew = !background.uploads.has(file.hash);
-  const upload = background.uploads.get(file.hash) ?? {
+  const localCopy = findLocalCopy(replica, file);
+  if (localCopy === undefined) return isAboutToBeWritten(context, file) ? untilNextEvent : 'finished';
+  const isAuthor = localCopy.versions[0].region === replica.region;
+  const isNew = !backgroundUploads.uploads.has(file.hash);
+  const upload = backgroundUploads.uploads.get(file.hash) ?? {
     nextPiece: 0,
     failures: 0,
     isRejected: false,
     isUnreadable: false,
     notBeforeMs: context.isOnce === true || isAuthor ? nowMs : nowMs + uploadDelayMs + recipientExtraDelayMs,
   };
-  background.uploads.set(file.hash, upload);
-  if (isUploadedByPeer(slice, file, source)) return untilNextEvent;
-  const startMs = Math.max(upload.notBeforeMs, context.isOnce === true ? 0 : background.lastServedMs + uploadDelayMs);
+  backgroundUploads.uploads.set(file.hash, upload);
+  if (isUploadedByPeer(timeSlice, file, localCopy)) return untilNextEvent;
+  const startMs = Math.max(
+    upload.notBeforeMs,
+    context.isOnce === true ? 0 : backgroundUploads.lastServedMs + uploadDelayMs,
+  );
   if (!isNew && nowMs < startMs) return startMs;
   if (upload.nextPiece === 0 && (await isFullyUploaded(context, file))) return 'finished';
   if (nowMs < startMs) return startMs;
-  if (isReadOnlyReplica(context)) return postpone(slice, upload);
-  const outcome = await tryUpload(slice, file, source, upload);
+  if (isReadOnlyReplica(context)) return postpone(timeSlice, upload);
+  const outcome = await tryUpload(timeSlice, file, localCopy, upload);
   upload.isUnreadable = outcome === 'unreadable';
   upload.isRejected = outcome === 'refused';
   if (outcome === 'stored') return 'finished';
-  return outcome === 'inProgress' ? 0 : postpone(slice, upload);
+  return outcome === 'inProgress' ? 0 : postpone(timeSlice, upload);
 };
 
 /** Whether the file is about to be written. It is added to the upload list just before it is moved into the folder. */
 const isAboutToBeWritten = ({ replica }: FolderContext, { hash, path }: PendingUpload): boolean => {
   const record = replica.records.file(path);
-  return record?.writing === 'due' && record.versions[0].file.hash === hash;
+  return record?.writeState === 'due' && record.versions[0].file.hash === hash;
 };
 
 const postpone = ({ world: { clock } }: TimeSlice, upload: Upload): number => {
@@ -177,11 +182,13 @@ const isUploadedByPeer = (
 };
 
 /** Returns the pieces of the old version, and the subset that the server is known to have. */
-const fetchOldPieces = async (context: FolderContext, { old }: PendingUpload) => {
-  const pieces = (old && (await fetchPieceList(context, old))) ?? [];
+const fetchOldPieces = async (context: FolderContext, { old: previousContent }: PendingUpload) => {
+  const pieces = (previousContent && (await fetchPieceList(context, previousContent))) ?? [];
   return {
     pieces,
-    stored: new Set(old !== undefined && context.background.verifiedHashes.has(old.hash) ? pieces : []),
+    storedPieces: new Set(
+      previousContent !== undefined && context.backgroundUploads.verifiedHashes.has(previousContent.hash) ? pieces : [],
+    ),
   };
 };
 
@@ -192,15 +199,15 @@ const fetchOldPieces = async (context: FolderContext, { old }: PendingUpload) =>
 const isFullyUploaded = async (context: FolderContext, file: PendingUpload): Promise<boolean> => {
   const pieces = await fetchPieceList(context, file);
   if (pieces === undefined) return false;
-  const { stored } = await fetchOldPieces(context, file);
-  const uncheckedPieces = pieces.filter((piece) => !stored.has(piece));
+  const { storedPieces } = await fetchOldPieces(context, file);
+  const uncheckedPieces = pieces.filter((piece) => !storedPieces.has(piece));
   while (uncheckedPieces.length > 0) {
     const revisions = await Promise.all(
-      uncheckedPieces.splice(-lookupConcurrency).map((piece) => context.coordinator.revisionOf(piece)),
+      uncheckedPieces.splice(-lookupConcurrency).map((piece) => context.coordinator.blobRevision(piece)),
     );
     if (revisions.includes(undefined)) return false;
   }
-  context.background.verifiedHashes.add(file.hash);
+  context.backgroundUploads.verifiedHashes.add(file.hash);
   return true;
 };
 
@@ -211,22 +218,22 @@ type UploadOutcome = 'stored' | 'inProgress' | 'unreadable' | 'refused';
  * fetch this file.
  */
 const tryUpload = async (
-  slice: TimeSlice,
+  timeSlice: TimeSlice,
   file: PendingUpload,
-  source: FileRecord,
+  localCopy: FileRecord,
   upload: Upload,
 ): Promise<UploadOutcome> => {
-  const { context, world } = slice;
+  const { context, world } = timeSlice;
   try {
-    return await uploadPieces(slice, file, source.path, upload);
+    return await uploadPieces(timeSlice, file, localCopy.path, upload);
   } catch (error) {
     if (!isServerFull(error)) throw error;
     if (!upload.isRejected) context.onFailure?.(error);
     upload.isRejected = true;
     context.failures.set(uploadFailureKey, errorText(error));
-    context.transfers.delete(source.path);
+    context.transfers.delete(localCopy.path);
     world.metrics.count('sync_failures_total', { region: context.replica.region });
-    world.log.warn('upload_failed', { path: source.path, error: errorText(error) });
+    world.log.warn('upload_failed', { path: localCopy.path, error: errorText(error) });
     upload.nextPiece = 0;
     await rollBackUploads(context);
     return 'refused';
@@ -234,37 +241,37 @@ const tryUpload = async (
 };
 
 const uploadPieces = async (
-  slice: TimeSlice,
+  timeSlice: TimeSlice,
   file: PendingUpload,
   path: string,
   upload: Upload,
 ): Promise<UploadOutcome> => {
-  const { endMs, shouldStop, signal, context, world } = slice;
+  const { deadlineMs, shouldStop, signal, context, world } = timeSlice;
   const { concurrency, coordinator, disk, onProgress, sending } = context;
   const { hash, size } = file;
   const read = (offset: number): Uint8Array => disk.read(path, offset, Math.min(pieceBytes, size - offset));
   const storedPieceList = await fetchPieceList(context, file);
-  const pieces = storedPieceList ?? (await computePieceHashes(world, context, file, read, endMs, signal));
+  const pieces = storedPieceList ?? (await computePieceHashes(world, context, file, read, deadlineMs, signal));
   if (pieces === undefined) return 'inProgress';
   if (pieces.length === 0) return 'unreadable';
-  if (storedPieceList === undefined) await coordinator.store(hash, encodePieceList(pieces));
+  if (storedPieceList === undefined) await coordinator.storeBlob(hash, encodePieceList(pieces));
   const oldVersion = await fetchOldPieces(context, file);
   const yielder = new Yielder(world.clock, signal);
   let isReadable = true;
   await mapInOrder({
     concurrency: () => concurrency.sending,
-    from: upload.nextPiece,
-    to: () => pieces.length,
+    startIndex: upload.nextPiece,
+    endIndex: () => pieces.length,
     shouldStop: () => !isReadable || shouldStop(),
     work: async (index) => {
-      const name = pieces[index] ?? '';
-      if (oldVersion.stored.has(name) || (await coordinator.has(name))) return;
-      await yielder.step();
+      const pieceHash = pieces[index] ?? '';
+      if (oldVersion.storedPieces.has(pieceHash) || (await coordinator.touchBlob(pieceHash))) return;
+      await yielder.yieldIfDue();
       const piece = tryRead(() => read(index * pieceBytes));
-      // The file may have been edited since the last scan.
-      if (piece === undefined || hashOf(piece) !== name) isReadable = false;
-      else await storePiece(world, context, name, piece, oldVersion.pieces[index]);
-      if (piece !== undefined) releasePiece(piece);
+      // Verify the piece before storing it, because the file may have been edited since the last scan.
+      if (piece === undefined || hashOf(piece) !== pieceHash) isReadable = false;
+      else await storePiece(world, context, pieceHash, piece, oldVersion.pieces[index]);
+      if (piece !== undefined) releasePieceBuffer(piece);
     },
     onResult: (_, index) => {
       upload.nextPiece = index + 1;
@@ -273,7 +280,7 @@ const uploadPieces = async (
   });
   if (!isReadable) return 'unreadable';
   if (upload.nextPiece < pieces.length) return 'inProgress';
-  for (const name of pieces) sending.unfinishedPieces.delete(name);
+  for (const pieceHash of pieces) sending.unfinishedPieces.delete(pieceHash);
   // Verify the result, because another replica's rollback or a server restore may have removed pieces.
   upload.nextPiece = 0;
   return (await isFullyUploaded(context, file)) ? 'stored' : 'inProgress';

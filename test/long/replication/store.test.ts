@@ -89,11 +89,11 @@ test('large blobs are transferred over a slow link without a reconnect', async (
   slow.watch((one) => void news.push(one));
   const [there, here] = [createRandom().bytes(pieceBytes), createRandom().bytes(pieceBytes)];
   await fast.open();
-  await fast.store(hashOf(there), there);
-  expect(hashOf((await slow.load(hashOf(there))) ?? here)).toBe(hashOf(there));
-  await slow.store(hashOf(here), here);
-  expect(hashOf((await fast.load(hashOf(here))) ?? there)).toBe(hashOf(here));
-  expect(news).not.toContain('away');
+  await fast.storeBlob(hashOf(there), there);
+  expect(hashOf((await slow.loadBlob(hashOf(there))) ?? here)).toBe(hashOf(there));
+  await slow.storeBlob(hashOf(here), here);
+  expect(hashOf((await fast.loadBlob(hashOf(here))) ?? there)).toBe(hashOf(here));
+  expect(news).not.toContain('disconnected');
   await slow.close();
   await fast.close();
   await relay.close();

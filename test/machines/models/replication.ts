@@ -6,7 +6,7 @@ import { failsOrReturns, matchesPrediction, type Prediction } from './prediction
 type Result = Prediction<ReplicationContext>;
 
 const input = { retryMinMs: 250, retryMaxMs: 800, pollIntervalMs: 30_000, isScanned: false };
-const stepOutcomes = failsOrReturns({ isMore: false }, { isMore: true });
+const stepOutcomes = failsOrReturns({ hasMoreWork: false }, { hasMoreWork: true });
 const fetching = { state: 'fetching', context: { needsRound: false }, effects: ['fetch'] };
 const detecting = { state: 'detecting', effects: ['detect'] };
 const applying = { state: 'applying', effects: ['apply'] };
@@ -20,7 +20,7 @@ const offline = ({ failures }: ReplicationContext): Result => ({
 
 const predictAfterTask = (state: string, { before, event }: Step<ReplicationContext>): Result => {
   if (state === 'connecting') return { ...fetching, effects: ['watchConnection', 'fetch'] };
-  const context = { needsRound: before.context.needsRound || event.output.isMore };
+  const context = { needsRound: before.context.needsRound || event.output.hasMoreWork };
   if (state === 'fetching') return { ...(before.context.isScanned ? detecting : { state: 'awaitingScan' }), context };
   if (state === 'detecting') return { ...(event.output.conflicts > 0 ? resolving : applying), context };
   if (state === 'applying') return { state: 'pushing', context, effects: ['push'] };
@@ -59,9 +59,9 @@ export const replication = model<typeof replicationMachine>({
     connect: failsOrReturns(undefined),
     fetch: stepOutcomes,
     detect: failsOrReturns(
-      { isMore: false, conflicts: 0 },
-      { isMore: true, conflicts: 0 },
-      { isMore: true, conflicts: 1 },
+      { hasMoreWork: false, conflicts: 0 },
+      { hasMoreWork: true, conflicts: 0 },
+      { hasMoreWork: true, conflicts: 1 },
     ),
     apply: stepOutcomes,
     push: stepOutcomes,

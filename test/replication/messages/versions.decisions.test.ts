@@ -2,7 +2,12 @@
 import { expect, test } from 'vitest';
 import type { ChangeEvent } from '../../../replication/messages/change.ts';
 import { nextTime } from '../../../replication/messages/clocks.ts';
-import { addVersion, forkChanges, losersOf, resolutionChange } from '../../../replication/messages/versions.ts';
+import {
+  addVersion,
+  createForkChanges,
+  createResolutionChange,
+  losingVersions,
+} from '../../../replication/messages/versions.ts';
 import { changeOf, fileOf } from '../../support/replication/changes.ts';
 
 const eu = changeOf('eu', 10);
@@ -37,12 +42,12 @@ test.each([
   [{ isPrivate: true }, 1],
 ] as const)('concurrent versions that differ in %o have %i losers', (difference, count) => {
   const file = { ...eu.file, isPrivate: false };
-  expect(losersOf([changeOf('us', 11, { ...file, ...difference }), { ...eu, file }])).toHaveLength(count);
+  expect(losingVersions([changeOf('us', 11, { ...file, ...difference }), { ...eu, file }])).toHaveLength(count);
 });
 
 test('a resolution replaces every version that it has seen, but no concurrent edit', () => {
   const versions = addVersion([eu], changeOf('us', 11));
-  const resolution = resolutionChange(versions, 'asia', eu.file);
+  const resolution = createResolutionChange(versions, 'asia', eu.file);
   expect(addVersion(versions, resolution)).toEqual([resolution]);
   expect(addVersion([resolution], { ...eu, clock: { eu: 2 } })).toHaveLength(2);
 });
@@ -53,7 +58,7 @@ test.each([
   ['new', undefined, []],
   [undefined, 'old', ['file a.txt.conflict-eu', 'deleted a.txt']],
 ])('forking the later content %s and the earlier content %s yields %j', (later, earlier, expected) => {
-  const changes = forkChanges([changeOf('us', 11, fileOf(later)), changeOf('eu', 10, fileOf(earlier))], 'eu');
+  const changes = createForkChanges([changeOf('us', 11, fileOf(later)), changeOf('eu', 10, fileOf(earlier))], 'eu');
   expect(changes.map(({ file }) => `${file.kind} ${file.path}`)).toEqual(expected);
 });
 

@@ -6,7 +6,7 @@ import { toHex, utf8 } from '../../../protocol/bytes.ts';
 import { sha256 } from '../../../protocol/crypto.ts';
 import { generateKexKey, nkeyOf } from '../../../protocol/identity/identity.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
-import { freeSpaceOf, needsNewLimit } from '../../../replication/host/capacity.ts';
+import { needsNewLimit, summarizeFreeSpace } from '../../../replication/host/capacity.ts';
 import { hostConfig } from '../../../replication/host/hostConfig.ts';
 import { createHostDirectory, readHostFile } from '../../../replication/host/hostFile.ts';
 import { withEncryption } from '../../../replication/process/credentials.ts';
@@ -162,7 +162,7 @@ it('removal is rejected if a replica is too old for key rotation, or if it would
   const meeting = createMemoryServer();
   const [anna, ben, old] = ['anna', 'ben', 'old'].map((name) => personOf(meeting, name)) as [Person, Person, Person];
   await exchange(anna, ben, old);
-  const state = JSON.parse((await old.site.coordinator.entry('state.old'))?.text ?? '');
+  const state = JSON.parse((await old.site.coordinator.getEntry('state.old'))?.text ?? '');
   await old.site.coordinator.setEntry('state.old', JSON.stringify({ ...state, learnsKeys: undefined }));
   const remove = (region: string) => removeRegion(anna.site.coordinator, anna.about, region, clock);
   await expect(remove('ben')).rejects.toMatchObject({
@@ -198,7 +198,7 @@ it.each([
   (_what, { isDiskLow, capacityBytes, usedBytes }, isWrong, isNearlyFull) => {
     const mega = 1_048_576;
     const room = { usedBytes: usedBytes * mega, capacityBytes: capacityBytes * mega, isDiskLow, isDiskFull: false };
-    expect([needsNewLimit(100, room), freeSpaceOf(100, room).isNearlyFull]).toEqual([isWrong, isNearlyFull]);
+    expect([needsNewLimit(100, room), summarizeFreeSpace(100, room).isNearlyFull]).toEqual([isWrong, isNearlyFull]);
   },
 );
 

@@ -39,7 +39,7 @@ it('a folder is restored outside the share, from this disk and the server, and t
   expect(treeOf(to)).toEqual(before);
   expect(readdirSync(to)).toEqual(['large', 'small', 'unchanged']);
   expect(statSync(join(to, 'small')).mode & 0o777).toBe(0o700);
-  expect([treeOf(here), site.replica.records.queue.size, site.downloads.missing.size]).toEqual([now, 0, 0]);
+  expect([treeOf(here), site.replica.records.queue.size, site.downloads.missingBlobs.size]).toEqual([now, 0, 0]);
 });
 
 it('nothing outside the share is overwritten', async () => {

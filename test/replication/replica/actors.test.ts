@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
-import { replicationTree } from '../../../replication/replica/actors.ts';
+import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts';
 import { createSystem } from '../../../runtime/system/createSystem.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import { clock, createMember, createMemoryServer, exchange } from '../../support/replication/members.ts';
@@ -19,7 +19,7 @@ it.each(['replication', 'folder', 'conflictResolver'])(
     const disk = new NodeDisk(here, { clock, history: eu.site.replica.history, sync: async () => undefined });
     Object.assign(eu.site, { disk, rescanMinMs: 600_000 });
     let touch = (_path: string): void => undefined;
-    const tree = replicationTree(eu.site, (touched) => {
+    const tree = defineReplicaSupervisor(eu.site, (touched) => {
       touch = touched;
     });
     const system = await createSystem({ tree, world: eu.world as unknown as ProgramWorld, attributeErrors: false });

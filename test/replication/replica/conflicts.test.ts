@@ -29,7 +29,7 @@ it('a decision is dropped if the file gets another version before the commit', a
   const effects = createConflictEffects(world, site);
   await effects.compareNextFile();
   await effects.keepWinner({ index: 1 });
-  await site.replica.write([{ file: contentlessMetadata('a', 'folder'), stamp: 'later' }]);
+  await site.replica.recordLocalChanges([{ file: contentlessMetadata('a', 'folder'), stamp: 'later' }]);
   await effects.compareNextFile();
   await effects.keepWinner({ index: 1 });
   expect(site.replica.records.undecidedConflicts(-1).map(({ path }) => path)).toEqual(['a']);

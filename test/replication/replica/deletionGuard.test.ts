@@ -130,9 +130,9 @@ it('an unused confirmation does not apply to a later mass deletion', async () =>
       nowMs: 0,
       countVanished: async () => gone,
     });
-  deletionGuard.allow();
+  deletionGuard.confirm();
   expect([await evaluate(0), await evaluate(1_000)]).toEqual([0, 1_000]);
-  deletionGuard.allow();
+  deletionGuard.confirm();
   expect(await evaluate(1_000)).toBe(0);
 });
 
@@ -140,7 +140,7 @@ it('accepting a disk changes the rules, so that its pending files are written', 
   const folder = realpathSync(temporaryDirectory());
   mkdirSync(join(folder, 'photos'));
   const disk = new NodeDisk(folder, { listMountPoints: () => [join(folder, 'photos')] });
-  disk.check();
+  disk.refresh();
   const { rulesRevision: rules } = disk;
   expect(disk.isIgnored('photos/a')).toBe(true);
   disk.acceptDisk('photos');

@@ -27,7 +27,7 @@ test.each([
 
 test.each([0, 10])('a confirmation is used up by the next full scan, which finds %i deletions', async (gone) => {
   const guard = new DeletionGuard(false);
-  guard.allow();
+  guard.confirm();
   expect([await scan(guard, gone, 10), await scan(guard, 10, 10)]).toEqual([0, 10]);
 });
 

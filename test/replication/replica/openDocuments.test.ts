@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { DiskLockFiles } from '../../../replication/disk/lockFiles.ts';
-import { isLockOf, parseLockOwner } from '../../../replication/messages/lockFiles.ts';
+import { isLockForDocument, parseLockOwner } from '../../../replication/messages/lockFiles.ts';
 import { buildRegionStatus } from '../../../replication/replica/status.ts';
 import { clock, createPair, exchange, type Member } from '../../support/replication/members.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
@@ -47,7 +47,7 @@ it.each([
   ['~$cument.xlsx', 'document.xlsx', false],
   ['.~lock.a b.odt#', 'a b.odt', true],
   ['~$', 'a.txt', false],
-])('whether %s belongs to %s: %s', (lock, document, isIt) => expect(isLockOf(lock, document)).toBe(isIt));
+])('whether %s belongs to %s: %s', (lock, document, isIt) => expect(isLockForDocument(lock, document)).toBe(isIt));
 
 const openIn = ({ site }: Member) =>
   buildRegionStatus(site, clock.now()).open.map(({ by, region, state }) => [region, by, state]);

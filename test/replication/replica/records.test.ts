@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { fromWire } from '../../../replication/messages/change.ts';
 import { VersionHistory } from '../../../replication/replica/history/history.ts';
-import { RegionRecords, regionSchema } from '../../../replication/replica/records.ts';
+import { ReplicaRecords, regionSchema } from '../../../replication/replica/records.ts';
 import { openReplica } from '../../../replication/replica/replica.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
@@ -28,12 +28,12 @@ it('queries for pending writes, conflicts and directories use indexes', () => {
     plans.push(...tables.rows(`EXPLAIN QUERY PLAN ${sql}`, ...cells).map((row) => String(row[3])));
     return [];
   };
-  const records = new RegionRecords({ rows: explain } as Partial<Tables> as Tables);
+  const records = new ReplicaRecords({ rows: explain } as Partial<Tables> as Tables);
   records.pendingWrites('', 1);
   records.undecidedConflicts(1);
   records.conflicts(1);
   records.findByContent('hash', 1);
-  records.hasSize(1);
+  records.hasFileOfSize(1);
   records.hasLiveFilesBelow('folder');
   expect(plans.filter((plan) => !plan.startsWith('USE TEMP'))).toEqual([
     'SEARCH file USING INDEX file_due (due=? AND path>?)',
@@ -64,7 +64,7 @@ it('a version 0.2 database opens completely and keeps its schema version', async
   await old.write(() => old.change("INSERT INTO file VALUES ('a', x'80', 1, 0, 0, NULL, NULL, 'stamp')"));
   old.close();
   const replica = openReplica('eu', () => openTables(file, { clock, schema: regionSchema }), clock);
-  expect(replica.records.stampOf('a')).toBe('stamp');
+  expect(replica.records.lastSeenStamp('a')).toBe('stamp');
   expect(replica.history.totals()).toEqual({ count: 0, bytes: 0 });
   replica.tables.close();
   const again = openTables(file, { clock, schema: regionSchema });

@@ -63,7 +63,7 @@ it('content that the server has lost is uploaded again by a replica that has it'
   meeting.loseContents();
   await exchange(us, eu, us);
   expect(treeOf(there)).toEqual(treeOf(here));
-  expect(us.site.downloads.missing.size).toBe(0);
+  expect(us.site.downloads.missingBlobs.size).toBe(0);
 });
 
 it('a copied folder cannot publish under the same region name', async () => {
@@ -130,10 +130,9 @@ it('setting the clock back does not delay queued changes', async () => {
   const eu = createMember('eu', createMemoryServer());
   const { records, tables } = eu.site.replica;
   await write(eu, 'a');
-  const ready = (): readonly QueuedChange[] => records.queue.ready(clock.now(), 1, false);
+  const ready = (): readonly QueuedChange[] => records.queue.listReady(clock.now(), 1, 'priority');
   const [queued] = ready();
-  const postpone = (byMs: number) =>
-    tables.write(() => records.queue.postpone(queued?.number ?? 0, clock.now() + byMs));
+  const postpone = (byMs: number) => tables.write(() => records.queue.postpone(queued?.rowId ?? 0, clock.now() + byMs));
   await postpone(1_000);
   expect(ready()).toHaveLength(0);
   await postpone(86_400_000);

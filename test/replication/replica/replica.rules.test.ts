@@ -4,7 +4,7 @@ import { utf8 } from '../../../protocol/bytes.ts';
 import { type ChangeEvent, toWire } from '../../../replication/messages/change.ts';
 import { addVersion } from '../../../replication/messages/versions.ts';
 import { regionSchema } from '../../../replication/replica/records.ts';
-import { Replica, validateReceived } from '../../../replication/replica/replica.ts';
+import { Replica, validateReceivedChange } from '../../../replication/replica/replica.ts';
 import { memoryTables } from '../../support/memoryTables.ts';
 import { changeOf, fileOf } from '../../support/replication/changes.ts';
 import { verdictOf } from '../../support/verdict.ts';
@@ -12,7 +12,7 @@ import { verdictOf } from '../../support/verdict.ts';
 const open = (nowMs = 5_000, tables = memoryTables(regionSchema)) => {
   const replica = new Replica('eu', tables, { now: () => nowMs }, true);
   const edit = async (text: string, modifiedMs = nowMs) =>
-    (await replica.write([{ file: { ...fileOf(text), modifiedMs }, stamp: text }]))[0]!;
+    (await replica.recordLocalChanges([{ file: { ...fileOf(text), modifiedMs }, stamp: text }]))[0]!;
   const receive = (...changes: ChangeEvent[]) =>
     replica.receive([{ region: 'us', changes: changes.map(toWire), storedMs: nowMs }], { stream: 's', sequence: 1 });
   return { replica, tables, edit, receive, record: () => replica.records.file('a.txt')! };
@@ -63,7 +63,7 @@ test('a version that arrives while its predecessor is being written is still due
   const first = changeOf('us', 1);
   await receive(first, changeOf('us', 2, fileOf('newer'), { us: 2 }));
   await replica.markWritten([{ version: first, scannedFile: { file: first.file, stamp: 'first' } }]);
-  expect(record().writing).toBe('due');
+  expect(record().writeState).toBe('due');
 });
 
 test.each([
@@ -95,5 +95,5 @@ test.each([
     changeOf('us', 1, { ...withoutContent, size: 4_097, hash: `../${withoutContent.hash}` }),
   ],
 ])('a remote change that %s: %s', async (_, verdict, change) => {
-  expect(await verdictOf(() => validateReceived(toWire(change), { region: 'us', storedMs: 0 }))).toBe(verdict);
+  expect(await verdictOf(() => validateReceivedChange(toWire(change), { region: 'us', storedMs: 0 }))).toBe(verdict);
 });

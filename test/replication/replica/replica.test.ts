@@ -46,7 +46,10 @@ it.each<[string, string, (good: WireChange) => unknown]>([
   ['CHANGE_INVALID', 'half a change', (good) => good.slice(0, 4)],
 ])('%s: %s is rejected and reported, and other changes are still applied', async (code, _what, corrupt) => {
   const [eu, us] = [replicaOf('eu'), replicaOf('us')];
-  const [bad, good] = (await eu.write([found('bad', 'x'), found('good', 'y')])).map(toWire) as [WireChange, WireChange];
+  const [bad, good] = (await eu.recordLocalChanges([found('bad', 'x'), found('good', 'y')])).map(toWire) as [
+    WireChange,
+    WireChange,
+  ];
   const received = { region: 'eu', changes: [corrupt(bad), good], storedMs: clock.now() };
   const { changes, refused } = await us.receive([received], { stream: 'one', sequence: 1 });
   expect(changes.map(({ file }) => file.path)).toEqual(['good']);
@@ -74,37 +77,37 @@ describe('a message', () => {
 
 const deletionOf = (path: string): ScannedFile => ({ file: contentlessMetadata(path, 'deleted'), stamp: '' });
 const queuedIn = ({ records }: ReturnType<typeof replicaOf>) =>
-  records.queue.ready(clock.now(), 10, false).map(({ change }) => `${change.type} ${change.file.path}`);
+  records.queue.listReady(clock.now(), 10, 'priority').map(({ change }) => `${change.type} ${change.file.path}`);
 
 it('changes are sent by priority, and only the latest unsent change of each file is kept', async () => {
   const eu = replicaOf('eu');
-  await eu.write([found('a', '1'), found('b', '1')]);
-  await eu.write([found('a', '2')]);
+  await eu.recordLocalChanges([found('a', '1'), found('b', '1')]);
+  await eu.recordLocalChanges([found('a', '2')]);
   await clock.advance(120_000);
-  await eu.write([deletionOf('b')]);
-  await eu.write([found('c', '1')]);
+  await eu.recordLocalChanges([deletionOf('b')]);
+  await eu.recordLocalChanges([found('c', '1')]);
   expect(queuedIn(eu)).toEqual(['DELETE b', 'CREATE c', 'UPDATE a']);
 });
 
 it('a deletion waits until its possible replacement has been sent', async () => {
   const eu = replicaOf('eu');
-  await eu.write([found('report', '1')]);
-  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 1);
-  await eu.write([found('report.gz', '1')]);
+  await eu.recordLocalChanges([found('report', '1')]);
+  await eu.markSent(eu.records.queue.listReady(clock.now(), 10, 'priority'), 1);
+  await eu.recordLocalChanges([found('report.gz', '1')]);
   await clock.advance(10_000);
-  await eu.write([deletionOf('report')]);
+  await eu.recordLocalChanges([deletionOf('report')]);
   expect(queuedIn(eu)).toEqual(['CREATE report.gz']);
-  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 2);
+  await eu.markSent(eu.records.queue.listReady(clock.now(), 10, 'priority'), 2);
   expect(queuedIn(eu)).toEqual(['DELETE report']);
 });
 
 it('git refs wait until their objects have been sent', async () => {
   const eu = replicaOf('eu');
   const paths = ['site/.git/HEAD', 'site/.git/objects/12/34', 'site/.git/refs/heads/main', 'site/index.html'];
-  await eu.write(paths.map((path) => found(path, '1')));
+  await eu.recordLocalChanges(paths.map((path) => found(path, '1')));
   expect(queuedIn(eu)).toEqual(['CREATE site/.git/objects/12/34', 'CREATE site/index.html']);
-  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 1);
+  await eu.markSent(eu.records.queue.listReady(clock.now(), 10, 'priority'), 1);
   expect(queuedIn(eu)).toEqual(['CREATE site/.git/refs/heads/main']);
-  await eu.markSent(eu.records.queue.ready(clock.now(), 10, false), 2);
+  await eu.markSent(eu.records.queue.listReady(clock.now(), 10, 'priority'), 2);
   expect(queuedIn(eu)).toEqual(['CREATE site/.git/HEAD']);
 });

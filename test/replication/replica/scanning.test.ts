@@ -57,7 +57,7 @@ it('after a mass deletion, new files still sync and the deletions wait for confi
   expect(read(there, 'letter')).toBe('letter');
   expect(existsSync(join(there, 'photos/1.jpg'))).toBe(true);
   expect([...eu.site.failures.values()].join()).toContain('isochron replicate allow-deletions');
-  eu.site.deletionGuard.allow();
+  eu.site.deletionGuard.confirm();
   await exchangeAll();
   expect(treeOf(there)).toEqual({ letter: 'letter' });
   expect(eu.site.failures.size).toBe(0);
@@ -86,7 +86,7 @@ it('a large deletion in small steps is held, but repeated rebuilds are not', { t
   }
   await exchangeAll();
   expect(Object.keys(treeOf(there)).length).toBeGreaterThan(100);
-  eu.site.deletionGuard.allow();
+  eu.site.deletionGuard.confirm();
   await exchangeAll();
   expect([treeOf(there), eu.site.deletionGuard.heldCount]).toEqual([{}, 0]);
 });
@@ -435,8 +435,8 @@ it('a slow pack arrives before the objects that it replaces are deleted, and bef
   await exchangeAll();
   await exchangeAll();
   const { coordinator } = us.site;
-  const load = coordinator.load.bind(coordinator);
-  coordinator.load = () => Promise.reject(Object.assign(new Error('closed'), { code: 'CONNECTION_CLOSED' }));
+  const load = coordinator.loadBlob.bind(coordinator);
+  coordinator.loadBlob = () => Promise.reject(Object.assign(new Error('closed'), { code: 'CONNECTION_CLOSED' }));
   write(here, '.git/objects/pack/next.pack', 'next'.repeat(200_000));
   await exchangeAll();
   await clock.advance(600_000);
@@ -453,7 +453,7 @@ it('a slow pack arrives before the objects that it replaces are deleted, and bef
   const seen = atEachStep(us, isWhole);
   await exchangeAll();
   expect(isWhole()).toBe(true);
-  coordinator.load = load;
+  coordinator.loadBlob = load;
   await exchangeAll();
   await exchangeAll();
   expect(seen).not.toContain(false);
@@ -524,13 +524,13 @@ it('while the server is unreachable, no ref points to missing objects', async ()
   await exchangeAll();
   await exchangeAll();
   const { coordinator } = us.site;
-  const load = coordinator.load.bind(coordinator);
-  coordinator.load = () => Promise.reject(Object.assign(new Error('closed'), { code: 'CONNECTION_CLOSED' }));
+  const load = coordinator.loadBlob.bind(coordinator);
+  coordinator.loadBlob = () => Promise.reject(Object.assign(new Error('closed'), { code: 'CONNECTION_CLOSED' }));
   write(here, '.git/objects/22/next', 'next'.repeat(5_000));
   write(here, '.git/HEAD', 'next');
   await exchangeAll();
   expect(read(there, '.git/HEAD')).toBe('first');
-  coordinator.load = load;
+  coordinator.loadBlob = load;
   await exchangeAll();
   await exchangeAll();
   expect(treeOf(there)).toEqual(treeOf(here));

@@ -40,7 +40,7 @@ it('lists transfers, old versions and problems with suggested fixes', async () =
   const site = { ...siteOf([]), transfers: new Map<string, TransferProgress>() };
   const { records, tables } = site.replica;
   const file = { kind: 'file', size: 9_000_000, hash: 'a', modifiedMs: 1, isExecutable: false } as const;
-  void site.replica.write([{ file: { ...file, path: 'film.mp4' }, stamp: '1' }]);
+  void site.replica.recordLocalChanges([{ file: { ...file, path: 'film.mp4' }, stamp: '1' }]);
   void tables.write(() => {
     records.rejections.add({ region: 'us', path: 'report', code: 'ENOSPC', reason: 'ENOSPC: no space left', at: 0 });
     const reason = "cannot be read: EACCES: permission denied, open '/work/plan'";

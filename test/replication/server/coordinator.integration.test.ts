@@ -42,7 +42,7 @@ const access = () => ({ replicas: 1, open: () => connectJetStream({ servers: ser
 
 /** Loads a blob and returns the hash of what was loaded. */
 const loaded = async (share: Coordinator, hash: string): Promise<string | undefined> => {
-  const content = await share.load(hash);
+  const content = await share.loadBlob(hash);
   return content === undefined ? undefined : hashOf(content);
 };
 
@@ -103,22 +103,22 @@ test('a blob is complete even if the acknowledgement of its last message was los
   await share.open();
   const content = createRandom().bytes(partBytes);
   const hash = hashOf(content);
-  await expect(share.store(hash, content)).rejects.toThrow('is not responding');
-  expect(await share.has(hash)).toBe(true);
+  await expect(share.storeBlob(hash, content)).rejects.toThrow('is not responding');
+  expect(await share.touchBlob(hash)).toBe(true);
   expect(await loaded(share, hash)).toBe(hash);
   await share.close();
 });
 
 test('entries and blobs are listed, even when the share is empty', async () => {
   const { share, bounds } = await opened('listed');
-  const listed = async () => [await share.keys('state.'), await share.listBlobs()];
+  const listed = async () => [await share.listEntryKeys('state.'), await share.listBlobs()];
   expect(bounds).toEqual([1, 0]);
   expect(await listed()).toEqual([[], []]);
   await share.setEntry('state.us', '{}');
   await share.setEntry('state.eu', '{}');
   await share.setEntry('region.eu', 'a key');
   const content = new Uint8Array(9);
-  await share.store(hashOf(content), content);
+  await share.storeBlob(hashOf(content), content);
   expect(await listed()).toEqual([['state.eu', 'state.us'], [hashOf(content)]]);
 });
 
@@ -145,16 +145,16 @@ test('a blob whose parts were removed is reported as missing, and can be stored 
   const manager = await jetstreamManager(connection);
   const content = createRandom().bytes(fileBytes);
   const hash = hashOf(content);
-  await share.store(hash, content);
+  await share.storeBlob(hash, content);
   // Two replicas may store the same new file.
-  await share.store(hash, content);
+  await share.storeBlob(hash, content);
   expect(await loaded(share, hash)).toBe(hash);
 
   await manager.streams.purge('OBJ_replication-removed', { filter: '$O.replication-removed.C.>' });
   expect(await loaded(share, hash)).toBeUndefined();
-  await share.removeContent(hash, (await share.revisionOf(hash)) ?? 0);
-  expect(await share.has(hash)).toBe(false);
-  await share.store(hash, content);
+  await share.removeBlob(hash, (await share.blobRevision(hash)) ?? 0);
+  expect(await share.touchBlob(hash)).toBe(false);
+  await share.storeBlob(hash, content);
   expect(await loaded(share, hash)).toBe(hash);
 });
 
@@ -174,11 +174,11 @@ test('blobs share identical parts, and deleting one keeps the parts that others 
   }
   const hashes = versions.map(hashOf) as [string, string, string, string];
   const all = Math.ceil(fileBytes / 131_072);
-  for (const [at, version] of versions.entries()) await share.store(hashes[at] ?? '', version, hashes[at - 1]);
+  for (const [at, version] of versions.entries()) await share.storeBlob(hashes[at] ?? '', version, hashes[at - 1]);
   expect(await parts()).toBe(all + 3);
   const remove = async (hash: string): Promise<void> => {
-    await share.removeContent(hash, (await share.revisionOf(hash)) ?? 0);
-    expect(await share.has(hash)).toBe(false);
+    await share.removeBlob(hash, (await share.blobRevision(hash)) ?? 0);
+    expect(await share.touchBlob(hash)).toBe(false);
   };
 
   await remove(hashes[0]);
@@ -187,7 +187,7 @@ test('blobs share identical parts, and deleting one keeps the parts that others 
   await share.removeOrphanedUploads([]);
   expect(await parts()).toBe(all + 2);
   expect([await loaded(share, hashes[1]), await loaded(share, hashes[3])]).toEqual([hashes[1], hashes[3]]);
-  expect(hashOf((await share.load(hashes[3], versions[0])) ?? new Uint8Array())).toBe(hashes[3]);
+  expect(hashOf((await share.loadBlob(hashes[3], versions[0])) ?? new Uint8Array())).toBe(hashes[3]);
   await remove(hashes[1]);
   await remove(hashes[3]);
   await share.removeOrphanedUploads([]);
@@ -201,16 +201,16 @@ test('a blob stored by version 0.1 without part hashes is loaded, and its succes
   const { seq } = await js.publish('$O.replication-earlier.C.old', old);
   const about = { name: hash, nuid: 'old', size: old.length, chunks: 1, metadata: { parts: String(seq) } };
   await js.publish(`$O.replication-earlier.M.${Buffer.from(hash).toString('base64')}`, JSON.stringify(about));
-  expect(hashOf((await share.load(hash, changed)) ?? changed)).toBe(hash);
-  await share.store(hashOf(changed), changed, hash);
-  await share.removeContent(hash, (await share.revisionOf(hash)) ?? 0);
+  expect(hashOf((await share.loadBlob(hash, changed)) ?? changed)).toBe(hash);
+  await share.storeBlob(hashOf(changed), changed, hash);
+  await share.removeBlob(hash, (await share.blobRevision(hash)) ?? 0);
   expect(await loaded(share, hashOf(changed))).toBe(hashOf(changed));
 });
 
 test('blobs interoperate with the standard NATS object store client', async () => {
   const { share, js } = await opened('objects');
   const [ours, theirs] = [createRandom().bytes(fileBytes), createRandom().bytes(fileBytes)];
-  await share.store(hashOf(ours), ours);
+  await share.storeBlob(hashOf(ours), ours);
   const objects = await new Objm(js).open('replication-objects');
   expect(hashOf((await objects.getBlob(hashOf(ours))) ?? ours.subarray(1))).toBe(hashOf(ours));
   await objects.putBlob({ name: hashOf(theirs) }, theirs);

@@ -123,8 +123,8 @@ it('replicas exchange small and large files, and identical content is stored onc
   const names = await meeting.link(reachable).listBlobs();
   expect(names.filter((name) => hashes.includes(name))).toEqual([]);
   const [hash = ''] = hashes;
-  await eu.site.coordinator.removeContent(hash, (await eu.site.coordinator.revisionOf(hash)) ?? 0);
-  expect(await eu.site.coordinator.has(hash)).toBe(false);
+  await eu.site.coordinator.removeBlob(hash, (await eu.site.coordinator.blobRevision(hash)) ?? 0);
+  expect(await eu.site.coordinator.touchBlob(hash)).toBe(false);
 });
 
 it('data substituted by the server is rejected, and syncing continues', async () => {
@@ -143,9 +143,9 @@ it('data substituted by the server is rejected, and syncing continues', async ()
     Array(3).fill('SIGNATURE_INVALID'),
   );
 
-  await server.setEntry('encrypted.state.us', (await server.entry('encrypted.state.eu'))?.text ?? '');
-  expect(await us.site.coordinator.entry('state.us')).toBeUndefined();
-  expect((await us.site.coordinator.entry('state.eu'))?.text).toContain('"region":"eu"');
+  await server.setEntry('encrypted.state.us', (await server.getEntry('encrypted.state.eu'))?.text ?? '');
+  expect(await us.site.coordinator.getEntry('state.us')).toBeUndefined();
+  expect((await us.site.coordinator.getEntry('state.eu'))?.text).toContain('"region":"eu"');
 });
 
 it.each([
@@ -217,7 +217,7 @@ describe('an invitation', () => {
     expect((await joining(meeting, line)).regionFile).toMatchObject({ shareKey });
     await clock.advance(1);
     await expect(joining(meeting, line)).rejects.toMatchObject(expired);
-    const left = () => coordinatorOf(meeting).keys('invitation.');
+    const left = () => coordinatorOf(meeting).listEntryKeys('invitation.');
     await invited(meeting, shareKey);
     expect(await left()).toHaveLength(1);
     await clock.advance(86_400_001);

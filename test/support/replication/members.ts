@@ -87,7 +87,9 @@ export const write = async ({ site }: Member, path: string): Promise<void> => {
   const data = utf8(path);
   const metadata = { size: data.length, hash: hashOf(data), data, modifiedMs: 1, isExecutable: false };
   await clock.advance(1_000);
-  await site.replica.write([{ file: { path, kind: 'file', ...metadata }, stamp: path } satisfies ScannedFile]);
+  await site.replica.recordLocalChanges([
+    { file: { path, kind: 'file', ...metadata }, stamp: path } satisfies ScannedFile,
+  ]);
 };
 
 /** Runs one full sync round on each replica, as after a start. */

@@ -56,7 +56,7 @@ export class MemoryServer {
       this.#entries = new Map(entries);
       this.#contents = new Map(contents);
       this.#deletedSequences = new Set(forgotten);
-      for (const listener of this.#listeners) listener('away');
+      for (const listener of this.#listeners) listener('disconnected');
     };
   }
 
@@ -97,8 +97,8 @@ export class MemoryServer {
           this.#announcementListeners.delete(onAnnouncement);
         };
       },
-      entry: (key) => handle(() => this.#entries.get(key)),
-      keys: (prefix) => handle(() => [...this.#entries.keys()].filter((key) => key.startsWith(prefix))),
+      getEntry: (key) => handle(() => this.#entries.get(key)),
+      listEntryKeys: (prefix) => handle(() => [...this.#entries.keys()].filter((key) => key.startsWith(prefix))),
       setEntry: (key, text, expectedRevision) =>
         handle(() => {
           const before = this.#entries.get(key);
@@ -108,24 +108,24 @@ export class MemoryServer {
         }),
       removeEntry: (key, revision) =>
         handle(() => this.#entries.get(key)?.revision === revision && this.#entries.delete(key)),
-      has: (hash) =>
+      touchBlob: (hash) =>
         handle(() => {
           const blob = this.#contents.get(hash);
           if (blob !== undefined) blob.revision = ++this.#revision;
           return blob !== undefined;
         }),
       listBlobs: () => handle(() => [...this.#contents.keys()]),
-      revisionOf: (hash) => handle(() => this.#contents.get(hash)?.revision),
-      removeContent: (hash, revision) =>
+      blobRevision: (hash) => handle(() => this.#contents.get(hash)?.revision),
+      removeBlob: (hash, revision) =>
         handle(() => {
           if (this.#contents.get(hash)?.revision === revision) this.#contents.delete(hash);
         }),
-      store: (hash, content) =>
+      storeBlob: (hash, content) =>
         handle(() => void this.#contents.set(hash, { content: content.slice(), revision: ++this.#revision })),
       // Uploads are atomic here, so there are no orphaned parts.
       listOrphanedUploads: () => handle(() => []),
       removeOrphanedUploads: () => handle(() => undefined),
-      load: (hash) => handle(() => this.#contents.get(hash)?.content.slice()),
+      loadBlob: (hash) => handle(() => this.#contents.get(hash)?.content.slice()),
       close: async () => undefined,
     };
   }

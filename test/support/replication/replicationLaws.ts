@@ -14,7 +14,12 @@ import {
   type VectorClock,
 } from '../../../replication/messages/clocks.ts';
 import { hashOf } from '../../../replication/messages/content.ts';
-import { addVersion, forkChanges, losersOf, type Versions } from '../../../replication/messages/versions.ts';
+import {
+  addVersion,
+  createForkChanges,
+  losingVersions,
+  type Versions,
+} from '../../../replication/messages/versions.ts';
 
 // ── Random histories of one file
 
@@ -68,7 +73,7 @@ const write = (region: Region, name: string, nowMs: number, text: string | undef
   const spares =
     region.versions === undefined
       ? []
-      : losersOf(region.versions).filter((version) => dominatesOrEquals(clock, version.clock));
+      : losingVersions(region.versions).filter((version) => dominatesOrEquals(clock, version.clock));
   const change: ChangeEvent = {
     type: text === undefined ? 'DELETE' : 'UPDATE',
     region: name,
@@ -199,8 +204,8 @@ export const laws: Readonly<Record<string, (runs: Runs) => void>> = {
         const { ends } = play(steps, skews);
         const versions = ends[0];
         if (versions === undefined) return;
-        const copies = forkChanges(versions, 'eu');
-        expect(copies).toEqual(forkChanges(mergeVersions([...versions].reverse()) as Versions, 'eu'));
+        const copies = createForkChanges(versions, 'eu');
+        expect(copies).toEqual(createForkChanges(mergeVersions([...versions].reverse()) as Versions, 'eu'));
         if (copies.length === 0) return;
         const copiedHashes = new Set(copies.map(({ file }) => file.hash));
         for (const { file } of versions) expect(copiedHashes.has(file.hash)).toBe(true);

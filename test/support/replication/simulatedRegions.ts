@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { NodeDisk } from '../../../replication/disk/nodeDisk.ts';
 import { withEncryption } from '../../../replication/process/credentials.ts';
-import { replicationTree } from '../../../replication/replica/actors.ts';
+import { defineReplicaSupervisor } from '../../../replication/replica/actors.ts';
 import { type ConflictStrategy, createReplicaContext } from '../../../replication/replica/context.ts';
 import type { Disk } from '../../../replication/replica/disk.ts';
 import { regionSchema } from '../../../replication/replica/records.ts';
@@ -116,7 +116,7 @@ export const simulate = async ({ files, hours, regions, seed, shareKey, strategy
       inactiveAfterMs: 60 * minuteMs,
     });
     region.system = await createSystem({
-      tree: replicationTree(site, () => undefined),
+      tree: defineReplicaSupervisor(site, () => undefined),
       world: region.world,
       attributeErrors: false,
     });

@@ -17,7 +17,7 @@ import { utf8 } from '../../../../protocol/bytes.ts';
 import { NodeDisk } from '../../../../replication/disk/nodeDisk.ts';
 import { hashOf, pieceBytes } from '../../../../replication/messages/content.ts';
 import type { RegionState } from '../../../../replication/messages/regionState.ts';
-import { replicationTree } from '../../../../replication/replica/actors.ts';
+import { defineReplicaSupervisor } from '../../../../replication/replica/actors.ts';
 import { resolveAllConflicts } from '../../../../replication/replica/conflicts.ts';
 import type { FolderContext } from '../../../../replication/replica/context.ts';
 import type { Disk } from '../../../../replication/replica/disk.ts';
@@ -136,7 +136,7 @@ it('locally available content is restored while the server is unreachable', asyn
   await clock.advance(hourMs);
   for (const name of ['small', 'large']) rmSync(join(here, name));
   await exchangeAll();
-  vi.spyOn(eu.site.coordinator, 'has').mockRejectedValue(new Error('the server is unreachable'));
+  vi.spyOn(eu.site.coordinator, 'touchBlob').mockRejectedValue(new Error('the server is unreachable'));
   const failed = [{ path: 'large', reason: 'its content is not on this disk, and the server is unreachable' }];
   expect(await restore(eu, { path: '', atMs })).toMatchObject({ restored: ['small'], coming: [], failed });
 });
@@ -165,7 +165,7 @@ it('a large version that another replica needs is uploaded continuously, each pi
   const here = temporaryDirectory();
   const { site, world } = createMember('eu', meeting, here, clock);
   writeFileSync(join(here, 'film'), Buffer.concat([1, 2, 3, 4, 5, 6, 7, 8].map((n) => Buffer.alloc(pieceBytes, n))));
-  const tree = replicationTree(site, () => undefined);
+  const tree = defineReplicaSupervisor(site, () => undefined);
   const system = await createSystem({ tree, world: world as unknown as ProgramWorld, attributeErrors: false });
   onTestFinished(async () => void (await Promise.all([system.stop(), clock.advance(60_000)])));
   await clock.advance(60_000);
@@ -175,8 +175,8 @@ it('a large version that another replica needs is uploaded continuously, each pi
   const { concurrency, coordinator } = site;
   concurrency.sending = 1;
   await coordinator.setEntry('state.us', JSON.stringify({ ...about, region: 'us', lacks: { [hash]: size } }));
-  const store = coordinator.store.bind(coordinator);
-  const stored = vi.spyOn(coordinator, 'store').mockImplementation(async (...args) => {
+  const store = coordinator.storeBlob.bind(coordinator);
+  const stored = vi.spyOn(coordinator, 'storeBlob').mockImplementation(async (...args) => {
     // On a slow link, each time slice fits one piece.
     await new Promise<void>((resolve) => void clock.after(2_000, resolve));
     return store(...args);
@@ -207,10 +207,10 @@ it('a restore waits while another replica is making progress, then withdraws its
   }
   await clock.advance(60_000);
   expect(ended).not.toHaveBeenCalled();
-  expect(eu.site.downloads.missing.has(hash)).toBe(true);
+  expect(eu.site.downloads.missingBlobs.has(hash)).toBe(true);
   await clock.advance(60_000);
   expect(await done).toMatchObject({ coming: [], failed: [{ path: 'film' }] });
-  expect(eu.site.downloads.missing.size).toBe(0);
+  expect(eu.site.downloads.missingBlobs.size).toBe(0);
 });
 
 it('a directory can be previewed and rewound, archiving later files and leaving git repositories untouched', {

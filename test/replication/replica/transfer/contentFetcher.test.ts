@@ -9,7 +9,7 @@ import { treeOf } from '../../../support/trees.ts';
 test('content that was damaged on the server is not written to the folder', async () => {
   const { here, there, eu, us } = createPair();
   writeFileSync(join(here, 'file'), 'a'.repeat(5_000));
-  const load = vi.spyOn(us.site.coordinator, 'load').mockResolvedValue(utf8('b'.repeat(5_000)));
+  const load = vi.spyOn(us.site.coordinator, 'loadBlob').mockResolvedValue(utf8('b'.repeat(5_000)));
   await exchange(eu, us);
   expect(load).toHaveBeenCalled();
   expect(treeOf(there)).toEqual({});

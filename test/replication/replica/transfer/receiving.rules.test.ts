@@ -6,7 +6,11 @@ import { resolveAllConflicts } from '../../../../replication/replica/conflicts.t
 import { createReplicaContext } from '../../../../replication/replica/context.ts';
 import { regionSchema } from '../../../../replication/replica/records.ts';
 import { Replica } from '../../../../replication/replica/replica.ts';
-import { joinShare, openRegionMessage, regionEntryKey } from '../../../../replication/replica/transfer/receiving.ts';
+import {
+  joinShare,
+  regionEntryKey,
+  verifyAndDecodeMessage,
+} from '../../../../replication/replica/transfer/receiving.ts';
 import type { ActorWorld } from '../../../../runtime/core/definition/define.ts';
 import { admin, adminId, stranger } from '../../../support/cluster/membership.ts';
 import { memoryTables } from '../../../support/memoryTables.ts';
@@ -39,7 +43,7 @@ test.each([
   const { world, context, coordinator, replica } = setUp();
   await coordinator.setEntry(regionEntryKey('us'), adminId);
   const data = signBody(share, signedAs, encodeCbor([]), signer.sign);
-  const opened = await openRegionMessage(world, context, { region: sender, data, sequence: 1, storedMs: 0 });
+  const opened = await verifyAndDecodeMessage(world, context, { region: sender, data, sequence: 1, storedMs: 0 });
   expect(opened !== undefined).toBe(isAccepted);
   expect(replica.records.rejections.list(-1)).toMatchObject(isAccepted ? [] : [{ code: 'SIGNATURE_INVALID' }]);
 });

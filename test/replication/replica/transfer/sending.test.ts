@@ -34,12 +34,12 @@ it('a large file is sent in time slices, and no piece is read or looked up twice
   await scanAll(eu.world, site, signal);
   await joinShare(eu.world, site);
   const read = vi.spyOn(disk, 'read');
-  const has = vi.spyOn(site.coordinator, 'has');
+  const has = vi.spyOn(site.coordinator, 'touchBlob');
 
   // Each piece takes longer than one time slice.
   const world = { ...eu.world, clock: realTime };
   let turns = 1;
-  while ((await pushQueued(world, site, 1, signal)).isMore) turns++;
+  while ((await pushQueued(world, site, 1, signal)).hasMoreWork) turns++;
   expect(turns).toBeGreaterThan(3);
   expect(read.mock.calls.map(([, at]) => at / pieceBytes)).toEqual([0, 1, 2, 3]);
   expect(new Set(has.mock.calls.flat()).size).toBe(has.mock.calls.length);
@@ -55,9 +55,9 @@ it('only the changed piece of a file is transferred, as a delta against the old 
   writeFileSync(pathOf(here, 'disk'), piecesOf(1, 2, 3));
   await exchange(eu, us);
   const [store, has, load] = [
-    vi.spyOn(eu.site.coordinator, 'store'),
-    vi.spyOn(eu.site.coordinator, 'has'),
-    vi.spyOn(us.site.coordinator, 'load'),
+    vi.spyOn(eu.site.coordinator, 'storeBlob'),
+    vi.spyOn(eu.site.coordinator, 'touchBlob'),
+    vi.spyOn(us.site.coordinator, 'loadBlob'),
   ];
   const file = openSync(pathOf(here, 'disk'), 'r+');
   writeSync(file, 'CHANGED', pieceBytes + 9);
@@ -89,7 +89,7 @@ it('a replica prefetches a large file during its upload, and small files overtak
   await scanAll(eu.world, { ...eu.site, disk: new NodeDisk(here) }, signal);
   // Each piece takes longer than one time slice.
   const world = { ...eu.world, clock: realTime };
-  while (noted.length === 0) expect(await pushQueued(world, eu.site, 1, signal)).toEqual({ isMore: true });
+  while (noted.length === 0) expect(await pushQueued(world, eu.site, 1, signal)).toEqual({ hasMoreWork: true });
   await Promise.all(noted);
   const ahead = prefetch({ ...us.world, clock: realTime }, site, 1_000, signal);
   await fetchMessages(us.world, site);
@@ -101,8 +101,8 @@ it('a replica prefetches a large file during its upload, and small files overtak
   const count = site.disk.stagedBytes(hash) / pieceBytes;
   expect(count).toBeGreaterThan(0);
 
-  while ((await pushQueued(world, eu.site, 1_000, signal)).isMore);
-  const load = vi.spyOn(site.coordinator, 'load');
+  while ((await pushQueued(world, eu.site, 1_000, signal)).hasMoreWork);
+  const load = vi.spyOn(site.coordinator, 'loadBlob');
   await fetchMessages(us.world, site);
   await mergeFetchedChanges(us.world, site);
   while (await applyPendingWrites(us.world, site, 1_000, signal));
@@ -116,7 +116,7 @@ it('a partial download is resumed only up to the first corrupt piece', { tags: '
   await exchange(eu);
   const { file } = eu.site.replica.records.filesBelow('')[0]!.versions[0];
   writeFileSync(pathOf(there, '.isochron', 'arriving', file.hash), piecesOf(1, 9, 9));
-  const load = vi.spyOn(us.site.coordinator, 'load');
+  const load = vi.spyOn(us.site.coordinator, 'loadBlob');
   await exchange(us);
   expect(treeOf(there)).toEqual(treeOf(here));
   expect(load).toHaveBeenCalledTimes(3);
@@ -159,7 +159,7 @@ it.each([10_000, 2 * pieceBytes])('a file of %i bytes is not downloaded until th
   const { here, there, eu, us } = createPair();
   const setFree = reportFreeBlocks();
   writeFileSync(pathOf(here, 'film'), Buffer.alloc(size, 1));
-  const load = vi.spyOn(us.site.coordinator, 'load');
+  const load = vi.spyOn(us.site.coordinator, 'loadBlob');
   setFree(1);
   await exchange(eu, us);
   expect(us.site.replica.records.rejections.list(9)).toMatchObject([{ path: 'film', code: 'ENOSPC' }]);
@@ -213,7 +213,7 @@ it('collection plans from replicas that do not know about shared parts are not a
   await publishState('new', { keepsShared: true });
   await clock.advance(10_000);
   await exchangeState(eu.world, eu.site);
-  const state = JSON.parse((await eu.site.coordinator.entry('state.eu'))?.text ?? '');
+  const state = JSON.parse((await eu.site.coordinator.getEntry('state.eu'))?.text ?? '');
   expect(state).toMatchObject({ keepsShared: true, seen: { new: 7 } });
   expect(state.seen).not.toHaveProperty('released');
 });
@@ -231,9 +231,9 @@ it('after one part fails, no further parts are started', async () => {
 });
 
 it.each([
-  ['took', 'the server has only its list', 1],
+  ['completed', 'the server has only its list', 1],
   ['ignored', 'the server has all of it', 10],
-  ['left', 'the server has all of it', 10],
+  ['failed', 'the server has all of it', 10],
 ] as const)(
   'after a restart, when the peer reports %s for a large file, %s',
   { tags: 'slow' },
@@ -248,7 +248,7 @@ it.each([
     const { coordinator } = site;
     const link: Coordinator = {
       ...coordinator,
-      serve: () => () => undefined,
+      serveToPeers: () => () => undefined,
       announce: async (_region, _data, word) => {
         const hash = site.replica.records.file('film.mov')?.versions[0].file.hash ?? '';
         if (word === 'offered') createPeerSource(world, site).onStatus('us', hash, outcome);
@@ -257,10 +257,10 @@ it.each([
     Object.assign(site, { coordinator: link });
     const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
     site.peers.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
-    while ((await pushQueued(world, site, 1_000, signal)).isMore);
+    while ((await pushQueued(world, site, 1_000, signal)).hasMoreWork);
     expect(site.replica.records.queue.size).toBe(0);
     expect(await coordinator.listBlobs()).toHaveLength(count);
-    expect(listPendingUploads(site.replica)).toHaveLength(outcome === 'took' ? 1 : 0);
+    expect(listPendingUploads(site.replica)).toHaveLength(outcome === 'completed' ? 1 : 0);
   },
 );
 
@@ -273,7 +273,7 @@ it('the sender keeps waiting for a peer that reports progress without requesting
   const site = { ...eu.site, disk: new NodeDisk(here) };
   writeFileSync(pathOf(here, 'film.mov'), piecesOf(1, 2, 3, 4, 5, 6, 7, 8, 9));
   await scanAll(eu.world, site, signal);
-  const report = (outcome: 'works' | 'took'): void =>
+  const report = (outcome: 'pieceReceived' | 'completed'): void =>
     createPeerSource(eu.world, site).onStatus(
       'us',
       site.replica.records.file('film.mov')?.versions[0].file.hash ?? '',
@@ -289,9 +289,9 @@ it('the sender keeps waiting for a peer that reports progress without requesting
   while (site.sending.peerTransfer === undefined) await clock.advance(1);
   for (let time = 0; time < 5; time++) {
     await clock.advance(4_000);
-    report('works');
+    report('pieceReceived');
   }
-  report('took');
+  report('completed');
   while (!isOver) await clock.advance(100);
   await pushed;
   // The server has only the piece list.
@@ -303,7 +303,7 @@ it('malformed requests and replies are harmless to both peers', async () => {
   const find = (): never => {
     throw new Error('the disk is unavailable');
   };
-  const answer = peerRequestHandler({ find, onStatus: () => undefined });
+  const answer = peerRequestHandler({ readBlob: find, onStatus: () => undefined });
   for (const data of [Buffer.of(0xff), Buffer.from('toString'), Buffer.from('about a')]) answer({ data, respond });
   expect(respond.mock.calls).toEqual([[new Uint8Array()], [new Uint8Array()], [new Uint8Array()]]);
   const connection = { request: async () => ({ data: Buffer.from('99999999999') }) } as unknown as NatsConnection;

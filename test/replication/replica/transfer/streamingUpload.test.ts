@@ -37,9 +37,9 @@ const peerPair = async () => {
   Object.assign(to.site.coordinator, {
     fetchFromPeer: async (_from: string, name: string) => {
       pair.asked++;
-      return lender.find(name);
+      return lender.readBlob(name);
     },
-    acknowledge: async (_from: string, region: string, hash: string, outcome: 'took') =>
+    acknowledge: async (_from: string, region: string, hash: string, outcome: 'completed') =>
       lender.onStatus(region, hash, outcome),
   });
   const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
@@ -70,7 +70,7 @@ it('a large new file is streamed while it is hashed, and pieces that change afte
   writeSync(file, 'changed', 9 * pieceBytes);
   closeSync(file);
   await scanAll(from.world, from.site, signal);
-  while ((await pushQueued(from.world, from.site, 60_000, signal)).isMore);
+  while ((await pushQueued(from.world, from.site, 60_000, signal)).hasMoreWork);
   await settled();
   expect(pair.asked).toBe(count + 1 + (count + 1 - 9));
   await fetchMessages(to.world, to.site);

@@ -45,15 +45,15 @@ const transferredPair = async () => {
   await pair.exchangeAll();
   for (const one of [eu, us]) await upload(one);
   const lender = createPeerSource(eu.world, eu.site);
-  const { announce, load } = eu.site.coordinator;
+  const { announce, loadBlob: load } = eu.site.coordinator;
   const lent = new Map<string, Uint8Array | undefined>();
   Object.assign(eu.site.coordinator, {
     serve: () => () => undefined,
     announce: async (...args: Parameters<NonNullable<typeof announce>>) => {
       const { peerTransfer } = eu.site.sending;
       if (args[2] !== 'offered' || peerTransfer === undefined) return announce?.(...args);
-      for (const name of peerTransfer.offsets.keys()) lent.set(name, lender.find(name));
-      lender.onStatus('us', peerTransfer.file.hash, 'took');
+      for (const name of peerTransfer.offsets.keys()) lent.set(name, lender.readBlob(name));
+      lender.onStatus('us', peerTransfer.file.hash, 'completed');
     },
   });
   const handOver = async (): Promise<void> => {
@@ -61,11 +61,11 @@ const transferredPair = async () => {
     await scanAll(eu.world, eu.site as FolderContext, signal);
     await pushQueued(eu.world, eu.site, 60_000, signal);
     await exchangeState(eu.world, eu.site);
-    us.site.coordinator.load = async (name) => lent.get(name)?.slice() ?? load(name);
+    us.site.coordinator.loadBlob = async (name) => lent.get(name)?.slice() ?? load(name);
     await fetchMessages(us.world, us.site);
     await mergeFetchedChanges(us.world, us.site);
     while (await applyPendingWrites(us.world, us.site as FolderContext, 1_000, signal));
-    us.site.coordinator.load = load;
+    us.site.coordinator.loadBlob = load;
   };
   writeFileSync(join(here, 'film.mov'), film());
   await handOver();
@@ -94,7 +94,7 @@ it('the author uploads after the peer-to-peer transfer, and both replicas show t
     'film.mov: not on the server yet; leave a computer with this file online until it is uploaded',
   ]);
 
-  const stored = vi.spyOn(us.site.coordinator, 'store');
+  const stored = vi.spyOn(us.site.coordinator, 'storeBlob');
   await uploadLater(us);
   await upload(eu);
   await uploadLater(us);
@@ -132,7 +132,7 @@ it.each([
     const file = openSync(join(here, 'film.mov'), 'r+');
     writeSync(file, 'edited', 3 * pieceBytes);
     closeSync(file);
-    const stored = vi.spyOn(eu.site.coordinator, 'store');
+    const stored = vi.spyOn(eu.site.coordinator, 'storeBlob');
     await handOver();
     await uploadLater(eu);
     expect(stored).toHaveBeenCalledTimes(objects);
@@ -155,15 +155,15 @@ it('a moved file is uploaded from its new path, and a deleted file is not upload
 it('an upload that does not fit frees its space, names the cause, and is retried', { tags: 'slow' }, async () => {
   const { eu, here, fromServer } = await transferredPair();
   const { coordinator } = eu.site;
-  const { store } = coordinator;
-  coordinator.store = async (...given) => {
+  const { storeBlob: store } = coordinator;
+  coordinator.storeBlob = async (...given) => {
     if ((await coordinator.listBlobs()).length > 3) throw new ReplicationError('STORE_FULL', 'no room left');
     return store(...given);
   };
   await uploadLater(eu);
   expect(statusOf(eu)).toMatchObject({ unstored: 1, failures: ['no room left'], moving: [] });
   expect(await coordinator.listBlobs()).toHaveLength(1);
-  coordinator.store = store;
+  coordinator.storeBlob = store;
   await uploadLater(eu);
   expect(statusOf(eu)).toMatchObject({ unstored: 0, failures: [] });
   expect(await fromServer()).toEqual(treeOf(here));
@@ -174,7 +174,7 @@ it('a replica reports content as missing until it has all of it', { tags: 'slow'
   writeFileSync(join(here, 'film.mov'), film());
   await exchange(eu);
   const { file } = eu.site.replica.records.file('film.mov')!.versions[0];
-  const { missing } = us.site.downloads;
+  const { missingBlobs: missing } = us.site.downloads;
   missing.set(file.hash, file.size);
   const bring = (isOver: boolean) =>
     new ContentFetcher(clock, us.site as FolderContext, () => isOver, signal).stage(file);

@@ -86,16 +86,16 @@ test('the removed entries and contents of a synced folder stay removed', async (
   const share = await openShare();
   for (const key of ['state.eu', 'state.us', 'state.us', 'invitation.a']) await share.setEntry(key, 'text');
   for (const key of ['state.us', 'invitation.a'])
-    expect(await share.removeEntry(key, (await share.entry(key))?.revision ?? 0)).toBe(true);
+    expect(await share.removeEntry(key, (await share.getEntry(key))?.revision ?? 0)).toBe(true);
   const kept = utf8('kept');
   const gone = utf8('gone');
-  for (const content of [kept, gone]) await share.store(hashOf(content), content);
+  for (const content of [kept, gone]) await share.storeBlob(hashOf(content), content);
   // This replaces the content's metadata.
-  await share.has(hashOf(gone));
-  await share.removeContent(hashOf(gone), (await share.revisionOf(hashOf(gone))) ?? 0);
+  await share.touchBlob(hashOf(gone));
+  await share.removeBlob(hashOf(gone), (await share.blobRevision(hashOf(gone))) ?? 0);
   await crash();
   const restarted = await openShare();
-  expect(await restarted.keys('')).toEqual(['state.eu']);
+  expect(await restarted.listEntryKeys('')).toEqual(['state.eu']);
   expect(await restarted.listBlobs()).toEqual([hashOf(kept)]);
 });
 
