@@ -7,6 +7,7 @@ export { type ByteStream, openCapture } from './csi/capture.ts';
 export { measuredTones } from './csi/measured.ts';
 export { type IqCsiOptions, iqCsi, isOwnPilot } from './iq/iqCsi.ts';
 export { openSamples, type SourceWorld } from './iq/open.ts';
-export { type PilotFile, type PilotFileOptions, pilotFile, pilotSamples } from './iq/preamble.ts';
+export { type PilotFile, type PilotFileOptions, pilotFile } from './iq/pilotFile.ts';
+export { pilotSamples } from './iq/preamble.ts';
 export type { CsiFrame, CsiSource, SampleBlock, SampleSource } from './ports.ts';
 export { SourceError } from './ports.ts';

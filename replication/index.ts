@@ -18,4 +18,8 @@ export const openFolderHub = async (options: FolderOptions): Promise<FolderHub> 
 export const openNodeFolder = async (options: NodeFolderOptions): Promise<{ stop(): Promise<void> }> =>
   (await import('./process/nodeFolder.ts')).startNodeFolder(options);
 
-export const loadReplicationMachines = () => import('./machines.ts');
+export const loadReplicationMachines = async () => {
+  const { folderMachine } = await import('./statecharts/folder.ts');
+  const { replicationMachine } = await import('./statecharts/replication.ts');
+  return { folderMachine, replicationMachine };
+};

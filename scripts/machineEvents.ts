@@ -6,8 +6,8 @@ import { repositoryRoot } from './repositoryRoot.ts';
 
 /** The statecharts that are not in `machines/<name>.ts`. */
 const sourceFiles: Readonly<Record<string, string>> = {
-  folder: 'replication/machines.ts',
-  replication: 'replication/machines.ts',
+  folder: 'replication/statecharts/folder.ts',
+  replication: 'replication/statecharts/replication.ts',
   supervisor: 'runtime/supervisor/views.ts',
 };
 

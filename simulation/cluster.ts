@@ -14,7 +14,7 @@ import { sampler } from '../actors/radio/sampler.ts';
 import { verifyToken } from '../actors/tokens/verify.ts';
 import { createNodeIdentity, type NodeWorld } from '../actors/world.ts';
 import type { Bus } from '../bus/bus.ts';
-import { type InTransit, type MemoryBus, MemoryHub } from '../bus/memory.ts';
+import { type MemoryBus, MemoryHub } from '../bus/memory.ts';
 import { MemoryAir } from '../bus/memoryUdp.ts';
 import type { Air } from '../bus/udp.ts';
 import { IsochronError } from '../protocol/errors.ts';
@@ -39,9 +39,9 @@ import { type CrashEffect, createMemoryStore, type MemoryStore, type StoreImage 
 import type { OpenTables } from '../storage/store.ts';
 import type { Clock } from '../timing/clock.ts';
 import { defineSimulatedApplication, watchApplicationCrashes } from './application.ts';
+import { Interceptor, type MessageListener, type StepHook } from './interceptor.ts';
 import { type EndFault, type NetworkConditions, operatorName, perfectNetwork, VirtualNetwork } from './network.ts';
 import type { ByzantineBehaviour } from './scenario.ts';
-import { MessageSteps, type ProtocolStep, toWriteStep } from './steps.ts';
 import { TokenShareTracker } from './tokenShares.ts';
 import { ByzantineNode } from './traitor.ts';
 
@@ -95,12 +95,6 @@ export interface HandledEvent {
   readonly context: unknown;
 }
 
-/** A listener that receives each message and the delay of each delivered copy. A lost message has no delays. */
-export type MessageListener = (message: InTransit, delaysMs: readonly number[]) => void;
-
-/** A hook that is called at each protocol step. It returns true to drop the message. */
-export type StepHook = (step: ProtocolStep) => boolean;
-
 interface RunningNode {
   readonly system: System;
   readonly store: MemoryStore;
@@ -127,10 +121,7 @@ export class SimulatedCluster {
    * The nodes whose keys were replaced, each with its new key material and the signed membership that it starts with.
    */
   readonly #replacedKeys = new Map<string, { readonly node: NodeMaterial; readonly membership: unknown }>();
-  readonly #byzantineNodes = new Map<string, ByzantineNode>();
-  readonly #messageListeners = new Set<MessageListener>();
-  readonly #stepHooks = new Set<StepHook>();
-  readonly #messageSteps = new MessageSteps();
+  readonly #interceptor = new Interceptor();
   #clockErrorMs = 0;
   #startCount = 0;
   /** Nodes to kill during their next write, and what happens to that write. */
@@ -156,8 +147,8 @@ export class SimulatedCluster {
     this.#hub = new MemoryHub({
       clock,
       link: this.network.link,
-      alter: (message) => this.#interceptMessage(message),
-      tap: (message, delaysMs) => this.#notifyListeners(message, delaysMs),
+      alter: (message) => this.#interceptor.interceptMessage(message),
+      tap: (message, delaysMs) => this.#interceptor.notifyListeners(message, delaysMs),
       door: (node, deliver) => this.#deliverWhenAwake(node, deliver),
     });
     const randomOffset = (limit: number) => (random.fraction() * 2 - 1) * limit;
@@ -362,11 +353,7 @@ export class SimulatedCluster {
       random: this.#random,
       broadcast: (topic, payload) => this.inject(name, topic, payload),
     });
-    this.#byzantineNodes.set(name, byzantineNode);
-    return () => {
-      if (this.#byzantineNodes.get(name) === byzantineNode) this.#byzantineNodes.delete(name);
-      byzantineNode.stop();
-    };
+    return this.#interceptor.addByzantineNode(name, byzantineNode);
   }
 
   /** Kills an actor, which its supervisor then restarts. Returns false if the actor is not running. */
@@ -393,14 +380,12 @@ export class SimulatedCluster {
 
   /** Calls `listener` for every message that is sent, until the returned function is called. */
   listen(listener: MessageListener): EndFault {
-    this.#messageListeners.add(listener);
-    return () => void this.#messageListeners.delete(listener);
+    return this.#interceptor.addMessageListener(listener);
   }
 
   /** Calls `hook` for each sent message and during each disk write, until the returned function is called. */
   onStep(hook: StepHook): EndFault {
-    this.#stepHooks.add(hook);
-    return () => void this.#stepHooks.delete(hook);
+    return this.#interceptor.addStepHook(hook);
   }
 
   /** Sends a request to a node as the operator, or on behalf of another node. */
@@ -490,22 +475,6 @@ export class SimulatedCluster {
     return this.#options.diskBytes?.(name) ?? Number.POSITIVE_INFINITY;
   }
 
-  #interceptMessage(message: InTransit): Uint8Array | undefined {
-    if (this.#stepHooks.size > 0 && this.#runStepHooks(this.#messageSteps.classify(message))) return undefined;
-    const byzantineNode = this.#byzantineNodes.get(message.from);
-    return byzantineNode === undefined ? message.data : byzantineNode.alter(message);
-  }
-
-  /** Runs the step hooks, and returns whether any of them drops the message. */
-  #runStepHooks(step: ProtocolStep): boolean {
-    return [...this.#stepHooks].map((hook) => hook(step)).includes(true);
-  }
-
-  #notifyListeners(message: InTransit, delaysMs: readonly number[]): void {
-    if (delaysMs.length > 0) this.#byzantineNodes.get(message.to)?.capture(message);
-    for (const listener of this.#messageListeners) listener(message, delaysMs);
-  }
-
   #deliverWhenAwake(node: string, deliver: () => void): void {
     const clock = this.#runningNodes.get(node)?.clock;
     if (clock === undefined) deliver();
@@ -518,7 +487,7 @@ export class SimulatedCluster {
    */
   #onWrite(name: string, keys: readonly string[]): void {
     const wasRunning = this.isRunning(name);
-    if (this.#stepHooks.size > 0) this.#runStepHooks(toWriteStep(name, keys));
+    this.#interceptor.interceptWrite(name, keys);
     const writeOutcome = this.#crashOnWrite.get(name);
     if (writeOutcome !== undefined) this.crash(name, writeOutcome);
     if (wasRunning && !this.isRunning(name))

@@ -3,13 +3,15 @@
 export type {
   /** @deprecated Use `HandledEvent`. */
   HandledEvent as Handled,
-  /** @deprecated Use `MessageListener`. */
-  MessageListener as Ear,
 } from './cluster.ts';
 export type {
   /** @deprecated Use `FailurePredicate`. */
   FailurePredicate as Fails,
 } from './fuzz.ts';
+export type {
+  /** @deprecated Use `MessageListener`. */
+  MessageListener as Ear,
+} from './interceptor.ts';
 export type {
   /** @deprecated Use `EndFault`. */
   EndFault as Lift,

@@ -2,6 +2,7 @@
 export * from './cluster.ts';
 export * from './deprecated.ts';
 export * from './fuzz.ts';
+export type { MessageListener, StepHook } from './interceptor.ts';
 export * from './invariants/all.ts';
 export * from './network.ts';
 export { type SimulationOutcome, SimulationPool, type SimulationTask, type SimulationUpdate } from './pool.ts';

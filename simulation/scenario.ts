@@ -199,7 +199,7 @@ export const parseScenario = (input: unknown): Scenario => {
   return parsed.data;
 };
 
-/** Returns the faults delayed by `byMs`. */
+/** Returns the faults delayed by `delayMs`. */
 export const later = (faults: readonly Fault[], delayMs: number): readonly Fault[] =>
   faults.map((fault) => ({ ...fault, atMs: fault.atMs + delayMs }));
 

@@ -6,7 +6,7 @@ import { connectOperator } from '../../cluster/connect.ts';
 import { UsageError } from '../../cluster/errors.ts';
 import { refuseOverwriteError } from '../../cluster/files/read.ts';
 import { findReadyValidator } from '../../cluster/status/gather.ts';
-import { pilotFile, pilotRecorder } from '../../hardware/iq/preamble.ts';
+import { pilotFile, pilotRecorder } from '../../hardware/iq/pilotFile.ts';
 import type { PilotPlan } from '../../protocol/messages.ts';
 import { featureConfigFromJson } from '../../protocol/time/featureConfig.ts';
 import type { Arguments } from '../arguments.ts';

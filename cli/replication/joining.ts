@@ -21,10 +21,9 @@ import {
   isIncomplete,
   joinCommand,
   looksLikeInvitation,
-  type PreparedJoin,
   parseInvitation,
-  prepareJoin,
 } from '../../replication/process/invitation.ts';
+import { type PreparedJoin, prepareJoin } from '../../replication/process/joining.ts';
 import { checkFolder } from '../../replication/process/region.ts';
 import { checkNameOption, readRegionFile, shareDefault } from '../../replication/process/regionFile.ts';
 import type { ConflictStrategy } from '../../replication/replica/context.ts';

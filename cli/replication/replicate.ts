@@ -3,10 +3,11 @@ import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { shellQuote } from '../../cluster/commandText.ts';
 import { UsageError } from '../../cluster/errors.ts';
-import { selectedSubfolders } from '../../replication/disk/ignore.ts';
+import { selectedSubfolders } from '../../replication/disk/selectiveSync.ts';
+import { loadConflictStrategy } from '../../replication/process/conflictStrategy.ts';
 import { callReplica } from '../../replication/process/controlApi.ts';
 import { type PlannedAction, planDryRun } from '../../replication/process/dryRun.ts';
-import { loadConflictStrategy, startRegion } from '../../replication/process/region.ts';
+import { startRegion } from '../../replication/process/region.ts';
 import {
   ensureRegionFile,
   isReplicated,

@@ -2,7 +2,7 @@
  * Guesses what a text file contains if it is not a capture (amplitudes, samples, JSON), and advises the user what to
  * provide instead.
  */
-import { lacksEssentialColumns } from './formats/esp32Rows.ts';
+import { lacksEssentialColumns } from './formats/esp32Columns.ts';
 
 const useOriginalHint = 'use the original log or capture instead';
 

@@ -77,7 +77,7 @@ export interface Preamble {
  */
 export type EstimateFailure = 'other' | 'weak' | 'cut';
 
-/** Copies samples from `from` on into `output`, and undoes a phase shift of `rotation` per sample. */
+/** Copies samples from `from` on into `output`, and undoes a phase shift of `radiansPerSample` per sample. */
 const derotate = (
   iq: Float32Array,
   from: number,
@@ -194,7 +194,7 @@ export class ChannelEstimator {
   /**
    * @param end end of the best window in the short training field, as an index of `iq`
    * @param samples number of samples in `iq`; at least `searchSamples` after `end`
-   * @param rotation phase rotation per sample, measured in the short field
+   * @param radiansPerSample phase rotation per sample, measured in the short field
    */
   estimate(iq: Float32Array, end: number, samples: number, radiansPerSample: number): Preamble | EstimateFailure {
     const start = this.#findLongField(iq, end, radiansPerSample);

@@ -10,9 +10,11 @@ import type { HeaderStore } from '../csi/streamHeader.ts';
 import { type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
 import { parseDatatypeName } from './datatypes.ts';
 import { parseFileName } from './fileName.ts';
-import { PipedSource, type RecordedFile, RecordedSource } from './recording.ts';
+import { PipedSource } from './pipedSource.ts';
+import { type RecordedFile, RecordedSource } from './recording.ts';
 import { RtlTcpSource } from './rtlTcp.ts';
-import { describeArchive, parseSigmfFile, sigmfBytesMax, withCorrectedDatatype } from './sigmf.ts';
+import { parseSigmfFile, sigmfBytesMax, withCorrectedDatatype } from './sigmf.ts';
+import { describeArchive } from './sigmfArchive.ts';
 import { type ChannelResponse, SimulatedSource } from './simulated.ts';
 import { describeWav, isWav } from './wav.ts';
 

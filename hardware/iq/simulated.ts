@@ -1,7 +1,7 @@
 /** A simulated receiver of periodic pilots, with a channel, noise and a carrier frequency offset. */
 
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import { Noise } from '../channel.ts';
+import { Noise } from '../noise.ts';
 import { type SampleBlock, type SampleSource, type SourceClock, SourceError, type Tuning } from '../ports.ts';
 import { pilotSamples, symbolTones, toSamples, usedTones } from './preamble.ts';
 
@@ -144,7 +144,7 @@ export class SimulatedSource implements SampleSource {
     return iq;
   }
 
-  /** Adds a pilot to the block that begins at sample `first`. The pilot's first echo arrives at sample `start`. */
+  /** Adds a pilot to the block that begins at sample `firstSample`. The pilot's first echo arrives at sample `start`. */
   #addPilot(iq: Float32Array, firstSample: number, start: number): void {
     if (this.#lastPilot?.first !== start) this.#lastPilot = { first: start, samples: this.#applyChannel(start) };
     const { samples } = this.#lastPilot;

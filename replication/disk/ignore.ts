@@ -5,18 +5,16 @@
  * that was intended, because ignoring one file too many is less harmful than leaking a key.
  */
 
-import { join, resolve } from 'node:path';
-import { FileError, systemCodeOf, UsageError } from '../../cluster/errors.ts';
+import { join } from 'node:path';
+import { FileError, systemCodeOf } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
-import { readableFile, writeFileAtomic } from '../../cluster/files/write.ts';
 import { withoutInvisible } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { isWithin, parentOf, pathProblem, privateDirName, serverFolder } from '../messages/paths.ts';
-import { toReplicatedPath } from '../process/regionFile.ts';
+import { parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
 
-const ignoreFile = '.isochronignore';
-const localIgnoreFile = `${privateDirName}/ignore`;
+export const ignoreFile = '.isochronignore';
+export const localIgnoreFile = `${privateDirName}/ignore`;
 
 type IgnoreMatcher = (path: string, isFolder: boolean) => boolean;
 
@@ -146,7 +144,7 @@ const readIgnoreFiles = (root: string): IgnoreFileTexts =>
   Object.fromEntries([ignoreFile, localIgnoreFile].map((file) => [file, readIgnoreFile(join(root, file))]));
 
 /** Returns the file's text, an empty string if it does not exist, or the read error. */
-const readIgnoreFile = (file: string): string | FileError => {
+export const readIgnoreFile = (file: string): string | FileError => {
   try {
     return readText(file);
   } catch (error) {
@@ -214,56 +212,3 @@ export class EffectiveRules {
     return true;
   }
 }
-
-// ── --only ──────────────────────────────────────────────────────────────────
-
-const onlyBlockStart = '# --only ';
-const onlyBlockEnd = '# end of --only\n';
-
-/** Escapes a path for use as a pattern. Line breaks become `?`, because a pattern must fit on one line. */
-const escapePattern = (path: string): string => path.replace(/[\\*?[]| $/g, '\\$&').replace(/[\r\n]/g, '?');
-
-/**
- * Restricts this replica to the given subfolders, preserving the other lines of its ignore file.
- * @throws UsageError
- */
-export const restrictToSubfolders = (root: string, subfolders: readonly string[]): void => {
-  const paths = subfolders.map((subfolder) => toReplicatedPath(root, resolve(root, subfolder)));
-  const includesRoot = paths.includes('');
-  for (const path of includesRoot ? [] : paths) {
-    const problem = pathProblem(path);
-    if (problem !== undefined)
-      throw new UsageError(`--only ${path}: expected a folder in ${root}; the path ${problem}`);
-  }
-  const file = join(root, localIgnoreFile);
-  const text = readIgnoreFile(file);
-  if (typeof text !== 'string') throw text;
-  const [beforeBlockEnd = '', afterBlockEnd] = text.split(onlyBlockEnd);
-  const userRules = afterBlockEnd ?? beforeBlockEnd;
-  writeFileAtomic(readableFile(file, `${includesRoot ? '' : formatOnlyBlock(paths)}${userRules}`));
-};
-
-const formatOnlyBlock = (paths: readonly string[]): string => {
-  const topLevelPaths = [...new Set(paths)].filter(
-    (path, _, uniquePaths) => !uniquePaths.some((ancestor) => ancestor !== path && isWithin(path, ancestor)),
-  );
-  const ancestorsOf = (path: string): readonly string[] => {
-    const parent = parentOf(path);
-    return parent === '' ? [] : [...ancestorsOf(parent), parent];
-  };
-  const ancestors = [...new Set(topLevelPaths.flatMap(ancestorsOf))].sort().map(escapePattern);
-  const lines = [
-    `${onlyBlockStart}${topLevelPaths.map(escapePattern).join(', ')}`,
-    '/*',
-    `!/${ignoreFile}`,
-    ...ancestors.flatMap((folder) => [`!/${folder}/`, `/${folder}/*`]),
-    ...topLevelPaths.map((path) => `!/${escapePattern(path)}`),
-  ];
-  return `${lines.join('\n')}\n${onlyBlockEnd}`;
-};
-
-/** Returns the subfolders selected by `--only` as text, or undefined if everything is synced. */
-export const selectedSubfolders = (root: string): string | undefined => {
-  const [firstLine = ''] = String(readIgnoreFile(join(root, localIgnoreFile))).split('\n');
-  return firstLine.startsWith(onlyBlockStart) ? firstLine.slice(onlyBlockStart.length) : undefined;
-};

@@ -3,13 +3,11 @@
  * identifiers, and its sync group a `share`.
  */
 
-import { existsSync, statSync } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { statSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { MemoryHub } from '../../bus/memory.ts';
 import { FileError } from '../../cluster/errors.ts';
-import { readText } from '../../cluster/files/read.ts';
-import { importFile } from '../../cluster/machineFile.ts';
-import { fromHex, utf8 } from '../../protocol/bytes.ts';
+import { fromHex } from '../../protocol/bytes.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { generateKexKey, nkeyOf } from '../../protocol/identity/identity.ts';
 import { checkTree, type HealthServer, serveHealth } from '../../runtime/observability/health.ts';
@@ -25,23 +23,21 @@ import { createMemoryStore } from '../../storage/memory/store.ts';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
-import { restrictToSubfolders } from '../disk/ignore.ts';
 import { NodeDisk } from '../disk/nodeDisk.ts';
+import { restrictToSubfolders } from '../disk/selectiveSync.ts';
 import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { isHostDirectory } from '../host/hostFile.ts';
-import { hashOf } from '../messages/content.ts';
 import type { HostState } from '../messages/hosting.ts';
 import { defineReplicaSupervisor } from '../replica/actors.ts';
 import {
   type ConflictStrategy,
-  type CustomStrategy,
   createReplicaContext,
   type ReplicaContext,
   type TransferProgress,
 } from '../replica/context.ts';
 import { retentionKey } from '../replica/history/retention.ts';
 import { mirrorLocks } from '../replica/openDocuments.ts';
-import { openReplica } from '../replica/replica.ts';
+import { type Replica, openReplica } from '../replica/replica.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
 import { replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
@@ -113,10 +109,7 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
   const { key, region, share } = regionFile;
   const tables = new NodeTables(databasePathIn(folder), clock, options.log);
   const replica = openExclusive(folder, () => openReplica(region, tables.open, clock));
-  const { keepMs: retentionMs } = options;
-  if (retentionMs !== undefined)
-    await replica.tables.write(() => replica.records.setMetadata(retentionKey, retentionMs));
-  if (options.only?.length) restrictToSubfolders(folder, options.only);
+  await saveFolderSettings(folder, replica, options);
   const disk = new NodeDisk(folder, { clock, history: replica.history });
   const coordinator = await options.coordinator(regionFile);
   const onProgress = (progress: TransferProgress): void => {
@@ -187,6 +180,12 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
   };
 };
 
+/** Stores the retention period and the selected subfolders, so that later runs need not repeat these options. */
+const saveFolderSettings = async (folder: string, { records, tables }: Replica, { keepMs: retentionMs, only: subfolders }: RegionOptions): Promise<void> => {
+if (retentionMs !== undefined) await tables.write(() => records.setMetadata(retentionKey, retentionMs));
+if (subfolders?.length) restrictToSubfolders(folder, subfolders);
+};
+
 /** Timeout for publishing the stopped state, so that an unresponsive server does not delay the exit. */
 const announceStopTimeoutMs = 1_000;
 
@@ -238,24 +237,4 @@ const startHealthServer = async (
   if (port === undefined) return undefined;
   const checks = () => [checkTree(system.tree())];
   return serveHealth({ port, clock, metrics, checks, about: { cluster: share, node: region, version } });
-};
-
-// ── Custom conflict strategies
-
-const strategyHashChars = 8;
-
-/**
- * Parses a strategy: `lww`, `fork` or the path of a module.
- * @throws FileError
- */
-export const loadConflictStrategy = async (text: string, cwd: string): Promise<ConflictStrategy> => {
-  const keyword = text.toLowerCase();
-  if (keyword === 'lww' || keyword === 'fork') return keyword;
-  const file = resolve(cwd, text);
-  if (!existsSync(file))
-    throw new FileError(file, '', 'no such file; the strategy must be lww, fork, or a module that exports choose');
-  const { choose }: Partial<CustomStrategy> = await importFile(file);
-  if (typeof choose !== 'function') throw new FileError(file, '', 'does not export a `choose` function');
-  // The name includes a content hash, so that all replicas must use the same version of the module.
-  return { name: `${basename(file)} (${hashOf(utf8(readText(file))).slice(0, strategyHashChars)})`, choose };
 };

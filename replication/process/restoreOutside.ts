@@ -147,7 +147,7 @@ const readContent = async (
 };
 
 const loadWhenAvailable = async (
-  { coordinator, downloads, peers, publishMissingBlobs: publishRequests }: RestoreContext,
+  { coordinator, downloads, peers, publishMissingBlobs }: RestoreContext,
   file: FileMetadata,
   blobHash: string,
   { clock, deadline, signal }: DownloadContext,
@@ -163,7 +163,7 @@ const loadWhenAvailable = async (
     if (!peers?.size || clock.elapsed() > deadline.endMs)
       throw new Error('its content is not on this disk, and no other computer has sent it');
     downloads?.missingBlobs.set(file.hash, file.size);
-    publishRequests?.();
+    publishMissingBlobs?.();
     await delay(clock, retryMs, signal);
   }
 };

@@ -45,10 +45,10 @@ export const isOnDisk = (file: FileMetadata, disk: DiskRecord | undefined): bool
  * versions. If the user edits the winner of a resolved conflict, the clocks of the losing versions are merged in too,
  * so the edit supersedes them and closes the conflict.
  */
-export const baseClockOf = ({ conflict, disk, versions, writeState: writing }: FileRecord): VectorClock => {
+export const baseClockOf = ({ conflict, disk, versions, writeState }: FileRecord): VectorClock => {
   const [winner] = versions;
   if (disk === undefined) return winner.file.kind === 'deleted' ? winner.clock : {};
-  const closesConflict = conflict === 'decided' && writing === 'done';
+  const closesConflict = conflict === 'decided' && writeState === 'done';
   const coveredVersions = versions.filter((version) => closesConflict || isOnDisk(version.file, disk));
   return coveredVersions.reduce((clock, version) => mergeClocks(clock, version.clock), disk.clock);
 };
@@ -73,14 +73,14 @@ export const withPermissions = ({ isPrivate, ...file }: FileMetadata, record: Fi
  * the winning version, if the process died before recording the write.
  */
 export const reconcileIfUnchanged = (record: FileRecord, scannedFile: ScannedFile): FileRecord | undefined => {
-  const { disk: diskRecord, versions, writeState: writing } = record;
+  const { disk: diskRecord, versions, writeState } = record;
   const [winner] = versions;
   const { file } = scannedFile;
   const isWinner = isSameContent(file, winner.file);
-  const isUnrecordedWrite = isWinner && writing !== 'done';
+  const isUnrecordedWrite = isWinner && writeState !== 'done';
   if (diskRecord !== undefined && isSameContent(file, diskRecord) && !isUnrecordedWrite) {
     const hasMetadataChanged = !isOnDisk({ ...file, isPrivate: file.isPrivate ?? false }, diskRecord);
-    return hasMetadataChanged && writing === 'done'
+    return hasMetadataChanged && writeState === 'done'
       ? undefined
       : { ...record, disk: toDiskRecord(scannedFile, diskRecord.clock) };
   }

@@ -236,12 +236,12 @@ export class Replica {
   /** Stores a new version set, and updates its conflict and pending-write states. */
   #storeVersions(record: FileRecord | undefined, versions: Versions, disk: DiskRecord | undefined): void {
     const [{ file }] = versions;
-    const writing = this.#hasDisk && !isOnDisk(file, disk) ? 'due' : 'done';
+    const writeState = this.#hasDisk && !isOnDisk(file, disk) ? 'due' : 'done';
     this.records.put({
       path: file.path,
       versions,
       conflict: conflictStateOf(record, versions),
-      writeState: writing,
+      writeState,
       disk,
     });
   }
@@ -410,8 +410,8 @@ export class Replica {
     const record = this.records.file(path);
     if (record === undefined) return;
     this.records.rejections.clear(path);
-    const writing = compareTimes(record.versions[0].updatedAt, version.updatedAt) === 0 ? 'done' : 'due';
-    this.records.put({ ...record, disk: toDiskRecord(scannedFile, version.clock), writeState: writing });
+    const writeState = compareTimes(record.versions[0].updatedAt, version.updatedAt) === 0 ? 'done' : 'due';
+    this.records.put({ ...record, disk: toDiskRecord(scannedFile, version.clock), writeState });
   }
 
   /** Marks files that are missing from the disk but were not deleted, so that they are downloaded again. */
@@ -420,8 +420,8 @@ export class Replica {
       for (const path of paths) {
         const record = this.records.file(path);
         if (record === undefined) continue;
-        const writing = record.versions[0].file.kind === 'deleted' ? 'done' : 'due';
-        this.records.put({ ...record, disk: undefined, writeState: writing });
+        const writeState = record.versions[0].file.kind === 'deleted' ? 'done' : 'due';
+        this.records.put({ ...record, disk: undefined, writeState });
       }
     });
   }
@@ -455,9 +455,9 @@ export class Replica {
 
   /** Marks a conflict as resolved in favour of the first version. */
   markResolved(record: FileRecord, versions: Versions): void {
-    const writing = isOnDisk(versions[0].file, record.disk) ? 'done' : 'due';
+    const writeState = isOnDisk(versions[0].file, record.disk) ? 'done' : 'due';
     const conflict = losingVersions(versions).length === 0 ? 'none' : 'decided';
-    this.records.put({ ...record, versions, conflict, writeState: writing });
+    this.records.put({ ...record, versions, conflict, writeState });
   }
 
   /** Returns a path for a copy that does not overwrite a different version from an earlier conflict. */

@@ -4,18 +4,16 @@
  */
 import { errorText } from '../../protocol/errors.ts';
 import type { ActorWorld } from '../../runtime/core/definition/define.ts';
-import { type ChangeEvent, detectedAtMs, type FileMetadata } from '../messages/change.ts';
+import type { ChangeEvent, FileMetadata } from '../messages/change.ts';
 import { isLarge, takeBatch } from '../messages/content.ts';
-import { gitOrder, isGitObject, isWithin, parentOf, repositoryOf } from '../messages/paths.ts';
-import { originalPathOf } from '../messages/versions.ts';
+import { gitOrder, isGitObject, parentOf, repositoryOf } from '../messages/paths.ts';
 import type { FolderContext } from './context.ts';
 import { type DiskEntry, isDiskFull, type TargetFile } from './disk.ts';
 import { restoreListedTables } from './git/reftables.ts';
 import { type EvictionCandidate, evictionCandidates, evictVersions } from './history/retention.ts';
-import { replacementWindowMs } from './outgoingQueue.ts';
-import { noLimit, paginate } from './pagination.ts';
-import type { DiskRecord, FileRecord, ReplicaRecords } from './records.ts';
-import type { Rejection } from './rejections.ts';
+import { paginate } from './pagination.ts';
+import { PendingWriteIndex } from './pendingWriteIndex.ts';
+import type { DiskRecord, FileRecord } from './records.ts';
 import type { WrittenVersion } from './replica.ts';
 import { scheduleRescan } from './scanning.ts';
 import { isReadOnlyReplica } from './status.ts';
@@ -24,10 +22,6 @@ import { peerTransferBytesMin } from './transfer/peerTransfer.ts';
 import { addPendingUploads } from './transfer/pendingUploads.ts';
 import { Yielder } from './yielder.ts';
 
-/**
- * Error codes that mean a permanent failure on this disk. Any other failure, such as a lost connection, is transient.
- */
-const permanentErrorPattern = /^(PATH_INVALID|UNREADABLE|E(ACCES|PERM|ROFS|NAMETOOLONG|INVAL|ILSEQ|NOTSUP|LOOP|FBIG))$/;
 /** Number of files per batch. Flushing many files together takes no longer than flushing one. */
 const batchSize = 200;
 
@@ -337,67 +331,6 @@ class FolderWriter {
 /** Sorts files in their original write order, because a file is usually written after the files that it refers to. */
 const inWriteOrder = (records: readonly FileRecord[]): readonly FileRecord[] =>
   records.toSorted((a, b) => a.versions[0].file.modifiedMs - b.versions[0].file.modifiedMs);
-
-/** An index of the pending writes, used to hold back changes that depend on them. */
-class PendingWriteIndex {
-  /** The lowest pending `gitOrder` of each repository. */
-  readonly #lowestGitOrders = new Map<string, number>();
-  /** Paths whose conflict copies are still pending. */
-  readonly #pathsWithPendingCopies = new Set<string>();
-  /** One key for each replica and minute in which that replica detected a file that is still pending. */
-  readonly #pendingMinutes = new Set<string>();
-  /** For each replica, the time at which it detected the newest git ref that is still pending. */
-  readonly #newestRefTimes = new Map<string, number>();
-  /** Directories that are to be replaced by files. */
-  readonly #replacedDirectories: string[] = [];
-
-  constructor(records: ReplicaRecords) {
-    // A git object blocks its refs even if it failed permanently, because a ref must never point to missing objects.
-    const isPermanentFailure = ({ code, path }: Rejection): boolean =>
-      permanentErrorPattern.test(code) && !isGitObject(path);
-    const failedPaths = new Set(
-      records.rejections.list(noLimit).flatMap((rejection) => (isPermanentFailure(rejection) ? [rejection.path] : [])),
-    );
-    for (const pendingRecords of paginate((after, limit) => records.pendingWrites(after, limit, 'files')))
-      for (const record of pendingRecords) if (!failedPaths.has(record.path)) this.#add(record);
-  }
-
-  #add({ disk, path, versions: [winner] }: FileRecord): void {
-    const repository = repositoryOf(path);
-    if (repository !== undefined)
-      this.#lowestGitOrders.set(repository, Math.min(gitOrder(path), this.#lowestGitOrders.get(repository) ?? 2));
-    this.#pathsWithPendingCopies.add(originalPathOf(path));
-    // A file that replaces a directory must wait until the directory is empty. It is tracked separately, because it
-    // would deadlock with the deletions if they also waited for it.
-    if (disk?.kind === 'folder' && winner.file.kind !== 'folder') this.#replacedDirectories.push(path);
-    else this.#pendingMinutes.add(detectionMinuteKey(winner, 0));
-    if (repository !== undefined && !isGitObject(path))
-      this.#newestRefTimes.set(
-        winner.region,
-        Math.max(detectedAtMs(winner), this.#newestRefTimes.get(winner.region) ?? 0),
-      );
-  }
-
-  /** Whether this git file must wait for pending files that it may point to, as a ref waits for objects. */
-  hasPendingDependency(path: string): boolean {
-    return (this.#lowestGitOrders.get(repositoryOf(path) ?? '') ?? 2) < gitOrder(path);
-  }
-
-  /** Whether a possible replacement for this deleted file is still pending. */
-  hasPendingReplacement({ path, versions: [winner] }: FileRecord): boolean {
-    const repository = repositoryOf(path);
-    if (repository !== undefined && this.#replacedDirectories.some((folder) => isWithin(path, folder)))
-      return this.hasPendingDependency(path);
-    if (this.#pathsWithPendingCopies.has(path) || this.#lowestGitOrders.has(repository ?? '')) return true;
-    if ((this.#newestRefTimes.get(winner.region) ?? 0) > detectedAtMs(winner)) return true;
-    return (
-      this.#pendingMinutes.has(detectionMinuteKey(winner, 0)) || this.#pendingMinutes.has(detectionMinuteKey(winner, 1))
-    );
-  }
-}
-
-const detectionMinuteKey = (change: ChangeEvent, minutesEarlier: number): string =>
-  `${change.region} ${Math.floor(detectedAtMs(change) / replacementWindowMs) - minutesEarlier}`;
 
 /** Whether the record is a directory. For a deletion, the type on disk is used. */
 const isFolderRecord = ({ disk, versions: [{ file }] }: FileRecord): boolean =>

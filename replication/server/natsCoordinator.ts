@@ -112,7 +112,7 @@ class NatsCoordinator extends NatsBlobStore implements Coordinator {
     // Reopen the buckets, because the server may have lost its data.
     this.#handlesPromise = undefined;
     await this.getHandles();
-    const state = { ...(await this.state()), hasLostContents: this.#hasLostBlobs };
+    const state = { ...(await this.state()), hasLostBlobs: this.#hasLostBlobs };
     this.#hasLostBlobs = false;
     return state;
   }

@@ -4,7 +4,8 @@
  */
 import type { Parameters } from '../../protocol/parameters.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
-import type { HandledEvent, MessageListener, SimulatedCluster } from '../cluster.ts';
+import type { HandledEvent, SimulatedCluster } from '../cluster.ts';
+import type { MessageListener } from '../interceptor.ts';
 import type { SimulatedOperator } from '../operator.ts';
 import type { TraceEntry } from '../trace.ts';
 

@@ -23,10 +23,8 @@ import {
   type ParsedRecord,
   signedDbm,
 } from '../records.ts';
+import { ColumnFinder, type ColumnIndices, type ColumnLayout } from './esp32Columns.ts';
 import {
-  ColumnFinder,
-  type ColumnIndices,
-  type ColumnLayout,
   type Esp32Row,
   findPcTime,
   joinNumberCells,

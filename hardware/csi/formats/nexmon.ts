@@ -55,19 +55,19 @@ const countInvalidWords = (view: DataView, offset: number, tones: number) => {
     if ((low !== 0 && low !== -1) || (high !== 0 && high !== -1)) invalidAsInt16++;
     if (word >>> 23 !== 0) invalidAsFloat9++;
   }
-  return { notInt16: invalidAsInt16, notFloat9: invalidAsFloat9 };
+  return { invalidAsInt16, invalidAsFloat9 };
 };
 
 /** Guesses the number format of an unknown chip. */
 const guessNumberFormat = (view: DataView, offset: number, tones: number): NumberFormat => {
-  const { notInt16: invalidAsInt16, notFloat9: invalidAsFloat9 } = countInvalidWords(view, offset, tones);
+  const { invalidAsInt16, invalidAsFloat9 } = countInvalidWords(view, offset, tones);
   if (invalidAsInt16 <= receiverStateWords) return int16;
   return invalidAsFloat9 <= receiverStateWords ? float9 : float12;
 };
 
 /** Whether most words are impossible in this format. Any word is a valid `float12`. */
 const contradictsFormat = (numberFormat: NumberFormat, view: DataView, offset: number, tones: number): boolean => {
-  const { notInt16: invalidAsInt16, notFloat9: invalidAsFloat9 } = countInvalidWords(view, offset, tones);
+  const { invalidAsInt16, invalidAsFloat9 } = countInvalidWords(view, offset, tones);
   if (numberFormat === int16) return 2 * invalidAsInt16 > tones;
   return numberFormat === float9 && 2 * invalidAsFloat9 > tones;
 };

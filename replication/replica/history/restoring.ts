@@ -177,7 +177,7 @@ const requestDownloads = async (
   result: { readonly coming: string[]; readonly failed: { path: string; reason: string }[] },
   { clock, signal }: TaskContext,
 ): Promise<void> => {
-  const { coordinator, downloads, peers, publishMissingBlobs: publishRequests } = restoreContext;
+  const { coordinator, downloads, peers, publishMissingBlobs } = restoreContext;
   const hasNoPeers = peers === undefined || peers.size === 0;
   const pendingFiles = new Set(files);
   let reason =
@@ -195,7 +195,7 @@ const requestDownloads = async (
         deadlineMs = clock.elapsed() + peerUploadTimeoutMs;
       lastPieceCount = pieceCount;
       if (pendingFiles.size === 0 || hasNoPeers || clock.elapsed() > deadlineMs) break;
-      publishRequests?.();
+      publishMissingBlobs?.();
       await delay(clock, retryMs, signal);
     }
   } catch (error) {

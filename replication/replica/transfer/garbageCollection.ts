@@ -82,7 +82,7 @@ export const fetchLiveVersions = async (
 ): Promise<LiveVersions> => {
   const { first: firstSequence, last: lastSequence } = await context.coordinator.state();
   const liveVersions = new LiveVersions();
-  for await (const { sequence, received: batch } of readMessages(world, context, firstSequence, lastSequence, signal))
+  for await (const { sequence, batch } of readMessages(world, context, firstSequence, lastSequence, signal))
     liveVersions.add(sequence, batch);
   return liveVersions;
 };
@@ -117,7 +117,7 @@ const executePlan = async (
   // Read the changes published since the plan was made, and keep every blob that they reference.
   const { last: lastSequence } = await coordinator.state();
   const recentlyReferenced: BlobRef[] = [];
-  for await (const { received: batch } of readMessages(world, context, sequence + 1, lastSequence, signal))
+  for await (const { batch } of readMessages(world, context, sequence + 1, lastSequence, signal))
     for (const wireChange of batch.changes)
       if (Array.isArray(wireChange))
         recentlyReferenced.push({
@@ -138,12 +138,12 @@ async function* readMessages(
   firstSequence: number,
   lastSequence: number,
   signal: AbortSignal,
-): AsyncIterable<{ readonly sequence: number; readonly received: ReceivedChanges }> {
+): AsyncIterable<{ readonly sequence: number; readonly batch: ReceivedChanges }> {
   for (let from = firstSequence; from <= lastSequence; from += messagesPerRead) {
     signal.throwIfAborted();
     for (const message of await context.coordinator.read(from, Math.min(lastSequence, from + messagesPerRead - 1))) {
       const batch = await verifyAndDecodeMessage(world, context, message);
-      if (batch !== undefined) yield { sequence: message.sequence, received: batch };
+      if (batch !== undefined) yield { sequence: message.sequence, batch };
     }
   }
 }

@@ -8,7 +8,7 @@ import { ed25519Verify } from '../../../protocol/crypto.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { decodeNkeyPublic } from '../../../protocol/nkeys.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
-import type { DetectResult, StepResult } from '../../machines.ts';
+import type { DetectResult, StepResult } from '../../statecharts/replication.ts';
 import { verifyBody } from '../../messages/change.ts';
 import { ReplicationError } from '../../messages/errors.ts';
 import type { ShareEntry, StoredMessage, StreamState } from '../../server/coordinator.ts';
@@ -32,9 +32,9 @@ const strategyEntryKey = 'strategy';
  */
 export const joinShare = async (world: ActorWorld, context: ReplicaContext): Promise<void> => {
   const { coordinator, replica, strategy } = context;
-  const { hasLostBlobs: hasLostContents = false } = await coordinator.open();
+  const { hasLostBlobs = false } = await coordinator.open();
   // An empty stream ID matches no stream, so the next fetch reports the loss and resends everything.
-  if (hasLostContents && replica.position !== undefined)
+  if (hasLostBlobs && replica.position !== undefined)
     await replica.tables.write(() => replica.records.setMetadata('position', { stream: '', sequence: 0 }));
   await refreshHostState(context);
   if (isReadOnlyReplica(context)) await checkJoinable(context);

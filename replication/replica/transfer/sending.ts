@@ -13,7 +13,7 @@ import { encodeCborArray } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
-import type { StepResult } from '../../machines.ts';
+import type { StepResult } from '../../statecharts/replication.ts';
 import { type ChangeEvent, changeIdOf, type FileMetadata, signBody } from '../../messages/change.ts';
 import {
   contentHash,

@@ -64,7 +64,7 @@ export const processPendingUploads = async (
     world,
     context,
     signal,
-    endMs: deadlineMs,
+    deadlineMs,
     shouldStop: () => downloads.hasNewChanges || clock.elapsed() >= deadlineMs,
   };
   const finishedHashes = new Set<string>();

@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { Noise } from '../../../hardware/channel.ts';
 import { isOwnPilot } from '../../../hardware/iq/iqCsi.ts';
+import { Noise } from '../../../hardware/noise.ts';
 import { openCsi } from '../../../hardware/open.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';

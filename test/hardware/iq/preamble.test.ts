@@ -3,7 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { type CsiFrame, iqCsi, isOwnPilot, openSamples, pilotFile } from '../../../hardware/index.ts';
-import { longGuardSamples, pilotDatatypes, shortFieldSamples } from '../../../hardware/iq/preamble.ts';
+import { pilotDatatypes } from '../../../hardware/iq/pilotFile.ts';
+import { longGuardSamples, shortFieldSamples } from '../../../hardware/iq/preamble.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';
 

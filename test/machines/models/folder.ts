@@ -1,5 +1,5 @@
 /** Model of the statechart that detects changes in a synced folder. */
-import { type FolderContext, folderMachine } from '../../../replication/machines.ts';
+import { type FolderContext, folderMachine } from '../../../replication/statecharts/folder.ts';
 import { model, type Step } from './model.ts';
 import { failsOrReturns, matchesPrediction, type Prediction } from './predictions.ts';
 

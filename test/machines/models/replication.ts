@@ -1,5 +1,5 @@
 /** Model of the statechart that syncs a replica in rounds. */
-import { type ReplicationContext, replicationMachine } from '../../../replication/machines.ts';
+import { type ReplicationContext, replicationMachine } from '../../../replication/statecharts/replication.ts';
 import { isIn, model, type Step } from './model.ts';
 import { failsOrReturns, matchesPrediction, type Prediction } from './predictions.ts';
 

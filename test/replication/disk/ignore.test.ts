@@ -3,12 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, readFileSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import {
-  EffectiveRules,
-  parseIgnore,
-  restrictToSubfolders,
-  selectedSubfolders,
-} from '../../../replication/disk/ignore.ts';
+import { EffectiveRules, parseIgnore } from '../../../replication/disk/ignore.ts';
+import { restrictToSubfolders, selectedSubfolders } from '../../../replication/disk/selectiveSync.ts';
 import { scanChanged } from '../../../replication/replica/scanning.ts';
 import { createSeededRandom, integerBelow } from '../../../runtime/world/random.ts';
 import { clock, createMember, createMemoryServer, createPair } from '../../support/replication/members.ts';

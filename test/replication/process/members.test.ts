@@ -10,7 +10,8 @@ import { needsNewLimit, summarizeFreeSpace } from '../../../replication/host/cap
 import { hostConfig } from '../../../replication/host/hostConfig.ts';
 import { createHostDirectory, readHostFile } from '../../../replication/host/hostFile.ts';
 import { withEncryption } from '../../../replication/process/credentials.ts';
-import { createInvitation, parseInvitation, prepareJoin } from '../../../replication/process/invitation.ts';
+import { createInvitation, parseInvitation } from '../../../replication/process/invitation.ts';
+import { prepareJoin } from '../../../replication/process/joining.ts';
 import { fetchMembers, removeRegion } from '../../../replication/process/members.ts';
 import { checkFolder } from '../../../replication/process/region.ts';
 import { type RegionFile, resolveHostedServers } from '../../../replication/process/regionFile.ts';

@@ -252,6 +252,6 @@ test('parts left by a killed upload are collected, unless the upload completes i
 test('a deleted blob store is recreated, and reported once', async () => {
   const { share, js } = await opened('emptied');
   await (await js.jetstreamManager()).streams.delete('OBJ_replication-emptied');
-  expect(await share.open()).toMatchObject({ hasLostContents: true });
-  expect(await share.open()).toMatchObject({ hasLostContents: false });
+  expect(await share.open()).toMatchObject({ hasLostBlobs: true });
+  expect(await share.open()).toMatchObject({ hasLostBlobs: false });
 });

@@ -13,8 +13,8 @@ import {
   encodeInvitation,
   type Invitation,
   parseInvitation,
-  prepareJoin,
 } from '../../../replication/process/invitation.ts';
+import { prepareJoin } from '../../../replication/process/joining.ts';
 import { ensureRegionFile } from '../../../replication/process/regionFile.ts';
 import { collectGarbage } from '../../../replication/replica/transfer/garbageCollection.ts';
 import { createSeededRandom } from '../../../runtime/world/random.ts';

@@ -1,7 +1,8 @@
 /** A fuzzer for capture parsers. Any input must be read and counted, in memory bounded by its length. */
-import { Noise } from '../../../hardware/channel.ts';
+
 import { detectFormat } from '../../../hardware/csi/capture.ts';
 import { ReadBuffer, RecordScanner } from '../../../hardware/csi/scanner.ts';
+import { Noise } from '../../../hardware/noise.ts';
 import type { CsiFrame } from '../../../hardware/ports.ts';
 import {
   atherosRecord,

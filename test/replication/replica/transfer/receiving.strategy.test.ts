@@ -2,7 +2,7 @@
 import { chmodSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { loadConflictStrategy } from '../../../../replication/process/region.ts';
+import { loadConflictStrategy } from '../../../../replication/process/conflictStrategy.ts';
 import { resolvingPair } from '../../../support/replication/members.ts';
 import { temporaryDirectory } from '../../../support/temporary.ts';
 import { treeOf } from '../../../support/trees.ts';

@@ -33,13 +33,13 @@ const peerPair = async () => {
   const [from, to] = [inRealTime(eu), inRealTime(us)];
   const lender = createPeerSource(from.world, from.site);
   const pair = { asked: 0, here, there, from, to, signal };
-  Object.assign(from.site.coordinator, { serve: () => () => undefined });
+  Object.assign(from.site.coordinator, { serveToPeers: () => () => undefined });
   Object.assign(to.site.coordinator, {
     fetchFromPeer: async (_from: string, name: string) => {
       pair.asked++;
       return lender.readBlob(name);
     },
-    acknowledge: async (_from: string, region: string, hash: string, outcome: 'completed') =>
+    reportToPeer: async (_from: string, region: string, hash: string, outcome: 'completed') =>
       lender.onStatus(region, hash, outcome),
   });
   const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };

@@ -48,7 +48,7 @@ const transferredPair = async () => {
   const { announce, loadBlob: load } = eu.site.coordinator;
   const lent = new Map<string, Uint8Array | undefined>();
   Object.assign(eu.site.coordinator, {
-    serve: () => () => undefined,
+    serveToPeers: () => () => undefined,
     announce: async (...args: Parameters<NonNullable<typeof announce>>) => {
       const { peerTransfer } = eu.site.sending;
       if (args[2] !== 'offered' || peerTransfer === undefined) return announce?.(...args);
@@ -189,8 +189,8 @@ it('a piece that fails while an earlier one is awaited causes no unhandled rejec
   const work = (at: number) => (at === 0 ? new Promise(setImmediate) : Promise.reject(new Error(`piece ${at}`)));
   const turns = {
     concurrency: () => 3,
-    from: 0,
-    to: () => 3,
+    startIndex: 0,
+    endIndex: () => 3,
     shouldStop: () => false,
     onResult: () => undefined,
     work,

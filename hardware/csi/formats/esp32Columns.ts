@@ -1,0 +1,189 @@
+import { splitCells } from './esp32Rows.ts';
+
+const radioColumns =
+  'rssi,rate,sig_mode,mcs,bandwidth,smoothing,not_sounding,aggregation,stbc,fec_coding,sgi,noise_floor,ampdu_cnt,channel,secondary_channel,local_timestamp,ant,sig_len,rx_state';
+
+/**
+ * Column layouts of ESP32-CSI-Tool, esp-csi, esp-csi's radar tool, and the ESP32-C5 and -C6. Each has a different
+ * number of columns.
+ */
+const layouts: readonly (readonly string[])[] = [
+  `type,role,mac,${radioColumns},real_time_set,real_timestamp,len`,
+  `type,id,mac,${radioColumns},len,first_word`,
+  `type,seq,timestamp,target_seq,target,mac,${radioColumns},len,first_word`,
+  `type,seq,timestamp,target_seq,target,mac,${radioColumns},agc_gain,fft_gain,len,first_word`,
+  'type,seq,mac,rssi,rate,noise_floor,fft_gain,agc_gain,channel,local_timestamp,sig_len,rx_state,len,first_word',
+  'type,seq,mac,rssi,rate,noise_floor,channel,local_timestamp,sig_len,rx_state,len,first_word',
+].map((columns) => columns.split(','));
+
+/** Index of each column, counted from the one with `CSI_DATA`; −1 if there is none. */
+export interface ColumnIndices {
+  readonly mac: number;
+  readonly rssi: number;
+  readonly noise: number;
+  readonly channel: number;
+  readonly secondary: number;
+  readonly bandwidth: number;
+  /** Only chips up to Wi-Fi 4 report the signal mode. */
+  readonly signalMode: number;
+  readonly time: number;
+  readonly length: number;
+  /**
+   * The PC timestamp in files from esp-csi's radar tool. With ESP32-CSI-Tool it is the time set on the chip, or
+   * otherwise the time since boot.
+   */
+  readonly pcTime: number;
+  /** Numeric columns for display. */
+  readonly details: readonly { readonly column: number; readonly name: string }[];
+}
+
+const detailColumns = ['rate', 'sig_mode', 'mcs', 'stbc', 'ant', 'agc_gain', 'fft_gain', 'first_word', 'len'];
+
+const indexColumns = (names: readonly string[]): ColumnIndices => ({
+  mac: names.indexOf('mac'),
+  rssi: names.indexOf('rssi'),
+  noise: names.indexOf('noise_floor'),
+  channel: names.indexOf('channel'),
+  secondary: names.indexOf('secondary_channel'),
+  bandwidth: names.indexOf('bandwidth'),
+  signalMode: names.indexOf('sig_mode'),
+  time: names.indexOf('local_timestamp'),
+  length: names.indexOf('len'),
+  pcTime: Math.max(names.indexOf('timestamp'), names.indexOf('real_timestamp')),
+  details: names.flatMap((name, column) => (detailColumns.includes(name) ? [{ column, name }] : [])),
+});
+
+const layoutsByLength = new Map(layouts.map((names) => [names.length, { names, columns: indexColumns(names) }]));
+const knownColumnNames = new Set(layouts.flat());
+
+/** Aliases that tools and users give to the standard columns. */
+const columnAliases: Readonly<Record<string, string>> = {
+  mac_address: 'mac',
+  source_mac: 'mac',
+  src_mac: 'mac',
+  sender: 'mac',
+  address: 'mac',
+  signal: 'rssi',
+  noise: 'noise_floor',
+  cwb: 'bandwidth',
+  channel_primary: 'channel',
+  primary_channel: 'channel',
+  channel_secondary: 'secondary_channel',
+  secondary: 'secondary_channel',
+  device_time: 'local_timestamp',
+  timestamp_us: 'local_timestamp',
+  time_us: 'local_timestamp',
+  radio_time_us: 'local_timestamp',
+  device_timestamp: 'local_timestamp',
+  esp_timestamp: 'local_timestamp',
+  length: 'len',
+  data_length: 'len',
+  data_len: 'len',
+  csi_len: 'len',
+  csi_length: 'len',
+  first_word_invalid: 'first_word',
+};
+const csiColumnNames: readonly string[] = [
+  'csi_data',
+  'data',
+  'csi',
+  'csi_raw',
+  'csi_raw_data',
+  'raw_data',
+  'csi_values',
+];
+
+/** Normalises a column title, for example `RSSI (dBm)` to `rssi`. */
+const normaliseTitle = (title: string): string => {
+  const columnName = title
+    .toLowerCase()
+    .replace(/[([].*$/, '')
+    .replace(/[^\p{L}\p{N}]+/gu, '_')
+    .replace(/^_+|_+$/g, '');
+  return columnAliases[columnName] ?? columnName;
+};
+
+/** A header must name one of these columns, which distinguish an ESP32 table from other tables with a list. */
+const essentialColumns: readonly string[] = ['mac', 'rssi'];
+
+/** Whether a line is the header of a table with a column of CSI lists, but without any of the essential columns. */
+export const lacksEssentialColumns = (line: string): boolean => {
+  const names = splitCells(line).map(normaliseTitle);
+  return names.some((name) => csiColumnNames.includes(name)) && !names.some((name) => essentialColumns.includes(name));
+};
+
+/** The column layout of a line. */
+export interface ColumnLayout {
+  readonly columns: ColumnIndices;
+  /** Index of the first column. */
+  readonly start: number;
+}
+
+/**
+ * Determines the layout of a line from its column count, unless the most recent header row specifies a different one.
+ */
+export class ColumnFinder {
+  #header: (ColumnLayout & { readonly length: number; readonly list: number }) | undefined;
+  /** Number of columns before the list. Set only if the last header has a non-standard column order. */
+  #customColumnCount: number | undefined;
+
+  /** Returns whether these cells are a header, and if so remembers its columns. */
+  readHeader(cells: readonly string[]): boolean {
+    const names = cells.map(normaliseTitle);
+    const listIndex = names.findLastIndex((name) => csiColumnNames.includes(name));
+    if (listIndex < 0 || names.filter((name) => knownColumnNames.has(name)).length < 2) return false;
+    const firstColumn = Math.max(0, names.indexOf('type'));
+    const standardLayout = layoutsByLength.get(listIndex - firstColumn);
+    const headerNames = names.slice(firstColumn);
+    // The standard layout still applies if the header only uses unfamiliar column names. It is overridden only if a
+    // standard column appears at a different position.
+    const isStandard =
+      standardLayout?.names.every(
+        (name, index) => headerNames[index] === name || !standardLayout.names.includes(headerNames[index] ?? ''),
+      ) === true;
+    const hasEssentialColumn = essentialColumns.some((name) => names.includes(name));
+    this.#customColumnCount = isStandard || !hasEssentialColumn ? undefined : listIndex - firstColumn;
+    const standardPlacement =
+      isStandard && standardLayout !== undefined ? { columns: standardLayout.columns, start: firstColumn } : undefined;
+    const layout = standardPlacement ?? (hasEssentialColumn ? { columns: indexColumns(names), start: 0 } : undefined);
+    this.#header = layout && { ...layout, length: names.length, list: listIndex };
+    return true;
+  }
+
+  /** Returns the native layout that has this many columns before the list. */
+  nativeLayout(count: number): ColumnIndices | undefined {
+    return count === this.#customColumnCount ? undefined : layoutsByLength.get(count)?.columns;
+  }
+
+  /**
+   * Returns the column layout of a row, or undefined if it is unknown.
+   * @param markerIndex index of the cell with `CSI_DATA`, or −1 if there is none
+   */
+  find({ length }: readonly string[], markerIndex: number, listIndex: number): ColumnLayout | undefined {
+    if (this.#header?.length === length && this.#header.list === listIndex) return this.#header;
+    const columns = markerIndex < 0 ? undefined : layoutsByLength.get(listIndex - markerIndex)?.columns;
+    return columns && { columns, start: markerIndex };
+  }
+
+  /**
+   * Locates the numbers in a line that has one cell per number. The `len` column gives their count.
+   * @param markerIndex index of the cell with `CSI_DATA`
+   */
+  findNumberCells(
+    cells: readonly string[],
+    markerIndex: number,
+  ): { readonly list: number; readonly length: number } | undefined {
+    for (const [count, { columns }] of layoutsByLength) {
+      const list = markerIndex + count;
+      const length = Number(cells[markerIndex + columns.length]);
+      if (length > 0 && cells.slice(list, list + length).filter((cell) => /^-?\d/.test(cell)).length === length)
+        return { list, length };
+    }
+    return undefined;
+  }
+
+  /** Whether a header has been seen, so that lines without `CSI_DATA` can be read. */
+  get hasHeader(): boolean {
+    return this.#header !== undefined;
+  }
+}

@@ -1,0 +1,186 @@
+/**
+ * Joins a folder to a sync group (`share`) by redeeming an invitation (invitation.ts). A server run by `isochron
+ * replicate serve` issues credentials to the new replica. On any other server, the invitation only supplies the
+ * addresses and unlocks the key of an encrypted share. A `region` is the name of a replica.
+ */
+import { UsageError } from '../../cluster/errors.ts';
+import { fromHex, toHex } from '../../protocol/bytes.ts';
+import { IsochronError } from '../../protocol/errors.ts';
+import { nkeyOf } from '../../protocol/identity/identity.ts';
+import type { Random } from '../../runtime/world/world.ts';
+import { NodeTables } from '../../storage/sqlite/tables.ts';
+import type { Clock } from '../../timing/clock.ts';
+import { withLoopbackIfLocal } from '../host/addresses.ts';
+import { ReplicationError } from '../messages/errors.ts';
+import { invitationLifetimeMs, toTlsUrls } from '../messages/hosting.ts';
+import type { ReplicaContext } from '../replica/context.ts';
+import { openReplica } from '../replica/replica.ts';
+import { checkJoinable } from '../replica/transfer/receiving.ts';
+import type { Coordinator } from '../server/coordinator.ts';
+import { withEncryption } from './credentials.ts';
+import { defaultRegionName, joinHost, waitUntilAdmitted } from './hosted.ts';
+import {
+  checkNameAvailable,
+  createInvitationSealer,
+  emptyBytes,
+  type Invitation,
+  invitationEntryKey,
+  unsealKeys,
+} from './invitation.ts';
+import {
+  databasePathIn,
+  isReplicated,
+  openExclusive,
+  type RegionFile,
+  readOrBuildRegionFile,
+  readRegionFile,
+  removeRegionFile,
+  resolveHostedServers,
+  writeRegionFile,
+} from './regionFile.ts';
+
+interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
+  readonly folder: string;
+  readonly invitation: Invitation;
+  /** The replica name from the command line, which overrides the name in the invitation. */
+  readonly region: string | undefined;
+  readonly nats: string | undefined;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly coordinator: (regionFile: RegionFile) => Coordinator;
+}
+
+export interface PreparedJoin {
+  /** The region file that the folder will have after joining. */
+  readonly regionFile: RegionFile;
+  /**
+   * Redeems the invitation.
+   * @throws ReplicationError `INVITATION_OVER` if another folder redeemed it first
+   */
+  readonly join: () => Promise<void>;
+}
+
+/**
+ * Checks whether a folder can join with an invitation. Nothing changes until `join` is called. The command is
+ * idempotent for a folder that has already joined with the same invitation.
+ * @throws UsageError, and ReplicationError `INVITATION_OVER`, `REGION_TAKEN`, `STRATEGY_DIFFERS`, `KEY_DIFFERS`
+ */
+export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> => {
+  const { folder, invitation, random, strategy } = options;
+  const { share } = invitation;
+  const existingFile = isReplicated(folder) ? readRegionFile(folder) : undefined;
+  const { authority: caKey } = invitation;
+  const invitedServer = { authority: caKey && toHex(caKey), nats: serverUrlsOf(invitation) };
+  const nats = options.nats === undefined ? invitedServer.nats : resolveHostedServers(options.nats, invitedServer);
+  const chosenRegion = options.region ?? (existingFile === undefined ? invitation.region : undefined);
+  const region = chosenRegion ?? (existingFile === undefined && caKey !== undefined ? defaultRegionName() : undefined);
+  const regionFile = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
+  if (existingFile !== undefined && hasSynced(options, existingFile)) {
+    // Join again, because the folder may have been removed from the share and then reinvited.
+    if (isSameHostedShare(existingFile, invitation))
+      return prepareHostedJoin(options, { ...existingFile, nats }, { isNameExplicit: true, wasMember: true });
+    if (caKey === undefined && existingFile.nats === nats)
+      return { regionFile: existingFile, join: async () => undefined };
+    throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
+  }
+  if (caKey !== undefined)
+    return prepareHostedJoin(
+      options,
+      { ...regionFile, authority: toHex(caKey) },
+      { isNameExplicit: chosenRegion !== undefined },
+    );
+  const plainCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
+  const redemption =
+    invitation.secret === undefined ? undefined : await prepareRedemption(plainCoordinator, options, existingFile);
+  const joinedRegionFile = { ...regionFile, ...redemption?.keys };
+  const coordinator = withEncryption(plainCoordinator, joinedRegionFile, random);
+  await checkJoinable({ coordinator, share, strategy });
+  await checkNameAvailable(
+    coordinator,
+    share,
+    joinedRegionFile.region,
+    nkeyOf(fromHex(joinedRegionFile.key)).publicKey,
+  );
+  const join = async (): Promise<void> => {
+    await redemption?.redeem();
+    writeRegionFile(folder, joinedRegionFile);
+    await plainCoordinator.close();
+  };
+  return { regionFile: joinedRegionFile, join };
+};
+
+/** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */
+const serverUrlsOf = ({ authority: caKey, nats }: Invitation): string =>
+  caKey === undefined ? nats : toTlsUrls(withLoopbackIfLocal(nats.split(',')));
+
+const isSameHostedShare = (existingFile: RegionFile, { authority: caKey, share }: Invitation): boolean =>
+  caKey !== undefined && existingFile.share === share && existingFile.authority === toHex(caKey);
+
+/**
+ * Joins through the host, which issues credentials and the keys of an encrypted share.
+ */
+const prepareHostedJoin = (
+  options: JoinOptions,
+  regionFile: RegionFile,
+  { isNameExplicit, wasMember = false }: { readonly isNameExplicit: boolean; readonly wasMember?: boolean },
+): PreparedJoin => {
+  const { clock, coordinator, folder, invitation, random } = options;
+  const { secret = emptyBytes, share } = invitation;
+  const wasReplicated = isReplicated(folder);
+  const join = async (): Promise<void> => {
+    // Persist the key first, so that the command can be retried if the reply is lost.
+    if (!wasMember) writeRegionFile(folder, regionFile);
+    const reply = await joinHost({ regionFile, isNameExplicit, secret }, clock).catch((error: unknown) => {
+      // If the folder has synced before, ignore the failure and continue with its existing credentials.
+      if (wasMember) return undefined;
+      if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);
+      throw error;
+    });
+    if (reply === undefined) return;
+    const keys =
+      reply.shareKey === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), reply.shareKey);
+    const joinedRegionFile = { ...regionFile, region: reply.region, ...keys };
+    writeRegionFile(folder, joinedRegionFile);
+    const joinedCoordinator = coordinator(joinedRegionFile);
+    await waitUntilAdmitted(joinedCoordinator, clock);
+    await joinedCoordinator.close();
+  };
+  return { regionFile, join };
+};
+
+/** Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the share key. */
+const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): boolean => {
+  const tables = new NodeTables(databasePathIn(folder), clock);
+  try {
+    return openExclusive(folder, () => openReplica(region, tables.open, clock)).position !== undefined;
+  } finally {
+    tables.close();
+  }
+};
+
+/** Returns the keys of an encrypted share, and a function that redeems the invitation. */
+const prepareRedemption = async (
+  plainCoordinator: Coordinator,
+  options: JoinOptions,
+  existingFile: RegionFile | undefined,
+) => {
+  const { clock, invitation, random } = options;
+  const { secret = emptyBytes, share } = invitation;
+  const sealer = createInvitationSealer(secret, share, random);
+  const key = invitationEntryKey(sealer);
+  const expiredError = new ReplicationError(
+    'INVITATION_OVER',
+    `this invitation is no longer valid at ${options.nats ?? invitation.nats}: it was used, or is more than a day old. Create a new one with: isochron replicate invite`,
+  );
+  const entry = await plainCoordinator.getEntry(key);
+  if (entry !== undefined && entry.storedMs >= clock.now() - invitationLifetimeMs) {
+    const redeem = async (): Promise<void> => {
+      if (!(await plainCoordinator.removeEntry(key, entry.revision))) throw expiredError;
+    };
+    return { keys: unsealKeys(sealer, entry.text), redeem };
+  }
+  // The invitation is gone. If this folder redeemed it in an earlier attempt, continue with the keys saved then.
+  if (existingFile?.shareKey === undefined) throw expiredError;
+  const { oldKeys, shareKey } = existingFile;
+  return { keys: { shareKey, ...(oldKeys && { oldKeys }) }, redeem: async () => undefined };
+};
