@@ -209,7 +209,9 @@ export class SimulatedCluster {
     this.#start(this.member(name), name);
   }
 
-  /** Starts a second machine with a node's keys, as if its disk had been cloned. The machine is addressed as `copyName`. */
+  /**
+   * Starts a second machine with a node's keys, as if its disk had been cloned. The machine is addressed as `copyName`.
+   */
   startCopy(name: string, copyName: string): void {
     this.#start(this.member(name), copyName);
   }

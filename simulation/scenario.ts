@@ -51,8 +51,8 @@ export const faultSchema = z.discriminatedUnion('type', [
     disk: z.enum(['keep', 'lose', 'tear']).default('keep'),
   }),
   /**
-   * The node goes down and loses its keys, and with `lose` also its disk. When the fault ends, the administrator revokes
-   * the keys, starts the node with new ones, and recovers the ledger if necessary.
+   * The node goes down and loses its keys, and with `lose` also its disk. When the fault ends, the administrator
+   * revokes the keys, starts the node with new ones, and recovers the ledger if necessary.
    */
   defineFaultSchema('keyLoss', {
     node: nodeNameSchema,

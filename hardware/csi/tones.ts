@@ -1,7 +1,7 @@
 /**
- * Positions of tones (OFDM subcarriers) in the spectrum, counted from the carrier: IEEE 802.11-2020, 17.3.5.10 (legacy), 19.3.11.7 (HT),
- * 21.3.7 (VHT), and 802.11ax 27.3.10 (HE). Frames share these arrays, so never write to them. The abbreviations HT, VHT
- * and HE stand for Wi-Fi 4, 5 and 6.
+ * Positions of tones (OFDM subcarriers) in the spectrum, counted from the carrier: IEEE 802.11-2020, 17.3.5.10
+ * (legacy), 19.3.11.7 (HT), 21.3.7 (VHT), and 802.11ax 27.3.10 (HE). Frames share these arrays, so never write to them.
+ * The abbreviations HT, VHT and HE stand for Wi-Fi 4, 5 and 6.
  */
 
 /** Concatenates inclusive tone ranges. */

@@ -144,7 +144,9 @@ export class SimulatedSource implements SampleSource {
     return iq;
   }
 
-  /** Adds a pilot to the block that begins at sample `firstSample`. The pilot's first echo arrives at sample `start`. */
+  /**
+   * Adds a pilot to the block that begins at sample `firstSample`. The pilot's first echo arrives at sample `start`.
+   */
   #addPilot(iq: Float32Array, firstSample: number, start: number): void {
     if (this.#lastPilot?.first !== start) this.#lastPilot = { first: start, samples: this.#applyChannel(start) };
     const { samples } = this.#lastPilot;

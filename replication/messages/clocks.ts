@@ -9,8 +9,8 @@ export type VectorClock = Readonly<Record<string, number>>;
 type CausalOrder = 'before' | 'after' | 'equal' | 'concurrent';
 
 /**
- * Advances the clock for a change in `region`. `counterMin` is a lower bound for the new counter, so that a replica that
- * has lost its database never reuses a value.
+ * Advances the clock for a change in `region`. `counterMin` is a lower bound for the new counter, so that a replica
+ * that has lost its database never reuses a value.
  */
 export const incrementClock = (clock: VectorClock, region: string, counterMin = 0): VectorClock => ({
   ...clock,

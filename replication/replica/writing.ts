@@ -26,8 +26,8 @@ import { Yielder } from './yielder.ts';
 const batchSize = 200;
 
 /**
- * Applies pending writes for at most `timeSliceMs`. Partial downloads are kept. Returns whether more work can be done right
- * away.
+ * Applies pending writes for at most `timeSliceMs`. Partial downloads are kept. Returns whether more work can be done
+ * right away.
  */
 export const applyPendingWrites = async (
   world: ActorWorld,

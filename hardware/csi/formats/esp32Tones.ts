@@ -75,8 +75,8 @@ const narrowLayouts = indexByToneCount([
 // ── ESP32-C5 and -C6 ────────────────────────────────────────────────────────
 
 /**
- * Returns the tones from −`outermostTone` to `outermostTone` in ascending order. A C5 omits the band edges, whereas a C6 writes zeros
- * there.
+ * Returns the tones from −`outermostTone` to `outermostTone` in ascending order. A C5 omits the band edges, whereas a
+ * C6 writes zeros there.
  */
 const centredTones = (outermostTone: number): Int16Array => toneRanges([-outermostTone, outermostTone]);
 const ascendingLayouts = indexByToneCount([

@@ -211,8 +211,8 @@ export class VersionHistory {
 
   /**
    * Returns the old versions of a file, or of all files in a directory, newest first. Only paths that contain all of
-   * `searchText` are included. Git's internal files change with every commit, so they are omitted unless `path` is inside a
-   * git directory.
+   * `searchText` are included. Git's internal files change with every commit, so they are omitted unless `path` is
+   * inside a git directory.
    */
   list(path: string, limit: number, searchText = ''): readonly OldVersion[] {
     const searchWords = searchText.split(/\s+/).filter((word) => word !== '');
