@@ -44,7 +44,7 @@ export class SimulationPool {
   readonly #threadsMax: number;
   readonly #actorsUrl: string | undefined;
   readonly #workers = new Set<Worker>();
-  readonly #idleWorkers: Worker[] = [];
+  #idleWorkers: Worker[] = [];
   readonly #queue: PendingRun[] = [];
   readonly #activeRuns = new Map<Worker, PendingRun>();
 
@@ -92,7 +92,9 @@ export class SimulationPool {
     worker.on('message', (message: ThreadMessage) => this.#onMessage(worker, message));
     worker.on('error', (error) => {
       this.#workers.delete(worker);
+      this.#idleWorkers = this.#idleWorkers.filter((idleWorker) => idleWorker !== worker);
       this.#takeActiveRun(worker)?.reject(error);
+      this.#startNextRun();
     });
     return worker;
   }
