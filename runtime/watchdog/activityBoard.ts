@@ -4,6 +4,8 @@
  *
  * The board is written on every dispatch, so it holds small integers that index a string table. An actor's slot in that
  * table is reused after the actor exits.
+ *
+ * A dispatch is one synchronous run of an actor's code. The monitor is the thread that reads the board.
  */
 import { Fifo } from '../core/messaging/fifo.ts';
 
@@ -15,12 +17,13 @@ const depthCell = 2;
 const stringCountCell = 3;
 const isDebuggedCell = 4;
 /** The first of three cells that hold the actor, state and event seen by the monitor while the loop was lagging. */
-const suspectCell = 5;
+const blockerCell = 5;
 const stackOffset = 8;
 /**
  * Maximum number of nested dispatches that are recorded. Deeper ones overwrite the oldest. It must be a power of two.
  */
 const stackLevels = 16;
+/** Each stack level holds the string slots of an actor, its state and its event, in that order. */
 const fieldsPerLevel = 3;
 /** The capacity of the string table, for ids, states and event types. While it is full, new strings read as empty. */
 export const stringsMax = 16_384;
@@ -45,19 +48,19 @@ export class ActivityBoard {
   readonly #ints: Int32Array;
   readonly #bytes: Buffer;
   /** The slots of states and event types, which are never released. */
-  readonly #interned = new Map<string, number>();
+  readonly #internedSlots = new Map<string, number>();
   /** The released slots. The oldest is reused first, because a slow monitor may still be reading the others. */
   readonly #freeSlots = new Fifo<number>();
 
-  constructor(shared: SharedArrayBuffer = allocateBoardMemory()) {
-    this.shared = shared;
-    this.#ints = new Int32Array(shared, 0, headerBytes / Int32Array.BYTES_PER_ELEMENT);
-    this.#bytes = Buffer.from(shared, headerBytes);
+  constructor(sharedMemory: SharedArrayBuffer = allocateBoardMemory()) {
+    this.shared = sharedMemory;
+    this.#ints = new Int32Array(sharedMemory, 0, headerBytes / Int32Array.BYTES_PER_ELEMENT);
+    this.#bytes = Buffer.from(sharedMemory, headerBytes);
   }
 
   // ── Writing ───────────────────────────────────────────────────────────────
 
-  beat(isDebugged = false): void {
+  recordHeartbeat(isDebugged = false): void {
     Atomics.store(this.#ints, isDebuggedCell, isDebugged ? 1 : 0);
     this.recordProgress();
   }
@@ -67,21 +70,21 @@ export class ActivityBoard {
     Atomics.add(this.#ints, heartbeatCountCell, 1);
   }
 
-  waits(waiting: boolean): void {
-    Atomics.store(this.#ints, isWaitingCell, waiting ? 1 : 0);
+  setWaiting(isWaiting: boolean): void {
+    Atomics.store(this.#ints, isWaitingCell, isWaiting ? 1 : 0);
   }
 
   /** Returns the permanent slot of a string, or 0 if the table is full. */
   intern(text: string): number {
-    const existingSlot = this.#interned.get(text);
+    const existingSlot = this.#internedSlots.get(text);
     if (existingSlot !== undefined) return existingSlot;
-    const slot = this.hold(text);
-    if (slot !== 0) this.#interned.set(text, slot);
+    const slot = this.allocateString(text);
+    if (slot !== 0) this.#internedSlots.set(text, slot);
     return slot;
   }
 
   /** Allocates a slot for a string until it is released. Returns 0 if the table is full. */
-  hold(text: string): number {
+  allocateString(text: string): number {
     const slot = this.#allocateSlot();
     if (slot === 0) return 0;
     const start = (slot - 1) * stringSlotBytes;
@@ -90,7 +93,7 @@ export class ActivityBoard {
     return slot;
   }
 
-  release(slot: number): void {
+  releaseString(slot: number): void {
     if (slot !== 0) this.#freeSlots.put(slot);
   }
 
@@ -101,8 +104,8 @@ export class ActivityBoard {
     return count + 1;
   }
 
-  /** Marks the start of a dispatch. The caller must call `leave` afterwards. */
-  enter(actor: number, state: number): void {
+  /** Marks the start of a dispatch. The caller must call `endDispatch` afterwards. */
+  beginDispatch(actor: number, state: number): void {
     const ints = this.#ints;
     const depth = ints[depthCell] ?? 0;
     const offset = stackOffset + (depth & (stackLevels - 1)) * fieldsPerLevel;
@@ -113,12 +116,14 @@ export class ActivityBoard {
   }
 
   /** Sets the event of the innermost dispatch. */
-  handles(event: string): void {
+  setCurrentEvent(event: string): void {
     const ints = this.#ints;
-    ints[stackOffset + (((ints[depthCell] ?? 0) - 1) & (stackLevels - 1)) * fieldsPerLevel + 2] = this.intern(event);
+    const level = ((ints[depthCell] ?? 0) - 1) & (stackLevels - 1);
+    const offset = stackOffset + level * fieldsPerLevel;
+    ints[offset + 2] = this.intern(event);
   }
 
-  leave(): void {
+  endDispatch(): void {
     const ints = this.#ints;
     ints[depthCell] = (ints[depthCell] ?? 1) - 1;
   }
@@ -128,33 +133,33 @@ export class ActivityBoard {
     return this.#ints[depthCell] ?? 0;
   }
 
-  /** Resets the depth after dispatches were interrupted and so never called `leave`. */
+  /** Resets the depth after dispatches were interrupted and so never called `endDispatch`. */
   set depth(depth: number) {
     this.#ints[depthCell] = depth;
   }
 
   /** Returns and clears the activity that the monitor saw blocking the loop. */
-  takeSuspect(): Activity | undefined {
-    const activity = this.#activityAt(suspectCell);
-    this.#ints.fill(0, suspectCell, suspectCell + fieldsPerLevel);
+  takeBlocker(): Activity | undefined {
+    const activity = this.#activityAt(blockerCell);
+    this.#ints.fill(0, blockerCell, blockerCell + fieldsPerLevel);
     return activity.actor === '' ? undefined : activity;
   }
 
   // ── Reading ───────────────────────────────────────────────────────────────
 
   /** Records what is blocking the loop now, so that the loop can log it afterwards. */
-  suspect(): void {
+  recordBlocker(): void {
     const offset = this.#topFrameOffset();
-    if (offset !== undefined) this.#ints.copyWithin(suspectCell, offset, offset + fieldsPerLevel);
+    if (offset !== undefined) this.#ints.copyWithin(blockerCell, offset, offset + fieldsPerLevel);
   }
 
   /** The heartbeat counter, which increases as long as the event loop is running. */
-  get beats(): number {
+  get heartbeatCount(): number {
     return Atomics.load(this.#ints, heartbeatCountCell);
   }
 
   /** Whether the loop is waiting for a blocking call, or may be waiting at a breakpoint. */
-  get waiting(): boolean {
+  get isWaiting(): boolean {
     return Atomics.load(this.#ints, isWaitingCell) === 1 || Atomics.load(this.#ints, isDebuggedCell) === 1;
   }
 
@@ -186,8 +191,8 @@ export class ActivityBoard {
 export let board = new ActivityBoard();
 
 /** Switches to the shared memory that the host provided. Call it before any actor is created. */
-export const setBoard = (shared: SharedArrayBuffer): void => {
-  board = new ActivityBoard(shared);
+export const setBoard = (sharedMemory: SharedArrayBuffer): void => {
+  board = new ActivityBoard(sharedMemory);
 };
 
 // ── Hang detection ──────────────────────────────────────────────────────────
@@ -202,7 +207,7 @@ export const heartbeatMs = 100;
 const processHeartbeatMsMax = 1_000;
 
 /** Returns how often to check the heartbeat. */
-export const checkIntervalMsOf = (hungAfterMs: number): number =>
+export const hangCheckIntervalMs = (hungAfterMs: number): number =>
   Math.max(heartbeatMs / 2, Math.min(heartbeatMs * 2, hungAfterMs / 5));
 
 /** Returns the interval at which heartbeats are sent to another process and checked there. */
@@ -217,23 +222,28 @@ export class HangDetector {
   readonly #hungAfterMs: number;
   readonly #intervalMs: number;
   #lastHeartbeatCount: number;
-  #lastMs: number;
+  #lastCheckMs: number;
   #blockedMs = 0;
 
   /** `intervalMs` is the time between two checks. */
-  constructor(hungAfterMs: number, heartbeatCount: number, nowMs: number, intervalMs = checkIntervalMsOf(hungAfterMs)) {
+  constructor(
+    hungAfterMs: number,
+    heartbeatCount: number,
+    nowMs: number,
+    intervalMs = hangCheckIntervalMs(hungAfterMs),
+  ) {
     this.#hungAfterMs = hungAfterMs;
     this.#intervalMs = intervalMs;
     this.#lastHeartbeatCount = heartbeatCount;
-    this.#lastMs = nowMs;
+    this.#lastCheckMs = nowMs;
   }
 
   /** How long the loop has been blocked, as far as the checks can tell. */
-  get quietMs(): number {
+  get blockedMs(): number {
     return this.#blockedMs;
   }
 
-  get busy(): boolean {
+  get isBusy(): boolean {
     return this.#blockedMs >= busyAfterMs;
   }
 
@@ -242,8 +252,8 @@ export class HangDetector {
    * external.
    */
   check(heartbeatCount: number, isWaiting: boolean, nowMs: number): boolean {
-    const gapMs = Math.min(nowMs - this.#lastMs, this.#intervalMs * 2);
-    this.#lastMs = nowMs;
+    const gapMs = Math.min(nowMs - this.#lastCheckMs, this.#intervalMs * 2);
+    this.#lastCheckMs = nowMs;
     this.#blockedMs = heartbeatCount === this.#lastHeartbeatCount && !isWaiting ? this.#blockedMs + gapMs : 0;
     this.#lastHeartbeatCount = heartbeatCount;
     return this.#blockedMs >= this.#hungAfterMs;

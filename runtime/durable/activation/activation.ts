@@ -5,6 +5,10 @@
  *
  * The loop awaits only what is really asynchronous. With a synchronous store and an inline machine, an event is
  * therefore durable when `handle` returns, which singletons on SQLite promise.
+ *
+ * Terms: the *record* is everything that is stored for one actor (actorRecord.ts). A *task* is one item in the loop's
+ * queue, such as a batch of events, and a *round* is the group of tasks that share one commit. *Crash marks* identify
+ * events that may be killing the process (quarantine.ts).
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -26,10 +30,10 @@ import type { DeadLetterStore } from './deadLetters.ts';
 import { encodeOutcomes, isRequest, isResentDeadLetter, isResentInternalEvent } from './outcomes.ts';
 import { markedCrashesMax, type Probation } from './quarantine.ts';
 import type { SenderSweep } from './senderSweep.ts';
-import { commitWaiterOf, runTask, settle, type Task } from './task.ts';
+import { commitWaiterOf, runTask, settleTask, type Task } from './task.ts';
 import type { TimeSlices } from './timeSlices.ts';
 
-/** `error` is the message of what the actor threw. */
+/** The result of dispatching one event. If the actor threw, `error` holds the error message. */
 export type DispatchResult = {
   readonly outcome: EventOutcome;
   readonly error?: string | undefined;
@@ -38,7 +42,7 @@ export type DispatchResult = {
 
 /** Runs the user's machine for an activation. */
 export interface Runner {
-  /** The record may be replaced, for example when the actor is deleted. */
+  /** The actor's current record. Do not cache it: deleting the actor replaces it with a new record. */
   readonly record: ActorRecord;
   /** When the machine must run again without an event from outside, in Unix milliseconds. */
   readonly dueMs: number | undefined;
@@ -57,14 +61,14 @@ export interface ActivationHost {
   readonly world: Pick<World, 'log' | 'metrics' | 'random' | 'tracing'>;
   readonly name: string;
   readonly definition: AnyDefinition;
-  readonly reach: ActorRouter;
+  readonly router: ActorRouter;
   readonly deadLetters: DeadLetterStore;
   readonly probation: Probation;
   readonly senderSweep: SenderSweep;
-  /** It is undefined for a singleton, which is only one actor. */
-  readonly slices?: TimeSlices;
+  /** Keeps many busy actors from blocking the event loop. A singleton is only one actor, and needs none. */
+  readonly timeSlices?: TimeSlices;
   /** Reports an event that was not handled to the supervisor. */
-  readonly undelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
+  readonly reportUndelivered: (event: AnyEventObject, reason: DeadLetterReason) => void;
 }
 
 export interface CommitDetails {
@@ -75,6 +79,7 @@ export interface CommitDetails {
 export interface ActivationOptions<R extends Runner> {
   readonly host: ActivationHost;
   readonly id: string;
+  /** The actor's key, escaped for use in subjects and store keys. */
   readonly token: string;
   readonly ownership: Ownership;
   readonly load: () => Awaitable<R>;
@@ -91,16 +96,16 @@ export interface HandleOptions<R, T> {
 }
 
 export class Activation<R extends Runner> {
-  /** It is undefined until the record has been loaded. */
+  /** Runs the actor's machine. Undefined until the record has been loaded. */
   runner: R | undefined;
   readonly #options: ActivationOptions<R>;
   readonly #tasks: Task<R>[] = [];
   #phase: 'idle' | 'busy' | 'ended' = 'idle';
-  /** It exists while ownership is in doubt, and resolves when the activation resumes or ends. */
-  #pause: Deferred<void> | undefined;
-  /** Whether a batch has been handled without killing this process. */
+  /** Set while the activation is paused because its ownership is in doubt. Resolves when it resumes or ends. */
+  #resumption: Deferred<void> | undefined;
+  /** Whether a batch has been handled without killing this process. After a crash, events are suspects until then. */
   #hasSurvivedBatch = false;
-  /** Lets the next suspected poison message run (see `Probation`). */
+  /** Releases the process-wide lock under which suspected poison messages run one at a time (see `Probation`). */
   #releaseProbationLock: (() => void) | undefined;
 
   constructor(options: ActivationOptions<R>) {
@@ -113,7 +118,7 @@ export class Activation<R extends Runner> {
 
   /** Whether everything that the actor has done is committed. */
   get isSettled(): boolean {
-    return this.#phase === 'idle' && this.#pause === undefined && this.runner?.record.isChanged !== true;
+    return this.#phase === 'idle' && this.#resumption === undefined && this.runner?.record.isChanged !== true;
   }
 
   /** Returns the options that connect a record to this activation. */
@@ -124,7 +129,7 @@ export class Activation<R extends Runner> {
     const maySend = (): boolean => !this.hasEnded && ownership.isHeld;
     // An effect may be in the middle of several writes, so the commit waits for the current work to finish.
     const onChange = (): void => {
-      // A running loop commits every change before it ends.
+      // If the loop is already running, it commits this change before it goes idle, so no flush is needed.
       if (this.#phase === 'idle') clock.soon(() => this.flush());
     };
     return {
@@ -132,7 +137,7 @@ export class Activation<R extends Runner> {
       key,
       ownership,
       onChange,
-      outbox: { clock, random, tracing, reach: host.reach, maySend, fence },
+      outbox: { clock, random, tracing, router: host.router, maySend, fence },
     };
   }
 
@@ -155,7 +160,7 @@ export class Activation<R extends Runner> {
   /** Dispatches the events that have not been handled before, and resolves once their effect is committed. */
   handle<T>(batch: Batch, { reply, waiter }: HandleOptions<R, T>): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      const run = (runner: R) => andThen(this.#handle(runner, batch), (outcomes) => reply(outcomes, runner));
+      const run = (runner: R) => andThen(this.#handleBatch(runner, batch), (outcomes) => reply(outcomes, runner));
       const fail = (error: unknown): void => {
         if (!(error instanceof RecordTooLargeError) || batch.isDivisible === true) reject(error);
         else resolve(this.#rejectOversized(batch, error).then((outcomes) => reply(outcomes, undefined, error)));
@@ -175,7 +180,7 @@ export class Activation<R extends Runner> {
       reason,
       error: error.message,
     }));
-    for (const { event } of deadLetters) host.undelivered(event, reason);
+    for (const { event } of deadLetters) host.reportUndelivered(event, reason);
     if (!isResentDeadLetter(batch.sender)) await this.#storeDeadLetters(deadLetters);
     return deadLetters.map(() => reason);
   }
@@ -190,26 +195,29 @@ export class Activation<R extends Runner> {
           this.#attachRunner(loaded instanceof Promise ? await loaded : loaded);
           continue;
         }
-        const slice = this.#options.host.slices?.enter();
+        const slice = this.#options.host.timeSlices?.enter();
         if (slice !== undefined) await slice;
         if (this.hasEnded) break;
-        round = this.#tasks.splice(0, this.#tasks[0]?.isAlone ? 1 : this.#tasks.length);
+        const roundSize = this.#tasks[0]?.needsOwnCommit ? 1 : this.#tasks.length;
+        round = this.#tasks.splice(0, roundSize);
         const { runner } = this;
         try {
           const running = this.#runRound(runner, round);
           if (running instanceof Promise) await running;
+          // The activation may be paused again while it waits, and must not commit during a pause.
           for (let pause = this.#whenActive(); pause instanceof Promise; pause = this.#whenActive()) await pause;
           const writing = this.#beginCommit(runner, round);
           if (writing instanceof Promise) await writing;
-          if (writing !== false) runner.record.committed();
-          for (const task of round) settle(task);
+          if (writing !== false) runner.record.onCommitted();
+          for (const task of round) settleTask(task);
         } catch (error) {
-          // The failure is handled after the sender's call has returned, even with a synchronous store.
+          // Yield once, so that the failure is handled after the sender's call has returned, even with a synchronous
+          // store.
           await undefined;
           this.#retrySeparately(round, error);
         }
         round = [];
-        this.#releaseTurn();
+        this.#endProbationTurn();
       }
     } catch (error) {
       for (const { reject } of round) reject(error);
@@ -223,10 +231,10 @@ export class Activation<R extends Runner> {
   #attachRunner(runner: R): void {
     this.runner = runner;
     if (this.hasEnded) this.#discard(runner);
-    else if (runner.record.unreadable === undefined) runner.record.outbox.flush();
+    else if (runner.record.unreadableReason === undefined) runner.record.outbox.flush();
   }
 
-  /** Runs the tasks that share a commit. They are settled only after it. */
+  /** Runs the tasks that share a commit, in order. Their callers get the results only after that commit. */
   #runRound(runner: R, round: readonly Task<R>[]): Awaitable<void> {
     return forEachSequentially(round, (task) => andThen(this.#whenActive(), () => runTask(task, runner)));
   }
@@ -236,10 +244,10 @@ export class Activation<R extends Runner> {
     if (!(error instanceof RecordTooLargeError) || round.length <= 1 || this.hasEnded) throw error;
     if (this.runner !== undefined) this.#discard(this.runner);
     this.runner = undefined;
-    this.#tasks.unshift(...round.map((task) => ({ ...task, isAlone: true })));
+    this.#tasks.unshift(...round.map((task) => ({ ...task, needsOwnCommit: true })));
   }
 
-  /** Returns false if there is nothing to write. */
+  /** Starts writing the record. Returns false if it has no changes to write. */
   #beginCommit(runner: R, round: readonly Task<R>[]): Awaitable<void> | false {
     const { record } = runner;
     if (!record.isChanged) return false;
@@ -250,22 +258,26 @@ export class Activation<R extends Runner> {
     try {
       return this.#options.write(pending, details);
     } catch (error) {
-      // The state takes priority over the history steps in the same record.
+      // If the record is too large, drop its history steps and write it again. The state takes priority over the
+      // history.
       if (!(error instanceof RecordTooLargeError) || record.history?.discardSteps() !== true) throw error;
       return this.#options.write({ ...pending, record: record.snapshot() }, details);
     }
   }
 
-  #handle(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
+  #handleBatch(runner: R, batch: Batch): Awaitable<readonly EventOutcome[]> {
     const loading = isRequest(batch.sender) ? runner.record.requests.load() : undefined;
-    if (loading !== undefined) return loading.then(() => this.#whenActive()).then(() => this.#handle(runner, batch));
-    const storedOutcomes = runner.record.outcomesOf(batch.sender, batch.number);
+    if (loading !== undefined)
+      return loading.then(() => this.#whenActive()).then(() => this.#handleBatch(runner, batch));
+    const storedOutcomes = runner.record.findOutcomes(batch.sender, batch.number);
     if (storedOutcomes !== undefined) return storedOutcomes;
     const { tracing } = this.#options.host.world;
     const { traces } = batch;
-    // The loop runs in the context of whichever sender started it, so tasks that start here need the right one.
-    const prepared = tracing && traces ? tracing.within(traces[0], () => runner.prepare(batch)) : runner.prepare(batch);
-    return andThen(prepared, () => this.#dispatchAll(runner, batch));
+    // The loop inherits the trace context of whichever sender started it. Switch to this batch's context, so that
+    // anything the machine invokes at its start belongs to the right trace.
+    const preparation =
+      tracing && traces ? tracing.within(traces[0], () => runner.prepare(batch)) : runner.prepare(batch);
+    return andThen(preparation, () => this.#dispatchAll(runner, batch));
   }
 
   #dispatch(runner: R, event: AnyEventObject, id: string, batch: Batch, index: number): Awaitable<DispatchResult> {
@@ -286,40 +298,43 @@ export class Activation<R extends Runner> {
     const { record } = runner;
     const { sender, number, events, origins = [], settled = [], fences = {} } = batch;
     const deduplication = origins.length === 0 ? undefined : record.origins;
-    deduplication?.check(fences);
+    deduplication?.checkFences(fences);
     const isNew = deduplication?.areNew(origins) ?? [];
     const isSuspect = batch.isRepeated === true || (ownership.followsCrash && !this.#hasSurvivedBatch);
     const checkpoint = isSuspect ? this.checkpoint(runner) : undefined;
     const outcomes = events.map((): EventOutcome => true);
     const deadLetters: FailedEvent[] = [];
     const results = batch.wantsResults === true ? events.map((): EventResult => ({})) : undefined;
-    const dispatched = forEachSequentially(events, (event, index) => {
+    const allDispatched = forEachSequentially(events, (event, index) => {
       if (isNew[index] === false) return;
       const id = eventIdOf(batch, index);
       const run = () => this.#dispatch(runner, event, id, batch, index);
       const attempt = checkpoint === undefined ? run() : this.#markOrQuarantine(runner, event, id, checkpoint, run);
       return andThen(attempt, (dispatch) => {
-        const { outcome, error, result }: DispatchResult =
-          (dispatch.outcome === false && lostEventResult(host.definition.machine, batch, index)) || dispatch;
-        // An abort kills the machine, but the event is not to blame, and the next activation will handle it.
+        const wasIgnored = dispatch.outcome === false;
+        const deadLetterResult = wasIgnored ? lostEventResult(host.definition.machine, batch, index) : undefined;
+        const { outcome, error, result }: DispatchResult = deadLetterResult ?? dispatch;
+        // If the activation was aborted during the dispatch, the event is not to blame for the killed machine. Fail the
+        // batch, so that the sender retries it with the next activation.
         if (this.hasEnded) throw this.#movedError;
         outcomes[index] = outcome;
         if (results !== undefined && result !== undefined) results[index] = result;
+        // A boolean outcome means handled or ignored, and a string is the reason for a dead letter.
         if (typeof outcome !== 'string') return undefined;
-        host.undelivered(event, outcome);
+        host.reportUndelivered(event, outcome);
         deadLetters.push({ event, id, reason: outcome, error, isInternal: isResentInternalEvent(id) });
         if (outcome !== 'invalid' || deduplication === undefined) return undefined;
-        return this.#storeBeforeContinuing(record, deadLetters.splice(0), origins.slice(0, index));
+        return this.#storeDeadLettersOrFailBatch(record, deadLetters.splice(0), origins.slice(0, index));
       });
     });
-    return andThen(dispatched, () => {
+    return andThen(allDispatched, () => {
       this.#hasSurvivedBatch = true;
       deduplication?.recordHandled(
         origins,
         settled.concat(host.senderSweep.takeSettled(this.#options.id, deduplication)),
         fences,
       );
-      // A dead letter that fails again stays as it is, so that it can be resent once more.
+      // Do not record a resent dead letter that failed again, or the next resend would be dropped as a duplicate.
       if (isResentDeadLetter(sender) && outcomes[0] !== true) return outcomes;
       const handled = { number, atMs: ownership.clock.now(), ...encodeOutcomes(outcomes) };
       record.recordBatch(sender, handled, results, batch.fingerprint);
@@ -328,10 +343,11 @@ export class Activation<R extends Runner> {
   }
 
   /**
-   * Another version may handle an outbox event that is invalid here. Without its dead letter, the batch therefore fails
-   * at that event, and the sender's retry continues from there.
+   * Stores dead letters in the middle of a batch. An outbox event that is invalid here may be valid for another version
+   * of the machine, so it must not be lost. If its dead letter cannot be stored, the batch fails, and the sender's
+   * retry continues from that event.
    */
-  async #storeBeforeContinuing(
+  async #storeDeadLettersOrFailBatch(
     record: ActorRecord,
     deadLetters: readonly FailedEvent[],
     handled: readonly EventOrigin[],
@@ -342,7 +358,10 @@ export class Activation<R extends Runner> {
     await this.#whenActive();
   }
 
-  /** Marks an event before its dispatch, or quarantines it. See quarantine.ts. */
+  /**
+   * Commits a crash mark for a suspected poison message and then dispatches it. An event that has already hung a
+   * process or killed too many is quarantined instead (quarantine.ts).
+   */
   async #markOrQuarantine(
     runner: R,
     event: AnyEventObject,
@@ -351,17 +370,18 @@ export class Activation<R extends Runner> {
     run: () => Awaitable<DispatchResult>,
   ): Promise<DispatchResult> {
     const { host, ownership, token } = this.#options;
-    const { marks, done } = runner.record;
-    const { crashes } = marks.of(event);
+    const { crashMarks: marks, finalState: done } = runner.record;
+    const { crashes } = marks.crashHistoryOf(event);
     const isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === id;
     if (isHung || crashes >= markedCrashesMax) {
       marks.remove(event);
-      return this.quarantined(runner.record, event, isHung ? 'hung' : 'deadly');
+      return this.reportQuarantined(runner.record, event, isHung ? 'hung' : 'deadly');
     }
-    // A finished actor runs no code.
+    // A finished actor runs no code and cannot crash the process, so its events need no mark.
     if (done === undefined) {
-      if (crashes > 0) this.#releaseProbationLock ??= await host.probation.takeTurn();
-      marks.add(event, crashes > 0);
+      const runsAlone = crashes > 0;
+      if (runsAlone) this.#releaseProbationLock ??= await host.probation.acquireLock();
+      marks.add(event, runsAlone);
       await this.commitMarks(runner.record, checkpoint);
     }
     try {
@@ -372,7 +392,7 @@ export class Activation<R extends Runner> {
   }
 
   /** Reports that an event is quarantined without another attempt. */
-  quarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): DispatchResult {
+  reportQuarantined(record: ActorRecord, event: AnyEventObject, reason: 'hung' | 'deadly'): DispatchResult {
     const { host, id } = this.#options;
     const fields = { unit: id, event: event.type, reason };
     if (reason === 'hung') host.world.log.error('event_hung', fields);
@@ -394,7 +414,8 @@ export class Activation<R extends Runner> {
   async commitMarks(record: ActorRecord, { snapshot, dueMs }: Checkpoint): Promise<void> {
     try {
       await this.#whenActive();
-      // If the actor was deleted earlier in this round, the snapshot no longer refers to its pages.
+      // If the actor was deleted earlier in this round, the snapshot no longer refers to its request table's pages, so
+      // this write must delete them.
       const pages = record.requests.takePageChanges();
       await this.#options.write({ record: record.withMarks(snapshot), erases: false, pages }, { dueMs });
       await this.#whenActive();
@@ -419,7 +440,7 @@ export class Activation<R extends Runner> {
 
   /** Stores a dead letter for something that the actor did by itself, such as a task or a timer that failed. */
   addDeadLetter(letter: FailedEvent): void {
-    this.#options.host.undelivered(letter.event, letter.reason);
+    this.#options.host.reportUndelivered(letter.event, letter.reason);
     void this.#storeDeadLetters([{ ...letter, isInternal: letter.reason !== 'invalid' }]);
   }
 
@@ -430,31 +451,32 @@ export class Activation<R extends Runner> {
 
   /** Starts nothing new while ownership is in doubt. Running tasks continue, and their results wait. */
   pause(): void {
-    this.#pause ??= deferred();
+    this.#resumption ??= deferred();
     this.runner?.pause?.();
   }
 
   resume(): void {
     this.runner?.resume?.();
-    if (this.runner?.record.unreadable === undefined) this.runner?.record.outbox.flush();
-    this.#pause?.resolve();
-    this.#pause = undefined;
+    if (this.runner?.record.unreadableReason === undefined) this.runner?.record.outbox.flush();
+    this.#resumption?.resolve();
+    this.#resumption = undefined;
   }
 
+  /** Waits while the activation is paused, and rejects if it has ended. */
   #whenActive(): Awaitable<void> {
     if (this.hasEnded) return Promise.reject(this.#movedError);
-    return this.#pause?.promise.then(() => this.#whenActive());
+    return this.#resumption?.promise.then(() => this.#whenActive());
   }
 
   /** Commits everything, and then ends the activation. */
   async drain(): Promise<void> {
-    this.runner?.record.marks.withdraw();
-    // A failure has been reported through `onFailure`, and has ended the activation.
+    this.runner?.record.crashMarks.withdrawThisProcess();
+    // The rejection can be ignored: the failure has been reported through `onFailure`, and has ended the activation.
     while (!this.hasEnded && !this.isSettled) await this.execute(() => undefined).catch(() => undefined);
     this.passivate();
   }
 
-  /** Ends an activation that is settled. */
+  /** Ends the activation and stops its machine. The caller must ensure that all changes are committed. */
   passivate(): void {
     if (!this.#end()) return;
     this.runner?.stop();
@@ -470,8 +492,8 @@ export class Activation<R extends Runner> {
   #end(): boolean {
     if (this.hasEnded) return false;
     this.#phase = 'ended';
-    this.#pause?.resolve();
-    this.#releaseTurn();
+    this.#resumption?.resolve();
+    this.#endProbationTurn();
     return true;
   }
 
@@ -480,7 +502,7 @@ export class Activation<R extends Runner> {
     runner.record.outbox.close();
   }
 
-  #releaseTurn(): void {
+  #endProbationTurn(): void {
     this.#releaseProbationLock?.();
     this.#releaseProbationLock = undefined;
   }
@@ -490,6 +512,7 @@ export class Activation<R extends Runner> {
   }
 }
 
+/** A consistent copy of the record, with which crash marks can be committed in the middle of a batch. */
 export interface Checkpoint {
   readonly snapshot: RecordSnapshot;
   readonly dueMs: number | undefined;

@@ -1,8 +1,15 @@
+/**
+ * Encodes what a record stores about handled events: their outcomes, the sender ids of requests, and event
+ * fingerprints.
+ *
+ * A request with an id, or a resent dead letter, counts as a sender of its own. Its sender id consists of a prefix, the
+ * hash of its id and an optional suffix, such as the caller's scope (requestScopes.ts).
+ */
 import { sha256Hex } from '../../../protocol/crypto.ts';
 import type { EventOutcome, StoredDeadLetter } from '../../core/messaging/deadLetterQueue.ts';
 import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { decodeValue, isRefinement } from '../state/values.ts';
-import { tagOf } from './requestScopes.ts';
+import { parseScopeTag } from './requestScopes.ts';
 import { fingerprintBytes, hashBytes } from './requests/requestRow.ts';
 
 /** The stored form of a batch's outcomes. `why` holds the reasons by event index, and releases up to 0.3 omit it. */
@@ -12,9 +19,11 @@ export interface EncodedOutcomes {
 }
 
 export const encodeOutcomes = (outcomes: readonly EventOutcome[]): EncodedOutcomes => {
-  if (outcomes.every((answer) => typeof answer === 'boolean')) return { answer: outcomes };
-  const reasons = outcomes.flatMap((answer, i) => (typeof answer === 'string' ? [[String(i), answer] as const] : []));
-  return { answer: outcomes.map((answer) => answer === true), why: Object.fromEntries(reasons) };
+  if (outcomes.every((outcome) => typeof outcome === 'boolean')) return { answer: outcomes };
+  const reasons = outcomes.flatMap((outcome, i) =>
+    typeof outcome === 'string' ? [[String(i), outcome] as const] : [],
+  );
+  return { answer: outcomes.map((outcome) => outcome === true), why: Object.fromEntries(reasons) };
 };
 
 export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): readonly EventOutcome[] =>
@@ -22,7 +31,7 @@ export const decodeOutcomes = ({ answer, why: reasons }: EncodedOutcomes): reado
     ? answer
     : answer.map((isHandled, i) => (reasons[i] as DeadLetterReason | undefined) ?? isHandled);
 
-/** The first character of the sender id. */
+/** The first character of a sender id marks it as a request or as a resent dead letter. */
 const senderPrefixes = { request: '#', letter: '!' } as const;
 
 /**
@@ -34,53 +43,63 @@ export const syntheticSenderId = (kind: keyof typeof senderPrefixes, id: string)
 
 export const isResentDeadLetter = (sender: string): boolean => sender[0] === senderPrefixes.letter;
 
-/** Follows the hash in the sender id. It is no hex digit, so releases up to 0.5 ignore it. */
-const internalMark = '!!';
+/** Marks the sender id of a resent timer or task event. It is not hexadecimal, so releases up to 0.5 ignore it. */
+const internalEventSuffix = '!!';
 
-/** The sender id is the one part of a resent event that no caller can choose, so it carries `StoredDeadLetter.isInternal`. */
+/**
+ * Returns the sender id for resending a dead letter. The id also carries `StoredDeadLetter.isInternal`, because it is
+ * the only part of a resent event that a caller cannot forge.
+ */
 export const resendingSenderId = ({ number, atMs, isInternal }: StoredDeadLetter): string =>
-  syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalMark : '');
+  syntheticSenderId('letter', `${number}/${atMs}`) + (isInternal === true ? internalEventSuffix : '');
 
 /** @param eventId an id that begins with the sender id */
 export const isResentInternalEvent = (eventId: string): boolean =>
-  isResentDeadLetter(eventId) && eventId.includes(internalMark);
+  isResentDeadLetter(eventId) && eventId.includes(internalEventSuffix);
 
 export const isRequest = (sender: string): boolean =>
   sender[0] === senderPrefixes.request || isResentDeadLetter(sender);
 
 /** The size limit of one reply, and of all replies in the table. */
 export const repliesBytesMax = 32_000;
-/** Stands for a reply that is no longer stored. No CBOR item is empty. */
+/**
+ * A sentinel for a reply that is no longer stored. It cannot be mistaken for a real reply, because CBOR is never empty.
+ */
 export const expiredReply = new Uint8Array();
 
 /** Returns a checksum of an encoded event that does not depend on the order of its fields. It is never 0. */
 export const fingerprintOf = (event: unknown): number => hashValue(event) >>> (32 - 8 * fingerprintBytes) || 1;
 
 /** One round of a multiplicative hash. It detects mistakes, and need not resist an attacker, who could also pick a new id. */
-const mix = (hash: number, word: number): number => {
+const mixHash = (hash: number, word: number): number => {
   const product = Math.imul(hash ^ word, 0x9e3779b1);
   return Math.imul(product ^ (product >>> 15), 0x85ebca6b) + 1;
 };
 
 const hashText = (seed: number, text: string): number => {
   let hash = seed;
-  for (let i = 0; i < text.length; i++) hash = mix(hash, text.charCodeAt(i));
+  for (let i = 0; i < text.length; i++) hash = mixHash(hash, text.charCodeAt(i));
   return hash;
 };
 
+/**
+ * Hashes a value recursively. Each type has its own seed (1 to 7), and fields are summed so that their order is
+ * irrelevant.
+ */
 const hashValue = (value: unknown): number => {
   if (typeof value !== 'object' || value === null) return hashText(typeof value === 'string' ? 1 : 2, String(value));
-  if (value instanceof Uint8Array) return value.reduce(mix, 3);
-  if (Array.isArray(value)) return value.map(hashValue).reduce(mix, 4);
-  // Release 0.5 has stored the fingerprints of these values without their tags.
+  if (value instanceof Uint8Array) return value.reduce(mixHash, 3);
+  if (Array.isArray(value)) return value.map(hashValue).reduce(mixHash, 4);
+  // Hash a `Buffer`, a negative zero or ill-formed text without its type tag, to match the fingerprints of release 0.5.
   if (isRefinement(value)) return hashValue(decodeValue(value));
   let sum = 5;
   for (const [name, field] of Object.entries(value))
-    if (field !== undefined) sum = (sum + mix(hashText(6, name), hashValue(field))) | 0;
-  return mix(7, sum);
+    if (field !== undefined) sum = (sum + mixHash(hashText(6, name), hashValue(field))) | 0;
+  return mixHash(7, sum);
 };
 
 /** Returns the hash of a request's id, in hex. */
 export const idHashOf = (sender: string): string => sender.slice(1, 1 + 2 * hashBytes);
 
-export const scopeTagOf = (sender: string): string => tagOf(sender.slice(1 + 2 * hashBytes).replace(internalMark, ''));
+export const scopeTagOf = (sender: string): string =>
+  parseScopeTag(sender.slice(1 + 2 * hashBytes).replace(internalEventSuffix, ''));

@@ -1,7 +1,8 @@
 /**
- * Garbage collection for deduplication tables. A sender whose process stops before it has reported its settlement leaves
- * an entry behind. Neither the age nor the number of entries shows which of them are still needed, so a large table is
- * compared with all stored outboxes: an event that has left its outbox is never sent again.
+ * Garbage collection for deduplication tables (deduplication.ts). A sender normally tells the receiver when an event is
+ * *settled*, meaning that it will never be retried. If the sender's process stops first, its entry stays behind. Age
+ * does not show whether an entry is still needed, so a *sweep* compares a large table with all stored outboxes: an
+ * event that has left its outbox is never sent again.
  */
 
 import { errorText } from '../../../protocol/errors.ts';
@@ -11,20 +12,25 @@ import type { World } from '../../world/world.ts';
 import type { DeduplicationTable } from './deduplication.ts';
 
 /** A sweep reads the whole store, so it waits until a table has gained this many senders. */
-export const sweepSenders = 2_000;
+export const sweepThresholdSenders = 2_000;
 const retryMs = 60_000;
-/** Results wait for the next event of this many receivers. Any other receiver is swept again. */
-const resultsMax = 100;
+/**
+ * A sweep's result is held until its receiver's next event, for at most this many receivers. An evicted sweep is
+ * repeated.
+ */
+const retainedSweepsMax = 100;
 
 interface Sweep {
   settled: readonly EventOrigin[];
   /** The number of senders that were still needed. It is undefined while the sweep is running. */
-  keptCount?: number;
+  retainedCount?: number;
 }
 
 export class SenderSweep {
   readonly #world: World;
-  /** The results are not kept in the activations, which may end before a sweep does. */
+  /**
+   * The last sweep of each receiver. It is held here, because the receiver's activation may end before the sweep does.
+   */
   readonly #sweeps = new Map<string, Sweep>();
   #retryAtMs = 0;
 
@@ -34,12 +40,12 @@ export class SenderSweep {
 
   /** Returns the origins that a finished sweep has found to be settled, and starts a sweep if one is due. */
   takeSettled(receiver: string, table: DeduplicationTable): readonly EventOrigin[] {
-    const lastSweep = this.#sweeps.get(receiver) ?? { settled: [], keptCount: 0 };
-    const { settled, keptCount } = lastSweep;
+    const lastSweep = this.#sweeps.get(receiver) ?? { settled: [], retainedCount: 0 };
+    const { settled, retainedCount } = lastSweep;
     lastSweep.settled = [];
-    if (keptCount === undefined || settled.length > 0) return settled;
-    lastSweep.keptCount = Math.min(keptCount, table.size);
-    if (table.size >= keptCount + sweepSenders && this.#world.clock.elapsed() >= this.#retryAtMs)
+    if (retainedCount === undefined || settled.length > 0) return settled;
+    lastSweep.retainedCount = Math.min(retainedCount, table.size);
+    if (table.size >= retainedCount + sweepThresholdSenders && this.#world.clock.elapsed() >= this.#retryAtMs)
       void this.#sweep(receiver, table.origins());
     return settled;
   }
@@ -48,11 +54,11 @@ export class SenderSweep {
     const { clock, log } = this.#world;
     const sweep: Sweep = { settled: [] };
     this.#sweeps.set(receiver, sweep);
-    if (this.#sweeps.size > resultsMax) this.#sweeps.delete(this.#sweeps.keys().next().value ?? '');
+    if (this.#sweeps.size > retainedSweepsMax) this.#sweeps.delete(this.#sweeps.keys().next().value ?? '');
     try {
-      const pendingSenders = await this.#findPending();
+      const pendingSenders = await this.#findPendingSenders();
       sweep.settled = origins.filter(({ from }) => !pendingSenders.has(from));
-      sweep.keptCount = origins.length - sweep.settled.length;
+      sweep.retainedCount = origins.length - sweep.settled.length;
     } catch (error) {
       log.warn('storage_failed', { unit: receiver, operation: 'sweep', error: errorText(error) });
       this.#sweeps.delete(receiver);
@@ -60,7 +66,7 @@ export class SenderSweep {
     }
   }
 
-  readonly #findPending = coalesced(async () =>
+  readonly #findPendingSenders = coalesced(async () =>
     (await import('../admin/pendingSenders.ts')).findPendingSenders(this.#world),
   );
 }

@@ -18,29 +18,34 @@ export interface RestoredSingleton {
   readonly inbox: SingletonItem['inbox'];
 }
 
-/** @param restoreId a new id, because a server that has just stored these events would drop them under their old ids */
+/**
+ * Returns the record entries and the inbox events to write for a singleton from a backup.
+ * @param restoreId a unique id for the events' new sender. Under their old ids, the server might drop them as
+ * duplicates.
+ */
 export const restoredSingleton = (
   { actor, data }: StoredItem,
   restoreId: string,
-  hasInbox: boolean,
+  { hasInbox }: { readonly hasInbox: boolean },
 ): RestoredSingleton => {
   const name = withoutNamespace(actor);
   const stored = decodeCbor(data) as SingletonItem;
   const { entries } = toActorRecord(name, { handled: 0, entries: stored.entries });
-  const read = (key: string) => entries[key] && decodeEntry(key, entries[key], () => {});
+  const readEntry = (key: string) => entries[key] && decodeEntry(key, entries[key], () => {});
   const outboxKey = `actor.${name}${outboxSuffix}`;
   const originsKey = `actor.${name}${originsSuffix}`;
-  const outbox = (read(outboxKey) ?? []) as unknown as readonly OutboxEntry[];
+  const outbox = (readEntry(outboxKey) ?? []) as unknown as readonly OutboxEntry[];
   const isRestored = ([, from]: OutboxEntry): boolean => from.startsWith(restoredSenderPrefix);
   const queuedEvents = [
     ...outbox.filter(isRestored).map(([, from, number, event]) => ({ origins: [{ from, number }], event })),
     ...stored.inbox.map((event) => ({ origins: parseOrigins(event.id), event: event.data.subarray(checksumBytes) })),
   ];
   if (queuedEvents.length === 0) return { entries, inbox: [] };
-  const deduplication = new DeduplicationTable(read(originsKey), Number.POSITIVE_INFINITY);
+  const deduplication = new DeduplicationTable(readEntry(originsKey), Number.POSITIVE_INFINITY);
   const sender = restoredSenderPrefix + restoreId;
   const events: OutboxEntry[] = [];
-  // The restored senders may resend these events, so the events count as received already.
+  // The original senders are restored too and may resend these events, so record the events' origins as already
+  // handled.
   for (const { origins, event } of queuedEvents) {
     if (!deduplication.areNew(origins).includes(false)) events.push([name, sender, events.length + 1, event]);
     deduplication.recordHandled(origins);

@@ -57,7 +57,17 @@ interface UsableState {
   readonly state: PersistedState;
 }
 
-/** After this time, a state that fits again is no sign of a rollback, and the newer state may be worth more. */
+interface SetAsideOptions {
+  /** Whether another version of the definition may later resume from the state that is set aside. */
+  readonly mayRecover: boolean;
+  /** The state that takes its place. Without one, the actor starts from scratch. */
+  readonly replacement?: UsableState | undefined;
+}
+
+/**
+ * A state that was set aside is restored automatically only within this time. After that, the actor's newer state is
+ * probably more valuable.
+ */
 const rollbackWindowMs = 7 * 24 * 3_600_000;
 
 const storedVersionOf = (stored: StoreValue): number => (stored as Partial<StateEntry> | null)?.version ?? 0;
@@ -107,27 +117,31 @@ export class DurableState {
   }
 
   /**
-   * After a rollback, the state that the faulty version set aside is usable again, and must not be overwritten.
+   * Sets an incompatible state aside. Returns an earlier set-aside state if this definition can use one, as after a
+   * rollback.
    * @throws StateUnreadableError unless the actor may start from scratch
    */
   #replaceIncompatibleState({ severity, why: reason }: Finding): PersistedState | undefined {
     const { unreadable = severity === 'ambiguous' ? 'refuse' : 'restart' } = this.#options;
     if (unreadable === 'refuse') throw this.#unreadableError(reason);
     const usableState = this.#findUsableState();
-    this.reject(reason, true, usableState);
+    this.reject(reason, { mayRecover: true, replacement: usableState });
     return usableState?.state;
   }
 
-  /** Returns the state from before the faulty deployments if this is a rollback, and otherwise the newest that fits. */
+  /**
+   * Finds a set-aside state that matches this definition. A rollback prefers the state from before the faulty
+   * deployment. Otherwise, the newest state wins.
+   */
   #findUsableState(): UsableState | undefined {
-    const usableState = readSetAside(this.#world.store, this.#key)
+    const usableStates = readSetAside(this.#world.store, this.#key)
       .filter(isRecoverable)
       .flatMap((entry) => {
-        // A migration may change its argument, and the entry may be written again.
+        // Match a copy, because a migration may mutate its argument, and the entry may be written back to the store.
         const { state } = matchStoredState(this.#definition, deepCopy(entry.stored) as Partial<StateEntry>);
         return state === undefined ? [] : { entry, state };
       });
-    return usableState.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableState.at(-1);
+    return usableStates.find(({ entry }) => this.#isRollbackTo(entry)) ?? usableStates.at(-1);
   }
 
   #isRollbackTo({ isOriginal = false, stored, atMs }: SetAsideState): boolean {
@@ -136,7 +150,8 @@ export class DurableState {
   }
 
   /**
-   * Except in a rollback, only the application can choose between a state that was set aside and the one reached since.
+   * Returns a set-aside state to use instead of `current`, if any. The application's `recover` function chooses between
+   * them. Without that function, the set-aside state is used only in a rollback.
    * @throws what `recover` throws, in which case nothing is changed
    */
   #recoverRejectedState(current: PersistedState | undefined): PersistedState | undefined {
@@ -148,11 +163,11 @@ export class DurableState {
       const fault = findInvalidStateField(state);
       if (fault !== undefined)
         throw new DefinitionError(this.#definition.name, 'durable.recover', `returned a value that ${fault}`);
-      this.#setAside('replaced by `recover`', false, { ...usableState, state });
+      this.#setAside('replaced by `recover`', { mayRecover: false, replacement: { ...usableState, state } });
       return state;
     }
     if (unreadable !== 'restart' && this.#isRollbackTo(usableState.entry)) {
-      this.#setAside('replaced in a rollback', true, usableState);
+      this.#setAside('replaced in a rollback', { mayRecover: true, replacement: usableState });
       return usableState.state;
     }
     this.#world.log.warn('state_recoverable', { key: `${this.#key}.rejected` });
@@ -163,7 +178,7 @@ export class DurableState {
    * Moves the current state aside. The state of a later version is also kept for that version, because the application
    * may have been rolled back.
    */
-  #setAside(reason: string, mayRecover: boolean, replacement: UsableState | undefined): void {
+  #setAside(reason: string, { mayRecover, replacement }: SetAsideOptions): void {
     const { clock, log, store } = this.#world;
     const { version } = this.#options;
     const stored = store.get(this.#key) ?? null;
@@ -177,7 +192,8 @@ export class DurableState {
       isRecoverable,
       isOriginal: isRecoverable && !isFromScratch,
     };
-    // What the actor has reached since the recovered state must not replace that state at the next start.
+    // Clear `isOriginal` on the states that are newer than the recovered one, or the next start would roll back to
+    // them.
     const earlierStates = readSetAside(store, this.#key)
       .filter((entry) => !isDeepStrictEqual(entry, replacement?.entry))
       .map((entry) => (replacement && entry.atMs >= replacement.entry.atMs ? { ...entry, isOriginal: false } : entry));
@@ -189,7 +205,7 @@ export class DurableState {
           ...(isFromScratch && { isFromScratch }),
         },
       }),
-      ...(replacement && { [this.#key]: { version, state: this.#copy(replacement.state).value } }),
+      ...(replacement && { [this.#key]: { version, state: this.#copyState(replacement.state).value } }),
     });
     if (replacement === undefined) store.delete(this.#key);
     else log.info('state_recovered');
@@ -198,12 +214,12 @@ export class DurableState {
   /** @throws DefinitionError if part of the state cannot be stored, or the state is too large */
   save(state: PersistedState): void {
     const { version, except = [] } = this.#options;
-    const keptState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
+    const retainedState = except.length === 0 ? state : { ...state, context: omitFields(state.context, except) };
     const { store } = this.#world;
     const isStored =
-      this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: keptState });
+      this.#stagedDeferred === undefined && isStaging(store) && store.putPlainState({ version, state: retainedState });
     if (!isStored) {
-      const { value, bytesMax } = this.#copy(keptState);
+      const { value, bytesMax } = this.#copyState(retainedState);
       this.#put(this.#key, { version, state: value }, bytesMax + envelopeBytesMax);
     }
     if (this.#stagedKeys === undefined) return;
@@ -218,7 +234,7 @@ export class DurableState {
   saveFinal(state: VisibleState): void {
     this.#put(
       finishedKey(this.#key.slice(keyPrefix.length)),
-      this.#copy({ ...state, ...versionOf(this.#definition) }).value,
+      this.#copyState({ ...state, ...versionOf(this.#definition) }).value,
     );
   }
 
@@ -232,14 +248,14 @@ export class DurableState {
 
   /** Returns false, and stores nothing, if the events are too large. */
   saveDeferred(events: readonly StoreValue[]): boolean {
-    const staged = this.#stagedDeferred;
+    const previousEvents = this.#stagedDeferred;
     try {
       this.stageDeferred(events);
       this.flushDeferred();
       return true;
     } catch (error) {
       if (!(error instanceof DefinitionError)) throw error;
-      this.#stagedDeferred = staged;
+      this.#stagedDeferred = previousEvents;
       return false;
     }
   }
@@ -259,7 +275,10 @@ export class DurableState {
     this.#tryWrite(() => this.#world.store.delete(this.#deferredKey));
   }
 
-  /** If the disk is full or fails, only the newest state is lost, and the next change retries. */
+  /**
+   * Writes an entry. A disk failure is only logged: the actor keeps running, and its next change writes the whole state
+   * again.
+   */
   #put(key: string, entry: StoreValue, bytesMax = Number.POSITIVE_INFINITY): void {
     const { store } = this.#world;
     try {
@@ -287,13 +306,13 @@ export class DurableState {
    * @throws StateUnreadableError if the definition forbids starting from scratch
    * @throws StoreError if the state cannot be set aside, because the actor would then overwrite the only copy
    */
-  reject(reason: unknown, mayRecover = false, replacement?: UsableState): void {
+  reject(reason: unknown, options: SetAsideOptions = { mayRecover: false }): void {
     const { log, metrics } = this.#world;
     const text = errorText(reason);
     if (this.#options.unreadable === 'refuse') throw this.#unreadableError(text);
     log.warn('restore_failed', { why: text, key: `${this.#key}.rejected` });
     metrics.count('restore_failures_total', { actor: this.#definition.name });
-    const setAside = (): void => this.#setAside(text, mayRecover, replacement);
+    const setAside = (): void => this.#setAside(text, options);
     if (this.#options.unreadable === 'restart') this.#tryWrite(setAside);
     else setAside();
   }
@@ -307,7 +326,7 @@ export class DurableState {
     try {
       const stored = this.#recoverRolledBackState() ?? (store.get(this.#key) as Partial<StateEntry> | undefined);
       if (stored !== undefined) return matchStoredState(this.#definition, stored, keys);
-      // The store logs a damaged entry, and reads it as undefined.
+      // The store reads a damaged entry as undefined, so a key that exists without a value indicates damage.
       if (store.keys(this.#key).includes(this.#key)) throw new Error('the stored state is damaged');
       return { state: undefined, findings: [] };
     } catch (error) {
@@ -320,20 +339,22 @@ export class DurableState {
   }
 
   /**
-   * Returns this version's state if an earlier version has set it aside since. It takes precedence over what that
-   * version stored, unless this version had started from scratch and now has the migration that it lacked.
+   * Handles an upgrade that follows a rollback. Returns the state that this version had stored before the rollback, and
+   * sets aside what the older version has stored since. The older version's state wins only if this version had started
+   * from scratch and can now migrate that state.
    */
   #recoverRolledBackState(): Partial<StateEntry> | undefined {
     const { clock, log, store } = this.#world;
     const key = this.#versionedKey(this.#options.version);
     const entry = store.get(key) as Readonly<Record<string, StoreValue>> | undefined;
     if (entry === undefined) return undefined;
-    const { isFromScratch, ...keptState } = entry;
+    const { isFromScratch, ...retainedState } = entry;
     const interimState = store.get(this.#key) ?? null;
     const isMigrated =
       isFromScratch === true &&
       matchStoredState(this.#definition, deepCopy(interimState) as Partial<StateEntry>).state !== undefined;
-    const [resumedState, stored] = isMigrated ? [interimState, keptState] : [keptState, interimState];
+    const resumedState = isMigrated ? interimState : retainedState;
+    const stored = isMigrated ? retainedState : interimState;
     const isOriginal = isFromScratch === true && !isMigrated;
     const newestState = {
       why: 'an earlier version ran',
@@ -351,7 +372,7 @@ export class DurableState {
     return resumedState as Partial<StateEntry>;
   }
 
-  #copy(state: object): StateCopy {
+  #copyState(state: object): StateCopy {
     try {
       return copyState(state);
     } catch (error) {

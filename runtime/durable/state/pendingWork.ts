@@ -3,7 +3,10 @@ import type { PendingWork } from '../../../protocol/supervisor/verbs.ts';
 import type { InvokedWork, PersistedState } from '../../core/machine/persistedState.ts';
 import { collectChildren, collectTimers, hasFinished, machineSnapshotOf } from './storedTree.ts';
 
-/** Both lists must fit into one message, together with the context. */
+/**
+ * The maximum number of timers, and of children, that are listed. Both lists must fit into one message with the
+ * context.
+ */
 const itemsMax = 100;
 
 const statusOf = (child: InvokedWork): string => {
@@ -29,6 +32,6 @@ export const pendingWorkOf = (state: PersistedState): PendingWork => {
       return { id, source: child.source, status, ...(value !== undefined && { value }), ...(retry && { retry }) };
     })
     .filter(({ status }) => status !== 'done');
-  const omitted = Math.max(0, timers.length - itemsMax) + Math.max(0, children.length - itemsMax);
-  return { timers: timers.slice(0, itemsMax), children: children.slice(0, itemsMax), omitted };
+  const omittedCount = Math.max(0, timers.length - itemsMax) + Math.max(0, children.length - itemsMax);
+  return { timers: timers.slice(0, itemsMax), children: children.slice(0, itemsMax), omitted: omittedCount };
 };

@@ -9,7 +9,10 @@ import { currentSlots, storedLength, usedSlots } from './pagedQueue.ts';
 import { rowBytes } from './requestRow.ts';
 import { type PagedTable, type PageLoss, RequestTable, replySlots, rowSlots } from './requestTable.ts';
 
-/** The suffixes of the record's entries. A record has either the first two or the last. */
+/**
+ * The key suffixes of the table's entries. An inline table has outcomes and details, and a paged table has only the
+ * third entry.
+ */
 export const outcomesSuffix = '.answers';
 export const detailsSuffix = '.replies';
 export const pagedSuffix = '.requests';
@@ -21,7 +24,10 @@ export const pageLossReasons: Readonly<Record<PageLoss, string>> = {
 
 export const pageSlots: readonly number[] = [...rowSlots, ...replySlots];
 
-/** A quick test of an encoded record. It is also true if the actor's own data contains the suffix. */
+/**
+ * Whether an encoded record may have a paged table. It only searches the bytes, so the actor's own data can cause a
+ * false positive.
+ */
 export const mayReferToPages = ({ buffer, byteOffset, length }: Uint8Array): boolean =>
   Buffer.from(buffer, byteOffset, length).includes(pagedSuffix);
 
@@ -30,7 +36,10 @@ export interface PageStorage {
   /** Whether a table may move to pages. */
   readonly isWritable: boolean;
   read(slot: number): Promise<Uint8Array | undefined>;
-  /** @throws if the rest of the table must not be used */
+  /**
+   * Called when a page is missing or damaged.
+   * @throws if the rest of the table must not be used
+   */
   onLoss(loss: PageLoss): void;
 }
 
@@ -38,26 +47,28 @@ const readPages = async (storage: PageStorage | undefined, slots: readonly numbe
   new Map(await Promise.all(slots.map(async (slot) => [slot, await storage?.read(slot)] as const)));
 
 export class StoredRequests {
-  /** It is undefined until the actor has had a request, and while its pages have not been read. */
+  /** The request table. Undefined until the actor's first request, or until `load` has read the table's pages. */
   table: RequestTable | undefined;
   readonly #storage: PageStorage | undefined;
   /** The paged form as of the last change to the pages. It is undefined while the table is inline. */
-  #paged: PagedTable | undefined;
+  #pagedTable: PagedTable | undefined;
   /** The pages that the next commit writes or deletes. */
   #pageChanges: Map<number, Uint8Array | undefined> | undefined;
 
   /** @param takeEntry returns the record's entry with this suffix */
   constructor(storage: PageStorage | undefined, takeEntry: (suffix: string) => StoreValue | undefined) {
     this.#storage = storage;
-    this.#paged = takeEntry(pagedSuffix) as PagedTable | undefined;
+    this.#pagedTable = takeEntry(pagedSuffix) as PagedTable | undefined;
     const outcomes = takeEntry(outcomesSuffix);
     const details = takeEntry(detailsSuffix);
     if (outcomes !== undefined) this.table = new RequestTable({ outcomes, details } as InlineTable);
   }
 
-  /** Must precede the use of `table`. It returns undefined if there is nothing to read. */
+  /**
+   * Reads the table's pages, which must happen before `table` is used. Returns undefined if there is nothing to read.
+   */
   load(): Promise<void> | undefined {
-    return this.table === undefined && this.#paged !== undefined ? this.#loadPages(this.#paged) : undefined;
+    return this.table === undefined && this.#pagedTable !== undefined ? this.#loadPages(this.#pagedTable) : undefined;
   }
 
   async #loadPages(paged: PagedTable): Promise<void> {
@@ -75,7 +86,7 @@ export class StoredRequests {
     this.table = undefined;
   }
 
-  /** Returns the slots that hold a page, even if its record was damaged or removed by force. */
+  /** Probes every slot for a page. This also finds the pages of a record that was damaged or removed by force. */
   async findStoredSlots(): Promise<readonly number[]> {
     if (this.#storage?.isWritable !== true) return [];
     const pages = await readPages(this.#storage, pageSlots);
@@ -90,13 +101,19 @@ export class StoredRequests {
   }
 
   #releasePages(): void {
-    if (this.#paged === undefined) return;
-    this.deletePages([...usedSlots(rowSlots, this.#paged.rows), ...usedSlots(replySlots, this.#paged.replies)]);
-    this.#paged = undefined;
+    if (this.#pagedTable === undefined) return;
+    this.deletePages([
+      ...usedSlots(rowSlots, this.#pagedTable.rows),
+      ...usedSlots(replySlots, this.#pagedTable.replies),
+    ]);
+    this.#pagedTable = undefined;
   }
 
-  /** Decides what is stored in pages from the next commit on. */
-  repage(): void {
+  /**
+   * Prepares the next commit: moves a long table's newest bytes to pages, or inlines the table if pages cannot be
+   * written.
+   */
+  updatePages(): void {
     if (this.table?.hasLongTail !== true) return;
     if (this.#storage?.isWritable !== true) {
       this.#releasePages();
@@ -104,7 +121,7 @@ export class StoredRequests {
     }
     this.#pageChanges ??= new Map();
     this.table.flushLongTails(this.#pageChanges);
-    this.#paged = this.table.toPaged();
+    this.#pagedTable = this.table.toPaged();
   }
 
   takePageChanges(): PageChanges | undefined {
@@ -115,12 +132,12 @@ export class StoredRequests {
 
   /** About how much larger the record is in a backup, where the table is inline. It counts towards the size limit. */
   get pagedBytes(): number {
-    if (this.#paged === undefined) return 0;
-    return (storedLength(this.#paged.rows) / rowBytes) * inlineRowBytes + storedLength(this.#paged.replies);
+    if (this.#pagedTable === undefined) return 0;
+    return (storedLength(this.#pagedTable.rows) / rowBytes) * inlineRowBytes + storedLength(this.#pagedTable.replies);
   }
 
   serialize(addEntry: (suffix: string, value: StoreValue | undefined) => void): void {
-    if (this.#paged !== undefined) addEntry(pagedSuffix, this.table?.toPaged() ?? this.#paged);
+    if (this.#pagedTable !== undefined) addEntry(pagedSuffix, this.table?.toPaged() ?? this.#pagedTable);
     else if (this.table !== undefined) {
       const { outcomes, details } = this.table.toInline();
       addEntry(outcomesSuffix, outcomes);
