@@ -38,7 +38,7 @@ import {
 } from '../replica/context.ts';
 import { retentionKey } from '../replica/history/retention.ts';
 import { mirrorLocks } from '../replica/openDocuments.ts';
-import { type Replica, openReplica } from '../replica/replica.ts';
+import { openReplica, type Replica } from '../replica/replica.ts';
 import { publishStopped } from '../replica/stateExchange.ts';
 import { replicationLagSeconds, replicationMetrics, trackProgress } from '../replica/status.ts';
 import type { Coordinator } from '../server/coordinator.ts';
@@ -182,9 +182,13 @@ export const startRegion = async (options: RegionOptions): Promise<RunningRegion
 };
 
 /** Stores the retention period and the selected subfolders, so that later runs need not repeat these options. */
-const saveFolderSettings = async (folder: string, { records, tables }: Replica, { keepMs: retentionMs, only: subfolders }: RegionOptions): Promise<void> => {
-if (retentionMs !== undefined) await tables.write(() => records.setMetadata(retentionKey, retentionMs));
-if (subfolders?.length) restrictToSubfolders(folder, subfolders);
+const saveFolderSettings = async (
+  folder: string,
+  { records, tables }: Replica,
+  { keepMs: retentionMs, only: subfolders }: RegionOptions,
+): Promise<void> => {
+  if (retentionMs !== undefined) await tables.write(() => records.setMetadata(retentionKey, retentionMs));
+  if (subfolders?.length) restrictToSubfolders(folder, subfolders);
 };
 
 /** Timeout for publishing the stopped state, so that an unresponsive server does not delay the exit. */

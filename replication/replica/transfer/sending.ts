@@ -13,7 +13,6 @@ import { encodeCborArray } from '../../../bus/codec.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { ActorWorld } from '../../../runtime/core/definition/define.ts';
 import { backoffMs } from '../../../timing/backoff.ts';
-import type { StepResult } from '../../statecharts/replication.ts';
 import { type ChangeEvent, changeIdOf, type FileMetadata, signBody } from '../../messages/change.ts';
 import {
   contentHash,
@@ -27,6 +26,7 @@ import {
   takeBatch,
 } from '../../messages/content.ts';
 import { ReplicationError } from '../../messages/errors.ts';
+import type { StepResult } from '../../statecharts/replication.ts';
 import { hasDisk, type ReplicaContext } from '../context.ts';
 import { tryRead } from '../disk.ts';
 import { type QueuedChange, retryMaxMs } from '../outgoingQueue.ts';

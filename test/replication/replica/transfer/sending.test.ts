@@ -279,7 +279,9 @@ it('the sender keeps waiting for a peer that reports progress without requesting
       site.replica.records.file('film.mov')?.versions[0].file.hash ?? '',
       outcome,
     );
-  Object.assign(site, { coordinator: { ...coordinator, serveToPeers: () => () => undefined, announce: async () => {} } });
+  Object.assign(site, {
+    coordinator: { ...coordinator, serveToPeers: () => () => undefined, announce: async () => {} },
+  });
   const state = { files: 0, queued: 0, due: 0, conflicts: 0, refused: 0, lagSeconds: 0 };
   site.peers.set('us', { region: 'us', atMs: clock.now(), takes: true, ...state });
   let isOver = false;
