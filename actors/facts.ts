@@ -2,8 +2,8 @@
  * The node-local published values (facts) that a node's actors share without using the bus, and helpers that derive the
  * cluster time and the accepted epochs from them.
  *
- * A fact that would become false without its publisher is reset when that actor exits. Without `election` there is no
- * leader, and without `epoch` the node is not synchronised.
+ * A fact that would be wrong without its publisher is reset (`orphaned`) when that actor exits. Without the `election`
+ * actor there is no leader, and without the `epoch` actor the node is not synchronised.
  */
 
 import { IsochronError } from '../protocol/errors.ts';
@@ -51,7 +51,7 @@ export interface ClockFact {
   readonly rttMs: number;
 }
 export const clockFact = fact<ClockFact>('epoch.clock', {
-  // The clock keeps running, but nothing verifies it while the actor is down.
+  // While the `epoch` actor is down, nothing verifies the clock, so it keeps running but counts as unsynchronised.
   orphaned: (lastClock) => ({ ...lastClock, synchronized: false }),
 });
 

@@ -87,7 +87,7 @@ const inSeconds = (ms: number | null | undefined): number | undefined =>
 export const registerTimeMetrics = ({ clock, config, metrics }: NodeWorld, facts: FactReader): void => {
   metrics.beforeRead(() => {
     const clusterClock = facts.get(clockFact);
-    // Before the first beacon, the node's clock is only an estimate.
+    // Before the first beacon, the node's clock is only an estimate, so the gauges that depend on it are omitted.
     const verifiedClock = clusterClock === undefined || clusterClock.head === null ? undefined : clusterClock;
     const isLeader = facts.get(leaderFact)?.self === true;
     metrics.gauges('epoch', singleSeries(verifiedClock?.epoch));

@@ -53,12 +53,12 @@ export interface NodeOptions extends Omit<SystemOptions, 'tree' | 'world'> {
  * Builds the timekeeping supervisor. Actors that depend on `epoch` restart with it, but a crash of `election` does not
  * affect `epoch`.
  */
-const timeSupervisor = (role: MemberRole, replace: DefinitionOverride): ChildDefinition => {
+const timeSupervisor = (role: MemberRole, overrideDefinition: DefinitionOverride): ChildDefinition => {
   const definitions: readonly AnyDefinition[] =
     role === 'validator'
       ? [anyDefinition(epoch), anyDefinition(resync), anyDefinition(election), anyDefinition(beacon)]
       : [anyDefinition(epoch), anyDefinition(resync)];
-  const children = definitions.map((definition) => actor(replace(definition)));
+  const children = definitions.map((definition) => actor(overrideDefinition(definition)));
   return supervisor(defineRestartGroup('time', 'rest_for_one', children));
 };
 
@@ -67,17 +67,17 @@ const timeSupervisor = (role: MemberRole, replace: DefinitionOverride): ChildDef
  * needed only for threshold signing.
  */
 const identitySupervisor = (
-  { role, world, signerIn, sampler, samplerIn }: TreeOptions,
-  replace: DefinitionOverride,
+  { role, world, signerIn: signerIsolation, sampler, samplerIn: samplerIsolation }: TreeOptions,
+  overrideDefinition: DefinitionOverride,
 ): ChildDefinition => {
   const share = world.identity.groupShare();
   const usesThresholdSigning = share !== undefined && readShareHeader(share).threshold > 1;
   const children = [
-    // A lost radio is a state of this actor rather than a crash, so it does not restart the actors after it.
-    ...(sampler === undefined ? [] : [actor(replace(sampler), { isolation: samplerIn })]),
-    actor(replace(anyDefinition(keyRotation))),
-    ...(role === 'validator' ? [actor(replace(anyDefinition(mat)))] : []),
-    ...(usesThresholdSigning ? [actor(replace(anyDefinition(signer)), { isolation: signerIn })] : []),
+    // The sampler handles a lost radio as a state instead of crashing, so that fault does not restart the later actors.
+    ...(sampler === undefined ? [] : [actor(overrideDefinition(sampler), { isolation: samplerIsolation })]),
+    actor(overrideDefinition(anyDefinition(keyRotation))),
+    ...(role === 'validator' ? [actor(overrideDefinition(anyDefinition(mat)))] : []),
+    ...(usesThresholdSigning ? [actor(overrideDefinition(anyDefinition(signer)), { isolation: signerIsolation })] : []),
   ];
   return supervisor(defineRestartGroup('identity', 'rest_for_one', children));
 };
@@ -85,17 +85,19 @@ const identitySupervisor = (
 type TreeOptions = Required<Pick<NodeOptions, 'world' | 'role' | 'signerIn' | 'samplerIn'>> &
   Pick<NodeOptions, 'sampler' | 'ledger' | 'beneath' | 'application'>;
 
-const nodeTree = (options: TreeOptions, replace: DefinitionOverride): SupervisorDefinition => {
+const nodeTree = (options: TreeOptions, overrideDefinition: DefinitionOverride): SupervisorDefinition => {
   const { role, world } = options;
   const children = [
     ...(options.beneath ?? []),
-    actor(replace(anyDefinition(membership))),
-    actor(replace(anyDefinition(presence))),
-    timeSupervisor(role, replace),
-    identitySupervisor(options, replace),
-    ...(role === 'validator' ? [actor(replace(anyDefinition(gossip))), actor(replace(anyDefinition(deliveries)))] : []),
+    actor(overrideDefinition(anyDefinition(membership))),
+    actor(overrideDefinition(anyDefinition(presence))),
+    timeSupervisor(role, overrideDefinition),
+    identitySupervisor(options, overrideDefinition),
+    ...(role === 'validator'
+      ? [actor(overrideDefinition(anyDefinition(gossip))), actor(overrideDefinition(anyDefinition(deliveries)))]
+      : []),
     ...(options.ledger ?? []),
-    ...(world.air === undefined ? [] : [actor(replace(anyDefinition(air)))]),
+    ...(world.air === undefined ? [] : [actor(overrideDefinition(anyDefinition(air)))]),
     ...(options.application === undefined ? [] : [options.application.supervisor]),
   ];
   return defineSupervisor({ name: 'node', strategy: 'one_for_one', children });
@@ -107,27 +109,27 @@ const nodeTree = (options: TreeOptions, replace: DefinitionOverride): Supervisor
  */
 export const createNode = ({
   role,
-  signerIn = 'inline',
+  signerIn: signerIsolation = 'inline',
   sampler,
-  samplerIn = 'inline',
+  samplerIn: samplerIsolation = 'inline',
   ledger,
-  beneath,
+  beneath: localDependencies,
   application,
-  replace = (definition) => definition,
+  replace: overrideDefinition = (definition) => definition,
   ...options
 }: NodeOptions): System => {
   const { world } = options;
   const treeOptions = {
     role,
     world,
-    signerIn,
+    signerIn: signerIsolation,
     sampler: world.config.hardware && sampler,
-    samplerIn,
+    samplerIn: samplerIsolation,
     ledger,
-    beneath,
+    beneath: localDependencies,
     application,
   };
-  const systemOptions = { ...options, tree: nodeTree(treeOptions, replace) };
+  const systemOptions = { ...options, tree: nodeTree(treeOptions, overrideDefinition) };
   const system =
     application === undefined ? new System(systemOptions) : createApplicationSystem(systemOptions, application.askOwn);
   system.facts.hear(clockFact, ({ synchronized }) => world.bus.setReady(synchronized));
@@ -154,7 +156,7 @@ const createApplicationSystem = (
 };
 
 /** These actors keep running on a replaced node, so that it can detect when the other machine is no longer running. */
-const alwaysRunning: ReadonlySet<string> = new Set([membership.name, presence.name]);
+const alwaysRunningActors: ReadonlySet<string> = new Set([membership.name, presence.name]);
 
 const lastPathSegment = (id: string): string => id.slice(id.lastIndexOf('/') + 1);
 
@@ -167,7 +169,7 @@ const stopWhenReplaced = (system: System, name: string): void => {
       .tree()
       .children.flatMap(({ id, status }) => (status === 'stopped' ? [] : [lastPathSegment(id)]));
     for (const child of stoppedChildren) node.command('command.start', child);
-    stoppedChildren = isReplaced ? runningChildren.filter((child) => !alwaysRunning.has(child)) : [];
+    stoppedChildren = isReplaced ? runningChildren.filter((child) => !alwaysRunningActors.has(child)) : [];
     for (const child of stoppedChildren) node.command('command.stop', child);
   });
 };

@@ -37,17 +37,17 @@ const decodePayload = (payload: unknown): RadioMessage | Refusal => {
   }
 };
 
-type MessageOf<T extends Topic> = Extract<MemberMessage, { type: (typeof topics)[T]['radio'] }>;
+type TopicMessage<T extends Topic> = Extract<MemberMessage, { type: (typeof topics)[T]['radio'] }>;
 
 /** Decodes and verifies a message from the bus. */
 export const verifyBusMessage = <T extends Topic>(
   world: NodeActorWorld,
   { topic, payload, from }: BusMessage<T>,
-): VerifiedMessage<MessageOf<T>> | Refusal => {
+): VerifiedMessage<TopicMessage<T>> | Refusal => {
   const message = decodePayload(payload);
   if ('refused' in message) return message;
   if (message.type !== topics[topic].radio) return refuse('wrong_type');
-  const verification = verifySigner(world, message as MessageOf<T>);
+  const verification = verifySigner(world, message as TopicMessage<T>);
   if ('refused' in verification) return verification;
   return verification.member.name === from ? verification : refuse('wrong_sender');
 };
@@ -92,10 +92,10 @@ const rateWindowMs = 60_000;
 type SeenNonces = Map<number, Map<string, Map<string, number>>>;
 
 /**
- * All actors of a node share this cache. Losing it in a restart is harmless, because the reply to an old request is
- * useless.
+ * The nonces that this node has seen, shared by all its actors. Losing them in a restart is harmless, because the reply
+ * to a replayed request is of no use to an attacker.
  */
-const nonces = memo('nonces', (): SeenNonces => new Map());
+const seenNonces = memo('nonces', (): SeenNonces => new Map());
 
 interface NonceUse {
   /** A nonce may be used once per topic. */
@@ -114,7 +114,7 @@ export const checkNonceReplay = (
 ): Refusal | undefined => {
   const { clock, config, facts } = world;
   const epoch = facts.get(clockFact)?.epoch ?? 0;
-  const noncesByEpoch = nonces.of(world);
+  const noncesByEpoch = seenNonces.of(world);
   evictBefore(noncesByEpoch, epoch - 2 * keyRetentionEpochs(config.parameters) - 1);
   const key = `${topic} ${from}`;
   const nonceText = Buffer.from(nonce).toString('latin1');
@@ -123,9 +123,9 @@ export const checkNonceReplay = (
   const epochNonces = noncesByEpoch.get(epoch) ?? new Map<string, Map<string, number>>();
   const senderNonces = epochNonces.get(key) ?? new Map<string, number>();
   const atMs = clock.elapsed();
-  const [oldest] = senderNonces;
-  if (oldest !== undefined && senderNonces.size >= noncesMax) {
-    const [oldestNonce, oldestAtMs] = oldest;
+  const [oldestEntry] = senderNonces;
+  if (oldestEntry !== undefined && senderNonces.size >= noncesMax) {
+    const [oldestNonce, oldestAtMs] = oldestEntry;
     if (atMs - oldestAtMs < rateWindowMs) return refuse('too_many_nonces');
     senderNonces.delete(oldestNonce);
   }

@@ -32,6 +32,7 @@ export const tryStore = (
     lastWriteFailed.set(world, true);
     return false;
   }
+  // If `write` had nothing to write, the store may still be failing, so do not log a recovery.
   if (world.store.failure !== undefined) return true;
   if (lastWriteFailed.of(world)) world.log.info('store_recovered');
   lastWriteFailed.set(world, false);

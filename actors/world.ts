@@ -49,7 +49,7 @@ export interface HardwareConfig {
 
 /** Identifies one start of a node. Unlike the node's files, it is not copied when a disk is cloned. */
 export interface NodeStart {
-  /** Eight random bytes in hex. */
+  /** The start ID: eight random bytes in hex. */
   readonly number: string;
   /** Name and address of the machine. */
   readonly place: string;

@@ -4,6 +4,8 @@
  * A single beacon could be a replay, and a receiver cannot challenge the sender over this one-way link. A beacon is
  * therefore accepted as fresh only if it follows another beacon of the same term, and the gap between their arrivals
  * matches the gap between their timestamps (about one beacon interval or more).
+ *
+ * A series is a run of consecutive beacons that pass this check. The cluster time is estimated from the current series.
  */
 import { assign, setup } from 'xstate';
 import type { Beacon } from '../protocol/messages.ts';

@@ -1,8 +1,9 @@
 /**
  * Statechart of the beacon sender. While this node is the leader, it broadcasts the cluster time in signed beacons.
  *
- * The effects are synchronous actions that report back with an event. Unlike invoked tasks, they take a beacon from the
- * clock to the bus without yielding, and start no child actor in each interval.
+ * The effects are synchronous actions that report back with an event. Invoked tasks would yield between reading the
+ * clock and sending the beacon, which would make its timestamp stale, and they would start child actors for every
+ * beacon.
  */
 import { assign, setup } from 'xstate';
 import type { Beacon } from '../protocol/messages.ts';
@@ -11,6 +12,7 @@ import { configVersionAt } from '../protocol/time/featureConfig.ts';
 import { action } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
+/** The cluster parameters that determine when epochs begin and beacons are due. */
 interface BeaconTiming {
   readonly genesisMs: number;
   readonly epochDurationMs: number;
@@ -67,7 +69,7 @@ const msUntilRotation = ({ epoch, timestampMs, timing }: BeaconContext): number 
   return epochStart(rotationEpoch, timing) - timestampMs;
 };
 
-const beacon = setup({
+const beaconSetup = setup({
   types: {
     input: {} as BeaconInput,
     context: {} as BeaconContext,
@@ -88,8 +90,9 @@ const beacon = setup({
     recordConfigVersion: assign(({ event }) => ({ configVersion: narrowEvent(event, 'config.rotated').version })),
     recordBeacon: assign(({ event }) => ({ lastBeacon: narrowEvent(event, 'beacon.sent').beacon })),
     /**
-     * Counts from the time when this beacon was due, so that delays do not add up. Missed beacons are skipped. A rotation
-     * brings the next beacon forward, because devices need the new configuration to agree on that epoch's keys.
+     * Schedules the next beacon one interval after this beacon was due, so that delays do not add up. Missed beacons
+     * are skipped. If the feature configuration rotates before then, the beacon is sent at the rotation instead,
+     * because devices need the new configuration to agree on that epoch's keys.
      */
     scheduleNext: assign(({ context, event }) => {
       const { nextBeaconAtMs, timing } = context;
@@ -103,7 +106,7 @@ const beacon = setup({
   guards: {
     isDifferentTerm: ({ context, event }) => narrowEvent(event, 'leadership.won').term !== context.term,
     isNewEpoch: ({ context, event }) => epochToAnnounce(context, event) > context.epoch,
-    /** The version can also be too high, after `configRotationEpochs` was increased. */
+    /** Compares for inequality, because increasing `configRotationEpochs` lowers the expected configuration version. */
     isRotationDue: ({ context }) => context.configVersion !== configVersionAt(context.epoch, context.timing),
   },
   delays: {
@@ -121,7 +124,7 @@ const nextConfig = ({ context: { epoch, timing } }: { context: BeaconContext }):
   epoch,
 });
 
-export const beaconMachine = beacon.createMachine({
+export const beaconMachine = beaconSetup.createMachine({
   id: 'beacon',
   description:
     'Broadcasts the cluster time while this node is the leader. Before each beacon, it checks whether a new epoch has begun and whether the feature configuration is due for rotation.',

@@ -1,7 +1,7 @@
 /**
- * Statechart of a synced folder's conflict resolver. It takes one file at a time that replicas have changed
- * concurrently, selects the strategy and chooses the winner. Its decisions depend only on the versions, so all replicas
- * converge.
+ * Statechart of a synced folder's conflict resolver. A conflict is a file that several replicas have changed
+ * concurrently. For one conflict at a time, the machine selects the strategy and chooses the winning version. Its
+ * decisions depend only on the file's versions, so all replicas converge.
  *
  * Unresolved conflicts are stored in the database and the machine starts by checking it, so a crash loses nothing.
  */
@@ -22,11 +22,12 @@ export type FileConflict = {
   readonly isInGitRepository: boolean;
   readonly versions: readonly FileVersion[];
 };
+/** `lww` is last-writer-wins, `fork` keeps every version, and `custom` calls the user's resolver. */
 export type ConflictResolverInput = { readonly strategy: 'lww' | 'fork' | 'custom' };
 /** The context describes the current conflict, or the most recent one while the machine is idle. */
 export type ConflictResolverContext = ConflictResolverInput &
   FileConflict & {
-    /** Null until a winner is chosen, and after a fork. */
+    /** The winning version. It is null until one is chosen, and after the `fork` strategy, which has no winner. */
     readonly winner: FileVersion | null;
     /** Whether conflicts were reported after the database was last read. */
     readonly hasNewConflicts: boolean;
@@ -39,7 +40,10 @@ export type FailureParams = { readonly error: unknown };
 const concurrentVersions = ({ versions }: FileConflict): readonly FileVersion[] =>
   versions.filter(({ isSuperseded }) => !isSuperseded);
 
-/** Deleting or emptying a file applies only to the version that the user saw, so a concurrent edit wins. */
+/**
+ * Returns the newest concurrent version that has content. An edit wins over deleting or emptying the file, because the
+ * user who did that had not seen the edit.
+ */
 const findLatestEdit = (conflict: FileConflict): FileVersion | undefined => {
   const concurrent = concurrentVersions(conflict);
   return (
@@ -86,7 +90,7 @@ const conflictResolver = setup({
 });
 
 const failureParams = ({ event }: { readonly event: FailureParams }): FailureParams => ({ error: event.error });
-const toFailed = {
+const failureTransition = {
   target: '#conflictResolver.failed',
   actions: { type: 'reportFailure', params: failureParams },
 } as const;
@@ -132,7 +136,7 @@ export const conflictResolverMachine = conflictResolver.createMachine({
               { guard: 'hasNewConflicts', target: 'comparingClocks', reenter: true },
               { target: '#conflictResolver.idle', actions: 'notifyResolved' },
             ],
-            onError: toFailed,
+            onError: failureTransition,
           },
         },
         selectingStrategy: {
@@ -155,12 +159,17 @@ export const conflictResolverMachine = conflictResolver.createMachine({
             src: 'keepWinner',
             input: winnerInput,
             onDone: 'comparingClocks',
-            onError: toFailed,
+            onError: failureTransition,
           },
         },
         forking: {
           description: 'Keeps every version under a name of its own.',
-          invoke: { id: 'keepAllVersions', src: 'keepAllVersions', onDone: 'comparingClocks', onError: toFailed },
+          invoke: {
+            id: 'keepAllVersions',
+            src: 'keepAllVersions',
+            onDone: 'comparingClocks',
+            onError: failureTransition,
+          },
         },
         customResolver: {
           description: "Calls the user's resolver. If it fails or chooses no version, the newest version wins.",
@@ -188,7 +197,7 @@ export const conflictResolverMachine = conflictResolver.createMachine({
             src: 'publishWinner',
             input: winnerInput,
             onDone: 'comparingClocks',
-            onError: toFailed,
+            onError: failureTransition,
           },
         },
       },

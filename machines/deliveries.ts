@@ -10,13 +10,13 @@ import type { DeliveryStatus } from './delivery.ts';
 
 export type DeliveriesInput = {
   readonly maintenanceIntervalMs: number;
-  /** Whether an operator drained a previous incarnation and has not resumed it. */
+  /** Whether an operator drained the service before this actor restarted. If so, the actor starts in `draining`. */
   readonly wasDrained?: boolean;
 };
 export type DeliveriesEvent =
   /** This validator has stored shares, or has received a delivery request. */
   | { readonly type: 'delivery.used' }
-  /** A delivery that has a live actor was created or changed its state. The event is only for observers. */
+  /** A recent delivery was created or changed its state. The event causes no transition, and only informs observers. */
   | { readonly type: 'delivery.changed'; readonly deliveryId: string; readonly status: DeliveryStatus }
   /** An operator stops this validator from delivering shares. */
   | { readonly type: 'operator.drain' }

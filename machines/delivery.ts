@@ -1,7 +1,7 @@
 /**
  * Statechart of the delivery of one secret share to its holder. Each delivery is a table row, and `applyDeliveryEvent`
  * computes the row's next state inside a transaction. The chart's timers are durable: the row stores the deadline of its
- * state (`timerOf`). Recent deliveries also run as actors, so that they can be watched.
+ * state (`timerForStatus`). Recent deliveries also run as actors, so that they can be watched.
  */
 import { assign, setup, transition } from 'xstate';
 import { deliveryRetriesMax } from '../protocol/delivery/limits.ts';
@@ -31,7 +31,7 @@ export type ShareEvent =
 export type DeliveryStatus = 'PENDING' | 'DELIVERED' | 'CONFIRMED' | 'FAILED';
 
 const delays = {
-  // This timeout is long so that offline clients still get their shares.
+  // A client has 30 days to request its share, because it may be offline for a long time.
   requestTimeout: 30 * 86_400_000,
   confirmationTimeout: 5 * 60_000,
 };
@@ -106,7 +106,10 @@ interface DeliveryState {
 
 /** Transitions are cached, because XState creates an actor for every `transition` call. */
 const transitionCache = new Map<string, DeliveryState>();
-/** Clients choose their own reasons, so cached transitions use this placeholder to keep the cache small. */
+/**
+ * Stands in for the failure reason in cached transitions. Clients can send any reason, so caching one transition per
+ * reason would let the cache grow without limit.
+ */
 const reasonPlaceholder = '<reason>';
 
 const computeTransition = (value: DeliveryStatus, retryCount: number, event: ShareEvent): DeliveryState => {

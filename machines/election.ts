@@ -38,7 +38,9 @@ export interface ElectionTiming {
   readonly holdDownMs: number;
 }
 export type ElectionInput = {
+  /** This validator's name. */
   readonly self: string;
+  /** This validator's unique number, which is encoded in every term that it claims. */
   readonly rank: number;
   readonly timing: ElectionTiming;
   /** The highest term that this validator has used or seen, read from the store, or 0 if there is none. */
@@ -53,7 +55,10 @@ export type ElectionContext = ElectionInput & {
   readonly leader: Leader | null;
   /** Monotonic time of the last message from the leader. */
   readonly leaderSeenAtMs: number;
-  /** Whether this incarnation has ever known a leader. A restarted validator must not start an election immediately. */
+  /**
+   * Whether this incarnation has ever known a leader. Reporting it tells a restarted peer that this is not a cold
+   * start.
+   */
   readonly hadLeader: boolean;
   readonly synchronized: boolean;
   /** How many times this validator has recently lost leadership without a handover. */
@@ -113,12 +118,12 @@ const holdDownJitter = 0.25;
 const holdDownFactors = [1, 2, 8, 32] as const;
 const flapsMax = holdDownFactors.length - 1;
 /** A leader's flap count is reset after this many multiples of `holdDownMs`. */
-const stableFactor = 32;
+const stablePeriodFactor = 32;
 /**
- * How long a flapping validator waits in `isolated`, in multiples of `holdDownMs`. In every preset, this is shorter
- * than the holdover.
+ * How long a flapping validator waits in `isolated`, in multiples of `holdDownMs`. In every timing preset, the wait
+ * ends before the holdover expires and the node would discard its keys.
  */
-const isolationFactor = 4;
+const isolationTimeoutFactor = 4;
 
 const peerParams = ({ event }: { event: PeerParams }): PeerParams => ({ name: event.name, term: event.term });
 const pollResult = ({ event }: { event: { readonly output: PollResult } }): PollResult => event.output;
@@ -198,8 +203,9 @@ const election = setup({
     },
     isLaterTerm: ({ context, event }) => narrowEvent(event, 'term.seen').term > context.term,
     /**
-     * The candidate has seen a later term than this leader's. Members that have also seen it will not follow this
-     * leader.
+     * Checks whether a lower-priority candidate has seen a later term than this leader's. Members that have also seen
+     * that term will not follow this leader, so it must claim a new one. A candidate adds one round to its highest
+     * term.
      */
     isCandidateAhead: ({ context, event }) => {
       const { term, hasHigherPriority } = narrowEvent(event, 'candidacy.received');
@@ -222,8 +228,8 @@ const election = setup({
     coordinatorTimeout: ({ context }) => context.timing.coordinatorTimeoutMs,
     holdDown: ({ context: { timing, flaps, jitter } }) =>
       timing.holdDownMs * (holdDownFactors[flaps] ?? 1) * (1 + holdDownJitter * jitter),
-    stablePeriod: ({ context }) => context.timing.holdDownMs * stableFactor,
-    isolationTimeout: ({ context }) => context.timing.holdDownMs * isolationFactor,
+    stablePeriod: ({ context }) => context.timing.holdDownMs * stablePeriodFactor,
+    isolationTimeout: ({ context }) => context.timing.holdDownMs * isolationTimeoutFactor,
   },
 });
 

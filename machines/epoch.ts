@@ -6,6 +6,8 @@
  * Cluster time is the monotonic clock plus `baseMs`. Epochs are counted from genesis, keep advancing without beacons
  * (holdover), and never decrease. To prevent replay, an unsynchronised node accepts a beacon only inside a reply to its
  * own nonce. A beacon with a corrupt configuration still provides the time.
+ *
+ * The feature configuration, which each beacon carries, tells the radios which subcarriers to measure for the keys.
  */
 import { assign, setup } from 'xstate';
 import { equalBytes } from '../protocol/crypto.ts';
@@ -26,7 +28,10 @@ interface EpochTiming {
 /** One round-trip clock measurement. `baseMs` is cluster time − monotonic time. */
 export type ClockSample = { readonly baseMs: number; readonly rttMs: number; readonly atMs: number };
 
-/** The persistent state. It is stored before the node acts on it, and read back at the next start. */
+/**
+ * The current epoch, and the term and sequence number of the last accepted beacon. The record is stored before the node
+ * acts on it, so that a restart cannot move the epoch backwards.
+ */
 export type EpochRecord = { readonly epoch: number; readonly term: number; readonly seq: number };
 
 export type EpochInput = {
@@ -124,8 +129,10 @@ export type FetchInput = { readonly leader: string | null; readonly configId: Ui
 /** Number of recent measurements from which the clock filter chooses. */
 const samplesMax = 8;
 /** Number of measurements taken at short intervals after a start. */
-const samplesAtStart = 4;
-/** Smaller corrections are ignored, because they are below the resolution of a beacon. */
+const initialSampleCount = 4;
+/**
+ * Minimum clock correction. Smaller ones are ignored, because they are below the resolution of a beacon's timestamp.
+ */
 const correctionMinMs = 0.05;
 
 /** Returns the epochs that are currently accepted. The list is empty before the first synchronisation. */
@@ -195,7 +202,7 @@ const estimateDrift = (samples: readonly ClockSample[]): number => {
 
 const beaconEventTypes = ['beacon.accepted', 'beacon.sent', 'timeReply.received', 'udpBeacon.verified'] as const;
 
-const epoch = setup({
+const epochSetup = setup({
   types: {
     input: {} as EpochInput,
     context: {} as EpochContext,
@@ -256,7 +263,7 @@ const epoch = setup({
     advanceEpoch: assign(({ context: { record }, event }) => ({
       record: { ...record, epoch: narrowEvent(event, 'epoch.began').epoch },
     })),
-    /** Applies the last known drift, even during holdover. */
+    /** Corrects the clock offset by the last estimated drift, which keeps the clock accurate during holdover. */
     correctDrift: assign(({ context: { baseMs, drift, correctedAtMs }, event }) => {
       const { atMs } = narrowEvent(event, 'epoch.began');
       return drift === 0 ? {} : { baseMs: baseMs + drift * (atMs - correctedAtMs), correctedAtMs: atMs };
@@ -297,7 +304,7 @@ const epoch = setup({
      * keeps the long interval, since its leader is gone and the next beacon triggers a request anyway.
      */
     calibrationInterval: ({ context: { samples, holdoverStartEpoch, timing } }) =>
-      samples.length < samplesAtStart && holdoverStartEpoch === null
+      samples.length < initialSampleCount && holdoverStartEpoch === null
         ? timing.answerTimeoutMs
         : timing.calibrationIntervalMs,
     refetchInterval: ({ context }) => context.timing.calibrationIntervalMs,
@@ -327,7 +334,7 @@ const synchronizingTransitions = {
   'beacon.sent': acceptBeacon,
 };
 
-export const epochMachine = epoch.createMachine({
+export const epochMachine = epochSetup.createMachine({
   id: 'epoch',
   description:
     "Keeps a node's cluster clock and current epoch. Four regions run in parallel: clock tracks whether the time is trusted, counter advances the epoch, calibration measures the offset from the leader, and configuration keeps the feature configuration current.",

@@ -1,6 +1,7 @@
 /**
  * Statechart of fast sync, which skips old blocks by installing a state snapshot at a proven block.
  *
+ * A block is proven if it comes with a finality proof, and an offer is a snapshot that at least one peer can supply.
  * Each snapshot is tried once per run. The offers are listed again after every failure, because the peers may have
  * replaced their snapshots during the download.
  */
@@ -54,7 +55,7 @@ type FastSyncEvent =
 type DownloadResult = { readonly isComplete: boolean };
 type Verification = { readonly isValid: boolean };
 
-const noProgress = {
+const initialProgress = {
   offers: [],
   isNextBlockPruned: false,
   chosenOffer: null,
@@ -62,7 +63,10 @@ const noProgress = {
   downloadedPercent: 0,
 };
 
-/** Returns the best untried offer that saves work without overshooting the target, or any if there is no other way. */
+/**
+ * Returns the best untried snapshot offer that skips enough blocks and is not above the target height. If the peers
+ * have pruned the next block, any untried offer qualifies.
+ */
 const findUsableOffer = (context: FastSyncContext): Offer | undefined =>
   context.offers.find(({ id, height }) => {
     const savesWork = height <= context.targetHeight && height - context.height > context.replayedBlocksMax;
@@ -81,7 +85,9 @@ const fastSync = setup({
   },
   actions: {
     startCatchUp: action<Heights>(),
-    /** Ranks the offer's peers last in later listings. */
+    /**
+     * Penalises the peers that failed to deliver the chosen snapshot, so that their offers are listed last from now on.
+     */
     demoteOfferingPeers: action(),
     discardChunks: action(),
     reportResult: action<StrategyResult>(),
@@ -89,7 +95,7 @@ const fastSync = setup({
 
     setTarget: assign(({ event }) => {
       const { height, targetHeight } = narrowEvent(event, 'strategy.start');
-      return { ...noProgress, height, targetHeight };
+      return { ...initialProgress, height, targetHeight };
     }),
     setHeight: assign((_, { height }: LocalHeight) => ({ height })),
     setOffers: assign((_, offerList: OfferList) => offerList),
@@ -120,7 +126,7 @@ export const fastSyncMachine = fastSync.createMachine({
   id: 'fastSync',
   description:
     'Catches up by installing a verified state snapshot, and then fetches only the blocks after it. If a snapshot fails, it tries the next offer. If no offer is left, it falls back to fetching every block.',
-  context: ({ input }) => ({ ...input, ...noProgress, height: 0, targetHeight: 0 }),
+  context: ({ input }) => ({ ...input, ...initialProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
   on: { 'strategy.reset': '.idle' },
   states: {

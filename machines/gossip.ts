@@ -2,8 +2,9 @@
  * Statechart of revocation gossip, an anti-entropy protocol in which validators exchange the list of revoked tokens. It
  * has three parallel regions: `peers`, `consistency` and `exchange`.
  *
- * A validator that can reach others but has not confirmed its list may have missed a revocation, so it rejects all
- * tokens. A validator that cannot reach any other relies on the revocations it already knows.
+ * A validator's list is confirmed when its digest matches another validator's. A validator that can reach others but
+ * has not confirmed its list may have missed a revocation, so it rejects all tokens. A validator that cannot reach any
+ * other relies on the revocations it already knows. The tag `heard` means that a peer is reachable.
  */
 import { setup } from 'xstate';
 import type { Revocation } from '../protocol/messages.ts';
@@ -13,7 +14,7 @@ import { narrowEvent } from './assertedEvent.ts';
 export type GossipInput = {
   /** A validator that receives nothing from other validators for this long considers itself isolated. */
   readonly peerTimeoutMs: number;
-  /** How long a confirmation stays valid (one epoch). */
+  /** How long the revocation list counts as confirmed after it matched a peer's list (one epoch). */
   readonly confirmationTimeoutMs: number;
 };
 export type GossipContext = GossipInput;

@@ -47,7 +47,7 @@ export type BlockEvent =
   /** The block and the resulting state are on disk. */
   | { readonly type: 'block.applied'; readonly height: number };
 
-const noProgress = { appliedBlocks: 0, peer: null, failedPeers: [] };
+const initialProgress = { appliedBlocks: 0, peer: null, failedPeers: [] };
 
 const incrementalSync = setup({
   types: {
@@ -57,7 +57,9 @@ const incrementalSync = setup({
   },
   actors: {
     linkHeaders: task<LocalHeight>(),
-    /** Holds the current block and reports each step. It fails after a rollback. */
+    /**
+     * Holds the current block in memory and sends a `BlockEvent` after each step. Fails if the block cannot be applied.
+     */
     runDownloads: activity(),
     verifyChainTip: task(),
   },
@@ -70,7 +72,7 @@ const incrementalSync = setup({
 
     setTarget: assign(({ event }) => {
       const { height, targetHeight } = narrowEvent(event, 'strategy.start');
-      return { ...noProgress, height, targetHeight };
+      return { ...initialProgress, height, targetHeight };
     }),
     setHeight: assign((_, { height }: LocalHeight) => ({ height })),
     setPeer: assign((_, { peer }: PeerParams) => ({ peer })),
@@ -97,7 +99,7 @@ export const incrementalSyncMachine = incrementalSync.createMachine({
   id: 'incrementalSync',
   description:
     'Catches up block by block, for a node that is only slightly behind. Each block is requested, validated and applied before the next one. A peer that fails is replaced, and a block that cannot be applied is rolled back.',
-  context: ({ input }) => ({ ...input, ...noProgress, height: 0, targetHeight: 0 }),
+  context: ({ input }) => ({ ...input, ...initialProgress, height: 0, targetHeight: 0 }),
   initial: 'idle',
   on: { 'strategy.reset': '.idle' },
   states: {

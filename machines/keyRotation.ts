@@ -3,9 +3,11 @@
  * accepted.
  *
  * A validator derives the keys of all its devices. A device derives its own keys with its home validator, which is the
- * leader. A device with a radio first tries to agree on channel bits, so that applications get measured keys from the
- * start. If that fails, it uses the link secret alone, and retries until an application has received those keys.
- * The context is public, so secrets stay in the effects.
+ * leader. Keys come from the link secret, a long-term secret of the two ends, and optionally from channel bits, which
+ * both ends measure on their radio channel and reconcile in a key agreement. A device with a radio tries an agreement
+ * first, so that applications get measured keys from the start. If that fails, it derives keys from the link secret
+ * alone, and retries the agreement until an application has received those keys. Operators can inspect the machine's
+ * context, so secrets stay in the effects.
  */
 import { assign, setup } from 'xstate';
 import type { AgreementEntropy } from '../protocol/radio/entropy.ts';
@@ -17,7 +19,7 @@ export type KeyRotationInput = {
   readonly retryMs: number;
   /** Number of epochs for which keys are retained after their own epoch ends. */
   readonly retentionEpochs: number;
-  /** Such a device starts each epoch with a key agreement. */
+  /** Whether this node is a device with a radio, and therefore starts each epoch with a key agreement. */
   readonly isDeviceWithRadio?: boolean;
 };
 export type KeyRotationContext = KeyRotationInput & {
@@ -65,7 +67,7 @@ export type KeyFailure = { readonly error: unknown };
 export type AgreementParams = { readonly entropy: AgreementEntropy };
 export type NoChannelParams = { readonly reason: string };
 
-/** The reason stays `NO_WINDOW` until a radio has measured a window. */
+/** The key status at the start of an epoch. `NO_WINDOW` means that the radio has not measured the channel yet. */
 const initialKeyStatus = {
   devices: 0,
   channel: 'test',
@@ -76,7 +78,10 @@ const initialKeyStatus = {
 } as const;
 const measuredKeyStatus = { channel: 'sampler', reason: null } as const;
 
-/** These failures are normal for a moment, because the two ends do not enter an epoch at exactly the same time. */
+/**
+ * Error codes after which the first agreement is retried. They are expected briefly, because the device and the leader
+ * do not enter an epoch at exactly the same time.
+ */
 const transientReasons: ReadonlySet<string> = new Set([
   'CONFIG_DIFFERS',
   'EPOCH_NOT_TOLERATED',
@@ -184,7 +189,7 @@ const recordAgreementFailure = [
 export const keyRotationMachine = keyRotation.createMachine({
   id: 'keyRotation',
   description:
-    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. A device with a radio first agrees with the leader on bits measured from their channel.',
+    'Derives new keys and pseudonyms in every epoch, and deletes expired ones. Validators and devices without a radio go from `deriving` to `ready` and stay there. A device with a radio also agrees with the leader on bits measured from their channel. It tries this in `firstAgreement`, before it has any keys for the epoch. If that fails, it derives fallback keys without those bits (`ready`), and runs the same exchange again in `agreeing` to replace them. The attempts end for the epoch when one succeeds (`agreed`), or when an application has already received the fallback keys (`inUse`).',
   context: ({ input }) => ({ ...input, epoch: null, home: null, entropy: null, ...initialKeyStatus }),
   initial: 'waiting',
   invoke: { id: 'fleet', src: 'replicateFleet' },
@@ -216,7 +221,8 @@ export const keyRotationMachine = keyRotation.createMachine({
           always: [{ guard: 'isDeviceWithRadio', target: 'firstAgreement' }, { target: 'deriving' }],
         },
         firstAgreement: {
-          description: "Agrees on bits from the recent windows, while the leader holds back this epoch's keys.",
+          description:
+            'Runs the key agreement before the device has any keys for this epoch, so applications wait for the result. If it fails, the device derives fallback keys.',
           invoke: {
             id: 'firstAgreement',
             src: 'agreeKeys',
@@ -236,7 +242,8 @@ export const keyRotationMachine = keyRotation.createMachine({
           },
         },
         awaitingLeader: {
-          description: 'The leader is busy, or the two ends do not have the same epoch and configuration yet.',
+          description:
+            'The leader is busy, or the two ends do not have the same epoch and configuration yet. Retries the first agreement shortly.',
           after: { firstAgreementRetry: 'firstAgreement' },
         },
         deriving: {
@@ -261,12 +268,14 @@ export const keyRotationMachine = keyRotation.createMachine({
           },
         },
         ready: {
-          description: 'Has the keys for this epoch.',
+          description:
+            'Has usable keys for this epoch. On a device with a radio they are fallback keys, and the next channel measurement starts an attempt to replace them.',
           tags: 'current',
           on: { 'channel.measured': 'agreeing' },
         },
         agreeing: {
-          description: 'The device and the leader are running key agreement over their radio channel.',
+          description:
+            'Runs the key agreement again, to replace the fallback keys. Unlike in `firstAgreement`, the device has usable keys in the meantime.',
           tags: 'current',
           invoke: {
             id: 'agreement',
@@ -284,12 +293,18 @@ export const keyRotationMachine = keyRotation.createMachine({
           },
         },
         inUse: {
-          description: "An application has received this epoch's keys, so no agreement may replace them.",
+          description:
+            'An application has received the fallback keys, so replacing them would break its sessions. Unlike in `ready`, no further agreement is attempted in this epoch.',
           tags: 'current',
         },
-        agreed: { description: 'The current keys incorporate radio channel measurements.', tags: 'current' },
+        agreed: {
+          description:
+            'The agreement succeeded, so the keys for this epoch include bits measured from the radio channel.',
+          tags: 'current',
+        },
         agreementFailed: {
-          description: 'Key agreement on the channel failed. The existing keys stay valid until the retry.',
+          description:
+            'Key agreement on the channel failed. The fallback keys stay valid, and another attempt follows after a delay.',
           tags: 'current',
           after: { retryDelay: 'ready' },
         },

@@ -8,9 +8,11 @@ export type LedgerContext = {
   readonly term: number;
   /** Error code that explains why the last block was not finalised, or null if it was. */
   readonly reason: string | null;
-  /** Whether changes may be waiting, because no round has succeeded in this term or the last one did not. */
+  /**
+   * Whether there may be changes that are not in a block yet. It is true in a new term and after a failed voting round.
+   */
   readonly hasPendingChanges: boolean;
-  /** Number of rounds that may still start before the next epoch. */
+  /** Number of further voting rounds that may start without waiting for the next epoch. */
   readonly retriesLeft: number;
 };
 export type LedgerEvent =
@@ -24,21 +26,21 @@ export type LedgerEvent =
   | { readonly type: 'validator.ready' }
   /** An administrator has authorised the current validators to continue a ledger that lost its quorum. */
   | { readonly type: 'recovery.authorised' };
-type Term = { readonly term: number };
+type TermParams = { readonly term: number };
 type RoundResult = Pick<LedgerContext, 'reason' | 'hasPendingChanges'>;
 
 /**
- * A returning validator needs a few seconds to learn the leader and catch up. Retries are limited, because each round
- * uses up a view and a disk write.
+ * Maximum number of extra voting rounds. They give a returning validator a few seconds to learn the leader and catch
+ * up. The number is limited because each round uses up a consensus view number and a disk write.
  */
 const retriesMax = 8;
 const retryMs = 1_000;
 
 const ledger = setup({
   types: { context: {} as LedgerContext, events: {} as LedgerEvent, tags: {} as 'leading' },
-  actors: { decideBlock: task<Pick<RoundResult, 'hasPendingChanges'>, Term>() },
+  actors: { decideBlock: task<Pick<RoundResult, 'hasPendingChanges'>, TermParams>() },
   actions: {
-    adoptTerm: assign((_, { term }: Term) => ({ term, hasPendingChanges: true, retriesLeft: retriesMax })),
+    adoptTerm: assign((_, { term }: TermParams) => ({ term, hasPendingChanges: true, retriesLeft: retriesMax })),
     recordResult: assign(({ context }, { reason, hasPendingChanges }: RoundResult) => ({
       reason,
       hasPendingChanges,
@@ -48,14 +50,14 @@ const ledger = setup({
     countRetry: assign(({ context }) => ({ retriesLeft: context.retriesLeft - 1 })),
   },
   guards: {
-    isDifferentTerm: ({ context }, { term }: Term) => term !== context.term,
+    isDifferentTerm: ({ context }, { term }: TermParams) => term !== context.term,
     hasPendingChanges: ({ context }) => context.hasPendingChanges,
     hasRetries: ({ context }) => context.retriesLeft > 0,
   },
   delays: { retryDelay: retryMs },
 });
 
-const eventTerm = ({ event }: { readonly event: Term }): Term => ({ term: event.term });
+const eventTerm = ({ event }: { readonly event: TermParams }): TermParams => ({ term: event.term });
 const roundFailure = ({ event }: { readonly event: { readonly error: unknown } }): RoundResult => ({
   reason: (event.error as { readonly code?: string } | undefined)?.code ?? 'CRASH',
   hasPendingChanges: true,

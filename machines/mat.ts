@@ -17,7 +17,7 @@ import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
 export type ChosenSigner = { readonly name: string; readonly commitment: Commitment };
-/** The token and its proof stay in the effects, because the context is public. */
+/** One attempt to sign a token. The token itself stays in the effects, because operators can inspect the context. */
 export type SigningRound = { readonly requestId: number; readonly signers: readonly ChosenSigner[] };
 /** Unused commitments by validator. */
 export type CommitmentPool = Readonly<Record<string, readonly Commitment[]>>;
@@ -48,7 +48,7 @@ export type MatContext = MatInput & {
   readonly isRotationDue: boolean;
   /** Request IDs of the queued tokens. The first one is being signed. */
   readonly queue: readonly number[];
-  /** Moving average of the time that one token takes. */
+  /** Moving average of the time that it takes to sign one token. */
   readonly signingMs: number;
   readonly commitmentPool: CommitmentPool;
   readonly excludedSigners: readonly string[];
@@ -108,9 +108,15 @@ type ExcludeParams = Pick<RoundFailure, 'unresponsive' | 'faulty'>;
 
 /** The assumed time per token until it has been measured. */
 const initialSigningMs = 50;
-/** Weight of the latest token in `signingMs`. It is low, so that one slow token causes no refusals. */
+/**
+ * Weight of the latest sample in the moving average `signingMs`. It is low, so that one slow signature does not make
+ * the queue refuse requests.
+ */
 const latestTokenWeight = 1 / 8;
-/** The fraction of a caller's timeout that the queue may take. The rest covers commitments and a wrong estimate. */
+/**
+ * Maximum expected queueing time, as a fraction of the caller's timeout. The remainder allows for collecting
+ * commitments and for errors in the estimate.
+ */
 const timeoutFractionMax = 0.8;
 
 /** Returns the validators that can sign now: this one first, then those with the most unused commitments. */
@@ -134,7 +140,7 @@ const withoutUsedCommitments = (commitmentPool: CommitmentPool, signers: readonl
 
 const currentRequestId = ({ context }: { context: MatContext }): number => context.queue[0] ?? 0;
 
-const mat = setup({
+const matSetup = setup({
   types: {
     input: {} as MatInput,
     context: {} as MatContext,
@@ -175,7 +181,9 @@ const mat = setup({
       queue: [...context.queue, narrowEvent(event, 'token.requested').requestId],
     })),
     dequeue: assign(({ context }) => ({ queue: context.queue.slice(1), hasRequestedCommitments: false, round: null })),
-    /** The first token stays in the queue, because its signing round is already running. */
+    /**
+     * Removes a timed-out request from the queue, unless it is the first one, whose signing round is already running.
+     */
     dropAbandoned: assign(({ context, event }) => ({
       queue: context.queue.filter(
         (requestId, position) => position === 0 || requestId !== narrowEvent(event, 'token.abandoned').requestId,
@@ -216,8 +224,9 @@ const mat = setup({
       return newEntries > freeEntries;
     },
     /**
-     * An unreachable validator may know another pseudonym of the device. It may also know token IDs, which matter only
-     * to older validators.
+     * Checks whether a missing reply leaves the revocation incomplete. An unreachable validator may know another
+     * pseudonym of the device. It may also know token IDs, which validators up to 0.5 need in order to reject the
+     * tokens.
      */
     lacksValidatorReply: ({ event }) => {
       const { scope, unreachable, hasOlderValidator } = narrowEvent(event, 'revocation.stored');
@@ -256,10 +265,10 @@ const refuseToken = {
   }),
 } as const;
 
-export const matMachine = mat.createMachine({
+export const matMachine = matSetup.createMachine({
   id: 'mat',
   description:
-    'Issues, revokes and rotates admission tokens (MATs), and counts the results of verifications. A validator signs alone if the threshold is one, and otherwise coordinates a threshold signature. Revocations are handled immediately in every state.',
+    'Issues and revokes admission tokens (MATs). Issuing starts with `token.requested`. With a threshold of one, the token is issued immediately (`signingAlone`). Otherwise it is queued, and passes through `selectingSigners`, `collectingCommitments` if necessary, and `signing`, which issues it. Revocation has no state, because it must not wait for a signature. It consists of internal transitions of the whole machine: `revocation.requested` stores and broadcasts the revocation, and `revocation.stored` confirms it to the caller or reports it as incomplete. If a validator may run 0.5 or earlier, that reply waits for `uptimes.checked`.',
   context: ({ input }) => ({
     tokens: zeroTokenCounts,
     epoch: 0,
@@ -325,14 +334,16 @@ export const matMachine = mat.createMachine({
   },
   states: {
     idle: {
-      description: 'No token is waiting to be signed.',
+      description:
+        'No token is being issued. Revocations are handled here as in every other state, without leaving it.',
       always: { guard: 'isRotationDue', target: 'rotating' },
       on: {
         'token.requested': [{ ...signAloneIfAllowed, target: 'signingAlone' }, startThresholdSigning],
       },
     },
     signingAlone: {
-      description: 'Signs tokens without other validators. Further requests of a burst are signed as they arrive.',
+      description:
+        'Issuing with a threshold of one: signs each token as its request arrives and returns it to the caller. The state lasts half a second, so that it covers a burst of requests.',
       tags: 'signingAlone',
       after: { burstWindow: 'idle' },
       on: { 'token.requested': [signAloneIfAllowed, startThresholdSigning] },
@@ -344,7 +355,8 @@ export const matMachine = mat.createMachine({
       always: [{ guard: 'isQueueEmpty', target: 'idle' }, { target: 'selectingSigners' }],
     },
     selectingSigners: {
-      description: 'Takes the next token from the queue and chooses its signers.',
+      description:
+        'Threshold issuing, first step: chooses the validators that will sign the next queued token, or rejects the request if too few can sign.',
       always: [
         { guard: 'isQueueEmpty', target: 'idle' },
         { guard: 'isRotationDue', target: 'rotating' },
@@ -378,7 +390,8 @@ export const matMachine = mat.createMachine({
       ],
     },
     collectingCommitments: {
-      description: 'Requests nonce commitments from every validator, for this token and the following ones.',
+      description:
+        'Threshold issuing, when too few nonce commitments are left: requests more from every validator, for this token and the following ones.',
       invoke: {
         id: 'preparation',
         src: 'collectCommitments',
@@ -393,7 +406,8 @@ export const matMachine = mat.createMachine({
       },
     },
     signing: {
-      description: 'Collects signature shares from the chosen validators and aggregates them.',
+      description:
+        'Threshold issuing, last step: combines the signature shares of the chosen validators and returns the token to the caller. If a signer fails, others are chosen.',
       invoke: {
         id: 'round',
         src: 'runSigningRound',

@@ -7,9 +7,10 @@ import type { MembershipError, Snapshot } from '../protocol/membership/types.ts'
 import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
 import { narrowEvent } from './assertedEvent.ts';
 
+/** `reason` explains why there is no valid snapshot, and is otherwise null. */
 export type MembershipContext = { readonly snapshot: Snapshot | null; readonly reason: string | null };
 export type MembershipEvent =
-  /** An operator has the stored membership verified again. */
+  /** An operator requests another verification of the stored membership. */
   | { readonly type: 'operator.verify' }
   /** Another machine is running under this node's name and has replaced it. */
   | { readonly type: 'name.taken'; readonly reason: string }

@@ -117,7 +117,9 @@ const parallelSync = setup({
       height,
       ranges: context.ranges.filter(({ to }) => to > height),
     })),
-    /** Announced blocks may have raised the height during planning, which makes some ranges unnecessary. */
+    /**
+     * Queues the planned ranges, except those whose blocks arrived through announcements while they were being planned.
+     */
     queueRanges: assign(({ context }, { ranges }: RangeList) => ({
       ranges: [...context.ranges, ...ranges.filter(({ to }) => to > context.height).map(queuedRange)],
     })),

@@ -15,6 +15,7 @@ export type PresenceContext = { readonly connected: readonly string[] };
 /** A verified presence heartbeat from another member. */
 export type PresenceHeartbeatParams = {
   readonly from: string;
+  /** The heartbeat's sequence number. */
   readonly count: number;
   readonly lateMs: number;
   /** Members from which the sender no longer receives heartbeats. */

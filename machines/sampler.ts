@@ -1,9 +1,10 @@
 /**
- * Statechart of the channel sampler. It measures the radio channel to every other node during the windows of the pilot
- * plan.
+ * Statechart of the channel sampler, which measures the radio channel to every other node. The leader's pilot plan
+ * specifies the tones (subcarriers) to measure and the time windows in which to do so. Each window yields one channel
+ * vector per peer.
  *
  * Each radio fault is a state with a reason, and is retried with exponential backoff. Only a bug terminates the actor.
- * The measurements stay in the effects, because the context is public.
+ * The measurements stay in the effects, because operators can inspect the context.
  */
 import { assign, setup } from 'xstate';
 import { action, activity, task } from '../runtime/core/definition/placeholder.ts';
@@ -62,7 +63,6 @@ export type SamplerContext = SamplerInput & {
   readonly window: MeasurementWindow | null;
   /** Summary of the last window that produced a vector. */
   readonly estimate: Estimate | null;
-  /** Number of consecutive faults. */
   readonly consecutiveFaults: number;
   /** Number of consecutive windows without any frame. */
   readonly emptyWindows: number;

@@ -2,8 +2,8 @@
  * Statechart of the FROST signer (RFC 9591), which signs with this validator's share of the group key. Each task blocks
  * its thread for a few milliseconds.
  *
- * The key share is loaded for the first task, and tasks that arrive in the meantime are queued. The context is public,
- * so it holds neither the key share nor any secret derived from it.
+ * The key share is loaded for the first task, and tasks that arrive in the meantime are queued. Operators can inspect
+ * the machine's context, so it holds neither the key share nor any secret derived from it.
  */
 import { assign, setup } from 'xstate';
 import type { Commitment, SignatureShare } from '../protocol/tokens/groupKey.ts';
@@ -35,7 +35,7 @@ export type SignerContext = { readonly queue: readonly SignerRequest[]; readonly
 export type SignerEvent =
   /** The `mat` actor needs nonce commitments, a signature share or an aggregated signature. */
   | { readonly type: 'task.requested'; readonly request: SignerRequest }
-  /** An operator has the key share loaded again. */
+  /** An operator requests another attempt to load the key share. */
   | { readonly type: 'operator.open' };
 
 export type SignerRequestsParams = { readonly requests: readonly SignerRequest[] };

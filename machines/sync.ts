@@ -1,8 +1,8 @@
 /**
  * Statechart of ledger sync. It keeps this node up to date with a chain and chooses the strategy for catching up.
  *
- * The node does not take part in consensus while it is behind. If it finds two final blocks at the same height, it
- * halts until an operator intervenes.
+ * The state `looking` polls the peers, and `inStep` means up to date. The node does not take part in consensus while it
+ * is behind. If it finds two final blocks at the same height, it halts until an operator intervenes.
  */
 import { assign, setup } from 'xstate';
 import { type StrategyName, syncRetryMsMax } from '../protocol/ledger/config.ts';
@@ -10,7 +10,7 @@ import { action, task } from '../runtime/core/definition/placeholder.ts';
 import { backoffMs } from '../timing/backoff.ts';
 import { taskFailure } from './syncStrategy.ts';
 
-/** The states that only `sync.start` ends. */
+/** The states in which syncing is paused until a `sync.start` event arrives. */
 export type SyncPause = 'stopped' | 'halted';
 export type SyncInput = {
   /** Interval at which peers are polled for their chain tip while this node is up to date. */
@@ -33,7 +33,7 @@ export type SyncMachineContext = SyncInput & {
   /** The height and strategy of the `sync.start` that is being fulfilled, if it specified them. */
   readonly requestedHeight: number | null;
   readonly requestedStrategy: StrategyName | null;
-  /** The highest block that a peer has proved. */
+  /** The height of the highest block for which a peer has sent a finality proof. */
   readonly targetHeight: number;
   readonly activeStrategy: StrategyName | null;
   /** Whether a snapshot was installed since the node was last up to date. If so, the rest is fetched as blocks. */
@@ -43,6 +43,7 @@ export type SyncMachineContext = SyncInput & {
   readonly reason: string | null;
 };
 
+/** The result of asking the peers for their chain tips. `height` is the local height. */
 export type TipPoll = {
   readonly height: number;
   readonly targetHeight: number;

@@ -7,7 +7,7 @@ export type LocalHeight = Pick<Heights, 'height'>;
 export type HeightRange = { readonly from: number; readonly to: number };
 
 export type StrategyEvent =
-  /** This strategy is to fetch the blocks up to a proven height. */
+  /** Tells the strategy to fetch the blocks up to `targetHeight`, which has a finality proof. */
   | ({ readonly type: 'strategy.start' } & Heights)
   /** The sync has ended, or was stopped or restarted. Unfinished work is cancelled, and applied blocks remain. */
   | { readonly type: 'strategy.reset' };
@@ -15,7 +15,10 @@ export type StrategyEvent =
 /** `code` is the error code that ended the strategy, or null if all blocks have arrived. */
 export type StrategyResult = { readonly code: string | null };
 
-/** A block in a custom format can be rejected as late as this, because its validators depend on the blocks before it. */
+/**
+ * The result of applying blocks. `isNextBlockRejected` is set if the block after `height` has invalid signatures. In a
+ * custom block format, they can be checked only at this stage, because earlier blocks determine the validator set.
+ */
 export type ApplyResult = LocalHeight & { readonly isNextBlockRejected: boolean };
 
 /** Returns the error code of a failed task. */

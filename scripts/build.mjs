@@ -35,15 +35,15 @@ if (!existsSync(tsc)) {
   const reason = isProduction ? 'npm omitted the compiler because NODE_ENV is production' : 'the compiler is missing';
   fail(`${reason}: run \`npm ci --include=dev\``);
 }
-const stamp = join(dist, '.built');
-const digest = digestOfSources();
-if (existsSync(stamp) && readFileSync(stamp, 'utf8') === digest) {
+const stampFile = join(dist, '.built');
+const digest = hashSources();
+if (existsSync(stampFile) && readFileSync(stampFile, 'utf8') === digest) {
   // `npm ci` deletes the link, so it is restored even if nothing needs building.
   linkBin();
   process.exit(0);
 }
 try {
-  rmSync(stamp, { force: true });
+  rmSync(stampFile, { force: true });
   mkdirSync(dist, { recursive: true });
   accessSync(dist, constants.W_OK);
 } catch ({ message }) {
@@ -53,36 +53,36 @@ const pendingDeclarations = writeDeclarations(root, tsc).catch(({ message }) => 
 const { bundle, withSlashes } = await import('./bundle.mjs');
 const { webUi } = await import('./webUi.mjs');
 const { elk } = await import('./elk.mjs');
-const built = await Promise.all([bundle(root), webUi(root), elk(root)]);
+const buildOutputs = await Promise.all([bundle(root), webUi(root), elk(root)]);
 const files = new Map(
-  built.flat().map((file) => [withSlashes(file.fileName), 'code' in file ? file.code : file.source]),
+  buildOutputs.flat().map((file) => [withSlashes(file.fileName), 'code' in file ? file.code : file.source]),
 );
-for (const [path, text] of files) replace(join(dist, path), text);
+for (const [path, text] of files) replaceFile(join(dist, path), text);
 const declarations = new Set((await pendingDeclarations).map(withSlashes));
 removeLeftovers();
-const Executable = 0o755;
+const executableMode = 0o755;
 const bin = join(dist, 'cli', 'main.js');
-chmodSync(bin, Executable);
+chmodSync(bin, executableMode);
 linkBin();
-writeFileSync(stamp, digest);
+writeFileSync(stampFile, digest);
 
 /** Hashes all inputs of the build, including the list of installed packages. */
-function digestOfSources() {
+function hashSources() {
   const { include } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'));
   const hash = createHash('sha256');
-  const add = (path) => {
+  const hashPath = (path) => {
     const stat = statSync(join(root, path), { throwIfNoEntry: false });
     if (stat?.isDirectory()) {
-      for (const name of readdirSync(join(root, path)).sort()) if (name !== 'node_modules') add(join(path, name));
+      for (const name of readdirSync(join(root, path)).sort()) if (name !== 'node_modules') hashPath(join(path, name));
     } else if (stat) hash.update(`${path}\0${stat.size}\0`).update(readFileSync(join(root, path)));
   };
   const settings = ['package.json', 'tsconfig.json', 'tsconfig.types.json', 'node_modules/.package-lock.json'];
-  for (const path of [...include, 'visualizer', ...settings]) add(path);
+  for (const path of [...include, 'visualizer', ...settings]) hashPath(path);
   return hash.digest('hex');
 }
 
 /** Replaces a file atomically, because processes may start during a build. */
-function replace(path, text) {
+function replaceFile(path, text) {
   if (existsSync(path) && readFileSync(path).equals(Buffer.from(text))) return;
   mkdirSync(dirname(path), { recursive: true });
   const temporaryPath = `${path}.${process.pid}`;

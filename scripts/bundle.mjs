@@ -15,26 +15,26 @@ import { basename, isAbsolute, join, relative, sep } from 'node:path';
 import { rolldown } from 'rolldown';
 import { esmExternalRequirePlugin } from 'rolldown/plugins';
 import { embedScripts } from './embed.mjs';
-import { licencesOf } from './licences.mjs';
+import { collectLicences } from './licences.mjs';
 
 /**
  * Entry modules of applications, processes and threads. Dynamically imported modules are entries too. An entry that is
  * missing from this list still works, but loads more code than it needs.
  */
-const entries =
+const entryPattern =
   /^(cli\/main|actors\/(application\/index|radio\/sampler|tokens\/signer)|runtime\/isolation\/guest(Thread|Process)|simulation\/(poolThread|index)|client\/(index|inspect|wire|(delivery|remote)\/index)|hardware\/index|index|runtime\/actor|actors\/ledger\/index)\.ts$/;
 
 /** Entry points that are published under another path than their source, by their name in `dist/`. */
-const publishedAs = { actor: 'runtime/actor', ledger: 'actors/ledger/index' };
+const sourceByPublishedName = { actor: 'runtime/actor', ledger: 'actors/ledger/index' };
 
-/** The entry module of actor threads, and the module that actor definitions import. */
+/** Matches the entry module of actor threads (guests), and the module that actor definitions import. */
 const guestPattern = /(runtime\/isolation\/guestThread|\/actor)\.ts$/;
 
 /** Entries that do not load the runtime. All other entries share the runtime's chunks with isolated actors. */
 const lightEntryPattern = /(cli\/main|client\/.*|hardware\/index)\.ts$/;
 
 /** The entry whose chunks browsers load, so that they must not contain modules that need Node.js. */
-const browser = /client\/remote\/index\.ts$/;
+const browserEntryPattern = /client\/remote\/index\.ts$/;
 
 /** Folders that are not published, so their code needs separate chunks. */
 const unpublishedPattern = /^(bench|scripts|test)\//;
@@ -43,8 +43,9 @@ const unpublishedPattern = /^(bench|scripts|test)\//;
  * zod is compiled in because it consists of nearly a hundred modules, and nats.js because it works only with a single
  * copy of its core (docs/decisions.md). All other packages stay external.
  */
-const compiledIn = /^(zod|nats|@nats-io|tweetnacl)($|\/)/;
-const isExternal = (id) => !isAbsolute(id) && !/^(\.|builtin:)/.test(id) && !isBuiltin(id) && !compiledIn.test(id);
+const bundledPackagePattern = /^(zod|nats|@nats-io|tweetnacl)($|\/)/;
+const isExternal = (id) =>
+  !isAbsolute(id) && !/^(\.|builtin:)/.test(id) && !isBuiltin(id) && !bundledPackagePattern.test(id);
 
 /**
  * Turns the `require` calls of nats.js into imports. Otherwise, the helper chunk that every entry loads would import
@@ -52,11 +53,14 @@ const isExternal = (id) => !isAbsolute(id) && !/^(\.|builtin:)/.test(id) && !isB
  */
 const importBuiltins = () => esmExternalRequirePlugin({ external: [/^node:/, ...builtinModules] });
 
-/** Keeps the benchmarks on this project's packages, although `bench/node_modules` has an older nats.js for a rival. */
-const rootPackages = (root) => ({
+/**
+ * Resolves the benchmarks' imports from the root, because `bench/node_modules` has an older nats.js for another
+ * library.
+ */
+const rootPackagesPlugin = (root) => ({
   name: 'root-packages',
   resolveId: {
-    filter: { id: compiledIn },
+    filter: { id: bundledPackagePattern },
     handler(id, importer) {
       return importer?.startsWith(join(root, 'bench', sep)) ? this.resolve(id, join(root, 'index.ts')) : null;
     },
@@ -77,12 +81,12 @@ export const withSlashes = (path) => path.replaceAll(sep, '/');
 
 /** Returns the files of `dist/`. */
 export const bundle = async (root) => {
-  const sources = sourcesOf(root);
-  const entryFiles = sources.filter((path) => entries.test(path)).map((path) => join(root, path));
+  const sources = listSources(root);
+  const entryFiles = sources.filter((path) => entryPattern.test(path)).map((path) => join(root, path));
   const build = await rolldown({
     input: [],
     cwd: root,
-    // For the platform 'node', the shared helper chunk would import `node:module` even though nothing uses it.
+    // Not 'node', for which the shared helper chunk would import `node:module` and so fail to load in browsers.
     platform: 'neutral',
     resolve: { mainFields: ['main'] },
     external: isExternal,
@@ -90,7 +94,13 @@ export const bundle = async (root) => {
     preserveEntrySignatures: 'allow-extension',
     // tweetnacl tests for `require` before it loads node:crypto, which `importBuiltins` turns into an import.
     transform: { define: { 'typeof require': '"function"' } },
-    plugins: [embedScripts(), importBuiltins(), natsForTests(), rootPackages(root), ownFiles(root, sources)],
+    plugins: [
+      embedScripts(),
+      importBuiltins(),
+      natsForTests(),
+      rootPackagesPlugin(root),
+      filePerModulePlugin(root, sources),
+    ],
   });
   const { output } = await build.generate({
     chunkFileNames: ({ moduleIds }) =>
@@ -104,23 +114,23 @@ export const bundle = async (root) => {
     banner: ({ fileName }) => (fileName === 'cli/main.js' ? '#!/usr/bin/env node' : ''),
     codeSplitting: {
       includeDependenciesRecursively: false,
-      groups: [{ debugName: 'reached together', name: chunkNamer(entryFiles) }],
+      groups: [{ debugName: 'reached together', name: createChunkNamer(entryFiles) }],
     },
   });
   await build.close();
   const files = [
     ...output,
-    ...(await webEntry(root, 'client/inspect')),
-    ...(await webEntry(root, 'client/wire', '.web')),
+    ...(await bundleForBrowsers(root, 'client/inspect')),
+    ...(await bundleForBrowsers(root, 'client/wire', '.web')),
   ];
-  return [...files, { fileName: 'LICENSES.txt', source: licencesOf(root, files) }];
+  return [...files, { fileName: 'LICENSES.txt', source: collectLicences(root, files) }];
 };
 
 /**
  * Bundles an entry as one self-contained file for browsers. For `isochron/inspect`, this file replaces the chunked
  * entry. `isochron/wire` gets it as an additional file, because it is faster with Node's own cryptography.
  */
-const webEntry = async (root, name, suffix = '') => {
+const bundleForBrowsers = async (root, name, suffix = '') => {
   const build = await rolldown({
     input: { [name + suffix]: join(root, `${name}.ts`) },
     cwd: root,
@@ -138,7 +148,7 @@ const browserCryptography = (root) => ({
 });
 
 /** All modules that tsc compiles. */
-const sourcesOf = (root) => {
+const listSources = (root) => {
   const { include } = JSON.parse(readFileSync(join(root, 'tsconfig.json'), 'utf8'));
   const listFolder = (folder) => readdirSync(join(root, folder), { recursive: true }).map((path) => join(folder, path));
   return include
@@ -148,7 +158,7 @@ const sourcesOf = (root) => {
 };
 
 /** Gives every source its own file, and makes `import.meta.url` the URL of that file, not of the chunk. */
-const ownFiles = (root, sources) => {
+const filePerModulePlugin = (root, sources) => {
   const files = new Map();
   return {
     name: 'own-files',
@@ -156,7 +166,7 @@ const ownFiles = (root, sources) => {
       for (const path of sources) {
         files.set(path, this.emitFile({ type: 'chunk', id: join(root, path), fileName: path.replace(/ts$/, 'js') }));
       }
-      for (const [name, source] of Object.entries(publishedAs)) {
+      for (const [name, source] of Object.entries(sourceByPublishedName)) {
         this.emitFile({ type: 'chunk', id: join(root, `${source}.ts`), fileName: `${name}.js` });
         this.emitFile({ type: 'asset', fileName: `${name}.d.ts`, source: `export * from './${source}.js';\n` });
       }
@@ -167,9 +177,9 @@ const ownFiles = (root, sources) => {
         const file = files.get(withSlashes(relative(root, id)));
         if (file === undefined) return null;
         const ranges = findMetaUrlRanges(this.parse(code, { lang: 'ts' }));
-        const parts = ranges.map(([, end], i) => code.slice(end, ranges[i + 1]?.[0]));
+        const parts = ranges.map(({ end }, i) => code.slice(end, ranges[i + 1]?.start));
         return {
-          code: [code.slice(0, ranges[0]?.[0]), ...parts].join(`import.meta.ROLLUP_FILE_URL_${file}`),
+          code: [code.slice(0, ranges[0]?.start), ...parts].join(`import.meta.ROLLUP_FILE_URL_${file}`),
           map: null,
         };
       },
@@ -180,46 +190,52 @@ const ownFiles = (root, sources) => {
 /** Positions of `import.meta.url` in the code, without those in strings. */
 const findMetaUrlRanges = (node) => {
   if (node === null || typeof node !== 'object') return [];
-  // A package resolves from a chunk just as well, and file tracers recognise only the literal expression.
+  // Leave `createRequire(import.meta.url)` unchanged. Packages resolve equally well from a chunk, and tools that trace
+  // dependencies recognise only the literal expression.
   if (node.type === 'CallExpression' && node.callee.name === 'createRequire') return [];
   if (node.type === 'MemberExpression' && node.object.type === 'MetaProperty' && node.property.name === 'url') {
-    return [[node.start, node.end]];
+    return [{ start: node.start, end: node.end }];
   }
   return Object.values(node).flatMap(findMetaUrlRanges);
 };
 
 /** Groups modules by the entries that reach them, so that no entry loads modules that it does not need. */
-const chunkNamer = (entryFiles) => {
+const createChunkNamer = (entryFiles) => {
   let importers;
   const names = new Map();
   return (id, graph) => {
-    importers ??= reachedBy(entryFiles, graph);
-    const { by, isEntry } = importers.get(id) ?? {};
+    importers ??= findImportingEntries(entryFiles, graph);
+    const { importingEntries, isEntry } = importers.get(id) ?? {};
     const isLoadedByGuest =
-      by?.some((start) => guestPattern.test(withSlashes(start))) && !id.endsWith('guestThread.ts');
-    // The code of an entry must run only when that entry is loaded.
-    if (by === undefined || (isEntry && !isLoadedByGuest)) return null;
-    // A thread reloads its code after each crash, and an extra file costs it more time than some unused code.
-    const isLight = by.some((start) => entryFiles.includes(start) && lightEntryPattern.test(withSlashes(start)));
-    const isForBrowser = by.some((start) => browser.test(withSlashes(start)));
-    const reachedFrom = isLoadedByGuest ? `guest, ${isLight}, ${isForBrowser}` : by.join('|');
-    if (!names.has(reachedFrom))
-      names.set(reachedFrom, `${names.size}-${basename(id).replace(/^builtin:.*-|\..*/, '')}`);
-    return names.get(reachedFrom);
+      importingEntries?.some((entryId) => guestPattern.test(withSlashes(entryId))) && !id.endsWith('guestThread.ts');
+    // Leave an entry out of the shared chunks, because its code must run only when that entry is loaded.
+    if (importingEntries === undefined || (isEntry && !isLoadedByGuest)) return null;
+    // The modules of actor threads are merged into very few chunks. A thread reloads its code after each crash, and an
+    // extra file costs it more time than some unused code.
+    const isLight = importingEntries.some(
+      (entryId) => entryFiles.includes(entryId) && lightEntryPattern.test(withSlashes(entryId)),
+    );
+    const isForBrowser = importingEntries.some((entryId) => browserEntryPattern.test(withSlashes(entryId)));
+    const groupKey = isLoadedByGuest ? `guest, ${isLight}, ${isForBrowser}` : importingEntries.join('|');
+    if (!names.has(groupKey)) names.set(groupKey, `${names.size}-${basename(id).replace(/^builtin:.*-|\..*/, '')}`);
+    return names.get(groupKey);
   };
 };
 
 /** The entries from which each module is reached. */
-const reachedBy = (entryFiles, graph) => {
-  const starts = new Set(entryFiles);
+const findImportingEntries = (entryFiles, graph) => {
+  const entryIds = new Set(entryFiles);
   const importers = new Map();
-  for (const start of starts) {
-    const reachableIds = new Set([start]);
+  for (const entryId of entryIds) {
+    const reachableIds = new Set([entryId]);
     for (const id of reachableIds) {
       const { importedIds = [], dynamicallyImportedIds = [] } = graph.getModuleInfo(id) ?? {};
-      importers.set(id, { by: [...(importers.get(id)?.by ?? []), start], isEntry: starts.has(id) });
-      for (const imported of importedIds) reachableIds.add(imported);
-      for (const dynamicImport of dynamicallyImportedIds) starts.add(dynamicImport);
+      importers.set(id, {
+        importingEntries: [...(importers.get(id)?.importingEntries ?? []), entryId],
+        isEntry: entryIds.has(id),
+      });
+      for (const importedId of importedIds) reachableIds.add(importedId);
+      for (const dynamicImport of dynamicallyImportedIds) entryIds.add(dynamicImport);
     }
   }
   return importers;

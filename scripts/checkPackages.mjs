@@ -15,7 +15,7 @@ import { installValidators } from './validators/install.mjs';
 const root = fileURLToPath(new URL('..', import.meta.url));
 const temporaryDir = mkdtempSync(join(tmpdir(), 'isochron-packages-'));
 
-const filesIn = (folder, extension) =>
+const listFiles = (folder, extension) =>
   readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
     (path) => path.endsWith(extension) && !path.includes('node_modules'),
   );
@@ -32,20 +32,20 @@ const typeProblems = (archive) => {
   return status === 0 ? [] : [`arethetypeswrong:\n${stdout}${stderr}`];
 };
 
-const missingTargets = (folder, extension, reference) =>
-  filesIn(folder, extension).flatMap((path) =>
-    [...readFileSync(join(folder, path), 'utf8').matchAll(reference)]
+const missingTargets = (folder, extension, referencePattern) =>
+  listFiles(folder, extension).flatMap((path) =>
+    [...readFileSync(join(folder, path), 'utf8').matchAll(referencePattern)]
       .filter(([, target]) => !existsSync(join(folder, dirname(path), target)))
       .map(([, target]) => `${path} refers to ${target}, which is not in the package`),
   );
 
-const problemsOf = async (archive) => {
-  const unpacked = mkdtempSync(join(temporaryDir, 'unpacked-'));
-  execFileSync('tar', ['xzf', archive, '-C', unpacked]);
-  const folder = join(unpacked, 'package');
+const checkArchive = async (archive) => {
+  const unpackedDir = mkdtempSync(join(temporaryDir, 'unpacked-'));
+  execFileSync('tar', ['xzf', archive, '-C', unpackedDir]);
+  const folder = join(unpackedDir, 'package');
   return [
     ...(existsSync(join(folder, 'README.md')) ? [] : ['it has no README.md']),
-    ...(filesIn(folder, '.js.map').length > 0 ? [] : ['it has no source maps']),
+    ...(listFiles(folder, '.js.map').length > 0 ? [] : ['it has no source maps']),
     ...missingTargets(folder, '.js', /^\/\/# sourceMappingURL=(\S+)$/gm),
     ...missingTargets(folder, '.md', /\]\(([^\s):#]+)(?:#[^\s)]*)?\)/g),
     ...(await manifestProblems(folder)),
@@ -55,8 +55,8 @@ const problemsOf = async (archive) => {
 
 try {
   execFileSync(process.execPath, ['scripts/package.mjs', temporaryDir], { cwd: root, stdio: 'pipe' });
-  for (const archive of filesIn(temporaryDir, '.tgz')) {
-    const problems = await problemsOf(join(temporaryDir, archive));
+  for (const archive of listFiles(temporaryDir, '.tgz')) {
+    const problems = await checkArchive(join(temporaryDir, archive));
     for (const problem of problems) process.stderr.write(`${basename(archive)}: ${problem}\n`);
     if (problems.length > 0) process.exitCode = 1;
     else process.stdout.write(`${basename(archive)} passes publint and arethetypeswrong\n`);

@@ -1,7 +1,7 @@
 /** Finds and installs the browser for the web UI tests. */
 import { findExecutable, isExecutable, runTool, searchPath } from '../cluster/install/executables.ts';
 
-const names = [
+const executableNames = [
   'chromium-headless-shell',
   'chromium',
   'google-chrome',
@@ -9,13 +9,13 @@ const names = [
 ];
 const aptPackage = 'chromium-headless-shell';
 
-const find = (name: string): string | undefined => findExecutable(name, searchPath(process.env));
+const findOnPath = (name: string): string | undefined => findExecutable(name, searchPath(process.env));
 
 /** @throws Error if CHROMIUM_BIN is not an executable file */
-export const findChromium = (configured = process.env.CHROMIUM_BIN): string | undefined => {
-  if (!configured) return names.map(find).find((path) => path !== undefined);
-  if (isExecutable(configured)) return configured;
-  throw new Error(`CHROMIUM_BIN is set to ${configured}, which cannot be run: correct or unset it`);
+export const findChromium = (configuredPath = process.env.CHROMIUM_BIN): string | undefined => {
+  if (!configuredPath) return executableNames.map(findOnPath).find((path) => path !== undefined);
+  if (isExecutable(configuredPath)) return configuredPath;
+  throw new Error(`CHROMIUM_BIN is set to ${configuredPath}, which cannot be run: correct or unset it`);
 };
 
 /**
@@ -24,11 +24,11 @@ export const findChromium = (configured = process.env.CHROMIUM_BIN): string | un
  * @throws Error with the command that installs it
  */
 export const ensureChromium = async (
-  configured: string | undefined,
+  configuredPath: string | undefined,
   announce: (message: string) => void,
 ): Promise<void> => {
-  if (findChromium(configured) !== undefined) return;
-  const apt = find('apt-get');
+  if (findChromium(configuredPath) !== undefined) return;
+  const apt = findOnPath('apt-get');
   if (apt === undefined || process.getuid?.() !== 0 || process.env.ISOCHRON_NO_INSTALL === '1')
     throw new Error(`Chromium not found: install it ${installHint()}, or set CHROMIUM_BIN`);
   announce('Installing Chromium with apt-get (set ISOCHRON_NO_INSTALL=1 to prevent this)');
@@ -44,7 +44,7 @@ export const ensureChromium = async (
 
 const installHint = (): string => {
   if (process.platform === 'darwin') return 'with `brew install --cask google-chrome`';
-  if (find('snap') !== undefined) return 'with `sudo snap install chromium`';
-  if (find('apt-get') !== undefined) return `with \`sudo apt-get install ${aptPackage}\``;
+  if (findOnPath('snap') !== undefined) return 'with `sudo snap install chromium`';
+  if (findOnPath('apt-get') !== undefined) return `with \`sudo apt-get install ${aptPackage}\``;
   return 'from https://www.chromium.org/getting-involved/download-chromium';
 };

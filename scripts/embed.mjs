@@ -8,18 +8,19 @@ import { rolldown } from 'rolldown';
 
 const suffix = /\.embedded\.ts$/;
 
-const scriptOf = async (entry) => {
+const bundleAsScript = async (entry) => {
   const build = await rolldown({
     input: entry,
     platform: 'node',
-    // Only the CommonJS packages of nats.js do anything on import that their users need.
+    // Drop unused modules, except the CommonJS packages of nats.js, whose side effects on import are needed.
     treeshake: { moduleSideEffects: (id) => id === entry || /node_modules.(@nats-io|nats|tweetnacl)/.test(id) },
   });
   const { output } = await build.generate({ format: 'cjs', minify: true, codeSplitting: false });
   await build.close();
   const [{ code, imports }] = output;
-  const external = imports.find((id) => !isBuiltin(id));
-  if (external !== undefined) throw new Error(`${entry} cannot be embedded, because it imports ${external}`);
+  const externalImport = imports.find((id) => !isBuiltin(id));
+  if (externalImport !== undefined)
+    throw new Error(`${entry} cannot be embedded, because it imports ${externalImport}`);
   return code;
 };
 
@@ -27,6 +28,6 @@ export const embedScripts = () => ({
   name: 'embed-scripts',
   load: {
     filter: { id: suffix },
-    handler: async (id) => `export const source = ${JSON.stringify(await scriptOf(id.replace(suffix, '.ts')))};`,
+    handler: async (id) => `export const source = ${JSON.stringify(await bundleAsScript(id.replace(suffix, '.ts')))};`,
   },
 });

@@ -14,16 +14,24 @@ const temporaryDir = mkdtempSync(join(tmpdir(), 'isochron-package-'));
 /** On Windows, `npm` is a batch file, which Node runs only through a shell. */
 const shell = process.platform === 'win32';
 const pack = (...args) => {
-  const quoted = args.map((argument) => (shell ? `"${argument}"` : argument));
-  return execFileSync('npm', ['pack', '--ignore-scripts', '--silent', ...quoted], { encoding: 'utf8', shell }).trim();
+  const quotedArgs = args.map((argument) => (shell ? `"${argument}"` : argument));
+  return execFileSync('npm', ['pack', '--ignore-scripts', '--silent', ...quotedArgs], {
+    encoding: 'utf8',
+    shell,
+  }).trim();
 };
 
 try {
   const archive = join(temporaryDir, pack('--pack-destination', temporaryDir));
   execFileSync('tar', ['xzf', archive, '-C', temporaryDir]);
   const file = join(temporaryDir, 'package', 'package.json');
-  const { scripts: _, devDependencies: __, allowScripts: ___, ...published } = JSON.parse(readFileSync(file, 'utf8'));
-  writeFileSync(file, `${JSON.stringify(published, null, 2)}\n`);
+  const {
+    scripts: _,
+    devDependencies: __,
+    allowScripts: ___,
+    ...publishedManifest
+  } = JSON.parse(readFileSync(file, 'utf8'));
+  writeFileSync(file, `${JSON.stringify(publishedManifest, null, 2)}\n`);
   process.stdout.write(`${join(folder, pack(join(temporaryDir, 'package'), '--pack-destination', folder))}\n`);
   const runtime = join(temporaryDir, 'runtime');
   await writeRuntimePackage(runtime);

@@ -7,37 +7,37 @@ import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join, posix } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { rolldown } from 'rolldown';
-import { licenceSeparator, licencesOf, packageFolderOf } from './licences.mjs';
+import { collectLicences, findPackageFolder, licenceSeparator } from './licences.mjs';
 
 const root = join(dirname(fileURLToPath(import.meta.url)), '..');
 const dist = join(root, 'dist');
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
 
 /** The module in `dist/` behind each export of the package. */
-const exported = { '.': 'index', './actor': 'actor', './remote': 'client/remote/index' };
+const moduleByExport = { '.': 'index', './actor': 'actor', './remote': 'client/remote/index' };
 /** Modules that threads and processes load by their path. */
 const loadedByPath = ['runtime/isolation/guestThread', 'runtime/isolation/guestProcess'];
-const optional = ['libsql', 'prom-client', '@opentelemetry/api'];
-const isPeer = (id) => ['xstate', ...optional].some((name) => id === name || id.startsWith(`${name}/`));
+const optionalPeers = ['libsql', 'prom-client', '@opentelemetry/api'];
+const isPeer = (id) => ['xstate', ...optionalPeers].some((name) => id === name || id.startsWith(`${name}/`));
 /** Packages that internal declarations refer to, but that users need not install. */
-const stubbedPackages = [...optional, 'nats', '@nats-io/jetstream', '@nats-io/kv'];
+const stubbedPackages = [...optionalPeers, 'nats', '@nats-io/jetstream', '@nats-io/kv'];
 
 /** Writes the files of the package into `folder`. */
 export const writeRuntimePackage = async (folder) => {
   const output = await bundleRuntime();
   for (const file of output) write(folder, file.fileName, file.type === 'chunk' ? file.code : file.source);
   write(folder, 'LICENSE', readFileSync(join(root, 'LICENSE')));
-  const licences = [readFileSync(join(dist, 'LICENSES.txt'), 'utf8'), licencesOf(root, output)];
+  const licences = [readFileSync(join(dist, 'LICENSES.txt'), 'utf8'), collectLicences(root, output)];
   write(folder, 'LICENSES.txt', licences.join(licenceSeparator));
   write(folder, 'README.md', readFileSync(join(root, 'scripts', 'runtimePackage.md')));
-  const typeFiles = Object.values(exported).map((name) => `${name}.d.ts`);
-  for (const [path, text] of declarations(typeFiles)) write(folder, path, text);
+  const typeFiles = Object.values(moduleByExport).map((name) => `${name}.d.ts`);
+  for (const [path, text] of collectDeclarations(typeFiles)) write(folder, path, text);
   write(folder, 'package.json', `${JSON.stringify(runtimeManifest(), null, 2)}\n`);
 };
 
 /** Bundles `dist/` again with its dependencies. The source maps still lead to the TypeScript sources. */
 const bundleRuntime = async () => {
-  const entries = [...Object.values(exported), ...loadedByPath];
+  const entries = [...Object.values(moduleByExport), ...loadedByPath];
   const build = await rolldown({
     input: Object.fromEntries(entries.map((name) => [name, join(dist, `${name}.js`)])),
     platform: 'node',
@@ -48,7 +48,7 @@ const bundleRuntime = async () => {
   const { output } = await build.generate({
     chunkFileNames: 'chunks/[name].js',
     comments: { jsdoc: false },
-    codeSplitting: { includeDependenciesRecursively: false, groups: [{ debugName: 'as in dist', name: chunkOf }] },
+    codeSplitting: { includeDependenciesRecursively: false, groups: [{ debugName: 'as in dist', name: chunkNameFor }] },
     sourcemap: true,
     // The output directory takes the place of the repository root, so that no source path leaves the package.
     dir: root,
@@ -66,8 +66,8 @@ const withSourceMap = (id) =>
  * Names the chunk of a module. The layout of `dist/` is preserved, because the code locates its thread and process
  * entries by relative path.
  */
-const chunkOf = (id) => {
-  const folder = packageFolderOf(root, id);
+const chunkNameFor = (id) => {
+  const folder = findPackageFolder(root, id);
   // Browsers load this package, so it must not share a chunk with packages that need Node.js.
   if (folder?.endsWith('eventsource-parser')) return 'eventsource-parser';
   if (folder !== undefined) return 'packages';
@@ -77,7 +77,7 @@ const chunkOf = (id) => {
 const runtimeManifest = () => {
   const { version, keywords, license, repository, homepage, bugs, type, engines } = manifest;
   const ranges = { ...manifest.dependencies, ...manifest.peerDependencies };
-  const entryPoints = Object.entries(exported).map(([path, name]) => [
+  const entryPoints = Object.entries(moduleByExport).map(([path, name]) => [
     path,
     { types: `./${name}.d.ts`, default: `./${name}.js` },
   ]);
@@ -87,8 +87,8 @@ const runtimeManifest = () => {
     ...{ version, keywords, license, repository, homepage, bugs, type, engines },
     types: './index.d.ts',
     exports: { ...Object.fromEntries(entryPoints), './package.json': './package.json' },
-    peerDependencies: Object.fromEntries(['xstate', ...optional].map((name) => [name, ranges[name]])),
-    peerDependenciesMeta: Object.fromEntries(optional.map((name) => [name, { optional: true }])),
+    peerDependencies: Object.fromEntries(['xstate', ...optionalPeers].map((name) => [name, ranges[name]])),
+    peerDependenciesMeta: Object.fromEntries(optionalPeers.map((name) => [name, { optional: true }])),
   };
 };
 
@@ -101,11 +101,12 @@ const write = (folder, path, text) => {
  * Collects the given declaration files and their imports, including those of zod. Types from other packages are
  * stubbed, because those packages may not be installed.
  */
-const declarations = (entryFiles) => {
+const collectDeclarations = (entryFiles) => {
   const files = new Map();
   const zod = join(root, 'node_modules', 'zod');
-  for (const queue = entryFiles.map((path) => [path, join(dist, path)]); queue.length > 0; ) {
-    const [path, source] = queue.pop();
+  const queue = entryFiles.map((path) => ({ path, source: join(dist, path) }));
+  while (queue.length > 0) {
+    const { path, source } = queue.pop();
     if (files.has(path)) continue;
     const importPattern = /(?<=(?:from|import\()\s*)(["'])([^"'\n]+)\1/g;
     // zod's translated error messages are not needed.
@@ -113,11 +114,11 @@ const declarations = (entryFiles) => {
     const text = sourceText.replace(importPattern, (specifier, _, target) => {
       if (target.startsWith('.')) {
         const file = target.replace(/\.(ts|js)$/, '.d.ts');
-        const next = [posix.join(posix.dirname(path), file), join(dirname(source), file)];
-        if (existsSync(next[1])) queue.push(next);
+        const importedFile = { path: posix.join(posix.dirname(path), file), source: join(dirname(source), file) };
+        if (existsSync(importedFile.source)) queue.push(importedFile);
         return specifier;
       }
-      if (target === 'zod') queue.push(['peers/zod/index.d.ts', join(zod, 'index.d.ts')]);
+      if (target === 'zod') queue.push({ path: 'peers/zod/index.d.ts', source: join(zod, 'index.d.ts') });
       const stubName = stubbedPackages.includes(target) ? target.replace('/', '-') : undefined;
       const name = target === 'zod' ? 'zod/index' : stubName;
       const peers = posix.relative(posix.dirname(path), 'peers').replace(/^(?!\.)/, './');
@@ -125,18 +126,22 @@ const declarations = (entryFiles) => {
     });
     files.set(path, text);
   }
-  for (const [name, types] of unknownTypes(files.values())) files.set(`peers/${name}.d.ts`, types);
+  for (const [name, types] of buildTypeStubs(files.values())) files.set(`peers/${name}.d.ts`, types);
   return files;
 };
 
-/** Returns a stub declaration file for each such package, with the names imported from it. */
-const unknownTypes = (texts) => {
-  const all = [...texts].join('\n');
+/** Returns a stub declaration file for each of `stubbedPackages`, with the names imported from it. */
+const buildTypeStubs = (texts) => {
+  const allDeclarations = [...texts].join('\n');
   return stubbedPackages.map((target) => {
     const name = target.replace('/', '-');
-    const lists = [...all.matchAll(new RegExp(`import (?:type )?{([^}]*)} from '[^']*peers/${name}\\.js'`, 'g'))];
+    const importLists = [
+      ...allDeclarations.matchAll(new RegExp(`import (?:type )?{([^}]*)} from '[^']*peers/${name}\\.js'`, 'g')),
+    ];
     const names = new Set(
-      lists.flatMap(([, list]) => list.split(',').map((typeName) => typeName.replace(/^\s*(?:type )?/, '').trim())),
+      importLists.flatMap(([, list]) =>
+        list.split(',').map((typeName) => typeName.replace(/^\s*(?:type )?/, '').trim()),
+      ),
     );
     return [name, `${[...names].map((typeName) => `export type ${typeName} = any;`).join('\n')}\nexport {};\n`];
   });

@@ -54,7 +54,10 @@ export const createApplicationBus = ({ bus, clock }: NodeWorld, getNode: () => S
   });
 };
 
-/** The NATS permissions deny other names. This check explains why, and also applies in a simulation. */
+/**
+ * Rejects an RPC method name that is neither built in nor has the application prefix. The NATS permissions would deny
+ * it too, but without an explanation, and not in a simulation.
+ */
 const checkVerbName = (verb: string): void => {
   if (!Object.hasOwn(verbs, verb) && !verb.startsWith(applicationVerbPrefix))
     throw new BusNameError('verb', verb, `a name that starts with '${applicationVerbPrefix}' on a cluster node`);

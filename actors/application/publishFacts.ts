@@ -1,4 +1,8 @@
-/** Derives the public `nodeFacts` from a node's internal facts, which can then change without breaking applications. */
+/**
+ * Derives the public `nodeFacts` from a node's internal facts, which can then change without breaking applications.
+ *
+ * A fact is a retained value that is shared within one node. `facts.state` publishes it, and `facts.hear` subscribes.
+ */
 import { startPolling } from '../../bus/polling.ts';
 import { type Asker, askVerb } from '../../bus/requester.ts';
 import { toHex } from '../../protocol/bytes.ts';
@@ -37,7 +41,10 @@ const findOwnPseudonym = (node: PublishingNode, epoch: number, home: string | nu
   return keys && toHex(keys.pseudonym);
 };
 
-/** A device does not gossip, so it copies the revocations as an offline verifier does. A validator copies its own. */
+/**
+ * Polls the revoked token IDs and publishes them as a fact. A validator reads its own list. A device takes no part in
+ * gossip, so it fetches the list from the validators. Returns a function that stops the polling.
+ */
 const publishRevocations = ({ askOwn, bus, clock, config, facts, identity, log }: PublishingNode): (() => void) => {
   const source: Asker = identity.role === 'validator' ? { ask: (_to, verb, request) => askOwn(verb, request) } : bus;
   const replica = new VerifierStateReplica({

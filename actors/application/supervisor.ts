@@ -16,7 +16,10 @@ import type { NodeChildren } from './api.ts';
 
 const applicationSupervisorName = 'app';
 
-/** The names of the built-in children. All are reserved on every node, because some are added while it is running. */
+/**
+ * The names of a node's built-in children, which an application must not use. Every name is reserved on every node,
+ * because some children are added only after the node has started.
+ */
 export const builtInNames: ReadonlySet<string> = new Set([
   applicationSupervisorName,
   ...['membership', 'presence', 'server', 'nats-server'],
@@ -53,6 +56,6 @@ export const defineApplication = (
       'children',
       `must not use the built-in name '${reservedName}'`,
     );
-  // A child can still end this supervisor with the remedy `escalate`. It then stays down until an operator starts it.
+  // If a child escalates its failure, this supervisor stops and stays down until an operator starts it again.
   return supervisor({ ...definition, [retriesFirstStartKey]: true }, { failures: [{ remedy: 'stop' }] });
 };

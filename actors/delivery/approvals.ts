@@ -1,4 +1,7 @@
-/** Verifies the signatures with which administrators approve the keys of clients. */
+/**
+ * Verifies approvals. An approval is an administrator's signed statement that a public key belongs to a client, which
+ * is a person or application that can hold secret shares.
+ */
 import { fromBase64, fromUtf8, toBase64 } from '../../protocol/bytes.ts';
 import { ed25519Verify } from '../../protocol/crypto.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
@@ -29,7 +32,7 @@ export class ApprovalVerifier {
     return toBase64(this.#challenge);
   }
 
-  /** The current generation of administrators. Each handover starts a new one. */
+  /** The current administrator generation, a number that increases whenever the administrator is replaced. */
   get generation(): number {
     return this.#world.facts.get(membersFact)?.adminProof?.generation ?? 0;
   }
@@ -46,7 +49,7 @@ export class ApprovalVerifier {
     previousKey: Uint8Array,
   ): KeyApproval {
     const { identity, random } = this.#world;
-    const { generation = 0, peerId } = this.#authorization(admin_proof);
+    const { generation = 0, peerId } = this.#requireValidAdminProof(admin_proof);
     const challenge = this.#challenge;
     const signedBytes = approvalBytes(identity.cluster, clientId, publicKey, previousKey, challenge);
     if (
@@ -77,7 +80,7 @@ export class ApprovalVerifier {
   }
 
   /** Returns the administrator's authorisation: the one in the membership, or a later one signed by the system key. */
-  #authorization(proof: unknown): AdminProof {
+  #requireValidAdminProof(proof: unknown): AdminProof {
     const { config, facts, identity } = this.#world;
     const membershipProof = facts.get(membersFact)?.adminProof;
     const adminProof = proof === undefined ? membershipProof : verifyAdminProof(proof, { systemKey: config.systemKey });

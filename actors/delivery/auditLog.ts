@@ -8,7 +8,9 @@ import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import type { Tables } from '../../storage/store.ts';
 import { runCommand } from './storage/commands.ts';
 
-/** In a stored event, `did` is the action, `who` is the user or holder who took it, and `more` has the details. */
+/**
+ * An audit event to record. `did` is the action, `who` is the user or holder who took it, and `more` has the details.
+ */
 type NewEvent = Pick<DeliveryEvent, 'did'> & { readonly [F in keyof DeliveryEvent]?: DeliveryEvent[F] | undefined };
 
 /**
@@ -19,8 +21,8 @@ export const recordEvent = (
   { now, tables }: { readonly now: () => number; readonly tables: Tables },
   event: NewEvent,
 ): void => {
-  const { backup_id = '', client_id = '', did, more = '', who = 'unknown' } = event;
-  runCommand(tables, 'event.add', now(), did, client_id, backup_id, who, more.slice(0, eventDetailCharsMax));
+  const { backup_id = '', client_id = '', did: action, more: details = '', who: user = 'unknown' } = event;
+  runCommand(tables, 'event.add', now(), action, client_id, backup_id, user, details.slice(0, eventDetailCharsMax));
 };
 
 const eventDetailCharsMax = 1_000;
@@ -33,9 +35,23 @@ export const listEvents = (
   const sql = `SELECT at, did, client_id, backup_id, who, more FROM event
     WHERE (at, did, client_id, backup_id) > (?, ?, ?, ?) AND ? IN ('', client_id) AND ? IN ('', backup_id)
     ORDER BY at, did, client_id, backup_id LIMIT ?`;
-  const { at = 0, did = '', client_id: client = '', backup_id: backup = '' } = after ?? {};
+  const {
+    at: afterMs = 0,
+    did: afterAction = '',
+    client_id: afterClientId = '',
+    backup_id: afterBackupId = '',
+  } = after ?? {};
   const events = tables
-    .rows(sql, at, did, client, backup, client_id, backup_id, Math.min(limit, deliveriesListedMax))
+    .rows(
+      sql,
+      afterMs,
+      afterAction,
+      afterClientId,
+      afterBackupId,
+      client_id,
+      backup_id,
+      Math.min(limit, deliveriesListedMax),
+    )
     .map(
       ([at, did, client_id, backup_id, who, more]) => ({ at, did, client_id, backup_id, who, more }) as DeliveryEvent,
     );
@@ -46,12 +62,12 @@ export const listEvents = (
  * Maximum number of events retained (less than 100 MB in total). Holders generate many events automatically, so their
  * events have a separate limit and cannot displace those of operators.
  */
-const retention = { holders: 200_000, operators: 100_000 };
+const retentionLimits = { holders: 200_000, operators: 100_000 };
 
 /** Deletes the oldest events that exceed the limits. */
 export const trimEvents = async (
   { tables }: { readonly tables: Tables },
-  { holders, operators }: typeof retention = retention,
+  { holders, operators }: typeof retentionLimits = retentionLimits,
 ): Promise<void> => {
   const findCutoffMs = (sql: string, count: number): number => Number(tables.row(sql, count)?.[0] ?? 0);
   const holderEventsSql = 'SELECT at FROM event WHERE who = client_id ORDER BY at DESC LIMIT 1 OFFSET ?';

@@ -1,9 +1,10 @@
 /**
- * The client registry of a delivery server: who may hold shares, with which key, and who has been removed.
+ * The client registry of a delivery server: who may hold secret shares, with which key, and who has been removed. A
+ * client that has received a share is called a holder.
  *
  * An administrator signs which key a holder has. The signature covers a challenge from the server, so it cannot be
- * replayed and does not depend on clocks. Trade-off: operators can still register new names, and secrets that operators
- * share can go to those names.
+ * replayed and does not depend on clocks. Trade-off: operators can still register new clients without that signature,
+ * and give them shares of the operators' own secrets.
  *
  * An administrator handover invalidates everything that the former administrator signed. A signature asserts "this is
  * Bob's key", and that cannot be checked afterwards. Holders therefore keep their shares, but get no new ones until
@@ -34,7 +35,7 @@ export const registerClient = async (
   request: VerbRequest<'delivery.register'>,
 ): Promise<VerbReply<'delivery.register'>> => {
   const { curve, records, tables, world } = server;
-  const { client_id: clientId, approval, by } = request;
+  const { client_id: clientId, approval, by: operator } = request;
   const publicKey = fromBase64(request.public_key);
   // The key agreement throws if the key is not a point on the curve.
   curve.agree(new Uint8Array(32).fill(1), publicKey);
@@ -58,11 +59,11 @@ export const registerClient = async (
   if (isSameKey && (signedKey === undefined || isConfirmed)) return { client_id: clientId };
   const keyAction = isSameKey ? 'key confirmed' : 'key replaced';
   const action = existingClient === undefined ? 'registered' : keyAction;
-  // Each transaction fails one batch of deliveries, and the last one also stores the key.
-  for (let isDone: boolean | undefined = false; !isDone; ) {
+  // Each transaction marks one batch of unconfirmed deliveries as failed, and the last one also stores the key.
+  for (;;) {
     const failedDeliveries: Delivery[] = [];
-    isDone = await tables.write(() => {
-      if (!isUnchanged(records.client(clientId), existingClient)) return undefined;
+    const outcome = await tables.write(() => {
+      if (!isUnchanged(records.client(clientId), existingClient)) return 'conflict';
       const keyOwner = records.findOtherClientWithKey(publicKey, clientId);
       if (keyOwner !== undefined)
         throw new DeliveryError(
@@ -72,32 +73,35 @@ export const registerClient = async (
             other: keyOwner,
           },
         );
-      const unconfirmedDeliveries = isSameKey ? [] : records.list({ clientId, status: 'DELIVERED' }, failBatchSize);
+      const unconfirmedDeliveries = isSameKey
+        ? []
+        : records.list({ clientId, status: 'DELIVERED' }, failuresPerTransactionMax);
       const reason = 'the client has another key now';
       failedDeliveries.push(
         ...unconfirmedDeliveries.map((delivery) =>
           transitionDelivery(server, delivery, { type: 'share.rejected', reason }),
         ),
       );
-      if (unconfirmedDeliveries.length === failBatchSize) return false;
+      if (unconfirmedDeliveries.length === failuresPerTransactionMax) return 'unfinished';
       records.putClient({ clientId, publicKey, isApproved: signedKey !== undefined }, server.now());
       if (signedKey !== undefined) records.putSignedKey(signedKey);
       recordEvent(server, {
         did: action,
         client_id: clientId,
-        who: by,
+        who: operator,
         more: signedKey === undefined ? '' : `signed by ${signedKey.admin}`,
       });
-      return true;
+      return 'stored';
     });
     for (const delivery of failedDeliveries) reportDelivery(server, delivery);
     // Another request has registered this client in the meantime, so start again.
-    if (isDone === undefined) return registerClient(server, request);
+    if (outcome === 'conflict') return registerClient(server, request);
+    if (outcome === 'stored') break;
   }
   const loggedAction = { registered: 'new client', 'key confirmed': 'key approved', 'key replaced': action }[action];
   world.log.info('audit', {
     verb: 'delivery.register',
-    by,
+    by: operator,
     about: clientId,
     did: loggedAction,
     admin: signedKey?.admin,
@@ -114,13 +118,13 @@ export const registerClient = async (
 /** Lists the active backups for which a client has a delivery with the given status. */
 const listClientBackups = (server: ServerContext, clientId: string, status: 'CONFIRMED' | 'FAILED'): string[] =>
   server.records
-    .list({ clientId, status }, -1)
+    .list({ clientId, status })
     .map(({ backupId }) => backupId)
     .filter((backupId) => retirementReason(server, backupId) === undefined);
 
 /**
- * Throws unless the client's key may be replaced. An administrator can claim a name that an operator registered without
- * `--replace`, as long as no share has been created for that name.
+ * Throws unless the client's key may be replaced, which requires an administrator's signature and `--replace`. The flag
+ * is not needed if the old key was never approved and has no deliveries.
  */
 const assertReplaceable = (
   { records }: ServerContext,
@@ -152,14 +156,14 @@ const isUnchanged = (
     equalBytes(currentClient.publicKey, existingClient.publicKey));
 
 /** Maximum number of deliveries marked as failed in one transaction. The limit keeps the node responsive. */
-const failBatchSize = 200;
+const failuresPerTransactionMax = 200;
 
 // ── Removing and listing clients ──
 
-/** @throws DeliveryError */
+/** Removes a client and cancels its unfinished deliveries. The reply lists the affected secrets. */
 export const removeClient = async (
   server: ServerContext,
-  { by, client_id: clientId }: VerbRequest<'delivery.remove'>,
+  { by: operator, client_id: clientId }: VerbRequest<'delivery.remove'>,
 ): Promise<VerbReply<'delivery.remove'>> => {
   const { now, records, tables } = server;
   const reply = await tables.write(() => {
@@ -167,21 +171,27 @@ export const removeClient = async (
       throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${clientId}'`);
     const reason = 'the client was removed';
     for (const status of ['PENDING', 'DELIVERED'] as const)
-      for (const delivery of records.list({ clientId, status }, -1))
+      for (const delivery of records.list({ clientId, status }))
         transitionDelivery(server, delivery, { type: 'delivery.cancelled', reason });
     if (!records.wasRemoved(clientId)) records.removeClient(clientId, now());
-    recordEvent(server, { did: 'removed', client_id: clientId, who: by });
+    recordEvent(server, { did: 'removed', client_id: clientId, who: operator });
     // Cancel any outstanding proof requests to this client.
     runCommand(tables, 'proof.unask', clientId);
-    const held = listClientBackups(server, clientId, 'CONFIRMED');
-    const waiting = listClientBackups(server, clientId, 'FAILED');
-    return { client_id: clientId, held, waiting, ...records.displayNames([...held, ...waiting]) };
+    const heldBackupIds = listClientBackups(server, clientId, 'CONFIRMED');
+    const undelivered = listClientBackups(server, clientId, 'FAILED');
+    return {
+      client_id: clientId,
+      held: heldBackupIds,
+      waiting: undelivered,
+      ...records.displayNames([...heldBackupIds, ...undelivered]),
+    };
   });
   // A resharing may have been waiting only for this client.
   await advanceReshares(server);
   return reply;
 };
 
+/** Decodes a `client` row: an empty key marks a removed client, and a negative registration time an unapproved key. */
 const toHolderState = (
   keyLength: number,
   registeredAt: number,
@@ -211,12 +221,12 @@ export const listHolders = (
   const holders = tables
     .rows(holdersSql, now() - overdueMs, after)
     .map(([name, registeredAt, keyLength, admin, generation, ...counts]): Holder => {
-      const [held = 0, waiting = 0, overdue = 0, seenAt] = counts.map(Number);
+      const [heldBackupIds = 0, undelivered = 0, overdue = 0, seenAt] = counts.map(Number);
       return {
         client_id: String(name),
         since: Math.abs(Number(registeredAt)),
-        held,
-        waiting,
+        held: heldBackupIds,
+        waiting: undelivered,
         overdue,
         ...toHolderState(Number(keyLength), Number(registeredAt), Number(generation) < approvals.generation),
         ...(typeof admin === 'string' ? { admin } : {}),

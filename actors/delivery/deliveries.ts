@@ -18,8 +18,11 @@ import type { DeliveryPrimary } from './storage/primary.ts';
 
 const maintenanceIntervalMs = 60_000;
 /** Store key of the flag that is set once this node has served a delivery. */
-const usedKey = 'delivery.used';
-/** A drain survives a crash of this actor. It is not stored, because it ends with the node restart that it prepares. */
+const deliveryUsedStoreKey = 'delivery.used';
+/**
+ * Whether an operator has drained this node. The flag is kept in the node's memory, so it survives a crash of this
+ * actor but not a restart of the node, which ends the drain.
+ */
 const isDrained = memo('delivery.drained', () => false);
 
 type Machine = typeof deliveriesMachine;
@@ -38,7 +41,7 @@ const loadedServices = new WeakMap<NodeActorWorld, LoadedService>();
 const loadService = async (world: NodeActorWorld): Promise<LoadedService> => {
   const service = await import('./service.ts');
   const onUsed = (): void => {
-    if (world.store.get(usedKey) !== true) world.store.put(usedKey, true);
+    if (world.store.get(deliveryUsedStoreKey) !== true) world.store.put(deliveryUsedStoreKey, true);
     world.self.send({ type: 'delivery.used' });
   };
   const lock = new ReadWriteLock();
@@ -60,7 +63,7 @@ export const deliveries = defineNodeActor({
   input: (world) => ({ maintenanceIntervalMs, wasDrained: isDrained.of(world) }),
   effects: (world) => ({
     checkForStoredShares: () => {
-      if (world.store.get(usedKey) === true) world.self.send({ type: 'delivery.used' });
+      if (world.store.get(deliveryUsedStoreKey) === true) world.self.send({ type: 'delivery.used' });
     },
     maintenance: async () => {
       const { primary, service, lock } = await loadService(world);
@@ -74,7 +77,8 @@ export const deliveries = defineNodeActor({
     },
     handOver: async () => {
       isDrained.set(world, true);
-      // Every restart repeats the drain, so a crash here would loop. Without the service there is no lease to release.
+      // A load failure is only logged, because a restarted actor would repeat the drain and crash again. A service that
+      // never loaded holds no lease that would need releasing.
       const loadedService = await loadService(world).catch((error: unknown) => void logFailure(world, error));
       // The operator may have resumed this node while the service was loading.
       if (isDrained.of(world)) await loadedService?.primary.handOver();
@@ -87,7 +91,7 @@ export const deliveries = defineNodeActor({
       const { primary, lock } = await loadService(world);
       await lock.withReadLock(async () => {
         const server = await primary.context();
-        await server.keys.renew(server.now(), true);
+        await server.keys.rotateSigningKey(server.now());
         await server.keys.rotateDiskKey();
       });
     },

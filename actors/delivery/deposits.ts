@@ -1,6 +1,9 @@
 /**
  * Deposits: secrets that a client has split and encrypted (sealed) for their holders. The validators know only who gets
  * which share, and how to check that the holder has read it. Nothing in this file decrypts a share.
+ *
+ * A shared secret is called a backup. Its dealing is the result of the split: the shares, the commitments that verify
+ * them (`points`) and the encrypted secret (`sealed`). The manifest is the client's signed description of the dealing.
  */
 
 import { fromBase64, fromUtf8, toBase64, utf8 } from '../../protocol/bytes.ts';
@@ -23,7 +26,9 @@ import type { Delivery } from './storage/records.ts';
 export interface SealMetadata {
   /** The key for which the share was sealed. */
   readonly publicKey: Uint8Array;
+  /** The digest against which the holder's confirmation proof is checked. */
   readonly digest: Uint8Array;
+  /** Proves to the holder which system key the secret's owner trusts. It is sent as `system_key_proof`. */
   readonly origin: Uint8Array;
 }
 
@@ -48,6 +53,7 @@ export const putSealMetadata = (
 interface DealingOrigin {
   /** The manifest exactly as it was signed. It is empty if a validator split the secret itself. */
   readonly manifest: string;
+  /** The user who shared the secret. */
   readonly by: string | undefined;
 }
 
@@ -55,7 +61,7 @@ interface DealingOrigin {
 export const storeDealing = (
   server: ServerContext,
   dealing: Omit<Dealt, 'shares'>,
-  { by, manifest }: DealingOrigin,
+  { by: operator, manifest }: DealingOrigin,
 ): void => {
   const { now, records, tables } = server;
   const { backupId, deliveries, points, sealed, threshold } = dealing;
@@ -67,7 +73,7 @@ export const storeDealing = (
   runCommand(tables, 'dealing.add', backupId, points, sealed);
   runCommand(tables, 'manifest.add', backupId, manifest);
   const names = deliveries.map(({ clientId }) => clientId).join(', ');
-  recordEvent(server, { did: 'shared', backup_id: backupId, who: by, more: `any ${threshold} of ${names}` });
+  recordEvent(server, { did: 'shared', backup_id: backupId, who: operator, more: `any ${threshold} of ${names}` });
 };
 
 /** Reports a new secret to the log and metrics. Call it after the transaction has committed. */
@@ -83,7 +89,9 @@ export const reportSecretShared = (
   world.log.info('backup_shared', { backupId, threshold, clients: clients.join(' ') });
 };
 
-/** @throws DeliveryError */
+/**
+ * Returns the public data of a shared secret and of any resharing in progress. Throws `BACKUP_UNKNOWN` for an unknown ID.
+ */
 export const handleSecretRequest = (
   { records, tables }: ServerContext,
   { backup_id: backupId }: VerbRequest<'delivery.secret'>,
@@ -112,17 +120,20 @@ const manifestIndex = -1;
 /** An incomplete upload is deleted if no further part arrives for this long. */
 const uploadTimeoutMs = 3_600_000;
 
-/** @throws DeliveryError */
+/**
+ * Stores one part of an upload, and replies with the number of shares that are still missing. The last part creates the
+ * deliveries.
+ */
 export const handleDeposit = async (
   server: ServerContext,
-  { backup_id: backupId, by, from, manifest, shares }: VerbRequest<'delivery.deposit'>,
+  { backup_id: backupId, by: operator, from: firstIndex, manifest, shares }: VerbRequest<'delivery.deposit'>,
 ): Promise<VerbReply<'delivery.deposit'>> => {
   const { records, tables, world } = server;
   const receivedShares = shares.map((share) => fromBase64(share));
   const receivedManifest = manifest === undefined ? undefined : JSON.stringify(manifest);
   const verifiedManifest =
     receivedManifest === undefined ? undefined : verifyManifest(server, backupId, receivedManifest);
-  const { missing, completedManifest } = await tables.write(() => {
+  const { missing: missingCount, completedManifest } = await tables.write(() => {
     // The secret is already complete, so the client must have missed the reply to its last part.
     if (records.hasBackup(backupId)) return { missing: 0, completedManifest: undefined };
     const uploadedParts = new Map(readUploadedParts(tables, backupId));
@@ -131,31 +142,31 @@ export const handleDeposit = async (
       throw new DeliveryError('WRONG_STATE', 'the first part of this secret is missing; send all parts again');
     const { document } = verifiedManifest ?? verifyManifest(server, backupId, manifestText);
     checkRecipients(server, document);
-    const parts: [number, Uint8Array][] = receivedShares.map((share, index) => [from + index, share]);
+    const parts: [number, Uint8Array][] = receivedShares.map((share, index) => [firstIndex + index, share]);
     for (const [index, share] of parts) {
       if (!equalBytes(sha256(share), fromBase64(document.shares[index]?.seal ?? '')))
         throw new ShareError('shares', `share ${index + 1} does not match the signed manifest`);
       uploadedParts.set(index, share);
     }
-    const missing = document.shares.filter((_, index) => !uploadedParts.has(index)).length;
-    if (missing === 0)
+    const missingCount = document.shares.filter((_, index) => !uploadedParts.has(index)).length;
+    if (missingCount === 0)
       return {
-        missing,
-        completedManifest: completeDeposit(server, document, { by, manifest: manifestText }, uploadedParts),
+        missing: missingCount,
+        completedManifest: completeDeposit(server, document, { by: operator, manifest: manifestText }, uploadedParts),
       };
     const rows = receivedManifest === undefined ? parts : [[manifestIndex, utf8(receivedManifest)] as const, ...parts];
     for (const row of rows) runCommand(tables, 'arriving.put', backupId, ...row, server.now());
-    return { missing, completedManifest: undefined };
+    return { missing: missingCount, completedManifest: undefined };
   });
-  if (completedManifest === undefined) return { missing };
+  if (completedManifest === undefined) return { missing: missingCount };
   reportSecretShared(
     server,
     backupId,
     completedManifest.threshold,
     completedManifest.shares.map(({ client_id }) => client_id),
   );
-  world.log.info('audit', { verb: 'delivery.deposit', by, about: backupId, did: 'new backup' });
-  return { missing };
+  world.log.info('audit', { verb: 'delivery.deposit', by: operator, about: backupId, did: 'new backup' });
+  return { missing: missingCount };
 };
 
 const verifyManifest = ({ world }: ServerContext, backupId: string, text: string): VerifiedDocument<Manifest> => {
@@ -175,7 +186,7 @@ const checkRecipients = (server: ServerContext, { admin_proof, shares, threshold
   const names = shares.map(({ client_id }) => client_id);
   if (threshold > names.length)
     throw new ShareError('threshold', `expected at most ${names.length} (the number of shares), got ${threshold}`);
-  validateRecipients(server, names, admin_proof !== undefined || requiresSealing(server));
+  validateRecipients(server, names, { requireApproval: admin_proof !== undefined || requiresSealing(server) });
   const mismatchedShare = shares.find(
     ({ client_id, public_key }) =>
       !equalBytes(server.records.client(client_id)?.publicKey ?? emptyBytes, fromBase64(public_key)),
@@ -265,15 +276,20 @@ export const reseal = async (
 };
 
 /** During a restore, keeps the shares that were resealed for a holder whose key was replaced after the backup. */
-export const preserveResealedShares = ({ tables }: ServerContext, draft: Tables): void => {
+export const preserveResealedShares = ({ tables }: ServerContext, restoredTables: Tables): void => {
   const sql = `SELECT public_key, digest, origin, encrypted_share, sealed_at, sealing.delivery_id
     FROM sealing JOIN delivery USING (delivery_id) WHERE encrypted_share IS NOT NULL`;
   for (const row of tables.rows(sql)) {
     const [publicKey = null, digest = null, origin = null, share = null, sealedAt = null, id = null] = row;
-    const metadata = readSealMetadata(draft, String(id));
+    const metadata = readSealMetadata(restoredTables, String(id));
     if (metadata === undefined || equalBytes(metadata.publicKey, publicKey as Uint8Array)) continue;
-    runCommand(draft, 'sealing.put', id, publicKey, digest, origin);
-    draft.change('UPDATE delivery SET encrypted_share = ?, sealed_at = ? WHERE delivery_id = ?', share, sealedAt, id);
+    runCommand(restoredTables, 'sealing.put', id, publicKey, digest, origin);
+    restoredTables.change(
+      'UPDATE delivery SET encrypted_share = ?, sealed_at = ? WHERE delivery_id = ?',
+      share,
+      sealedAt,
+      id,
+    );
   }
 };
 
@@ -293,6 +309,7 @@ export const readSealedShare = ({ tables }: ServerContext, delivery: Delivery, p
   return { encryptedShare: delivery.encryptedShare, sealedAt: delivery.sealedAt ?? 0, proof: null };
 };
 
+/** Returns the reply fields that tell the holder of a client-sealed share which system key to trust. */
 export const systemKeyFields = ({ tables, world }: ServerContext, { deliveryId }: Pick<Delivery, 'deliveryId'>) => {
   const metadata = readSealMetadata(tables, deliveryId);
   return metadata === undefined

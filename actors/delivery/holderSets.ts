@@ -14,6 +14,7 @@ import type { ServerContext } from './serverContext.ts';
 interface ReshareRequest {
   readonly backupId: string;
   readonly threshold: number;
+  /** The names of the new holders. */
   readonly to: readonly string[];
   readonly secret: ResharableSecret;
   /** The resharing that is already in progress, if any. */
@@ -34,22 +35,26 @@ export const verifyHolderSet = (
   throw new DeliveryError('APPROVAL_NEEDED', 'the current administrator must sign the list of new holders');
 };
 
-/** Applies the same checks that the holders will apply. */
+/**
+ * Checks that a signed holder set matches the request and the registered keys. The holders make the same checks, so a
+ * mismatch would stall the resharing.
+ */
 export const checkHolderSet = (
   { records }: ServerContext,
   holderSet: SignedHolderSet,
   request: ReshareRequest,
 ): void => {
-  const { backupId, secret, activeReshare, threshold, to } = request;
-  const matches =
+  const { backupId, secret, activeReshare, threshold, to: newHolders } = request;
+  const matchesRequest =
     holderSet.backup_id === backupId &&
     holderSet.threshold === threshold &&
     (activeReshare === undefined ||
       (activeReshare.nextId === null && activeReshare.reshareId === holderSet.reshare_id)) &&
     equalBytes(fromBase64(holderSet.points), secret.points) &&
     equalBytes(fromBase64(holderSet.sealed), sha256(secret.sealed)) &&
-    holderSet.to.map(({ client_id }) => client_id).join(' ') === to.join(' ');
-  if (!matches) throw new DeliveryError('WRONG_STATE', 'the resharing has changed since it was signed; try again');
+    holderSet.to.map(({ client_id }) => client_id).join(' ') === newHolders.join(' ');
+  if (!matchesRequest)
+    throw new DeliveryError('WRONG_STATE', 'the resharing has changed since it was signed; try again');
   const mismatchedHolder = holderSet.to.find(
     ({ client_id, public_key }) =>
       !equalBytes(records.client(client_id)?.publicKey ?? new Uint8Array(), fromBase64(public_key)),

@@ -1,7 +1,8 @@
 /**
- * The two keys of a delivery server. The disk key encrypts stored data. Each validator decrypts it with its `kex.key`,
- * and it is replaced when a validator leaves. The signing key signs replies and is rotated monthly. The member key
- * signs the signing key, so clients need to know only the member key.
+ * The two keys of a delivery server. The disk key encrypts stored data. Each validator decrypts the disk key with its
+ * key-exchange key (`kex.key`), and the disk key is replaced when a validator leaves. The signing key signs replies and
+ * is rotated monthly. The validator's long-term member key certifies the signing key, so clients need to know only the
+ * member key.
  */
 import { concatBytes, fromHex, fromUtf8, toHex, utf8 } from '../../protocol/bytes.ts';
 import { aesGcmOpen, aesGcmSeal, createAgreer, createSigner, hkdfSha256 } from '../../protocol/crypto.ts';
@@ -27,7 +28,7 @@ export class ServerKeys {
   #diskKey: Uint8Array;
   /** The previous disk key, while some data is still encrypted with it. */
   #previousDiskKey: Uint8Array | undefined;
-  /** Whether this node's deliveries are lost and no operator has resolved that yet. */
+  /** Whether the delivery database was lost, and no operator has restored a backup or accepted the loss yet. */
   readonly isLost: boolean;
   #signingKey: ServerKey | undefined;
   #signingKeySinceMs = 0;
@@ -43,17 +44,17 @@ export class ServerKeys {
 
   /** Loads the keys, or creates them if there are none. */
   static async open(world: KeyWorld, tables: Tables, now: number): Promise<ServerKeys> {
-    const { diskKey, isFormer } = await findDiskKey(world, tables);
+    const { diskKey, usedFormerKexKey } = await findDiskKey(world, tables);
     const keys = new ServerKeys(world, tables, diskKey);
     keys.#loadSigningKey(now);
-    if (isFormer) await keys.rotateDiskKey([ownKeyExchange(world).publicKey]);
+    if (usedFormerKexKey) await keys.rotateDiskKey([ownKeyExchange(world).publicKey]);
     await keys.renew(now);
     return keys;
   }
 
   /**
-   * Shares the disk key with these validators, so that each can become the primary. A validator that has left still
-   * knows the key, so it is replaced in that case.
+   * Shares the disk key with these validators, so that each can become the primary. If a validator has left since the
+   * last call, the key is rotated instead, because that validator still knows it.
    */
   async shareDiskKey(validators: readonly Pick<Member, 'kexKey'>[]): Promise<void> {
     const kexKeyByEntry = new Map(validators.map(({ kexKey }) => [sealedDiskKeyEntry(kexKey), kexKey]));
@@ -122,15 +123,10 @@ export class ServerKeys {
         if (newCiphertext !== undefined) runCommand(this.#tables, 'serverKey.keep', newCiphertext, publicKey ?? null);
       }
     });
-    for (let after: number | undefined = 0; after !== undefined; )
-      after = await this.#tables.write((): number | undefined => {
-        const shares = records.storedShares(after);
-        for (const { number, deliveryId, ciphertext } of shares) {
-          const newCiphertext = reencrypt(ciphertext, deliveryId);
-          if (newCiphertext !== undefined) records.updateStoredShare(number, newCiphertext);
-        }
-        return shares.at(-1)?.number;
-      });
+    await records.rewriteStoredShares(({ number, deliveryId, ciphertext }) => {
+      const newCiphertext = reencrypt(ciphertext, deliveryId);
+      if (newCiphertext !== undefined) records.updateStoredShare(number, newCiphertext);
+    });
     if (reencryptedCount > 0) return;
     await this.#tables.write(() => runCommand(this.#tables, 'meta.remove', previousDiskKeyEntry));
     this.#previousDiskKey = undefined;
@@ -182,7 +178,9 @@ export class ServerKeys {
     backup: Tables,
     extraKeys: readonly Agreer[],
   ): ((ciphertext: Uint8Array, location: string) => Uint8Array) | undefined {
-    const candidates = [ownKeyExchange(this.#world), ...extraKeys].map((agreer) => () => unsealDiskKey(backup, agreer));
+    const candidates = [ownKeyExchange(this.#world), ...extraKeys].map(
+      (exchangeKey) => () => unsealDiskKey(backup, exchangeKey),
+    );
     const key = firstWorkingKey(backup, [() => this.#diskKey, ...candidates]);
     return key && ((ciphertext, location) => decrypt(key, ciphertext, location));
   }
@@ -192,12 +190,16 @@ export class ServerKeys {
     return this.#signingKey;
   }
 
-  /** Rotates the signing key if it has reached the end of its lifetime, or unconditionally if `isForced` is set. */
-  async renew(now: number, isForced = false): Promise<boolean> {
-    if (!isForced && this.#signingKey !== undefined && now < this.#signingKeySinceMs + signingKeyLifetimeMs)
-      return false;
+  /** Rotates the signing key if there is none or it has reached the end of its lifetime. Returns whether it did. */
+  async renew(now: number): Promise<boolean> {
+    const isDue = this.#signingKey === undefined || now >= this.#signingKeySinceMs + signingKeyLifetimeMs;
+    if (isDue) await this.rotateSigningKey(now);
+    return isDue;
+  }
+
+  async rotateSigningKey(now: number): Promise<void> {
     const seed = this.#world.random.bytes(32);
-    const untilMs = now + signingKeyLifetimeMs + overlapMs;
+    const untilMs = now + signingKeyLifetimeMs + signingKeyOverlapMs;
     const key = this.#createSigningKey(seed, untilMs);
     const ciphertext = this.encrypt(seed, 'server_key');
     await this.#tables.write(() => {
@@ -206,16 +208,15 @@ export class ServerKeys {
     });
     this.#signingKey = key;
     this.#signingKeySinceMs = now;
-    return true;
   }
 
   #loadSigningKey(now: number): void {
     const sql = 'SELECT seed, since, until FROM server_key WHERE until > ? ORDER BY since DESC LIMIT 1';
     const [row] = this.#tables.rows(sql, now);
     if (row === undefined) return;
-    const [ciphertext, since, until] = row as unknown as readonly [Uint8Array, number, number];
-    this.#signingKey = this.#createSigningKey(this.decrypt(ciphertext, 'server_key'), until);
-    this.#signingKeySinceMs = since;
+    const [ciphertext, sinceMs, untilMs] = row as unknown as readonly [Uint8Array, number, number];
+    this.#signingKey = this.#createSigningKey(this.decrypt(ciphertext, 'server_key'), untilMs);
+    this.#signingKeySinceMs = sinceMs;
   }
 
   #createSigningKey(seed: Uint8Array, untilMs: number): ServerKey {
@@ -241,7 +242,7 @@ interface ServerKey extends Pick<KeySigner, 'publicKey' | 'signAside'> {
 const signingKeyLifetimeMs: number = 30 * dayMs;
 
 /** Replies signed with a rotated key stay valid for this long, because they may still be in transit. */
-const overlapMs: number = dayMs;
+const signingKeyOverlapMs: number = dayMs;
 
 const nonceBytes = 12;
 
@@ -257,6 +258,7 @@ const canDecrypt = (key: Uint8Array, ciphertext: Uint8Array, location: string): 
     decrypt(key, ciphertext, location);
     return true;
   } catch {
+    // Authentication failed, so the data was encrypted with another key or is corrupt.
     return false;
   }
 };
@@ -285,10 +287,10 @@ const firstWorkingKey = (
   return undefined;
 };
 
-/** Finds the disk key. `isFormer` is true if only one of this validator's previous `kex.key` files decrypts it. */
+/** Finds the disk key. `usedFormerKexKey` is true if only one of this validator's previous `kex.key` files decrypts it. */
 const findDiskKey = async (world: KeyWorld, tables: Tables) => {
   if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
-  const unsealWith = (agreer: Agreer) => () => unsealDiskKey(tables, agreer);
+  const unsealWith = (exchangeKey: Agreer) => () => unsealDiskKey(tables, exchangeKey);
   const keyFromOwnSecret = firstWorkingKey(tables, [unsealWith(ownKeyExchange(world))]);
   const diskKey = keyFromOwnSecret ?? firstWorkingKey(tables, (await readKeyFiles(world.backups)).map(unsealWith));
   if (diskKey === undefined && isDiskKeyShared(tables))
@@ -301,8 +303,8 @@ const findDiskKey = async (world: KeyWorld, tables: Tables) => {
       'KEY_MISMATCH',
       `${deliveryTablesName}.sqlite was encrypted for another kex.key; copy that key file into backups/`,
     );
-  if (world.store.get(hasKeyMarker) !== true) world.store.put(hasKeyMarker, true);
-  return { diskKey, isFormer: keyFromOwnSecret === undefined };
+  if (world.store.get(hasDiskKeyStoreKey) !== true) world.store.put(hasDiskKeyStoreKey, true);
+  return { diskKey, usedFormerKexKey: keyFromOwnSecret === undefined };
 };
 
 /** Reads the `*.key` files next to the backups, which are keys of other validators or previous keys of this one. */
@@ -317,10 +319,13 @@ export const readKeyFiles = async (backups: Backups | undefined): Promise<readon
 };
 
 const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Tables): Promise<void> => {
-  // Only the public half of this key is stored, so only this node's `kex.key` can compute the disk key.
+  // The first disk key is derived from an X25519 exchange between this ephemeral key and the node's `kex.key`. The
+  // ephemeral private key is discarded, so only this node can repeat the derivation.
   const { publicKey } = createAgreer(random.bytes(32));
+  // A marker in the store or an existing backup shows that this node had a database before, which must have been lost.
   const isLost =
-    store.get(hasKeyMarker) === true || backups?.names().some((name) => name.startsWith(deliveryTablesName)) === true;
+    store.get(hasDiskKeyStoreKey) === true ||
+    backups?.names().some((name) => name.startsWith(deliveryTablesName)) === true;
   await tables.write(() => {
     runCommand(tables, 'meta.diskKey', publicKey);
     if (isLost) runCommand(tables, 'meta.add', dataLostEntry, emptyBytes);
@@ -334,8 +339,8 @@ const createDiskKey = async ({ backups, random, store }: KeyWorld, tables: Table
 const unsealDiskKey = (tables: Tables, { publicKey, agree }: Agreer): Uint8Array | undefined => {
   const sealedKey = readMeta(tables, sealedDiskKeyEntry(publicKey));
   if (sealedKey !== undefined) return openSealed(sealedKey, { publicKey, agree }, { info: diskKeyContext });
-  const peer = isDiskKeyShared(tables) ? undefined : readMeta(tables, 'disk_key');
-  return peer && hkdfSha256(agree(peer), peer, diskKeyContext, 32);
+  const ephemeralPublicKey = isDiskKeyShared(tables) ? undefined : readMeta(tables, 'disk_key');
+  return ephemeralPublicKey && hkdfSha256(agree(ephemeralPublicKey), ephemeralPublicKey, diskKeyContext, 32);
 };
 
 const isDiskKeyShared = (tables: Tables): boolean =>
@@ -360,6 +365,6 @@ const previousDiskKeyEntry = 'former_disk_key';
 const sealedDiskKeyEntry = (kexKey: Uint8Array): string => `${sealedDiskKeyPrefix}${toHex(kexKey)}`;
 
 /** Store key of the flag that is set once this node has created or received a disk key. */
-const hasKeyMarker = 'delivery.kept';
+const hasDiskKeyStoreKey = 'delivery.kept';
 /** The meta entry that marks tables created in place of lost ones. */
 const dataLostEntry = 'lost';

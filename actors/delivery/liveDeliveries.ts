@@ -148,7 +148,7 @@ export class LiveDeliveries {
     const parent = this.#runningSupervisor();
     if (parent === undefined) return;
     const id = system.idOf(name);
-    // The listener is dropped together with the child.
+    // Replays the stored events after every start of the actor. Removing the actor also removes this listener.
     system.notices.hear(id, ({ type }) => {
       if (type === 'started') this.#send(id, this.#entries.get(name)?.events ?? []);
     });

@@ -1,6 +1,7 @@
 /**
- * Proofs of possession: checks that holders can still read the shares they have confirmed. The server keeps no share,
- * only the proof that confirmed it (docs/wire.md). A holder that is asked again recomputes the proof from its file.
+ * Proofs of possession: checks that holders can still read the shares they have confirmed. The server does not keep a
+ * confirmed share, only the data to verify its proof (docs/wire.md). On request, a holder recomputes the proof from its
+ * share file.
  *
  * A delivery is confirmed by a proof that the share was read, not by a mere acknowledgement. The server then deletes
  * its copy, so a holder that lied or failed would otherwise be noticed only when the secret is needed. Trade-off: the
@@ -15,7 +16,7 @@ import type { ServerContext } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
 import { type Delivery, overdueCondition, toDeliveryRecord } from './storage/records.ts';
 
-/** A proof is overdue after this long, which allows for a two-week holiday. */
+/** A proof request is overdue after this long without a reply, which allows for a holder's two-week holiday. */
 export const overdueMs: number = 14 * 86_400_000;
 
 /**
@@ -24,7 +25,7 @@ export const overdueMs: number = 14 * 86_400_000;
  */
 export const requestProofs = async (
   server: ServerContext,
-  { backup_id: backupId = '', by }: VerbRequest<'delivery.verify'>,
+  { backup_id: backupId = '', by: operator }: VerbRequest<'delivery.verify'>,
 ): Promise<VerbReply<'delivery.verify'>> => {
   const { now, records, tables } = server;
   if (backupId !== '' && !records.hasBackup(backupId))
@@ -35,7 +36,7 @@ export const requestProofs = async (
     Number(tables.row(`SELECT count(*) FROM delivery WHERE ${statusCondition} AND ${isActiveSql}`, backupId)?.[0]);
   await tables.write(() => {
     runCommand(tables, 'proof.ask', now(), backupId);
-    recordEvent(server, { did: 'proofs asked', backup_id: backupId, who: by });
+    recordEvent(server, { did: 'proofs asked', backup_id: backupId, who: operator });
   });
   return { asked: countDeliveries("status = 'CONFIRMED'"), waiting: countDeliveries("status <> 'CONFIRMED'") };
 };

@@ -1,6 +1,6 @@
 /**
- * A readers-writer lock. Requests run concurrently, but a restore or a log replacement runs exclusively, because it
- * would undo their changes.
+ * A readers-writer lock. Delivery requests take the read lock and run concurrently. Restoring a backup or replacing the
+ * replicated log takes the write lock, because it would undo the changes of concurrent requests.
  */
 export class ReadWriteLock {
   readonly #readers = new Set<Promise<unknown>>();

@@ -2,6 +2,10 @@
  * Verifiable secret resharing: creates new shares of a secret for a different set of holders. The old holders split
  * their own shares. The server verifies what they send and stores it until each new holder has fetched its parts,
  * without ever seeing the secret. The old backup is retired when all new holders have confirmed their shares.
+ *
+ * A shared secret is called a backup. An old holder's contribution consists of one sealed part (sub-share) for each new
+ * holder, and the commitments (`points`) that verify those parts. It may include `marks`, the MACs that tell the new
+ * holders which system key to trust. `place` is the index of a share, and `circle` is the signed list of new holders.
  */
 
 import { concatBytes, fromBase64 } from '../../protocol/bytes.ts';
@@ -62,23 +66,30 @@ export const retirementReason = ({ tables }: ServerContext, backupId: string): s
 
 // ── Operator requests ──
 
-/** @throws DeliveryError, ShareError */
+/** Starts or cancels a resharing, or only reports its progress if the request specifies no new holders. */
 export const handleReshare = async (
   server: ServerContext,
-  { backup_id: backupId, by, cancel = false, circle: holderSet, threshold, to }: VerbRequest<'delivery.reshare'>,
+  {
+    backup_id: backupId,
+    by: operator,
+    cancel = false,
+    circle: holderSet,
+    threshold,
+    to: newHolders,
+  }: VerbRequest<'delivery.reshare'>,
 ): Promise<VerbReply<'delivery.reshare'>> => {
   if (!server.records.hasBackup(backupId)) throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backupId}`);
-  if (cancel) return cancelReshare(server, backupId, by);
-  if (threshold !== undefined && to !== undefined)
-    await beginReshare(server, backupId, { by, circle: holderSet, threshold, to });
-  else if (threshold !== undefined || to !== undefined)
+  if (cancel) return cancelReshare(server, backupId, operator);
+  if (threshold !== undefined && newHolders !== undefined)
+    await beginReshare(server, backupId, { by: operator, circle: holderSet, threshold, to: newHolders });
+  else if (threshold !== undefined || newHolders !== undefined)
     throw new ShareError('threshold', 'both a new threshold and a list of new holders are required');
   return readReshareProgress(server, backupId);
 };
 
 const readReshareProgress = ({ tables }: ServerContext, backupId: string): VerbReply<'delivery.reshare'> => {
   const [resharing] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
-  const identity = { backup_id: backupId };
+  const idField = { backup_id: backupId };
   if (resharing === undefined) {
     const row = tables.row('SELECT next_id FROM retired WHERE backup_id = ?', backupId);
     if (row === undefined)
@@ -87,9 +98,9 @@ const readReshareProgress = ({ tables }: ServerContext, backupId: string): VerbR
         `no resharing of backup ${backupId} is in progress; start one with --threshold and --to`,
       );
     return row[0] === null
-      ? { ...identity, state: 'cancelled' }
+      ? { ...idField, state: 'cancelled' }
       : {
-          ...identity,
+          ...idField,
           state: 'replaced',
           next_backup_id: String(row[0]),
           ...listUnprovenHolders(tables, String(row[0])),
@@ -99,15 +110,15 @@ const readReshareProgress = ({ tables }: ServerContext, backupId: string): VerbR
     'SELECT client_id, sealed IS NULL FROM part WHERE reshare_id = ? ORDER BY rowid',
     resharing.reshareId,
   );
-  const namesWithStatus = (isRefused: number): string[] =>
-    contributions.filter(([, refused]) => refused === isRefused).map(([name]) => String(name));
+  const acceptedNames = contributions.filter(([, isRefused]) => !isRefused).map(([name]) => String(name));
+  const refusedNames = contributions.filter(([, isRefused]) => isRefused).map(([name]) => String(name));
   return {
-    ...identity,
+    ...idField,
     threshold: resharing.threshold,
     to: [...resharing.clients],
     needed: readThreshold(tables, backupId),
-    taken: namesWithStatus(0),
-    refused: namesWithStatus(1),
+    taken: acceptedNames,
+    refused: refusedNames,
     from: listEligibleHolders(tables, backupId),
     ...(resharing.nextId === null
       ? { state: 'splitting' }
@@ -123,7 +134,7 @@ const listUnprovenHolders = (tables: Tables, nextId: string): { unproven?: strin
   return unproven.length === 0 ? {} : { unproven };
 };
 
-/** Lists the holders that can contribute. */
+/** Lists the holders that can contribute to a resharing: those that confirmed their share and were not removed. */
 const listEligibleHolders = (tables: Tables, backupId: string): string[] =>
   tables
     .rows(
@@ -146,13 +157,16 @@ interface ReshareParams {
 const beginReshare = async (
   server: ServerContext,
   backupId: string,
-  { by, circle: holderSet, threshold, to }: ReshareParams,
+  { by: operator, circle: holderSet, threshold, to: newHolders }: ReshareParams,
 ): Promise<void> => {
   const { tables } = server;
-  if (threshold > to.length)
-    throw new ShareError('threshold', `expected ${sharesMin} to ${to.length} (the number of shares), got ${threshold}`);
+  if (threshold > newHolders.length)
+    throw new ShareError(
+      'threshold',
+      `expected ${sharesMin} to ${newHolders.length} (the number of shares), got ${threshold}`,
+    );
   // The new holders need keys signed by an administrator. Otherwise an operator could add themselves as a holder.
-  validateRecipients(server, to, true);
+  validateRecipients(server, newHolders, { requireApproval: true });
   const signedHolderSet = holderSet === undefined ? undefined : verifyHolderSet(server, holderSet);
   const reshareId = signedHolderSet?.document.reshare_id ?? newId(server);
   await tables.write(() => {
@@ -164,17 +178,23 @@ const beginReshare = async (
         'WRONG_STATE',
         `backup ${backupId} was made by an earlier version, whose shares cannot be split; recover the secret with 'isochron delivery combine', and share it again with 'isochron delivery create'`,
       );
-    const clients = to.join(' ');
+    const clients = newHolders.join(' ');
     const [activeReshare] = queryReshares(tables, 'WHERE backup_id = ?', backupId);
     if (signedHolderSet !== undefined)
-      checkHolderSet(server, signedHolderSet.document, { backupId, secret: dealing, threshold, to, activeReshare });
+      checkHolderSet(server, signedHolderSet.document, {
+        backupId,
+        secret: dealing,
+        threshold,
+        to: newHolders,
+        activeReshare,
+      });
     if (activeReshare === undefined) {
       runCommand(tables, 'reshare.begin', backupId, reshareId, threshold, clients);
       recordEvent(server, {
         did: 'new shares begun',
         backup_id: backupId,
-        who: by,
-        more: `any ${threshold} of ${to.join(', ')}`,
+        who: operator,
+        more: `any ${threshold} of ${newHolders.join(', ')}`,
       });
     } else if (activeReshare.threshold !== threshold || activeReshare.clients.join(' ') !== clients)
       throw new DeliveryError(
@@ -193,7 +213,7 @@ export const readDealing = (tables: Tables, backupId: string): ResharableSecret 
 const cancelReshare = async (
   server: ServerContext,
   backupId: string,
-  by: string | undefined,
+  operator: string | undefined,
 ): Promise<VerbReply<'delivery.reshare'>> => {
   const nextId = await server.tables.write(() => {
     const [resharing] = queryReshares(server.tables, 'WHERE backup_id = ?', backupId);
@@ -201,7 +221,7 @@ const cancelReshare = async (
       throw new DeliveryError('WRONG_STATE', `no resharing of backup ${backupId} is in progress`);
     endReshare(server, resharing);
     if (resharing.nextId !== null) retireBackup(server, resharing.nextId, null);
-    recordEvent(server, { did: 'new shares given up', backup_id: backupId, who: by });
+    recordEvent(server, { did: 'new shares given up', backup_id: backupId, who: operator });
     return resharing.nextId;
   });
   return { backup_id: backupId, state: 'cancelled', ...(nextId === null ? {} : { next_backup_id: nextId }) };
@@ -224,7 +244,8 @@ const retireBackup = ({ now, tables }: ServerContext, backupId: string, nextId: 
 // ── Contributions from the old holders ──
 
 /**
- * Sends a holder the list of new holders instead of a share.
+ * Builds the invitation to contribute to a resharing, which lists the new holders. It has the form of a delivery,
+ * because the holder fetches it like a share. Returns undefined if there is no such resharing.
  * @throws DeliveryError if this holder's contribution is not needed
  */
 export const inviteHolder = (
@@ -235,7 +256,7 @@ export const inviteHolder = (
   const { curve, now, records, tables, world } = server;
   const [resharing] = queryReshares(tables, 'WHERE reshare_id = ?', reshareId);
   if (resharing === undefined) return undefined;
-  const { heldDelivery, points } = contributorShare(server, client, resharing);
+  const { heldDelivery, points } = requireContributorShare(server, client, resharing);
   const signedHolderSet = readHolderSet(tables, 'reshare_id', reshareId);
   const holderSet = {
     ...(signedHolderSet === undefined ? {} : { signed: signedHolderSet }),
@@ -263,7 +284,7 @@ export const inviteHolder = (
  * Returns the share that a holder can split.
  * @throws DeliveryError
  */
-const contributorShare = (
+const requireContributorShare = (
   { records, tables }: ServerContext,
   { clientId }: RegisteredClient,
   { backupId, nextId }: Reshare,
@@ -289,22 +310,22 @@ export const contribute = async (server: ServerContext, request: Contribution): 
     return activeReshare;
   };
   const resharing = requireReshare();
-  const { heldDelivery, points: commitments } = contributorShare(server, client, resharing);
+  const { heldDelivery, points: commitments } = requireContributorShare(server, client, resharing);
   if (parts.length !== resharing.clients.length)
     throw new DeliveryError(
       'WRONG_STATE',
       'these parts are for a different set of holders; request the list of holders again',
     );
   const isValid = areValidCommitments(points, resharing.threshold, commitmentAt(commitments, heldDelivery.share));
-  const marks = fromBase64(request.marks ?? '');
+  const systemKeyMacs = fromBase64(request.marks ?? '');
   await tables.write(() => {
     // Check again inside the transaction, because the resharing may have advanced in the meantime.
-    contributorShare(server, client, requireReshare());
+    requireContributorShare(server, client, requireReshare());
     // The first valid contribution wins, because a holder that missed the reply may send another one.
     const sealed = isValid ? concatBytes(...parts) : null;
     runCommand(tables, 'part.put', reshareId, heldDelivery.share, client.clientId, points, sealed);
-    if (marks.length === parts.length * systemKeyMacBytes)
-      runCommand(tables, 'mark.put', reshareId, heldDelivery.share, marks);
+    if (systemKeyMacs.length === parts.length * systemKeyMacBytes)
+      runCommand(tables, 'mark.put', reshareId, heldDelivery.share, systemKeyMacs);
     const { clientId } = client;
     recordEvent(server, {
       did: isValid ? 'contributed' : 'refused',
@@ -319,10 +340,10 @@ export const contribute = async (server: ServerContext, request: Contribution): 
       'PROOF_INVALID',
       `the contribution from '${client.clientId}' was not derived from its share`,
     );
-  const taken = Number(tables.row('SELECT count(sealed) FROM part WHERE reshare_id = ?', reshareId)?.[0]);
-  const needed = readThreshold(tables, resharing.backupId);
+  const acceptedCount = Number(tables.row('SELECT count(sealed) FROM part WHERE reshare_id = ?', reshareId)?.[0]);
+  const requiredCount = readThreshold(tables, resharing.backupId);
   await advanceReshares(server);
-  return { taken, needed };
+  return { taken: acceptedCount, needed: requiredCount };
 };
 
 // ── Progress ──
@@ -345,27 +366,29 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
   const points = await sumCommitments(server, resharing, parts);
   if (points === undefined) return;
   const newSecret: ResharableSecret = { points, sealed: dealing.sealed };
-  const total = resharing.clients.length;
+  const shareCount = resharing.clients.length;
   const holderSet = readHolderSet(tables, 'reshare_id', resharing.reshareId);
-  const marks = new Map(
+  const systemKeyMacs = new Map(
     tables
       .rows('SELECT place, marks FROM mark WHERE reshare_id = ?', resharing.reshareId)
       .map(([place, bytes]) => [Number(place), bytes as Uint8Array]),
   );
-  const backupId = resharedBackupId(resharing.threshold, total, newSecret);
+  const backupId = resharedBackupId(resharing.threshold, shareCount, newSecret);
   const newDeliveries = resharing.clients.map((clientId, index) => {
     const deliveryId = newId(server);
     const header = {
       reshare_id: resharing.reshareId,
       backup_id: resharing.backupId,
-      total,
+      total: shareCount,
       index: index + 1,
       sealed: dealing.sealed,
     };
     const signatureFields = holderSet === undefined ? {} : { circle: holderSet, system_key: world.config.systemKey };
     const holderParts = parts.map(({ sealed, ...part }) => {
-      const mark = marks.get(part.place)?.subarray(index * systemKeyMacBytes, (index + 1) * systemKeyMacBytes);
-      return { ...part, sealed: partAt(sealed, index), ...(mark && { mark }) };
+      const systemKeyMac = systemKeyMacs
+        .get(part.place)
+        ?.subarray(index * systemKeyMacBytes, (index + 1) * systemKeyMacBytes);
+      return { ...part, sealed: partAt(sealed, index), ...(systemKeyMac && { mark: systemKeyMac }) };
     });
     return {
       deliveryId,
@@ -377,7 +400,7 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
   });
   const isStored = await tables.write(() => {
     if (queryReshares(tables, 'WHERE reshare_id = ?', resharing.reshareId)[0]?.nextId !== null) return false;
-    records.addBackup(backupId, resharing.threshold, total, now());
+    records.addBackup(backupId, resharing.threshold, shareCount, now());
     for (const delivery of newDeliveries) records.add(delivery, now(), now() + stateTimeoutMs('PENDING'));
     runCommand(tables, 'dealing.add', backupId, newSecret.points, newSecret.sealed);
     runCommand(tables, 'reshare.deliver', backupId, resharing.reshareId);
@@ -388,7 +411,7 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
   });
   if (!isStored) return;
   startLiveDeliveries(server, { backupId });
-  world.metrics.count('delivery_steps_total', { status: 'PENDING' }, total);
+  world.metrics.count('delivery_steps_total', { status: 'PENDING' }, shareCount);
   world.log.info('backup_shared', {
     backupId,
     threshold: resharing.threshold,
@@ -406,10 +429,12 @@ const sumCommitments = async ({ tables, world }: ServerContext, resharing: Resha
   try {
     while (points.length < resharing.threshold) {
       points.push(combineCommitments(parts, points.length));
+      // Curve arithmetic is slow, so yield to other actors after each point.
       await delay(world.clock, 0);
     }
     return concatBytes(...points);
   } catch {
+    // The holders sent points that cannot be combined. The progress report lists their parts as refused.
     await tables.write(() => runCommand(tables, 'part.refuse', resharing.reshareId));
     return undefined;
   }
@@ -430,7 +455,7 @@ const partAt = (sealed: Uint8Array, index: number): Uint8Array =>
 
 const retireIfConfirmed = async (server: ServerContext, resharing: Reshare, nextId: string): Promise<void> => {
   const { tables, world } = server;
-  // Holders that were removed are not waited for.
+  // Counts the confirmed and the expected deliveries. A removed holder will never confirm, so it is not expected to.
   const sql = `SELECT count(*) FILTER (WHERE status = 'CONFIRMED'), count(*) FROM delivery
     WHERE backup_id = ? AND (status = 'CONFIRMED' OR client_id IN (SELECT client_id FROM client WHERE public_key <> x''))`;
   const isRetired = await tables.write(() => {

@@ -44,7 +44,7 @@ export interface ServerContext {
 
 export const newId = ({ world }: ServerContext): string => toHex(world.random.bytes(16));
 
-/** @throws StoreError */
+/** Loads the keys and builds the context on an open database. Throws a `StoreError` if the database fails. */
 export const openServerContext = async (world: NodeActorWorld, tables: Tables): Promise<ServerContext> => {
   const { clock, identity, log, metrics } = world;
   const now = (): number => Math.floor(clock.now());
@@ -70,12 +70,12 @@ export const requiresSealing = ({ world }: ServerContext): boolean =>
 
 /**
  * Validates a list of recipients, and returns those whose keys no administrator has signed.
- * @throws ShareError, DeliveryError if a name is repeated or unknown or, with `isStrict`, if any key is unsigned
+ * @throws ShareError, DeliveryError if a name is repeated or unknown or, with `requireApproval`, if any key is unsigned
  */
 export const validateRecipients = (
   server: ServerContext,
   recipients: readonly string[],
-  isStrict: boolean,
+  { requireApproval }: { readonly requireApproval: boolean },
 ): readonly string[] => {
   const duplicateName = recipients.find((name, index) => recipients.indexOf(name) < index);
   if (duplicateName !== undefined) throw new ShareError('to', `client '${duplicateName}' is listed twice`);
@@ -88,7 +88,7 @@ export const validateRecipients = (
   assertDistinctKeys(clients);
   for (const client of clients) if (client !== undefined) assertConfirmed(server, client);
   const unapprovedNames = recipients.filter((_, index) => clients[index]?.isApproved === false);
-  if (isStrict && unapprovedNames.length > 0) {
+  if (requireApproval && unapprovedNames.length > 0) {
     const names = unapprovedNames.join(', ');
     const reason = `no administrator has signed the key of ${names}; register them again on the machine that has keys/admin.nk`;
     throw new DeliveryError('APPROVAL_NEEDED', reason, { clients: unapprovedNames });
@@ -109,8 +109,8 @@ const assertDistinctKeys = (clients: readonly (RegisteredClient | undefined)[]):
 };
 
 /**
- * Checks whether this key was signed before an administrator handover. Such a key may belong to someone else, so it
- * must be verified again.
+ * Checks whether a client's key was approved by an administrator who has since been replaced. That administrator is no
+ * longer trusted, so the current one must approve the key again.
  */
 export const isSignedByFormerAdmin = (
   { approvals, records }: ServerContext,

@@ -51,7 +51,7 @@ export const handlers: {
   'delivery.retry': (server, request) => retryDelivery(server, request),
   'delivery.repair': repair,
   'delivery.restore': restoreDeliveries,
-  'delivery.profile': (server) => profile(server),
+  'delivery.profile': (server) => buildProfile(server),
 };
 
 export { openPrimary } from './storage/primary.ts';
@@ -83,13 +83,13 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
     { ...filter, proofRequestedBefore: overdueCutoff },
     Math.min(limit, deliveriesListedMax),
   );
-  const next = deliveries.length === limit ? deliveries.at(-1)?.number : undefined;
+  const nextCursor = deliveries.length === limit ? deliveries.at(-1)?.number : undefined;
   const page = {
     counts,
     overdue: countOverdue(server),
     deliveries: deliveries.map(toEntry),
     ...records.displayNames(deliveries.map(({ backupId }) => backupId)),
-    ...(next === undefined ? {} : { next }),
+    ...(nextCursor === undefined ? {} : { next: nextCursor }),
   };
   if (clientId === undefined) return page;
   const client = records.client(clientId);
@@ -102,32 +102,32 @@ const listLimitDefault = 100;
 /** @throws DeliveryError unless the delivery has failed */
 const retryDelivery = async (
   server: ServerContext,
-  { by, delivery_id: deliveryId }: VerbRequest<'delivery.retry'>,
+  { by: operator, delivery_id: deliveryId }: VerbRequest<'delivery.retry'>,
 ): Promise<DeliveryRecord> => {
   const retriedDelivery = await server.tables.write((): Delivery => {
     const delivery = server.records.delivery(deliveryId);
     if (delivery === undefined) throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery ${deliveryId}`);
-    recordEvent(server, { did: 'retried', backup_id: delivery.backupId, client_id: delivery.clientId, who: by });
+    recordEvent(server, { did: 'retried', backup_id: delivery.backupId, client_id: delivery.clientId, who: operator });
     return transitionDelivery(server, delivery, { type: 'retry.forced' });
   });
   reportDelivery(server, retriedDelivery);
   return toDeliveryRecord(retriedDelivery);
 };
 
-/** @throws DeliveryError */
-const nameBackup = async (server: ServerContext, { backup_id, by, name }: VerbRequest<'delivery.name'>) => {
+/** Sets the display name of a shared secret. Throws `BACKUP_UNKNOWN` for an unknown ID. */
+const nameBackup = async (server: ServerContext, { backup_id, by: operator, name }: VerbRequest<'delivery.name'>) => {
   const { records, tables } = server;
   if (!records.hasBackup(backup_id)) throw new DeliveryError('BACKUP_UNKNOWN', `there is no backup ${backup_id}`);
   await tables.write(() => {
     records.nameBackup(backup_id, name);
-    recordEvent(server, { did: 'named', backup_id, who: by, more: name });
+    recordEvent(server, { did: 'named', backup_id, who: operator, more: name });
   });
   return { backup_id };
 };
 
 // ── Profile ─────────────────────────────────────────────────────────────────
 
-const profile = ({ curve, records, tables, world }: ServerContext): VerbReply<'delivery.profile'> => {
+const buildProfile = ({ curve, records, tables, world }: ServerContext): VerbReply<'delivery.profile'> => {
   const pages = Number(tables.rows('PRAGMA page_count')[0]?.[0]);
   const pageBytes = Number(tables.rows('PRAGMA page_size')[0]?.[0]);
   const family = world.metrics.families().find(({ name }) => name === 'delivery_work_seconds');
@@ -162,7 +162,8 @@ export const runMaintenance = async (server: ServerContext): Promise<void> => {
   keys.checkLoss();
   if (await keys.renew(now())) world.log.info('delivery_key_replaced');
   await keys.finishDiskKeyRotation();
-  for (let expiredCount = expireBatchSize; expiredCount === expireBatchSize; ) expiredCount = await expireBatch(server);
+  let hasMoreExpired = true;
+  while (hasMoreExpired) hasMoreExpired = (await expireBatch(server)) === expireBatchSize;
   await server.tables.write(() => deleteAbandonedUploads(server));
   await advanceReshares(server);
   refreshLiveDeliveries(server);
@@ -190,7 +191,8 @@ const expireBatch = async (server: ServerContext): Promise<number> => {
     for (const delivery of expiredDeliveries) {
       const timer = timerOf(delivery.status);
       if (timer !== undefined) failedDeliveries.push(transitionDelivery(server, delivery, timer.event));
-      // Release 0.2 deleted the delivery at this point. It is now retained, because it records who holds a share.
+      // A finished delivery still has the expiry at which 0.2 would have deleted it. Keep it: it records who holds a
+      // share.
       else records.extendExpiry(delivery, now() + stateTimeoutMs(delivery.status));
     }
     return expiredDeliveries.length;

@@ -1,6 +1,7 @@
 /**
  * The transfer of a share to its holder: the client requests the share and then proves that it has read it. Shares are
- * sealed for their holders before they are stored. Shares stored by 0.2 and 0.3 are sealed when they are sent.
+ * sealed (encrypted) for their holders before they are stored. Shares stored by 0.2 and 0.3 are sealed when they are
+ * sent. A shared secret is called a backup.
  */
 import { fromBase64, toBase64 } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -49,27 +50,33 @@ import { type Delivery, type RegisteredClient, toDeliveryRecord } from './storag
  */
 export const createBackup = async (
   server: ServerContext,
-  { threshold, to, secret, approved = false, by }: VerbRequest<'delivery.create'>,
+  {
+    threshold,
+    to: holderNames,
+    secret,
+    approved: requireApproval = false,
+    by: operator,
+  }: VerbRequest<'delivery.create'>,
 ): Promise<VerbReply<'delivery.create'>> => {
   const { now, records, tables, world } = server;
   if (requiresSealing(server)) {
     const reason = 'this cluster accepts only client-sealed secrets (onlySealedSecrets); use a newer client';
     throw new DeliveryError('APPROVAL_NEEDED', reason);
   }
-  const unapproved = validateRecipients(server, to, approved);
-  const recipients = to.flatMap((name) => records.client(name) ?? []);
+  const unapprovedNames = validateRecipients(server, holderNames, { requireApproval });
+  const recipients = holderNames.flatMap((name) => records.client(name) ?? []);
   const plaintext = decryptSecret(server, fromBase64(secret));
   const random = (length: number): Uint8Array => world.random.bytes(length);
   const options = { systemKey: world.config.systemKey, now: now(), random };
   const dealing = await dealSecret(plaintext, threshold, recipients, options).finally(() => plaintext.fill(0));
   const { backupId, deliveries } = dealing;
-  await tables.write(() => storeDealing(server, dealing, { by, manifest: '' }));
-  world.log.info('audit', { verb: 'delivery.create', by, about: backupId, did: 'new backup' });
-  reportSecretShared(server, backupId, threshold, to);
+  await tables.write(() => storeDealing(server, dealing, { by: operator, manifest: '' }));
+  world.log.info('audit', { verb: 'delivery.create', by: operator, about: backupId, did: 'new backup' });
+  reportSecretShared(server, backupId, threshold, holderNames);
   return {
     backup_id: backupId,
     deliveries: deliveries.map(({ clientId, deliveryId }) => ({ client_id: clientId, delivery_id: deliveryId })),
-    ...(unapproved.length === 0 ? {} : { unapproved: [...unapproved] }),
+    ...(unapprovedNames.length === 0 ? {} : { unapproved: [...unapprovedNames] }),
   };
 };
 
@@ -82,7 +89,7 @@ const decryptSecret = ({ world }: ServerContext, ciphertext: Uint8Array): Uint8A
 
 // ── Sending a share ──
 
-/** @throws DeliveryError */
+/** Authenticates a client's request and replies with its sealed share. Throws a `DeliveryError` if it is refused. */
 export const sendShare = async (server: ServerContext, request: ShareRequest): Promise<ShareReply> => {
   const publicKey = fromBase64(request.client_public_key);
   const verifySignature = (): RegisteredClient =>
@@ -133,19 +140,19 @@ export const sendShares = async (server: ServerContext, request: BatchRequest): 
   const verifySignature = (): RegisteredClient =>
     server.signers.check('batch', request, [publicKey, ...request.backup_ids], publicKey);
   const client = authenticate(server, verifySignature, publicKey, request.backup_ids[0] ?? '');
-  let bytes = 0;
+  let replyBytesSoFar = 0;
   const sendNext = (backupId: string): ReturnType<typeof sealAndSign> => {
-    if (bytes > batchBytesMax)
+    if (replyBytesSoFar > batchBytesMax)
       throw new DeliveryError('BATCH_FULL', 'the share did not fit in the reply; request it again');
     const transfer = sealAndSign(server, client, backupId, request.nonce);
-    bytes += transfer.delivery.encryptedShare?.length ?? 0;
+    replyBytesSoFar += transfer.delivery.encryptedShare?.length ?? 0;
     return transfer;
   };
   const results = await Promise.allSettled(
     request.backup_ids.map((backupId) => server.tables.write(() => sendNext(backupId))),
   );
   const shares: BatchReply['shares'] = [];
-  const refused: BatchReply['refused'] = [];
+  const refusals: BatchReply['refused'] = [];
   for (const [index, result] of results.entries()) {
     const backup_id = request.backup_ids[index] ?? '';
     if (result.status === 'fulfilled') {
@@ -153,10 +160,10 @@ export const sendShares = async (server: ServerContext, request: BatchRequest): 
       shares.push({ ...(await result.value.reply), backup_id });
     } else if (result.reason instanceof DeliveryError) {
       const { code, message } = result.reason;
-      refused.push({ backup_id, code, message });
+      refusals.push({ backup_id, code, message });
     } else throw result.reason;
   }
-  return { shares, refused };
+  return { shares, refused: refusals };
 };
 
 /**
@@ -263,7 +270,7 @@ const toShareContext = ({ deliveryId, clientId, backupId, share, sealedAt }: Del
 
 // ── Confirmations ──
 
-/** @throws DeliveryError */
+/** Checks a client's proof that it has read its share, and marks the delivery as confirmed or failed. */
 export const handleConfirmation = async (
   server: ServerContext,
   confirmation: Confirmation,
@@ -283,7 +290,7 @@ export const handleConfirmation = async (
       isEvidenceValid ??
       (sealMetadata === undefined ? isExpectedProof(storedDelivery, proof) : isValidProof(sealMetadata.digest, proof));
     if (isEvidenceValid === true) runCommand(server.tables, 'evidence.put', storedDelivery.number, server.now());
-    // The client lost the first reply, or was asked for a new proof.
+    // A repeated confirmation only refreshes the proof. The client lost the first reply, or was asked for a new proof.
     if (storedDelivery.status === 'CONFIRMED' && isProven) {
       recordProof(server, storedDelivery);
       return { delivery: storedDelivery, isNew: false };
@@ -326,14 +333,14 @@ const toConfirmationEvent = (isReceived: boolean, isProven: boolean, reason: str
   return { type: 'share.rejected', reason: 'the client sent a wrong proof' } as const;
 };
 
-/** @throws DeliveryError */
+/** Returns the status of one of the requesting client's deliveries. */
 export const handleStatusQuery = async (server: ServerContext, query: StatusQuery): Promise<DeliveryRecord> => {
   const client = server.signers.check('status', query, [query.delivery_id]);
   // Reading inside a write transaction ensures that the reply contains only durable data.
   return server.tables.write(() => toDeliveryRecord(requireClientDelivery(server, client, query.delivery_id)));
 };
 
-/** @throws DeliveryError */
+/** Returns a delivery. Throws `DELIVERY_UNKNOWN` unless it belongs to this client. */
 const requireClientDelivery = (
   { records }: ServerContext,
   { clientId }: RegisteredClient,

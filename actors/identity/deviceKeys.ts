@@ -50,8 +50,8 @@ class KeysDifferError extends IsochronError {
   }
 }
 
-const requireHomeValidator = ({ facts }: NodeActorWorld, home: string | null): Member => {
-  const validator = home === null ? undefined : facts.get(membersFact)?.byName(home);
+const requireHomeValidator = ({ facts }: NodeActorWorld, homeValidator: string | null): Member => {
+  const validator = homeValidator === null ? undefined : facts.get(membersFact)?.byName(homeValidator);
   if (validator === undefined)
     throw new IsochronError(
       'NO_HOME',
@@ -72,41 +72,44 @@ const findChannelBits = (world: NodeActorWorld, context: KeyContext, { channel, 
  * Derives the same keys as the home validator and compares them, if this node has the channel bits.
  * @throws KeysDifferError
  */
-const verifyKeys = (world: NodeActorWorld, home: Member, epoch: number, reply: KeyMaterialReply): void => {
-  if (reply.epoch !== epoch || reply.validator !== home.name || reply.deviceMac !== toHex(world.identity.mac))
-    throw new KeysDifferError(home.name, 'reply');
+const verifyKeys = (world: NodeActorWorld, homeValidator: Member, epoch: number, reply: KeyMaterialReply): void => {
+  if (reply.epoch !== epoch || reply.validator !== homeValidator.name || reply.deviceMac !== toHex(world.identity.mac))
+    throw new KeysDifferError(homeValidator.name, 'reply');
   const context = {
     domain: world.identity.cluster,
     epoch,
     nonce: fromHex(reply.nonce),
     counter: reply.counter,
     deviceMac: world.identity.mac,
-    validatorMac: home.mac,
+    validatorMac: homeValidator.mac,
     planDigest: fromHex(reply.planDigest),
   };
   const bits = findChannelBits(world, context, reply);
   if (bits === undefined) return;
   const { deriveKeys = deriveFeatureKeys } = world;
-  const keys = deriveKeys(linkSecret(world, home), bits, context);
-  if (toHex(keys.digest) !== reply.digest) throw new KeysDifferError(home.name, 'digest');
+  const keys = deriveKeys(linkSecret(world, homeValidator), bits, context);
+  if (toHex(keys.digest) !== reply.digest) throw new KeysDifferError(homeValidator.name, 'digest');
   const validatorKeys = unsealOwnKeys(world, reply.sealed);
   if (!equalBytes(validatorKeys.featureKey, keys.featureKey) || !equalBytes(validatorKeys.sessionKey, keys.sessionKey))
-    throw new KeysDifferError(home.name, 'sealed');
+    throw new KeysDifferError(homeValidator.name, 'sealed');
 };
 
-/** Stores the keys in a reply. Keys whose bits are missing are adopted too, because applications may be using them. */
-const adoptKeys = (world: NodeActorWorld, home: Member, epoch: number, reply: KeyMaterialReply): void => {
-  verifyKeys(world, home, epoch, reply);
+/**
+ * Verifies, caches and announces the keys in a reply. If this node lacks the channel bits to verify them, it adopts
+ * them anyway, because applications may already be using them.
+ */
+const adoptKeys = (world: NodeActorWorld, homeValidator: Member, epoch: number, reply: KeyMaterialReply): void => {
+  verifyKeys(world, homeValidator, epoch, reply);
   void announceKeys(world, cacheKeys(world, reply).keys);
 };
 
 /** Derives this device's keys for an epoch with the home validator, and returns the source of their channel bits. */
 export const deriveDeviceKeys = async (
   world: NodeActorWorld,
-  { epoch, home }: KeysInput,
+  { epoch, home: homeValidator }: KeysInput,
   signal: AbortSignal,
 ): Promise<ChannelName> => {
-  const validator = requireHomeValidator(world, home);
+  const validator = requireHomeValidator(world, homeValidator);
   const { bus, config, identity, random } = world;
   const nonce = toHex(random.bytes(nonceBytes));
   const request = { deviceMac: toHex(identity.mac), epoch, nonce, prefetch: true } as const;
@@ -122,12 +125,13 @@ export const deriveDeviceKeys = async (
  */
 const buildAgreementInput = (
   world: NodeActorWorld,
-  home: Member,
+  homeValidator: Member,
   epoch: number,
 ): AgreementParty & { readonly planDigest: Uint8Array } => {
   const config = world.facts.get(configFact);
   if (config === undefined || config === null) throw new NotConfiguredError();
-  // The leader is about to change the configuration, and a change between the two requests would waste the windows.
+  // Do not start if the leader is about to rotate the configuration. A rotation during the agreement would make it fail
+  // and use up its measurement windows.
   if (config.version < configVersionAt(epoch, world.config.parameters)) throw new AgreementError('CONFIG_DIFFERS');
   const { identity, random } = world;
   const terms = {
@@ -135,11 +139,11 @@ const buildAgreementInput = (
     epoch,
     nonce: random.bytes(nonceBytes),
     deviceMac: identity.mac,
-    validatorMac: home.mac,
+    validatorMac: homeValidator.mac,
     planDigest: config.digest,
   };
-  const windows = links.of(world).of(home.mac).unspent(epoch);
-  return { terms, config, windows, linkSecret: linkSecret(world, home), planDigest: config.digest };
+  const windows = links.of(world).of(homeValidator.mac).unspent(epoch);
+  return { terms, config, windows, linkSecret: linkSecret(world, homeValidator), planDigest: config.digest };
 };
 
 /**
@@ -151,9 +155,9 @@ export const agreeDeviceKeys = async (
   input: KeysInput,
   signal: AbortSignal,
 ): Promise<AgreementEntropy> => {
-  const home = requireHomeValidator(world, input.home);
+  const homeValidator = requireHomeValidator(world, input.home);
   const radioLinks = links.of(world);
-  const party = buildAgreementInput(world, home, input.epoch);
+  const party = buildAgreementInput(world, homeValidator, input.epoch);
   const { nonce, deviceMac, planDigest } = party.terms;
   const terms = {
     deviceMac: toHex(deviceMac),
@@ -166,24 +170,24 @@ export const agreeDeviceKeys = async (
 
   const offer = offerPlaces(party);
   const request = { ...terms, ...agreementToJson(offer) };
-  const answer = answerFromJson(await askVerb(world.bus, home.name, 'keys.agree', request, options));
+  const answer = answerFromJson(await askVerb(world.bus, homeValidator.name, 'keys.agree', request, options));
   const { sketch, bits } = sketchBits(party, offer, answer, (length) => world.random.bytes(length));
-  const estimate = radioLinks.of(home.mac).requireFresh(party.config, answer.usable);
+  const estimate = radioLinks.of(homeValidator.mac).requireFresh(party.config, answer.usable);
 
-  radioLinks.of(home.mac).spend(answer.windows);
+  radioLinks.of(homeValidator.mac).spend(answer.windows);
   radioLinks.cacheBits(terms.nonce, bits);
   try {
     const confirmation = await askVerb(
       world.bus,
-      home.name,
+      homeValidator.name,
       'keys.confirm',
       { ...terms, ...agreementToJson(sketch) },
       options,
     );
-    adoptKeys(world, home, input.epoch, confirmation);
+    adoptKeys(world, homeValidator, input.epoch, confirmation);
     return summariseEntropy(estimate, answer.windows.length, bits.count);
   } catch (error) {
-    // The home validator may have derived the keys even though its reply was lost.
+    // The home validator may have replaced the keys even though its reply was lost, so fetch its current keys.
     if (!signal.aborted) await deriveDeviceKeys(world, input, signal);
     throw error;
   }

@@ -3,10 +3,10 @@
  * derived from, and the enrolment time. Other validators compute their own secrets from the public key
  * (`sharedFleet.ts`).
  *
- * Format of the enrolled fleet. Where: entries `fleet.<shard>` and `fleetKeys.<shard>` of a store. What: the records of
- * up to 1,024 devices. The first entry holds each MAC and link secret. The second is `{of, keys}`, with each enrolment
- * time and public key, where `of` is the CRC-32 of the first entry. Version 0.1 did not write `fleetKeys`. If it is
- * missing or `of` does not match, the public keys are recovered from the secrets.
+ * Stored format: the entries `fleet.<shard>` and `fleetKeys.<shard>` hold the records of up to 1,024 devices. The first
+ * entry holds each MAC and link secret. The second is `{of, keys}`, with each enrolment time and public key, where `of`
+ * is the CRC-32 of the first entry. Version 0.1 did not write `fleetKeys`. If it is missing or `of` does not match, the
+ * public keys are recovered from the secrets. A slot is a record's index across all shards.
  */
 import { toHex } from '../../protocol/bytes.ts';
 import { memo } from '../../runtime/world/memory.ts';
@@ -15,7 +15,7 @@ import type { StoreValue } from '../../storage/store.ts';
 import type { NodeActorWorld } from '../world.ts';
 
 export interface EnrolledDevice {
-  /** 6 bytes. */
+  /** The device's 6-byte MAC address. */
   readonly mac: Uint8Array;
   /** The 32-byte X25519 shared secret with the device's key, or a provisioned secret. */
   readonly linkSecret: Uint8Array;
@@ -44,7 +44,7 @@ interface Fleet {
   readonly slots: Map<string, number>;
   /** Store entries that could not be read. */
   readonly corruptEntries: string[];
-  /** Cached buckets. Every change to the fleet clears the cache. */
+  /** The cached hash buckets with which validators compare their fleets. Every change to the fleet clears them. */
   buckets?: FleetBuckets | undefined;
 }
 
@@ -66,7 +66,7 @@ const fleet = memo('fleet', ({ store }: Pick<NodeActorWorld, 'store'>): Fleet =>
     const storedValue = store.get(key);
     const isIntact = storedValue instanceof Uint8Array && storedValue.length % recordBytes === 0;
     if (!isIntact) loadedFleet.corruptEntries.push(key);
-    // A store may return a Buffer, and `slice` of a Buffer does not copy.
+    // Copy into a plain array: a store may return a Buffer, whose `slice` would share memory instead of copying.
     const shard = isIntact ? new Uint8Array(storedValue) : new Uint8Array();
     loadedFleet.shards[index] = shard;
     loadedFleet.keys[index] = publicKeysForShard(shard, store.get(`${keysPrefix}${index}`));
@@ -93,8 +93,8 @@ export const corruptFleetEntries = (world: StoreWorld): readonly string[] => fle
 export const enrolledMacs = (world: StoreWorld): Iterable<string> => fleet.of(world).slots.keys();
 
 export const findEnrolled = (world: StoreWorld, mac: string): EnrolledDevice | undefined => {
-  const { slots: slotIndex } = fleet.of(world);
-  const slot = slotIndex.get(mac);
+  const { slots: slotsByMac } = fleet.of(world);
+  const slot = slotsByMac.get(mac);
   return slot === undefined ? undefined : readDevice(world, slot);
 };
 
@@ -119,14 +119,14 @@ const readDevice = (world: StoreWorld, slot: number): EnrolledDevice => {
  */
 export const enrol = (world: StoreWorld, devices: readonly EnrolledDevice[]): void => {
   const currentFleet = fleet.of(world);
-  const { shards, keys, slots: slotIndex } = currentFleet;
+  const { shards, keys, slots: slotsByMac } = currentFleet;
   const changedShards = new Map<number, { readonly shard: Uint8Array; readonly keys: Uint8Array }>();
   const newSlots = new Map<string, number>();
   let nextFreeSlot =
     shards.length === 0 ? 0 : (shards.length - 1) * devicesPerShard + (shards.at(-1)?.length ?? 0) / recordBytes;
   for (const device of devices) {
     const macHex = toHex(device.mac);
-    const slot = slotIndex.get(macHex) ?? newSlots.get(macHex) ?? nextFreeSlot++;
+    const slot = slotsByMac.get(macHex) ?? newSlots.get(macHex) ?? nextFreeSlot++;
     const { index, position } = locateSlot(slot);
     const oldShard = changedShards.get(index) ?? { shard: shards[index]?.slice(), keys: keys[index]?.slice() };
     const newShard = { shard: ensureCapacity(oldShard.shard, position), keys: ensureCapacity(oldShard.keys, position) };
@@ -146,7 +146,7 @@ export const enrol = (world: StoreWorld, devices: readonly EnrolledDevice[]): vo
     shards[index] = shard;
     keys[index] = publicKeys;
   }
-  for (const [macHex, slot] of newSlots) slotIndex.set(macHex, slot);
+  for (const [macHex, slot] of newSlots) slotsByMac.set(macHex, slot);
   currentFleet.buckets = undefined;
 };
 
@@ -168,9 +168,9 @@ const writeDeviceRecord = (
 
 const ensureCapacity = (shard: Uint8Array = new Uint8Array(), position: number): Uint8Array => {
   if (shard.length >= (position + 1) * recordBytes) return shard;
-  const grown = new Uint8Array((position + 1) * recordBytes);
-  grown.set(shard);
-  return grown;
+  const largerShard = new Uint8Array((position + 1) * recordBytes);
+  largerShard.set(shard);
+  return largerShard;
 };
 
 // ── Anti-entropy between validators ──
@@ -194,15 +194,15 @@ const getBuckets = (world: StoreWorld): FleetBuckets => {
 
 const computeBuckets = ({ keys, slots: slotsByMac, shards }: Fleet): FleetBuckets => {
   const sums = new Uint32Array(bucketCount);
-  const slotIndex = Array.from({ length: bucketCount }, (): number[] => []);
+  const slotsByBucket = Array.from({ length: bucketCount }, (): number[] => []);
   for (const slot of slotsByMac.values()) {
     const { index, position } = locateSlot(slot);
     const mac = recordMac(recordAt(shards[index], position));
     const bucket = crcOf(mac) % bucketCount;
     sums[bucket] = (sums[bucket] ?? 0) + crcOf(mac, recordAt(keys[index], position).subarray(macBytes));
-    slotIndex[bucket]?.push(slot);
+    slotsByBucket[bucket]?.push(slot);
   }
-  return { sums, slots: slotIndex };
+  return { sums, slots: slotsByBucket };
 };
 
 /** Returns a 4-byte checksum per bucket, or no bytes if no device is enrolled. */

@@ -1,4 +1,8 @@
-/** The keys that a validator has derived for one epoch, as the fixed-size binary records that `keyring.ts` stores. */
+/**
+ * The keys that a validator has derived for one epoch, as the fixed-size binary records that `keyring.ts` stores.
+ *
+ * Records are grouped into shards, each of which is one store entry. A slot is a record's index across all shards.
+ */
 import { concatBytes, u32Bytes } from '../../protocol/bytes.ts';
 import type { FeatureKeys } from '../../protocol/identity/featureKeys.ts';
 import type { ChannelName } from '../radio/links.ts';
@@ -9,11 +13,11 @@ export interface KeyMaterial extends Pick<FeatureKeys, 'featureKey' | 'sessionKe
   /** Both MACs are 6 bytes long. */
   readonly deviceMac: Uint8Array;
   readonly validatorMac: Uint8Array;
-  /** 16 bytes. */
+  /** The 16-byte random input of the derivation. */
   readonly nonce: Uint8Array;
-  /** How often keys were derived before for this device and epoch (Ci in docs/wire.md). */
+  /** Number of earlier key derivations for this device and epoch (the counter Ci in docs/wire.md). */
   readonly counter: number;
-  /** 12 bytes. */
+  /** The 12-byte identifier that stands in for the device's MAC while these keys are valid. */
   readonly pseudonym: Uint8Array;
   readonly channel: ChannelName;
   /** The 32-byte digest of the feature configuration that was current. */
@@ -107,12 +111,12 @@ export class EpochKeys {
   readonly epoch: number;
   readonly shards: Shard[] = [];
   /** Record indexes, keyed by MAC and by pseudonym in hex. */
-  readonly #byMac = new Map<string, number>();
-  readonly #byPseudonym = new Map<string, number>();
+  readonly #slotsByMac = new Map<string, number>();
+  readonly #slotsByPseudonym = new Map<string, number>();
   /** Record indexes of superseded keys by MAC, oldest first, for applications that still use them. */
-  readonly #superseded = new Map<string, readonly number[]>();
+  readonly #supersededSlots = new Map<string, readonly number[]>();
   /** Record indexes of the keys that an application may have received. */
-  readonly #inUse = new Set<number>();
+  readonly #slotsInUse = new Set<number>();
   /** The MACs of the devices whose nodes have fetched their keys, and so are past their first key agreement. */
   readonly prefetchedMacs = new Set<string>();
 
@@ -123,57 +127,58 @@ export class EpochKeys {
   /** Loads a shard from the store. */
   loadShard(index: number, storedShard: Uint8Array): void {
     while (this.shards.length <= index) this.shards.push(new Shard(storedShard.slice(0, headerBytes)));
-    // A store may return a Buffer, and `slice` of a Buffer does not copy.
+    // Copy into a plain array: a store may return a Buffer, whose `slice` would share memory instead of copying.
     const shard = new Shard(new Uint8Array(storedShard));
     this.shards[index] = shard;
     for (let position = 0; position < shard.count; position++) {
       const record = shard.record(position);
       const slot = index * devicesPerShard + position;
       this.#indexRecord(toHexFast(record.subarray(offsets.mac, offsets.derivations)), slot);
-      // Storing each use would cost a disk sync per request, so all keys from before a restart count as used.
-      this.#inUse.add(slot);
+      // Treat all loaded keys as in use. Whether an application received them is not stored, because that would cost a
+      // disk sync per request.
+      this.#slotsInUse.add(slot);
       if (record[offsets.channel] !== 0)
-        this.#byPseudonym.set(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)), slot);
+        this.#slotsByPseudonym.set(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)), slot);
     }
   }
 
   /** Returns how often keys were derived for a device in this epoch, which is the counter of its next keys. */
   derivationCount(mac: string): number {
-    return this.#derivationsAt(this.#byMac.get(mac));
+    return this.#derivationsAt(this.#slotsByMac.get(mac));
   }
 
   /** Whether an application may have received a device's current keys. */
   isInUse(mac: string): boolean {
-    const slot = this.#byMac.get(mac);
-    return slot !== undefined && this.#inUse.has(slot);
+    const slot = this.#slotsByMac.get(mac);
+    return slot !== undefined && this.#slotsInUse.has(slot);
   }
 
   markInUse(mac: string): void {
-    const slot = this.#byMac.get(mac);
-    if (slot !== undefined) this.#inUse.add(slot);
+    const slot = this.#slotsByMac.get(mac);
+    if (slot !== undefined) this.#slotsInUse.add(slot);
   }
 
   has(mac: string): boolean {
-    return (this.#record(this.#byMac.get(mac))?.[offsets.channel] ?? 0) !== 0;
+    return (this.#record(this.#slotsByMac.get(mac))?.[offsets.channel] ?? 0) !== 0;
   }
 
   /** Whether a device's keys are on disk. */
   isStored(mac: string): boolean {
-    const slot = this.#byMac.get(mac);
+    const slot = this.#slotsByMac.get(mac);
     return slot !== undefined && this.shards[Math.floor(slot / devicesPerShard)]?.isChanged === false;
   }
 
   findByDevice(mac: string): KeyMaterial | undefined {
-    return this.#read(this.#byMac.get(mac));
+    return this.#readKeys(this.#slotsByMac.get(mac));
   }
 
   findByPseudonym(pseudonym: string): KeyMaterial | undefined {
-    return this.#read(this.#byPseudonym.get(pseudonym));
+    return this.#readKeys(this.#slotsByPseudonym.get(pseudonym));
   }
 
   /** Returns a device's superseded and current keys. */
   listByDevice(mac: string): readonly KeyMaterial[] {
-    return this.#slotsOf(mac).flatMap((slot) => this.#read(slot) ?? []);
+    return this.#listDeviceSlots(mac).flatMap((slot) => this.#readKeys(slot) ?? []);
   }
 
   /**
@@ -186,7 +191,7 @@ export class EpochKeys {
     const record = shard?.record(slot % devicesPerShard);
     if (shard === undefined || record === undefined) return;
     if (record[offsets.channel] !== 0)
-      this.#byPseudonym.delete(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)));
+      this.#slotsByPseudonym.delete(toHexFast(record.subarray(offsets.pseudonym, offsets.planDigest)));
     record.set(keys.deviceMac, offsets.mac);
     record.set(u32Bytes(keys.counter + 1), offsets.derivations);
     record[offsets.channel] = channels.indexOf(keys.channel) + 1;
@@ -197,15 +202,15 @@ export class EpochKeys {
     record.set(keys.sessionKey, offsets.sessionKey);
     record.set(keys.digest, offsets.digest);
     shard.isChanged = true;
-    this.#inUse.delete(slot);
+    this.#slotsInUse.delete(slot);
     this.#indexRecord(mac, slot);
-    this.#byPseudonym.set(toHexFast(keys.pseudonym), slot);
+    this.#slotsByPseudonym.set(toHexFast(keys.pseudonym), slot);
   }
 
   /** Erases the keys but keeps their counters, so that no counter is reused. */
   erase(): void {
-    this.#byPseudonym.clear();
-    this.#inUse.clear();
+    this.#slotsByPseudonym.clear();
+    this.#slotsInUse.clear();
     for (const shard of this.shards) {
       for (let position = 0; position < shard.count; position++) shard.record(position).fill(0, offsets.channel);
       shard.isChanged = true;
@@ -217,27 +222,30 @@ export class EpochKeys {
     return record === undefined ? 0 : readU32(record, offsets.derivations);
   }
 
-  #slotsOf(mac: string): readonly number[] {
-    const currentSlot = this.#byMac.get(mac);
-    return currentSlot === undefined ? [] : [...(this.#superseded.get(mac) ?? []), currentSlot];
+  #listDeviceSlots(mac: string): readonly number[] {
+    const currentSlot = this.#slotsByMac.get(mac);
+    return currentSlot === undefined ? [] : [...(this.#supersededSlots.get(mac) ?? []), currentSlot];
   }
 
-  /** Adds a record to those of its device. Shards are loaded in any order, so the counter decides which is current. */
+  /**
+   * Indexes a record under its device. Records are loaded in any order, so the one with the highest derivation counter
+   * becomes the current one.
+   */
   #indexRecord(mac: string, slot: number): void {
-    if (!this.#byMac.has(mac)) {
-      this.#byMac.set(mac, slot);
+    if (!this.#slotsByMac.has(mac)) {
+      this.#slotsByMac.set(mac, slot);
       return;
     }
-    const slots = [...new Set([...this.#slotsOf(mac), slot])];
+    const slots = [...new Set([...this.#listDeviceSlots(mac), slot])];
     slots.sort((a, b) => this.#derivationsAt(a) - this.#derivationsAt(b));
-    this.#byMac.set(mac, slots.pop() ?? slot);
-    this.#superseded.set(mac, slots);
+    this.#slotsByMac.set(mac, slots.pop() ?? slot);
+    this.#supersededSlots.set(mac, slots);
   }
 
   /** Returns the index of a device's erased record, or of its oldest record if it has reached the limit. */
   #reusableSlot(mac: string): number | undefined {
-    if (!this.has(mac)) return this.#byMac.get(mac);
-    const supersededSlots = this.#superseded.get(mac) ?? [];
+    if (!this.has(mac)) return this.#slotsByMac.get(mac);
+    const supersededSlots = this.#supersededSlots.get(mac) ?? [];
     return supersededSlots.length < supersededKeysMax ? undefined : supersededSlots[0];
   }
 
@@ -256,7 +264,7 @@ export class EpochKeys {
   }
 
   /** Reads the keys in a slot. The result is a copy, because the record may change. */
-  #read(slot: number | undefined): KeyMaterial | undefined {
+  #readKeys(slot: number | undefined): KeyMaterial | undefined {
     const record = this.#record(slot)?.slice();
     const channel = channels[(record?.[offsets.channel] ?? 0) - 1];
     const shard = this.shards[Math.floor((slot ?? 0) / devicesPerShard)];

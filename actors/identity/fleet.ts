@@ -80,7 +80,7 @@ export const toEnrolledDevice = (
       mac: fromHex(deviceMac),
       linkSecret: identity.agree(fromHex(kexKey)),
       kexKey: fromHex(kexKey),
-      // The time must be later than the previous enrolment, even if that validator's clock was ahead.
+      // The latest enrolment wins, so this one must be dated after the previous one, even if that was dated too late.
       enrolledAtMs: Math.max(clusterNow(world), previousEnrolmentMs + 1),
     };
   } catch (cause) {
@@ -107,7 +107,7 @@ const keylessFractionWhenIdleMax = 0.15;
 const keylessFractionWhenBusyMax = 0.5;
 
 /** Number of recent epochs used to estimate the derivation time per device. */
-const timingsMax = 31;
+const derivationTimesMax = 31;
 const derivationTimes = memo('keys.paces', (): readonly number[] => []);
 /** Number of recent epochs used to estimate the elapsed time per device, including other load on the machine. */
 const recentEpochsMax = 5;
@@ -166,18 +166,18 @@ export const recordRotationTime = (
     const msPerDeviceMeasured = (quantile(batchTimes, 0.25) ?? 0) + (quantile(commitTimes, 0.25) ?? 0);
     derivationTimes.set(
       world,
-      [...derivationTimes.of(world), Math.max(msPerDeviceMin, msPerDeviceMeasured)].slice(-timingsMax),
+      [...derivationTimes.of(world), Math.max(msPerDeviceMin, msPerDeviceMeasured)].slice(-derivationTimesMax),
     );
     elapsedTimes.set(world, [...elapsedTimes.of(world), tookMs / derivedCount].slice(-recentEpochsMax));
   }
   const fleet = estimateFleetCapacity(world);
-  const problem = capacityProblem(fleet) ?? busyProblem(fleet, elapsedTimes.of(world));
+  const problem = capacityProblem(fleet) ?? describeOverload(fleet, elapsedTimes.of(world));
   if (problem !== undefined && lateReason.of(world) === undefined) world.log.warn('fleet_too_large', { ...fleet });
   lateReason.set(world, problem);
 };
 
 /** Describes the problem if epochs are long enough, but most recent rotations were slow because of other load. */
-const busyProblem = (
+const describeOverload = (
   { devices, epochDurationMs }: VerbReply<'keys.fleet'>,
   recentTimes: readonly number[],
 ): string | undefined => {

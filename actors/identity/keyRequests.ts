@@ -112,15 +112,16 @@ const requireOwnKeys = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest)
 };
 
 /** Records that an application receives these keys, and copies them to the other validators the first time. */
-const handOut = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
+const releaseToApplication = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
   assertChannelAllowed(world, keys);
   const epochKeys = keyring.of(world).ofEpoch(keys.epoch);
   const mac = toHex(keys.deviceMac);
   if (epochKeys.isInUse(mac)) return;
   epochKeys.markInUse(mac);
-  // The other validators may have cached the keys that these replace, and would serve them if this one stalls.
+  // Keys from an application's own channel bits replace earlier keys, which the other validators may have cached.
+  // Announce them before replying, or those validators would serve the old keys if this one stalls.
   if (keys.channel === 'request') await announceKeys(world, keys);
-  // The reply goes first, so that a validator that forwarded the request does not fetch the keys again.
+  // Other keys are announced after the reply, so that a validator that forwarded the request does not fetch them twice.
   else world.clock.after(0, () => void announceKeys(world, keys));
 };
 
@@ -158,7 +159,7 @@ const serveCurrentKeys = async (
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
   const keys = requireOwnKeys(world, payload);
   if (payload.prefetch) keyring.of(world).ofEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
-  else await handOut(world, keys);
+  else await releaseToApplication(world, keys);
   const reply = buildKeyReply(world, keys, member);
   if (bits === undefined) return reply;
   return { ...reply, measurement: isDerivedFrom(world, keys, bits) ? 'used' : 'ignored' };
@@ -182,12 +183,12 @@ const serveKeysOfPseudonym = async (
   request: GetRequest,
   member: Member,
 ): Promise<KeyMaterialReply> => {
-  const { epoch, own } = request;
+  const { epoch, own: isLocalOnly } = request;
   const deviceMac = member.role === 'device' ? toHex(member.mac) : request.deviceMac;
   const localKeys = keyring.of(world).findIn(epoch === undefined ? validKeyEpochs(world) : [epoch], pseudonym);
   if (localKeys !== undefined) ensureStored(world, localKeys);
   // Validators set `own` in their requests to each other, so that a request is forwarded at most once.
-  const mustFetch = localKeys === undefined && !own;
+  const mustFetch = localKeys === undefined && !isLocalOnly;
   const keys = mustFetch
     ? await fetchKeysByPseudonym(world, { epoch, deviceMac, devicePseudonym: pseudonym })
     : localKeys;
@@ -200,7 +201,7 @@ const serveKeysOfPseudonym = async (
   return buildKeyReply(world, keys, member);
 };
 
-/** `context.epoch` is this validator's epoch, or null while it is not synchronised. */
+/** Returns the handlers. In them, `context.epoch` is this validator's epoch, or null while it is not synchronised. */
 export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotationMachine> => ({
   'keys.enrol': (_, request) => {
     const { devices } = request.payload;
@@ -242,7 +243,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     assertAgreementAllowed(world, request.payload);
     const { bits, entropy } = confirmAgreedBits(world, request.payload);
     deriveAndCount(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
-    // Up to version 0.5, a device gives these keys to its applications without another request.
+    // A device up to 0.5 sets no `prefetch` and passes the keys straight to its applications, so they count as in use.
     if (!request.payload.prefetch) keyring.of(world).ofEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');
     const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), member);

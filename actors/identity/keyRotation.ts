@@ -22,12 +22,12 @@ const logBurstMs = 60_000;
 
 /** Maps clock updates to events. Only a change of epoch, leader or synchronisation matters, not a clock correction. */
 const createClockEventMapper = (isValidator: boolean) => {
-  let lastKey = '';
+  let lastFingerprint = '';
   return ({ epoch, head, synchronized }: ClockFact) => {
     const home = isValidator ? null : head;
-    const key = `${epoch} ${home} ${synchronized}`;
-    if (key === lastKey) return undefined;
-    lastKey = key;
+    const fingerprint = `${epoch} ${home} ${synchronized}`;
+    if (fingerprint === lastFingerprint) return undefined;
+    lastFingerprint = fingerprint;
     return { type: 'clock.updated', epoch, home, isSynchronized: synchronized } as const;
   };
 };

@@ -1,11 +1,13 @@
 /**
  * The rules for when a validator may hand out or replace a device's keys.
  *
- * Keys are derived in advance from the public `test` bits. A measurement replaces them until an application has
- * received them. From then on they are *in use*, and every request gets them, whatever its nonce and feature vector.
- * The two ends of a link cannot know which asks first, and a reply can be lost, so a second request must not produce
- * different keys. Bits that both ends have agreed on (`features`) replace even `test` keys that are in use, because both
- * ends send them.
+ * A device's keys mix its link secret with channel bits. The keys' `channel` names the source of those bits: `test` for
+ * public placeholder bits, `sampler` for the node's radio, and `request` for an application's measurement. Keys are
+ * derived in advance from the `test` bits, and a measurement may replace them until an application has received them.
+ * From then on they are *in use*, and every request gets them, whatever its nonce and feature vector. Either end of a
+ * link may ask first, and a reply can be lost, so a second request must not produce different keys. Bits that both ends
+ * have agreed on (`features`) replace even `test` keys that are in use, because both ends send them. A request with
+ * `prefetch` comes from the device's node rather than an application, and does not put the keys in use.
  */
 import type { BusRequest } from '../../bus/bus.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -66,6 +68,7 @@ const agreementPollMs = 10;
 /** A device's epoch may begin this much earlier than the leader's. */
 const epochLeadMs = 500;
 
+/** Checks whether this node is the leader and the device is about to run its first key agreement of the epoch. */
 const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolean => {
   const { deviceMac, epoch } = request;
   const clusterClock = world.facts.get(clockFact);
@@ -83,11 +86,12 @@ const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolea
  */
 export const awaitAgreement = async (
   world: NodeActorWorld,
-  { any, payload }: BusRequest<DeriveRequest>,
+  { any: anyTarget, payload }: BusRequest<DeriveRequest>,
   sender: Member,
 ): Promise<void> => {
-  // Up to version 0.5, a device's node sends such a request, and starts its agreement only after the reply.
-  const isOlderNode = sender.role === 'device' && any === undefined && payload.nonce !== undefined;
+  // A device up to 0.5 fetches its keys with a direct request that has a nonce, and starts its agreement only after the
+  // reply. Delaying that request would only delay the agreement.
+  const isOlderNode = sender.role === 'device' && anyTarget === undefined && payload.nonce !== undefined;
   if (payload.prefetch || isOlderNode || hasMeasurement(payload)) return;
   await pollUntil(world.clock, () => !isAgreementExpected(world, payload), {
     intervalMs: agreementPollMs,

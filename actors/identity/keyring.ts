@@ -4,9 +4,9 @@
  * binary records. Memory holds them for up to 100,000 devices over two or three epochs, and objects would take ten
  * times the space.
  *
- * Format of the keys of an epoch. Where: entries `keys.<slot>.<shard>` of a store. What: the records of one epoch.
- * Version 0.1 used the slot `epoch % 3`; later versions use any free slot. A device has several records if its
- * keys were replaced, and the one with the highest counter is current.
+ * Stored format: the entries `keys.<slot>.<shard>` hold the records of one epoch. Version 0.1 used the slot `epoch %
+ * 3`; later versions use any free slot. A device has several records if its keys were replaced, and the one with the
+ * highest counter is current.
  */
 import { fromBase64, toHex } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -42,8 +42,10 @@ export class Keyring {
   readonly #slots = new Map<number, number>();
   /** Store entries that the next `save` deletes. */
   readonly #pendingDeletes = new Set<string>();
-  /** Keys of earlier epochs are ignored, because a reply to an old request may arrive late. */
-  #firstEpoch = 0;
+  /**
+   * The oldest retained epoch. Keys of earlier epochs are ignored, so that a late reply cannot restore deleted keys.
+   */
+  #oldestRetainedEpoch = 0;
 
   constructor(store: Store) {
     this.#store = store;
@@ -52,13 +54,13 @@ export class Keyring {
   /** Adds keys received from a validator. They are not persisted. */
   put(material: KeyMaterial): void {
     const { epoch, pseudonym } = material;
-    if (epoch < this.#firstEpoch) return;
-    const byPseudonym = this.#receivedKeys.get(epoch) ?? new Map<string, KeyMaterial>();
-    this.#receivedKeys.set(epoch, byPseudonym.set(toHex(pseudonym), material));
+    if (epoch < this.#oldestRetainedEpoch) return;
+    const keysByPseudonym = this.#receivedKeys.get(epoch) ?? new Map<string, KeyMaterial>();
+    this.#receivedKeys.set(epoch, keysByPseudonym.set(toHex(pseudonym), material));
     const mac = toHex(material.deviceMac);
-    const byDevice = this.#receivedByDevice.get(epoch) ?? new Map<string, readonly KeyMaterial[]>();
-    const otherKeys = byDevice.get(mac)?.filter((keys) => !equalBytes(keys.pseudonym, pseudonym)) ?? [];
-    this.#receivedByDevice.set(epoch, byDevice.set(mac, [...otherKeys, material]));
+    const keysByDevice = this.#receivedByDevice.get(epoch) ?? new Map<string, readonly KeyMaterial[]>();
+    const otherKeys = keysByDevice.get(mac)?.filter((keys) => !equalBytes(keys.pseudonym, pseudonym)) ?? [];
+    this.#receivedByDevice.set(epoch, keysByDevice.set(mac, [...otherKeys, material]));
   }
 
   /** Finds keys by their pseudonym in any of the given epochs. */
@@ -80,7 +82,8 @@ export class Keyring {
   receivedFor(epoch: number, mac: string, validatorMac?: Uint8Array): KeyMaterial | undefined {
     const deviceKeys = this.#receivedByDevice.get(epoch)?.get(mac) ?? [];
     const validator = validatorMac ?? deviceKeys.at(-1)?.validatorMac;
-    // A lookup by pseudonym can fetch replaced keys after their successors, so the counter decides.
+    // Sort by derivation counter rather than arrival, because a lookup by pseudonym can fetch old keys after newer
+    // ones.
     return deviceKeys
       .filter((keys) => validator !== undefined && equalBytes(keys.validatorMac, validator))
       .sort((a, b) => a.counter - b.counter)
@@ -90,7 +93,7 @@ export class Keyring {
   /** Returns every pseudonym of a device that this node knows. The MAC and the pseudonyms are in hex. */
   pseudonymsOf(mac: string): readonly string[] {
     const derivedKeys = [...this.#derivedKeys.values()].flatMap((keys) => keys.listByDevice(mac));
-    const receivedKeys = [...this.#receivedByDevice.values()].flatMap((byDevice) => byDevice.get(mac) ?? []);
+    const receivedKeys = [...this.#receivedByDevice.values()].flatMap((keysByDevice) => keysByDevice.get(mac) ?? []);
     return [...derivedKeys, ...receivedKeys].map(({ pseudonym }) => toHex(pseudonym));
   }
 
@@ -119,7 +122,7 @@ export class Keyring {
 
   /** Deletes the keys of epochs before `epoch`. The next `save` deletes them from disk. */
   deleteBefore(epoch: number): void {
-    this.#firstEpoch = epoch;
+    this.#oldestRetainedEpoch = epoch;
     for (const keyEpoch of this.#receivedKeys.keys()) {
       if (keyEpoch >= epoch) continue;
       this.#receivedKeys.delete(keyEpoch);

@@ -23,11 +23,12 @@ interface FetchedKeys extends Pick<KeyMaterialReply, 'measurement'> {
   readonly keys: KeyMaterial;
 }
 
-/** Timeout for a request whose reply this node can do without. */
-const briefTimeoutMs = 250;
+/** Timeout for optional requests: announcements, and lookups for which this node has a fallback. */
+const optionalRequestTimeoutMs = 250;
 /**
- * Timeouts of successive requests to the leader. A validator's own keys differ from the leader's, so it uses them only
- * after a wait that outlasts a busy leader and a key agreement, but not the caller's default timeout.
+ * Timeouts of successive key requests to the leader. After the last one, a validator falls back to its own keys, which
+ * differ from the leader's. The total is therefore long enough for a busy leader and a key agreement, but shorter than
+ * the caller's default timeout.
  */
 const leaderTimeoutsMs = [500, 1_000, 2_000];
 
@@ -72,10 +73,11 @@ const askLeader = async (
     cachedKeys = keyring.of(world).receivedFor(request.epoch, request.deviceMac, leaderMac);
     const isCacheEnough = cachedKeys !== undefined && !hasMeasurement(request);
     try {
-      const options = { timeoutMs: isCacheEnough ? briefTimeoutMs : timeoutMs };
+      const options = { timeoutMs: isCacheEnough ? optionalRequestTimeoutMs : timeoutMs };
       return cacheKeys(world, await askVerb(bus, leader, verb, request, options));
     } catch (error) {
-      // Up to version 0.2, the leader rejects a device that is enrolled only with other validators.
+      // Pass on a definite rejection, except `DEVICE_UNKNOWN`: a leader up to 0.2 reports that for a device that is
+      // enrolled only with other validators.
       if (error instanceof IsochronError && !isRetryable(error) && error.code !== 'DEVICE_UNKNOWN') throw error;
       const mayBeBusy = error instanceof AskTimeoutError && facts.get(clockFact)?.synchronized === true;
       if (isCacheEnough || !mayBeBusy) break;
@@ -94,8 +96,12 @@ export const fetchKeysByPseudonym = async (
 ): Promise<KeyMaterial | undefined> => {
   const leader = world.facts.get(clockFact)?.head;
   const leaderKeys = fetchKeysFromPeers(world, lookup, (name) => name === leader);
-  const earlyReply = await Promise.race([leaderKeys, delay(world.clock, briefTimeoutMs).then(() => undefined)]);
-  // A slow leader is not asked twice, but its reply still counts.
+  const earlyReply = await Promise.race([
+    leaderKeys,
+    delay(world.clock, optionalRequestTimeoutMs).then(() => undefined),
+  ]);
+  // If the leader was slow or lacks the keys, ask the other validators, and finally wait for the leader's pending
+  // reply.
   return earlyReply ?? (await fetchKeysFromPeers(world, lookup, (name) => name !== leader)) ?? leaderKeys;
 };
 
@@ -106,5 +112,7 @@ export const fetchKeysByPseudonym = async (
 export const announceKeys = async ({ bus, facts }: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
   const request = { deviceMac: toHex(keys.deviceMac), epoch: keys.epoch, pseudonym: toHex(keys.pseudonym) };
   const peers = facts.get(membersFact)?.validators.filter(({ mac }) => !equalBytes(mac, keys.validatorMac)) ?? [];
-  await Promise.allSettled(peers.map(({ name }) => bus.ask(name, 'keys.get', request, { timeoutMs: briefTimeoutMs })));
+  await Promise.allSettled(
+    peers.map(({ name }) => bus.ask(name, 'keys.get', request, { timeoutMs: optionalRequestTimeoutMs })),
+  );
 };

@@ -1,5 +1,7 @@
 /**
- * Replicates the enrolled fleet between validators (anti-entropy). Each validator compares its fleet with the others'
+ * Replicates the fleet, the list of enrolled devices, between validators (anti-entropy).
+ *
+ * Each validator compares its fleet with the others'
  * after connecting and then periodically, and copies the devices it lacks. This covers a replaced disk, a new
  * validator, and enrolments made while it was down. Until the first comparison, and for unknown devices, it forwards
  * requests to the other validators.
@@ -57,7 +59,7 @@ const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[]
 
 /** How often to check whether a comparison should run. */
 const checkIntervalMs = 1_000;
-const compareEveryMs = 30_000;
+const comparisonIntervalMs = 30_000;
 /**
  * Retry delay after a comparison that made no progress. This happens if the server denies the request, or if a device
  * has two different keys and neither is newer.
@@ -83,7 +85,7 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
     isComparing = true;
     for (const name of otherValidators(world)) {
       if (signal.aborted || clock.elapsed() < (nextComparisonMs.get(name) ?? 0)) continue;
-      nextComparisonMs.set(name, clock.elapsed() + (await compareWith(world, name, signal)));
+      nextComparisonMs.set(name, clock.elapsed() + (await syncFleetWith(world, name, signal)));
     }
     fleetProgress.of(world).isCurrent = !signal.aborted;
     isComparing = false;
@@ -92,31 +94,31 @@ export const replicateFleet = async (world: NodeActorWorld, signal: AbortSignal)
   every(clock, checkIntervalMs, () => void compareIfDue(), signal);
 };
 
-/** @returns the delay until the next comparison, in ms */
-const compareWith = async (world: NodeActorWorld, name: string, signal: AbortSignal): Promise<number> => {
+/** Copies missing devices from one validator, and returns the delay in ms until the next comparison with it. */
+const syncFleetWith = async (world: NodeActorWorld, name: string, signal: AbortSignal): Promise<number> => {
   try {
-    const { differing, merged } = await pullDevicesFrom(world, name, signal);
+    const { differing: differingCount, merged: mergedCount } = await pullDevicesFrom(world, name, signal);
     fleetProgress.of(world).hasCompared = true;
-    if (merged > 0) world.log.info('fleet_learned', { from: name, devices: merged });
-    return differing > 0 && merged === 0 ? stalledRetryMs : compareEveryMs;
+    if (mergedCount > 0) world.log.info('fleet_learned', { from: name, devices: mergedCount });
+    return differingCount > 0 && mergedCount === 0 ? stalledRetryMs : comparisonIntervalMs;
   } catch (error) {
-    if (signal.aborted) return compareEveryMs;
+    if (signal.aborted) return comparisonIntervalMs;
     if (!(error instanceof IsochronError)) throw error;
-    // A server whose permissions predate this request denies it every time, which would fill the log.
-    return error.code === 'BUS_DENIED' ? stalledRetryMs : compareEveryMs;
+    // A NATS server with outdated permissions denies this request every time, so retry rarely to keep the log short.
+    return error.code === 'BUS_DENIED' ? stalledRetryMs : comparisonIntervalMs;
   }
 };
 
 const pullDevicesFrom = async (world: NodeActorWorld, name: string, signal: AbortSignal) => {
-  const sums = toBase64(bucketChecksums(world));
+  const checksums = toBase64(bucketChecksums(world));
   const counts = { differing: 0, merged: 0 };
-  for (let from: number | null = 0; from !== null && !signal.aborted; ) {
+  for (let firstBucket: number | null = 0; firstBucket !== null && !signal.aborted; ) {
     const options = { timeoutMs: compareTimeoutMs, signal };
-    const { devices, next }: VerbReply<'keys.enrolled'> = await askVerb(
+    const { devices, next: nextBucket }: VerbReply<'keys.enrolled'> = await askVerb(
       world.bus,
       name,
       'keys.enrolled',
-      { sums, from },
+      { sums: checksums, from: firstBucket },
       options,
     );
     counts.differing += devices.length;
@@ -124,7 +126,7 @@ const pullDevicesFrom = async (world: NodeActorWorld, name: string, signal: Abor
       counts.merged += mergeDevices(world, devices.slice(offset, offset + devicesPerYield));
       await sleepUnlessAborted(world.clock, 0, signal);
     }
-    from = next;
+    firstBucket = nextBucket;
   }
   return counts;
 };
@@ -155,13 +157,13 @@ const isNewer = (localDevice: EnrolledDevice | undefined, { enrolledAtMs, kexKey
 /** Replies to another validator's comparison with the devices that it may lack. */
 export const handleFleetComparison = (
   world: NodeActorWorld,
-  { sums, from }: VerbRequest<'keys.enrolled'>,
+  { sums: checksums, from: firstBucket }: VerbRequest<'keys.enrolled'>,
 ): VerbReply<'keys.enrolled'> => {
-  const { devices, next } = differingBuckets(world, fromBase64(sums), from);
+  const { devices, next: nextBucket } = differingBuckets(world, fromBase64(checksums), firstBucket);
   const remoteDevices = devices.flatMap(({ mac, kexKey, enrolledAtMs = 0 }) =>
     kexKey === undefined ? [] : [{ deviceMac: toHex(mac), kexKey: toHex(kexKey), enrolledAtMs }],
   );
-  return { devices: remoteDevices, next };
+  return { devices: remoteDevices, next: nextBucket };
 };
 
 /**
@@ -215,13 +217,13 @@ export const forwardKeyRequest = async (
   verb: KeyVerb,
   { payload }: BusRequest<DeriveRequest>,
 ): Promise<KeyMaterialReply | undefined> => {
-  const { deviceMac, own } = payload;
+  const { deviceMac, own: isLocalOnly } = payload;
   const { hasCompared, isCurrent } = fleetProgress.of(world);
   const isMember = world.facts.get(membersFact)?.byMac(deviceMac) !== undefined;
   const isKnown = isMember || findEnrolled(world, deviceMac) !== undefined;
-  if (isMember || (isKnown && (isCurrent || own))) return undefined;
+  if (isMember || (isKnown && (isCurrent || isLocalOnly))) return undefined;
   const unreachable: string[] = [];
-  for (const name of own ? [] : otherValidators(world)) {
+  for (const name of isLocalOnly ? [] : otherValidators(world)) {
     try {
       return await askVerb(world.bus, name, verb, { ...payload, own: true }, { timeoutMs: forwardTimeoutMs });
     } catch (error) {

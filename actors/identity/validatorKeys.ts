@@ -48,21 +48,21 @@ const devicesPerCommit = 4 * devicesPerShard;
 export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: AbortSignal): Promise<number> => {
   const nodeKeyring = keyring.of(world);
   const nonce = world.random.bytes(nonceBytes);
-  let devices = 0;
+  let deviceCount = 0;
   let derivedCount = 0;
   const startedMs = world.clock.elapsed();
   const batchTimes: number[] = [];
   const commitTimes: number[] = [];
   let lapStartMs = startedMs;
   /** Returns the time per device since the previous call, in ms. */
-  const measureLap = (devices: number): number => {
+  const measureLap = (deviceCount: number): number => {
     const previousStartMs = lapStartMs;
     lapStartMs = world.clock.elapsed();
-    return (lapStartMs - previousStartMs) / devices;
+    return (lapStartMs - previousStartMs) / deviceCount;
   };
   try {
     for (const mac of allDeviceMacs(world)) {
-      devices++;
+      deviceCount++;
       if (nodeKeyring.ofEpoch(epoch).has(mac)) continue;
       deriveAndReplaceKeys(world, { epoch, mac, nonce });
       derivedCount++;
@@ -82,7 +82,7 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
     recordRotationTime(world, { derivedCount, tookMs: world.clock.elapsed() - startedMs, batchTimes, commitTimes });
   }
   world.metrics.count('keys_made_total', {}, derivedCount);
-  return devices;
+  return deviceCount;
 };
 
 /**

@@ -12,14 +12,15 @@ import { ByteCache } from './sync/byteCache.ts';
 import { type BlockSegment, joinSegments, segmentBytes, splitSegment } from './sync/segment.ts';
 
 /** Small blocks are appended to the last entry until it reaches this size. Each append rewrites that entry. */
-const mergedBytesMax = 8_192;
-/** A larger range goes to the bulk file. */
+const mergedEntryBytesMax = 8_192;
+/** Maximum size of the blocks in one store entry. A larger range of blocks is written to the bulk file. */
 const inlineBytesMax = 32_768;
 const cachedBytesMax = 8_388_608;
 const heightDigits = 16;
 
 /** The location of a large range in the bulk file. */
 type BulkLocation = {
+  /** The byte offset in the file. */
   readonly at: number;
   readonly headerBytes: number;
   readonly payloadBytes: number;
@@ -52,27 +53,27 @@ export class BlockEntries {
   readonly #store: Store;
   readonly #prefix: string;
   /** The first height of each entry, in ascending order. */
-  readonly #starts: number[];
+  readonly #startHeights: number[];
   readonly #cache = new ByteCache<number, BlockSegment>(cachedBytesMax, segmentBytes);
   /** The offset in the bulk file for the next large range. */
   #bulkEnd: number;
   /** Whether all entries have been read since startup, and none has been found missing or corrupt. */
   areChecked: boolean;
 
-  /** @param begin the lowest valid height. Entries below it are left over from a crash. */
-  constructor(store: Store, prefix: string, begin: number) {
+  /** @param lowestHeight the lowest valid height. Entries below it are left over from a crash. */
+  constructor(store: Store, prefix: string, lowestHeight: number) {
     this.#store = store;
     this.#prefix = prefix;
     const starts = store.keys(`${prefix}.blocks.`).map((key) => Number(key.slice(-heightDigits)));
-    this.#starts = starts.filter((start) => start >= begin);
-    for (const start of starts) if (start < begin) store.delete(this.#entryKey(start));
+    this.#startHeights = starts.filter((start) => start >= lowestHeight);
+    for (const start of starts) if (start < lowestHeight) store.delete(this.#entryKey(start));
     this.#bulkEnd = Number(store.get(`${prefix}.bulk`) ?? 0);
     this.areChecked = starts.length === 0;
   }
 
   /** Height of the lowest stored block. */
   get first(): number | undefined {
-    return this.#starts[0];
+    return this.#startHeights[0];
   }
 
   // ── Writing ───────────────────────────────────────────────────────────────
@@ -97,11 +98,11 @@ export class BlockEntries {
 
   /** Returns the last entry if it ends just before `from` and has space for `bytes` more. */
   #findMergeableEntry(from: number, bytes: number): BlockEntry | undefined {
-    const start = this.#starts.at(-1);
-    if (start === undefined || bytes > mergedBytesMax) return undefined;
+    const start = this.#startHeights.at(-1);
+    if (start === undefined || bytes > mergedEntryBytesMax) return undefined;
     const segment = this.#cache.get(start) ?? this.#read(start);
     if (segment === undefined || heightAfter(start, segment.headers) !== from) return undefined;
-    return segmentBytes(segment) + bytes <= mergedBytesMax ? { start, segment } : undefined;
+    return segmentBytes(segment) + bytes <= mergedEntryBytesMax ? { start, segment } : undefined;
   }
 
   /**
@@ -130,21 +131,21 @@ export class BlockEntries {
   commit({ entries, bulkEnd }: PreparedEntries): void {
     this.#bulkEnd = bulkEnd;
     for (const { start, segment } of entries) {
-      const index = floorIndex(this.#starts, start);
-      if (this.#starts[index] !== start) this.#starts.splice(index + 1, 0, start);
+      const index = floorIndex(this.#startHeights, start);
+      if (this.#startHeights[index] !== start) this.#startHeights.splice(index + 1, 0, start);
       // Cache a small entry, because the next block will be appended to it.
-      if (segmentBytes(segment) <= mergedBytesMax) this.#cache.set(start, segment);
+      if (segmentBytes(segment) <= mergedEntryBytesMax) this.#cache.set(start, segment);
       else this.#cache.delete(start);
     }
   }
 
   /** Drops the entries up to this height from the index. Their bytes are deleted at the next startup. */
   pruneUpTo(height: number): void {
-    this.#starts.splice(0, floorIndex(this.#starts, height) + 1);
+    this.#startHeights.splice(0, floorIndex(this.#startHeights, height) + 1);
   }
 
   clear(): void {
-    for (const start of this.#starts.splice(0)) this.#store.delete(this.#entryKey(start));
+    for (const start of this.#startHeights.splice(0)) this.#store.delete(this.#entryKey(start));
     this.#cache.clear();
     this.#bulkEnd = 0;
   }
@@ -164,8 +165,8 @@ export class BlockEntries {
   }
 
   /**
-   * Returns the headers of the entry that contains a block. The payloads are read too if the store may be corrupt, so
-   * that the checksum can be verified.
+   * Returns the headers of the entry that contains a block. Until the store has been checked for corruption, it also
+   * reads the payloads, because the checksum covers both.
    */
   findHeaders(height: number): { readonly start: number; readonly headers: Uint8Array } | undefined {
     const start = this.#findEntryStart(height);
@@ -179,16 +180,17 @@ export class BlockEntries {
   }
 
   /**
-   * Scans the entries of a range from the highest down. Yields each lost range, and undefined for each intact entry.
+   * Scans the entries of a range from the highest down, and yields each range of missing or corrupt blocks. It yields
+   * undefined for each intact entry, so that the caller can pause between entries.
    */
-  *findLost({ from: begin, to }: BlockRange): Generator<BlockRange | undefined> {
+  *findLost({ from: lowestHeight, to }: BlockRange): Generator<BlockRange | undefined> {
     let end = to;
-    for (const start of this.#starts.toReversed()) {
+    for (const start of this.#startHeights.toReversed()) {
       const from = heightAfter(start, this.#read(start)?.headers ?? new Uint8Array());
       yield from <= end ? { from, to: end } : undefined;
       end = start - 1;
     }
-    if (begin <= end) yield { from: begin, to: end };
+    if (lowestHeight <= end) yield { from: lowestHeight, to: end };
   }
 
   #read(start: number): BlockSegment | undefined {
@@ -205,7 +207,7 @@ export class BlockEntries {
   }
 
   #findEntryStart(height: number): number {
-    return this.#starts[floorIndex(this.#starts, height)] ?? 0;
+    return this.#startHeights[floorIndex(this.#startHeights, height)] ?? 0;
   }
 
   #entryKey(start: number): string {

@@ -9,14 +9,14 @@ import { PeerFaultError } from './errors.ts';
  * Calls `format.read` and validates its result.
  * @throws TypeError naming the invalid field
  */
-const readBlockFacts = (format: BlockFormat, block: Uint8Array): BlockMetadata => {
-  const facts = format.read(block);
-  const { height, hash, parent } = facts;
+const readBlockMetadata = (format: BlockFormat, block: Uint8Array): BlockMetadata => {
+  const metadata = format.read(block);
+  const { height, hash, parent } = metadata;
   if (!Number.isSafeInteger(height)) throw new TypeError(`\`height\` is ${describeValue(height)}, not a whole number`);
   if (!(hash instanceof Uint8Array && hash.length === hashBytes))
     throw new TypeError(`\`hash\` is ${describeValue(hash)}, not ${hashBytes} bytes`);
   if (typeof parent === 'string') throw new TypeError(`\`parent\` is ${describeValue(parent)}, not bytes`);
-  return facts;
+  return metadata;
 };
 
 const describeValue = (value: unknown): string => {
@@ -35,13 +35,13 @@ export const readConsecutive = (
   from?: number,
 ): readonly BlockHeader[] => {
   try {
-    const parsedBlocks = blocks.map((block) => ({ ...readBlockFacts(format, block), payloadBytes: block.length }));
-    const first = from ?? parsedBlocks[0]?.height ?? 0;
+    const parsedBlocks = blocks.map((block) => ({ ...readBlockMetadata(format, block), payloadBytes: block.length }));
+    const firstHeight = from ?? parsedBlocks[0]?.height ?? 0;
     const areConsecutive = parsedBlocks.every(({ height, parent }, i) => {
-      return height === first + i && (i === 0 || equalBytes(parent, parsedBlocks[i - 1]?.hash ?? parent));
+      return height === firstHeight + i && (i === 0 || equalBytes(parent, parsedBlocks[i - 1]?.hash ?? parent));
     });
     if (!areConsecutive || parsedBlocks.length === 0)
-      throw new PeerFaultError('bad_blocks', `expected consecutive blocks starting at ${first}`);
+      throw new PeerFaultError('bad_blocks', `expected consecutive blocks starting at ${firstHeight}`);
     return parsedBlocks.map(({ height, hash, parent, timeMs = 0, stateRoot = noStateRoot, payloadBytes }) => ({
       height,
       view: height,

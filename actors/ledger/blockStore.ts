@@ -2,7 +2,7 @@
  * Stores the blocks of a chain in a node's store. A range of hundreds of blocks is written in one transaction, together
  * with the resulting state and the new chain tip. `blockEntries.ts` manages their layout.
  *
- * Format of the ledger. Where: entries `ledger.…` of a store, and the file `<store>-bulk` next to it. What: blocks,
+ * Stored format: the entries `ledger.…` of a store, and the file `<store>-bulk` next to it, hold the blocks,
  * proofs and state as described in docs/wire.md. For a chain with a `format`, `payload_root` is the chain's own block
  * hash. An entry `ledger.blocks.<height>` is `{headers, payloads}`, or `{at, headerBytes, payloadBytes, crc}` for a
  * large range in the bulk file. `ledger.state.<bucket>` holds the entries of the state. If the state exceeds 4 MiB in
@@ -41,50 +41,50 @@ export class BlockStore {
   readonly #origin: BlockLink;
   readonly #entries: BlockEntries;
   /** The lowest height that should be stored. */
-  #begin: number;
-  #last: BlockHeader | undefined;
-  #proven: ProvenHeader | undefined;
+  #lowestExpectedHeight: number;
+  #lastHeader: BlockHeader | undefined;
+  #provenHeader: ProvenHeader | undefined;
 
   /** @param origin the hash that precedes the first block (`originOf`) */
   constructor(store: Store, origin: Uint8Array, prefix = 'ledger') {
     this.#store = store;
     this.#prefix = prefix;
     this.#origin = { height: 0, view: 0, set: 0, hash: origin };
-    this.#begin = Number(store.get(`${prefix}.first`) ?? 1);
-    this.#entries = new BlockEntries(store, prefix, this.#begin);
-    const last = store.get(`${prefix}.last`);
-    if (last instanceof Uint8Array) this.#last = headerAt(last);
-    // The chain should have blocks, so schedule a check even if no entries were found. In that case all blocks are
-    // lost.
-    if (this.height >= this.#begin) this.#entries.areChecked = false;
-    const proven = store.get(`${prefix}.proven`);
-    if (proven instanceof Uint8Array) this.#proven = decodeProven(proven);
+    this.#lowestExpectedHeight = Number(store.get(`${prefix}.first`) ?? 1);
+    this.#entries = new BlockEntries(store, prefix, this.#lowestExpectedHeight);
+    const lastHeader = store.get(`${prefix}.last`);
+    if (lastHeader instanceof Uint8Array) this.#lastHeader = headerAt(lastHeader);
+    // If the chain should have blocks, require a corruption check even if no entries were found, because that means
+    // that all blocks were lost.
+    if (this.height >= this.#lowestExpectedHeight) this.#entries.areChecked = false;
+    const provenHeader = store.get(`${prefix}.proven`);
+    if (provenHeader instanceof Uint8Array) this.#provenHeader = decodeProven(provenHeader);
   }
 
   get height(): number {
-    return this.#last?.height ?? 0;
+    return this.#lastHeader?.height ?? 0;
   }
 
   get last(): BlockHeader | undefined {
-    return this.#last;
+    return this.#lastHeader;
   }
 
-  /** The link that the next block must extend. */
+  /** The height, view and hash of the last block, which the next block must refer to as its parent. */
   get link(): BlockLink {
-    const last = this.#last;
-    return last === undefined
+    const lastHeader = this.#lastHeader;
+    return lastHeader === undefined
       ? this.#origin
-      : { height: last.height, view: last.view, set: last.set, hash: blockHash(last) };
+      : { height: lastHeader.height, view: lastHeader.view, set: lastHeader.set, hash: blockHash(lastHeader) };
   }
 
   /** The highest block that has a proof. Higher blocks were verified as ancestors of a final block. */
   get proven(): ProvenHeader | undefined {
-    return this.#proven;
+    return this.#provenHeader;
   }
 
   /** The lowest height that should be stored. The block itself may have been lost. */
   get begin(): number {
-    return this.#begin;
+    return this.#lowestExpectedHeight;
   }
 
   /** The lowest height whose block is stored. After a start from a snapshot, there are no earlier blocks. */
@@ -99,25 +99,26 @@ export class BlockStore {
    * @throws StoreError, in which case nothing has changed
    */
   append(segments: readonly BlockSegment[], { end, entries = {} }: AppendOptions = {}): void {
-    const last = segments.at(-1)?.headers.slice(-blockHeaderBytes) ?? new Uint8Array();
+    const lastHeader = segments.at(-1)?.headers.slice(-blockHeaderBytes) ?? new Uint8Array();
     const newEntries = this.#entries.prepare(this.height + 1, segments);
-    this.#store.putAll({ ...entries, ...newEntries.values, ...this.#chainTipValues(last, end) });
+    this.#store.putAll({ ...entries, ...newEntries.values, ...this.#chainTipValues(lastHeader, end) });
     this.#entries.commit(newEntries);
-    this.#last = headerAt(last);
-    this.#proven = toProvenHeader(end) ?? this.#proven;
+    this.#lastHeader = headerAt(lastHeader);
+    this.#provenHeader = toProvenHeader(end) ?? this.#provenHeader;
   }
 
-  #chainTipValues(last: Uint8Array, end: ChainTip | undefined): Readonly<Record<string, StoreValue>> {
-    const proven = toProvenHeader(end);
+  #chainTipValues(lastHeader: Uint8Array, end: ChainTip | undefined): Readonly<Record<string, StoreValue>> {
+    const provenHeader = toProvenHeader(end);
     return {
-      [`${this.#prefix}.last`]: last,
-      ...(proven === undefined ? {} : { [`${this.#prefix}.proven`]: encodeProven(proven) }),
+      [`${this.#prefix}.last`]: lastHeader,
+      ...(provenHeader === undefined ? {} : { [`${this.#prefix}.proven`]: encodeProven(provenHeader) }),
     };
   }
 
-  prove(proven: ProvenHeader): void {
-    this.#store.put(`${this.#prefix}.proven`, encodeProven(proven));
-    this.#proven = proven;
+  /** Stores the finality proof of a block that is already stored. */
+  prove(provenHeader: ProvenHeader): void {
+    this.#store.put(`${this.#prefix}.proven`, encodeProven(provenHeader));
+    this.#provenHeader = provenHeader;
   }
 
   /** Restarts the chain after a snapshot or a trusted block, and drops all earlier blocks. */
@@ -129,16 +130,16 @@ export class BlockStore {
       [`${this.#prefix}.first`]: header.height + 1,
       [`${this.#prefix}.bulk`]: 0,
     });
-    this.#begin = header.height + 1;
-    this.#last = header;
-    this.#proven = toProvenHeader(tip);
+    this.#lowestExpectedHeight = header.height + 1;
+    this.#lastHeader = header;
+    this.#provenHeader = toProvenHeader(tip);
     this.#entries.clear();
   }
 
   /** Advances to a block that is known to be final. The skipped blocks count as lost until they are repaired. */
   skipTo(header: BlockHeader): void {
     this.#store.put(`${this.#prefix}.last`, encodeHeader(header));
-    this.#last = header;
+    this.#lastHeader = header;
     this.#entries.areChecked = false;
   }
 
@@ -153,9 +154,11 @@ export class BlockStore {
     const end = Math.min(to, from + countMax - 1, this.height);
     for (let height = from; height <= end; ) {
       const { start, headers } = this.#entries.findHeaders(height) ?? throwMissingBlock(height);
-      const upTo = Math.min(end, start + headers.length / blockHeaderBytes - 1);
-      parts.push(headers.subarray((height - start) * blockHeaderBytes, (upTo - start + 1) * blockHeaderBytes));
-      height = upTo + 1;
+      const lastHeightInEntry = Math.min(end, start + headers.length / blockHeaderBytes - 1);
+      parts.push(
+        headers.subarray((height - start) * blockHeaderBytes, (lastHeightInEntry - start + 1) * blockHeaderBytes),
+      );
+      height = lastHeightInEntry + 1;
     }
     return concatParts(parts);
   }
@@ -203,7 +206,7 @@ export class BlockStore {
   /** Returns a header, or undefined if the block is not stored or its entry is corrupt. */
   headerAt(height: number): BlockHeader | undefined {
     if (height < this.first || height > this.height) return undefined;
-    if (height === this.height) return this.#last;
+    if (height === this.height) return this.#lastHeader;
     const entry = this.#entries.findHeaders(height);
     return entry && headerAt(entry.headers, height - entry.start);
   }
@@ -222,12 +225,14 @@ export class BlockStore {
 
   /** Checks whether a block should be stored but is missing. */
   isLost(height: number): boolean {
-    return height >= this.#begin && height <= this.height && this.#entries.findHeaders(height) === undefined;
+    return (
+      height >= this.#lowestExpectedHeight && height <= this.height && this.#entries.findHeaders(height) === undefined
+    );
   }
 
   /** Scans all entries from the highest down. Yields each lost range, and undefined for each intact entry. */
   findLost(): Generator<BlockRange | undefined> {
-    return this.#entries.findLost({ from: this.#begin, to: this.height });
+    return this.#entries.findLost({ from: this.#lowestExpectedHeight, to: this.height });
   }
 
   repair(from: number, segment: BlockSegment): void {
@@ -239,7 +244,7 @@ export class BlockStore {
   /** Prunes the history up to this height, because no peer has those blocks any more. */
   forgetUpTo(height: number): void {
     this.#store.put(`${this.#prefix}.first`, height + 1);
-    this.#begin = height + 1;
+    this.#lowestExpectedHeight = height + 1;
     this.#entries.pruneUpTo(height);
   }
 }

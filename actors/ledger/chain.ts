@@ -26,6 +26,7 @@ export interface BlockAnnouncement {
 /** The name of a peer. Bans apply to the name, so it must be bound to a key. */
 export type PeerId = string;
 
+/** The transport through which a node finds its peers and sends them requests. */
 export interface PeerLink {
   /** Returns the peers that may have blocks, excluding this node. */
   discover(): readonly PeerId[] | Promise<readonly PeerId[]>;
@@ -99,6 +100,7 @@ export interface BlockFormat {
   isFinal(blocks: readonly Uint8Array[]): boolean;
 }
 
+/** The callbacks with which sync pauses and resumes the application's consensus. */
 export interface ConsensusLink {
   /** Called when this node may be missing blocks. Consensus must stop voting and proposing. */
   pause(): void;

@@ -1,4 +1,9 @@
-/** Connects consensus and sync to a validator's membership, leader, bus and store. */
+/**
+ * Connects consensus and sync to a validator's membership, leader, bus and store.
+ *
+ * The origin is the cluster's first membership. Its validators are the first validator set, from which all later sets
+ * and blocks are verified.
+ */
 import { askVerb } from '../../bus/requester.ts';
 import type { LedgerValidator, ProvenHeader, ValidatorSet } from '../../protocol/ledger/certificate.ts';
 import { ledgerValidatorsOf, needsRecovery } from '../../protocol/ledger/recovery.ts';
@@ -32,7 +37,7 @@ import { Voter } from './voter.ts';
 
 /** Timeout for a vote. It covers sending the block and two disk writes on each validator. */
 const voteTimeoutMs = 3_000;
-/** How long a poll waits for the first membership. A reply that takes longer is used by the next poll. */
+/** How long a sync attempt waits for the peers to send the origin. A later reply is used by the next attempt. */
 const originWaitMs = 1_000;
 const originKey = 'ledger.origin';
 
@@ -47,9 +52,9 @@ export class ClusterLedger {
   readonly voter: Voter;
   readonly #world: NodeActorWorld;
   readonly #proposer: Proposer;
-  /** The first membership according to each validator that has replied. */
+  /** The origin that each validator has sent, by validator name. */
   readonly #receivedOrigins = new Map<string, SignedSnapshot>();
-  /** The validators whose replies were considered when the first set was chosen. */
+  /** The validators whose origins were considered when the first validator set was chosen. */
   readonly #originSources = new Set<string>();
 
   constructor(world: NodeActorWorld, notify: Notify) {
@@ -58,11 +63,12 @@ export class ClusterLedger {
     this.state = new KeyValueMachine(store);
     const link: PeerLink = {
       discover: () => this.otherValidators(),
-      ask: async (peer, question, options) => {
-        // Checked against the wrong first set, an honest peer's proofs would get it banned.
+      ask: async (peer, request, options) => {
+        // Do not sync from a peer until its origin has been considered. With the wrong first validator set, its valid
+        // proofs would fail verification and it would be banned.
         if (this.context.blocks.height === 0 && !this.#originSources.has(peer))
           throw new UselessReplyError("it has not sent the cluster's first membership");
-        return askVerb(world.bus, peer, 'ledger.fetch', question, { ...options, format: 'cbor' });
+        return askVerb(world.bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' });
       },
     };
     const consensus = {
@@ -90,7 +96,7 @@ export class ClusterLedger {
     this.context = { ...createContext(options, world), isOnlyValidator };
     this.run = new SyncRun(this.context);
     const { blocks, sets, chain } = this.context;
-    const fellBehind = (): void => notify('sync', 'block.announced');
+    const onFellBehind = (): void => notify('sync', 'block.announced');
     this.voter = new Voter({
       chain,
       store,
@@ -106,7 +112,7 @@ export class ClusterLedger {
         applyAnnounced(this.context, decision, (proven, payload) =>
           this.#learnSet(proven, validatorsInEntries(decodeDelta(payload))),
         ),
-      fellBehind,
+      fellBehind: onFellBehind,
     });
     this.#proposer = new Proposer({
       chain,
@@ -116,7 +122,7 @@ export class ClusterLedger {
       index: (set) => set.indexOf(this.#ownKey()),
       recovery: (set) => activeRecovery(world, this.context, set),
       draft: (set) => draftBlock(world, this.state, set),
-      fellBehind,
+      fellBehind: onFellBehind,
     });
   }
 
@@ -136,7 +142,7 @@ export class ClusterLedger {
     if (!this.#isBlockDue() || termOfView(view) !== term) return false;
     const decision = await this.#proposer.decide(view);
     if (decision !== undefined) this.#world.log.info('block_decided', { height: decision.block.header.height });
-    // A block from an interrupted round lacks the changes since then.
+    // The decided block may have come from an interrupted earlier round, so newer changes may still need a block.
     return this.#isBlockDue();
   }
 
@@ -184,8 +190,9 @@ export class ClusterLedger {
   }
 
   /**
-   * Peers are banned by name, so a replacement inherits the ban of a stolen validator. A survivor without another peer
-   * would then not vote, and block the recovery for up to a day.
+   * Lifts the bans of new validators while the ledger needs a recovery. Peers are banned by name, so a replacement
+   * inherits the ban of the stolen validator that it replaces. A surviving validator with no other peer could then not
+   * sync or vote, which would block the recovery for up to a day.
    */
   #liftInheritedBans(): void {
     const { blocks, sets, peers } = this.context;

@@ -24,7 +24,7 @@ import type { BlockDraft } from './rounds.ts';
 /** Maximum number of revocations in one block. The rest follow in the next epoch. */
 const revocationsMax = 5_000;
 /** Maximum difference between the leader's clock and this node's. */
-const clockSkewMs = 60_000;
+const clockSkewMaxMs = 60_000;
 const revokedPrefix = 'revoked.';
 /**
  * Maximum size of a membership envelope in a block. For a larger one (hundreds of members), only its hash is recorded.
@@ -56,17 +56,20 @@ const computeChangedEntries = (
   { envelope, snapshot }: SignedSnapshot,
 ): Map<string, Uint8Array | null> => {
   const changes = new Map<string, Uint8Array | null>();
-  const put = (key: string, value: Uint8Array): void => {
+  const putIfChanged = (key: string, value: Uint8Array): void => {
     const currentValue = state.get(key);
     if (currentValue === undefined || !equalBytes(currentValue, value)) changes.set(key, value);
   };
   const leader = world.facts.get(leaderFact);
-  if (leader != null) put('head', encode({ name: leader.name, term: leader.term }));
+  if (leader != null) putIfChanged('head', encode({ name: leader.name, term: leader.term }));
   const config = world.facts.get(configFact);
   if (config != null)
-    put('config', encode({ version: config.version, id: toHex(config.configId), digest: toHex(config.digest) }));
-  put('membership', encode({ seq: snapshot.seq, hash: toHex(snapshot.hash) }));
-  put(
+    putIfChanged(
+      'config',
+      encode({ version: config.version, id: toHex(config.configId), digest: toHex(config.digest) }),
+    );
+  putIfChanged('membership', encode({ seq: snapshot.seq, hash: toHex(snapshot.hash) }));
+  putIfChanged(
     'validators',
     encode(new Members(snapshot).validators.map(({ name, peerKey }) => ({ name, key: toHex(peerKey) }))),
   );
@@ -88,6 +91,7 @@ const expiredRevocationKeys = (world: NodeActorWorld, state: KeyValueMachine): r
   return state.keys(revokedPrefix).filter((key) => !revocationList.has(key.slice(revokedPrefix.length)));
 };
 
+/** Builds the contents of the next block, or returns undefined if nothing has changed or the epoch is unknown. */
 export const draftBlock = (
   world: NodeActorWorld,
   state: KeyValueMachine,
@@ -127,9 +131,9 @@ export const validatorsInEntries = (entries: {
 };
 
 /** Returns the current set, or a new one if the membership lists different validators. */
-export const nextValidatorSet = (current: ValidatorSet, validators: readonly LedgerValidator[]): ValidatorSet => {
-  const set = new ValidatorSet(current.number + 1, validators);
-  return equalBytes(set.hash, current.hash) ? current : set;
+export const nextValidatorSet = (currentSet: ValidatorSet, validators: readonly LedgerValidator[]): ValidatorSet => {
+  const set = new ValidatorSet(currentSet.number + 1, validators);
+  return equalBytes(set.hash, currentSet.hash) ? currentSet : set;
 };
 
 /** Returns the reason why this validator rejects a block, or undefined if it agrees with all of its contents. */
@@ -141,12 +145,13 @@ export const validateBlock = (
 ): string | undefined => {
   const { header, payload } = block;
   try {
-    if (Math.abs(header.timeMs - clusterNow(world)) > clockSkewMs) return 'wrong_time';
+    if (Math.abs(header.timeMs - clusterNow(world)) > clockSkewMaxMs) return 'wrong_time';
     const delta = decodeDelta(payload);
     if (!equalBytes(state.rootAfter(payload), header.stateRoot)) return 'wrong_state';
     const fault = findContentFault(world, state, delta);
     if (fault !== undefined) return fault;
-    // `findContentFault` has verified that the leader has the same membership.
+    // The next set can be computed from the local membership, because `findContentFault` has compared it with the
+    // leader's.
     const nextSet = nextValidatorSet(set, ledgerValidatorsOf(currentMembership(world).snapshot));
     // Validators learn a new set from the block's entries, so the block must list it.
     const isListed = nextSet === set || delta.has('validators');
@@ -158,20 +163,21 @@ export const validateBlock = (
 };
 
 /**
- * Compares a block's entries with this validator's own view, and returns the reason if they differ. A validator that is
- * merely out of date catches up within an epoch.
+ * Compares a block's entries with this validator's own view, and returns the reason if they differ. Rejecting the block
+ * is harmless if this validator is merely out of date, because it catches up within an epoch.
  */
 const findContentFault = (world: NodeActorWorld, state: KeyValueMachine, delta: StateDelta): string | undefined => {
   const changes = computeChangedEntries(world, state, currentMembership(world));
   const { known: revocationList } = revocations.of(world);
   for (const [key, value] of delta) {
-    const expected = changes.get(key);
+    const expectedValue = changes.get(key);
     const isRevocation = key.startsWith(revokedPrefix);
     // A block may add only a revocation that this validator has, and delete only one that it no longer has.
     if (isRevocation && (value === null) === revocationList.has(key.slice(revokedPrefix.length)))
       return 'other_revocations';
     if (isRevocation || key === 'epoch') continue;
-    if (value == null || expected == null || !equalBytes(value, expected)) return `other_${key.split('.')[0]}`;
+    if (value == null || expectedValue == null || !equalBytes(value, expectedValue))
+      return `other_${key.split('.')[0]}`;
   }
   return undefined;
 };

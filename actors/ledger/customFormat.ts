@@ -3,9 +3,9 @@
  * make it final, so a range can be verified independently: each block must be the parent of the next, and the last must
  * be final. The headers stored with the blocks only record their location and hash.
  *
- * Trade-off: nodes sign nothing new, but every block carries its signatures. The validators of old blocks are often no
- * longer known. A node that has lost only its blocks therefore continues from its database, and fetches the older
- * blocks backwards, verifying each against the parent hash in the next.
+ * Trade-off: no extra signatures are needed for sync, but every block must carry its own. The validators of old blocks
+ * are often no longer known. A node that has lost only its blocks therefore continues from the application's database
+ * (`feed`), and fetches the older blocks backwards, verifying each against the parent hash in the next.
  */
 import { concatBytes } from '../../protocol/bytes.ts';
 import { equalBytes } from '../../protocol/crypto.ts';
@@ -72,7 +72,8 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
         if (localHash !== undefined) haltOnConflict(this.#context, header.height, header.payloadRoot, localHash);
         return { header };
       }
-      // The database is already past this block, and may know different validators by now.
+      // Do not blame the peer: the database is already past this block, so it may no longer know the block's
+      // validators.
       if (header.height > blocks.height && header.height <= localHeight) throw new PeerUnavailableError('unknown');
       if (header.height <= localHeight + 1) throw blockNotFinalError(header.height);
       from = Math.floor((localHeight + header.height) / 2);
@@ -101,17 +102,18 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   append(headers: readonly BlockHeader[], rawBlocks: readonly Uint8Array[]): void {
     const { blocks } = this.#context;
     const newHeaders = headers.filter(({ height }) => height > blocks.height);
-    const [next] = newHeaders;
-    if (next === undefined) return;
+    const [firstNewHeader] = newHeaders;
+    if (firstNewHeader === undefined) return;
     const { last, link } = blocks;
-    if (last !== undefined && !equalBytes(next.parent, last.payloadRoot)) {
-      haltOnConflict(this.#context, last.height, next.parent, last.payloadRoot);
+    if (last !== undefined && !equalBytes(firstNewHeader.parent, last.payloadRoot)) {
+      haltOnConflict(this.#context, last.height, firstNewHeader.parent, last.payloadRoot);
     }
     applySegments(this.#context, [buildSegment(newHeaders, rawBlocks.slice(-newHeaders.length), link.hash)]);
   }
 
   /**
-   * Calls `format.isFinal`. If that throws, the block may be the cause, so the error only lowers the sender's score.
+   * Calls the application's `format.isFinal`. An exception may be caused by the block or by the application, so it
+   * lowers the sender's score instead of banning the sender.
    */
   isFinal(blocks: readonly Uint8Array[]): boolean {
     let isFinal: unknown;
@@ -131,6 +133,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
     try {
       return readConsecutive(this.format, blocks).length > 0;
     } catch {
+      // The blocks are malformed or not consecutive. The caller needs only the verdict.
       return false;
     }
   }
@@ -147,7 +150,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
     if (this.#context.feed?.isBehind !== true) return this.apply([block]) !== 'ahead';
     const bytes = this.#bufferedBlocks.reduce((sum, announcement) => sum + announcement.block.length, block.length);
     if (bytes <= announcedBytesMax) this.#bufferedBlocks.push({ peer, block });
-    // If the database rejects the blocks, the next poll reports why.
+    // The error is ignored here, because the next poll of the peers runs into it again and reports it.
     this.applyBufferedBlocks().catch(() => {});
     return false;
   }
@@ -157,19 +160,19 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
     while (this.#bufferedBlocks.length > 0) {
       await feed?.catchUp();
       if (feed?.isBehind) return;
-      const next = this.#bufferedBlocks.shift();
-      if (next === undefined) return;
+      const announcement = this.#bufferedBlocks.shift();
+      if (announcement === undefined) return;
       try {
-        this.apply([next.block]);
+        this.apply([announcement.block]);
       } catch (error) {
-        handlePeerError(this.#context, next.peer, error);
+        handlePeerError(this.#context, announcement.peer, error);
       }
     }
   }
 
   // ── Blocks from peers ──
 
-  /** Block sizes are not known in advance, so a reply may contain fewer blocks than this. */
+  /** Returns how many blocks to request at once. Block sizes are not known in advance, so a reply may contain fewer. */
   blocksPerReply(_from: number, countMax: number): number {
     return Math.ceil(countMax * this.#context.downloads.share);
   }
@@ -243,7 +246,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
       const range = { from: Math.max(from, end - config.blockBatchSize + 1), to: end };
       const [childBlock] = end < blocks.height ? blocks.read(end + 1, end + 1) : [];
       const hash = childBlock === undefined ? blocks.last?.payloadRoot : this.format.read(childBlock.payload).parent;
-      for (const { from: start, headers, blocks: rawBlocks } of await this.#fetchBelow(range, hash, signal)) {
+      for (const { from: start, headers, blocks: rawBlocks } of await this.#fetchRangeEndingIn(range, hash, signal)) {
         blocks.repair(start, buildSegment(headers, rawBlocks, noStateRoot));
       }
       end = range.from - 1;
@@ -254,9 +257,9 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
    * Fetches a range of blocks whose last block has the given hash.
    * @throws NoPeerError
    */
-  async #fetchBelow(range: BlockRange, hash: Uint8Array | undefined, signal: AbortSignal) {
+  async #fetchRangeEndingIn(range: BlockRange, hash: Uint8Array | undefined, signal: AbortSignal) {
     for (;;) {
-      const replies = await this.#fetch(range, signal);
+      const replies = await this.#fetchWholeRange(range, signal);
       let expectedHash = hash;
       const mismatchedRange = replies.findLast(({ headers }) => {
         const matches =
@@ -277,7 +280,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
    * Fetches a whole range of blocks, using as many requests as necessary.
    * @throws NoPeerError
    */
-  async #fetch({ from, to }: BlockRange, signal: AbortSignal): Promise<readonly ReceivedBlocks[]> {
+  async #fetchWholeRange({ from, to }: BlockRange, signal: AbortSignal): Promise<readonly ReceivedBlocks[]> {
     const replies: ReceivedBlocks[] = [];
     for (let height = from; height <= to; ) {
       const reply = await fetchFromPeers(this.#context, this.createRequest({ from: height, to }), signal);

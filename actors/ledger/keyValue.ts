@@ -2,6 +2,10 @@
  * The state machine for chains whose payloads are deltas of a key-value state, such as the cluster's own ledger. A
  * small state is held in memory. For a large state, memory holds only the disk locations of the entries, so memory use
  * stays flat and write amplification is low. Trade-off: version 0.2 cannot read a large state.
+ *
+ * Keys are grouped into buckets, whose hashes are the leaves of the state's Merkle tree. A large bucket is split into
+ * pieces, each of which is one store entry, and a directory lists them. A frozen state is a read-only copy from which
+ * snapshots are served.
  */
 import {
   decodeDelta,
@@ -49,9 +53,9 @@ export class KeyValueMachine implements StateMachine {
   readonly #prefix: string;
   readonly #cache = new ByteCache<Piece, Uint8Array>(cachedBytesMax, ({ length }) => length);
   #state: KeyValueState;
-  #disk: DiskLayout;
+  #diskLayout: DiskLayout;
   /** The layout before the last transaction, which is restored if that transaction fails. */
-  #previousDisk: DiskLayout | undefined;
+  #previousDiskLayout: DiskLayout | undefined;
   #writtenPieces: readonly Piece[] = [];
   readonly #frozenStates = new Set<KeyValueState>();
   #undoRestore = (): void => {};
@@ -66,7 +70,8 @@ export class KeyValueMachine implements StateMachine {
     for (const key of store.keys(`${prefix}.state.`)) {
       const bucket = store.get(key);
       if (bucket instanceof Uint8Array) this.#state.change(decodeDelta(bucket));
-      // A bucket with a lost piece is treated as empty. The root is then wrong, which reveals the loss.
+      // A bucket with a lost piece is treated as empty. The state root then differs from the last block's, so the loss
+      // is detected.
       if (!isBucketDirectory(bucket) || !bucket.pieces.every(({ id }) => freeIds.delete(id))) continue;
       const index = Number(key.slice(-indexDigits));
       const pieces = bucket.pieces.map((piece) => ({ ...piece, bytes: undefined }));
@@ -74,7 +79,7 @@ export class KeyValueMachine implements StateMachine {
       this.#state.adopt(index, pieces, bucket.leaf);
     }
     this.#state.takeChangedBuckets();
-    this.#disk = {
+    this.#diskLayout = {
       largeBuckets,
       retainedPieces: [],
       freeIds: [...freeIds],
@@ -109,7 +114,7 @@ export class KeyValueMachine implements StateMachine {
     this.#undoRestore = () => {};
     const undo = this.#state.change(decodeDelta(payload));
     return () => {
-      this.#disk = this.#previousDisk ?? this.#disk;
+      this.#diskLayout = this.#previousDiskLayout ?? this.#diskLayout;
       for (const piece of this.#writtenPieces) piece.id = undefined;
       this.#writtenPieces = [];
       undo();
@@ -118,10 +123,10 @@ export class KeyValueMachine implements StateMachine {
 
   takeChanges(): Readonly<Record<string, StoreValue>> {
     this.#releaseWrittenPieces();
-    this.#previousDisk = this.#disk;
+    this.#previousDiskLayout = this.#diskLayout;
     const entries: Record<string, StoreValue> = {};
-    const largeBuckets = new Map(this.#disk.largeBuckets);
-    const retainedPieces = [...this.#disk.retainedPieces];
+    const largeBuckets = new Map(this.#diskLayout.largeBuckets);
+    const retainedPieces = [...this.#diskLayout.retainedPieces];
     const newPieces: Piece[] = [];
     for (const index of this.#state.takeChangedBuckets()) {
       const pieces = this.#state.piecesOf(index);
@@ -134,10 +139,10 @@ export class KeyValueMachine implements StateMachine {
       newPieces.push(...pieces.filter(({ id }) => id === undefined));
       largeBuckets.set(index, pieces);
     }
-    this.#disk = { ...this.#disk, largeBuckets, ...this.#collectGarbage(retainedPieces) };
+    this.#diskLayout = { ...this.#diskLayout, largeBuckets, ...this.#collectGarbage(retainedPieces) };
     Object.assign(entries, this.#allocate(newPieces));
     for (const index of largeBuckets.keys()) {
-      if (largeBuckets.get(index) !== this.#previousDisk.largeBuckets.get(index))
+      if (largeBuckets.get(index) !== this.#previousDiskLayout.largeBuckets.get(index))
         entries[this.#bucketKey(index)] = this.#buildDirectory(index);
     }
     this.#writtenPieces = newPieces;
@@ -158,15 +163,15 @@ export class KeyValueMachine implements StateMachine {
   restore(chunks: Iterable<StateChunk>): void {
     this.#releaseWrittenPieces();
     const previousState = this.#state;
-    const disk = this.#disk;
+    const diskLayout = this.#diskLayout;
     this.#undoRestore = () => {
       this.#state = previousState;
-      this.#disk = disk;
-      this.#previousDisk = undefined;
+      this.#diskLayout = diskLayout;
+      this.#previousDiskLayout = undefined;
       this.#writtenPieces = [];
     };
     const state = new KeyValueState(undefined, (piece) => this.#read(piece));
-    // Buckets that are now empty must not keep their old entries on disk.
+    // Mark every previously used bucket as changed, so that its entries on disk are replaced even if it is now empty.
     for (let i = 0; i < totalBuckets; i++)
       if (previousState.piecesOf(i).length > 0) state.adopt(i, [], state.leafOf(i));
     this.#state = state;
@@ -205,7 +210,7 @@ export class KeyValueMachine implements StateMachine {
    * Releases the pieces of the last transaction from memory, because it has committed and they can be read from disk.
    */
   #releaseWrittenPieces(): void {
-    this.#previousDisk = undefined;
+    this.#previousDiskLayout = undefined;
     for (const piece of this.#writtenPieces) {
       if (piece.bytes !== undefined) this.#cache.set(piece, piece.bytes);
       piece.bytes = undefined;
@@ -215,21 +220,21 @@ export class KeyValueMachine implements StateMachine {
 
   /** Assigns entry IDs to new pieces, and returns the entries to store. */
   #allocate(pieces: readonly Piece[]): Readonly<Record<string, StoreValue>> {
-    const freeIds = [...this.#disk.freeIds];
-    let { nextId } = this.#disk;
+    const freeIds = [...this.#diskLayout.freeIds];
+    let { nextId } = this.#diskLayout;
     const entries: Record<string, StoreValue> = {};
     for (const piece of pieces) {
       piece.id = freeIds.pop() ?? nextId++;
       entries[this.#pieceKey(piece)] = piece.bytes ?? new Uint8Array();
     }
-    this.#disk = { ...this.#disk, freeIds, nextId };
+    this.#diskLayout = { ...this.#diskLayout, freeIds, nextId };
     return entries;
   }
 
   /** Splits old pieces into those that a snapshot still needs and those whose entries can be reused. */
   #collectGarbage(oldPieces: DiskLayout['retainedPieces']): Pick<DiskLayout, 'retainedPieces' | 'freeIds'> {
     const retainedPieces: DiskLayout['retainedPieces'][number][] = [];
-    const freeIds = [...this.#disk.freeIds];
+    const freeIds = [...this.#diskLayout.freeIds];
     for (const { index, piece } of oldPieces) {
       const isNeeded = [...this.#frozenStates].some((frozenState) => frozenState.piecesOf(index).includes(piece));
       if (isNeeded) retainedPieces.push({ index, piece });
@@ -244,8 +249,8 @@ export class KeyValueMachine implements StateMachine {
   }
 
   #read(piece: Piece): Uint8Array {
-    const cached = this.#cache.get(piece);
-    if (cached !== undefined) return cached;
+    const cachedBytes = this.#cache.get(piece);
+    if (cachedBytes !== undefined) return cachedBytes;
     const bytes = this.#store.get(this.#pieceKey(piece));
     if (!(bytes instanceof Uint8Array))
       throw new LocalFaultError(`part of the state is missing from local storage (${piece.first})`);

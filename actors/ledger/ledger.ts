@@ -24,7 +24,10 @@ import { type SyncHandlers, syncActors } from './sync/sync.ts';
  */
 const pollEveryEpochs = 4;
 const retryMs = 1_000;
-/** Polling absent validators is cheap, and the ledger cannot resume until this node has noticed their return. */
+/**
+ * Maximum backoff while too few validators reply. It is short, because polling is cheap and the ledger cannot resume
+ * until this node notices their return.
+ */
 const peerRetryMsMax = 2_000;
 
 class BlockNotFoundError extends IsochronError {
@@ -64,7 +67,8 @@ const syncHandlers =
       'ledger.stop': (_snapshot, request) => {
         audit(world.log, request, {});
         world.self.send({ type: 'sync.stop' });
-        // The statechart also stores the stop, but cannot report a disk failure to the operator.
+        // The statechart also persists the stop, but only logs a disk failure. Storing it here reports one to the
+        // operator.
         storePause(world, 'stopped');
         return {};
       },
@@ -130,7 +134,8 @@ const defineLedger = (getLedger: GetLedger) =>
       'ledger.round': (_snapshot, { from, payload }) => getLedger(world).voter.answer(from, payload),
       'ledger.fetch': (_snapshot, { from, payload }) => {
         const ledger = getLedger(world);
-        // A validator of any release asks for the chain tip just before it resumes voting.
+        // A validator asks for the chain tip just before it resumes voting, so a failed round may now be worth
+        // retrying.
         if (payload.want === 'head' && ledger.otherValidators().includes(from))
           world.self.send({ type: 'validator.ready' });
         return ledger.context.supplier.answer(from, payload);
@@ -178,11 +183,12 @@ const chainBackoff = { minMs: 15_000, maxMs: 60_000, resetAfterMs: 60_000 };
 export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>): readonly ChildDefinition[] => {
   const { clock, log, config } = node;
   let ledger: ClusterLedger | undefined;
-  // An incarnation that has exited can no longer send, so events are sent through the one that last used the ledger.
-  let sender: NodeActorWorld | undefined;
-  const notify: Notify = (name, type) => void sender?.actor(name).send({ type });
+  // Events are sent through the World of the actor that last used the ledger, because an exited actor can no longer
+  // send.
+  let latestWorld: NodeActorWorld | undefined;
+  const notify: Notify = (name, type) => void latestWorld?.actor(name).send({ type });
   const getLedger: GetLedger = (world) => {
-    sender = world;
+    latestWorld = world;
     // Use the node's clock and log, because an actor's own are disposed of when it restarts.
     ledger ??= openLedger({ ...world, clock, log: log.child({ actor: 'chain' }) }, notify);
     return ledger;

@@ -67,7 +67,7 @@ export class DownloadCoordinator extends Downloads {
     this.#config = config;
   }
 
-  /** @throws SyncArgumentError */
+  /** Starts a task that downloads a range from the given peer. Throws `SyncArgumentError` if the range is invalid. */
   assignBlockRange(peer: PeerId, range: BlockRange): TaskId {
     requireRange(range);
     const id = ++this.#lastId;
@@ -77,7 +77,7 @@ export class DownloadCoordinator extends Downloads {
     return id;
   }
 
-  /** @throws NoPeerError, SyncArgumentError */
+  /** Starts a task with the best peer that has the range. Throws `NoPeerError` or `SyncArgumentError`. */
   assign(range: BlockRange): TaskId {
     requireRange(range);
     const peer = this.#peers.choose((candidate) => this.#peers.hasBlocks(candidate, range));
@@ -91,11 +91,11 @@ export class DownloadCoordinator extends Downloads {
    */
   reassignFailedDownload(id: TaskId): PeerId {
     const task = this.task(id);
-    const { range, failed } = task;
-    failed.add(task.peer);
+    const { range, failed: failedPeers } = task;
+    failedPeers.add(task.peer);
     this.failed(0);
-    const isEligible = (peer: PeerId): boolean => !failed.has(peer) && this.#peers.hasBlocks(peer, range);
-    const peer = failed.size < this.#config.retryAttempts ? this.#peers.choose(isEligible) : undefined;
+    const isEligible = (peer: PeerId): boolean => !failedPeers.has(peer) && this.#peers.hasBlocks(peer, range);
+    const peer = failedPeers.size < this.#config.retryAttempts ? this.#peers.choose(isEligible) : undefined;
     if (peer === undefined) {
       this.#tasks.delete(id);
       throw new NoPeerError(range);
@@ -156,10 +156,14 @@ export type ValidationResult =
   | { readonly isValid: true }
   | { readonly isValid: false; readonly reason: ValidationReason; readonly height: number };
 
-const valid: ValidationResult = { isValid: true };
-const invalid = (reason: ValidationReason, height: number): ValidationResult => ({ isValid: false, reason, height });
+const validResult: ValidationResult = { isValid: true };
+const invalidResult = (reason: ValidationReason, height: number): ValidationResult => ({
+  isValid: false,
+  reason,
+  height,
+});
 const toValidationResult = (reason: ValidationReason | undefined, height: number): ValidationResult =>
-  reason === undefined ? valid : invalid(reason, height);
+  reason === undefined ? validResult : invalidResult(reason, height);
 
 export class SyncBlockValidator {
   readonly #chain: string;
@@ -175,8 +179,8 @@ export class SyncBlockValidator {
   /** Checks that the payload matches its header and is within the size limit. */
   validateBlockStructure({ header, payload }: Block): ValidationResult {
     const { height, payloadBytes, payloadRoot } = header;
-    if (height < 1) return invalid('wrong_height', height);
-    if (payload.length !== payloadBytes || payloadBytes > payloadBytesMax) return invalid('wrong_length', height);
+    if (height < 1) return invalidResult('wrong_height', height);
+    if (payload.length !== payloadBytes || payloadBytes > payloadBytesMax) return invalidResult('wrong_length', height);
     return toValidationResult(equalBytes(sha256(payload), payloadRoot) ? undefined : 'wrong_payload', height);
   }
 
@@ -192,7 +196,7 @@ export class SyncBlockValidator {
   validateConsensusRules({ header }: Block, parent: Block | undefined): ValidationResult {
     const { height, set, proposer } = header;
     const isKnown = proposer === unlistedProposerIndex || this.#sets(set)?.validators[proposer] !== undefined;
-    if (!isKnown) return invalid('wrong_proposer', height);
+    if (!isKnown) return invalidResult('wrong_proposer', height);
     if (parent === undefined) {
       return toValidationResult(equalBytes(header.parent, originOf(this.#chain)) ? undefined : 'wrong_origin', height);
     }
@@ -218,18 +222,18 @@ export class SyncBlockValidator {
   validateBlockHeadersOnly(headers: readonly BlockHeader[]): readonly ValidationResult[] {
     return headers.map((header, i) => {
       const previousHeader = headers[i - 1];
-      return previousHeader === undefined ? valid : this.validateHeaderChain([previousHeader, header]);
+      return previousHeader === undefined ? validResult : this.validateHeaderChain([previousHeader, header]);
     });
   }
 
   private validateHeaderChain(headers: readonly BlockHeader[]): ValidationResult {
     const last = headers.at(-1);
-    if (last === undefined) return valid;
+    if (last === undefined) return validResult;
     const gapIndex = headers.findIndex(({ height }, i) => height > (headers[i - 1]?.height ?? height) + 1);
-    if (gapIndex > 0) return invalid('missing_block', (headers[gapIndex - 1]?.height ?? 0) + 1);
+    if (gapIndex > 0) return invalidResult('missing_block', (headers[gapIndex - 1]?.height ?? 0) + 1);
     const batch = new HeaderBatch(concatBytes(...headers.map(encodeHeader)));
     const fault = findHeaderChainFault(batch, { height: last.height, hash: blockHash(last) }, this.#sets);
-    return fault === undefined ? valid : invalid(fault.reason, fault.height);
+    return fault === undefined ? validResult : invalidResult(fault.reason, fault.height);
   }
 }
 
@@ -245,7 +249,8 @@ export class SyncStateValidator {
 
   /** Checks that these chunks are exactly the state of a block. */
   validateSnapshot({ header }: Pick<Block, 'header'>, chunks: readonly StateChunk[]): ValidationResult {
-    if (!chunks.every((chunk) => isChunkValid(header.stateRoot, chunk))) return invalid('wrong_state', header.height);
+    if (!chunks.every((chunk) => isChunkValid(header.stateRoot, chunk)))
+      return invalidResult('wrong_state', header.height);
     const state = new KeyValueState();
     for (const { entries } of chunks) state.apply(entries);
     return toValidationResult(equalBytes(state.root, header.stateRoot) ? undefined : 'incomplete', header.height);
@@ -256,8 +261,8 @@ export class SyncStateValidator {
   }
 
   /** Checks that applying a delta to a state produces a header's state root. The state is not modified. */
-  validateStateDelta(delta: StateDelta, base: KeyValueState, header: Pick<BlockHeader, 'height' | 'stateRoot'>) {
-    const nextState = new KeyValueState(base);
+  validateStateDelta(delta: StateDelta, baseState: KeyValueState, header: Pick<BlockHeader, 'height' | 'stateRoot'>) {
+    const nextState = new KeyValueState(baseState);
     nextState.apply(delta);
     return toValidationResult(equalBytes(nextState.root, header.stateRoot) ? undefined : 'wrong_state', header.height);
   }

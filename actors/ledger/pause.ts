@@ -6,11 +6,13 @@ import type { NodeActorWorld } from '../world.ts';
 import { pauseKey } from './sync/context.ts';
 
 const readPause = ({ store }: Pick<NodeActorWorld, 'store'>): SyncPause | null => {
-  const stored = store.get(pauseKey);
-  return stored === 'stopped' || stored === 'halted' ? stored : null;
+  const storedPause = store.get(pauseKey);
+  return storedPause === 'stopped' || storedPause === 'halted' ? storedPause : null;
 };
 
-/** The value is cached, so that it survives an actor restart even while the disk is full. */
+/**
+ * Whether the ledger is stopped or halted. It is also held in memory, so it survives an actor restart on a full disk.
+ */
 export const ledgerPause = memo(pauseKey, readPause);
 
 /** @throws StoreError, in which case the change lasts only until the node restarts */
@@ -21,7 +23,9 @@ export const storePause = (world: NodeActorWorld, pause: SyncPause | null): void
   else world.store.put(pauseKey, pause);
 };
 
-/** Stores a change that has no caller to report a disk failure to. The failure is logged. */
+/**
+ * Like `storePause`, but logs a disk failure instead of throwing. It is for changes that no operator is waiting for.
+ */
 export const tryStorePause = (world: NodeActorWorld, pause: SyncPause | null): void => {
   tryStore(world, () => storePause(world, pause));
 };

@@ -3,6 +3,8 @@
  * votes for a block, and then commit votes for the prepare certificate. A validator locks on a block when it casts its
  * commit vote. This file is the leader's side, and `voter.ts` is the validators' side.
  *
+ * A view is a numbered attempt to decide a block, and a certificate is a quorum of votes from one view.
+ *
  * Safety. A quorum is locked on every committed block. Any later quorum contains an honest member of that quorum, which
  * votes for another block only if that block has a later prepare certificate. No other block can therefore get one.
  * docs/ledger-recovery.md has the full argument, which includes the quorums that an administrator authorises.
@@ -41,6 +43,7 @@ export interface BlockDraft {
   readonly nextSet: ValidatorSet;
 }
 
+/** A validator to which the leader sends the requests of a round. */
 export interface Elector {
   /** The validator's index in the current set, or −1 if it is not in the set yet and has no vote. */
   readonly index: number;
@@ -107,15 +110,18 @@ export class Proposer {
     const { block, bytes, justify } = proposal;
     const { header } = block;
     const ballot = { set: header.set, view, height: header.height, block: blockHash(header) };
-    const prepared = await this.#collectVotes(
+    const prepareCertificate = await this.#collectVotes(
       voters,
       roundElectors,
       { step: 'prepare', view, block: bytes, ...(justify === undefined ? {} : { justify }) },
       { ...ballot, phase: 'prepare' },
     );
-    const request = { step: 'commit', certificate: encodeCertificate(prepared) } as const;
-    const committed = await this.#collectVotes(voters, roundElectors, request, { ...ballot, phase: 'commit' });
-    const proven: ProvenHeader = { header, proof: { kind: 'double', prepared, committed } };
+    const request = { step: 'commit', certificate: encodeCertificate(prepareCertificate) } as const;
+    const commitCertificate = await this.#collectVotes(voters, roundElectors, request, { ...ballot, phase: 'commit' });
+    const proven: ProvenHeader = {
+      header,
+      proof: { kind: 'double', prepared: prepareCertificate, committed: commitCertificate },
+    };
     await collectReplies(roundElectors, { step: 'decided', block: bytes, proof: encodeProven(proven) });
     return { block, proven };
   }
@@ -127,11 +133,11 @@ export class Proposer {
    * @throws RoundError
    */
   #requireLocks(set: ValidatorSet, height: number, replies: readonly ElectorReply[]): void {
-    const { blocks, fellBehind } = this.#options;
+    const { blocks, fellBehind: onFellBehind } = this.#options;
     if (blocks.height !== height) throw new RoundError('BEHIND', 'a block arrived during the round');
     const upToDateReplies = replies.filter(({ reply }) => reply.height <= height);
     if (upToDateReplies.length < replies.length) {
-      fellBehind();
+      onFellBehind();
       if (!isQuorum(set, upToDateReplies)) throw new RoundError('BEHIND', 'other validators have more blocks');
     }
     requireQuorum(set, upToDateReplies, 'are reachable');
@@ -164,8 +170,8 @@ export class Proposer {
   }
 
   #draftProposal(view: number, set: ValidatorSet): Proposal | undefined {
-    const { blocks, draft, index } = this.#options;
-    const content = draft(set);
+    const { blocks, draft: draftBlock, index } = this.#options;
+    const content = draftBlock(set);
     if (content === undefined) return undefined;
     const { payload, stateRoot, timeMs, nextSet } = content;
     const { height, hash } = blocks.link;

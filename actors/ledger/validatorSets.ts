@@ -50,7 +50,7 @@ export class KnownSets {
     this.#prefix = prefix;
     this.#sets = firstValidators === undefined ? [] : [new ValidatorSet(0, firstValidators)];
     if (firstValidators === undefined) return;
-    for (let next = this.#read(1); next !== undefined; next = this.#read(this.#sets.length)) this.#append(next);
+    for (let change = this.#read(1); change !== undefined; change = this.#read(this.#sets.length)) this.#append(change);
   }
 
   /**
@@ -76,12 +76,14 @@ export class KnownSets {
   }
 
   /**
-   * Returns the set that signs the block after `last`, or undefined until it has been learned. It is not always the
+   * Returns the set that signs the block after `lastHeader`, or undefined until it has been learned. It is not always the
    * newest one, because a set is stored before the block that introduces it.
    */
-  following(last: BlockHeader | undefined): ValidatorSet | undefined {
-    if (last === undefined) return this.#sets[0];
-    return this.#sets.slice(last.set, last.set + 2).find(({ hash }) => equalBytes(hash, last.nextSet));
+  following(lastHeader: BlockHeader | undefined): ValidatorSet | undefined {
+    if (lastHeader === undefined) return this.#sets[0];
+    return this.#sets
+      .slice(lastHeader.set, lastHeader.set + 2)
+      .find(({ hash }) => equalBytes(hash, lastHeader.nextSet));
   }
 
   readonly lookup: SetLookup = (number) => this.#sets[number];

@@ -20,9 +20,9 @@ import type { KnownSets } from './validatorSets.ts';
 interface VotingState {
   /** The validator does not vote in any view below this one. */
   readonly view: number;
-  /** The last view in which it voted for a block. */
+  /** The last view in which the validator cast a prepare vote. */
   readonly voted: number;
-  /** The last block that it saw certified, with the certificate. */
+  /** The last block for which the validator saw a prepare certificate, with that certificate. */
   readonly lock: { readonly certificate: Uint8Array; readonly block: Uint8Array } | null;
 }
 
@@ -78,8 +78,8 @@ export const decodeCertificate = (bytes: Uint8Array): Certificate => {
 export class Voter {
   readonly #options: VoterOptions;
   #votingState: VotingState;
-  /** The block of the last vote. Its payload is not sent again for the second phase. */
-  #candidate: { readonly block: Block; readonly bytes: Uint8Array } | undefined;
+  /** The block of the last prepare vote. It is kept because the commit request contains only the certificate. */
+  #votedBlock: { readonly block: Block; readonly bytes: Uint8Array } | undefined;
   /** False while blocks are missing, because a validator must not vote on what it cannot verify. */
   participates = false;
 
@@ -110,8 +110,8 @@ export class Voter {
     }
   }
 
-  #reject(refused: string): RoundReply {
-    return { height: this.#options.blocks.height, refused };
+  #reject(reason: string): RoundReply {
+    return { height: this.#options.blocks.height, refused: reason };
   }
 
   #promiseView(from: string, view: number): RoundReply {
@@ -139,7 +139,7 @@ export class Voter {
     const fault = this.#findFault(block, view, justify);
     if (fault !== undefined) return this.#reject(fault);
     this.#persist({ ...this.#votingState, view, voted: view });
-    this.#candidate = { block, bytes };
+    this.#votedBlock = { block, bytes };
     return this.#vote({
       phase: 'prepare',
       set: block.header.set,
@@ -150,17 +150,17 @@ export class Voter {
   }
 
   #findFault(block: Block, view: number, justify: Uint8Array | undefined): string | undefined {
-    const { blocks, sets, validate: validateContent, fellBehind } = this.#options;
+    const { blocks, sets, validate: validateContent, fellBehind: onFellBehind } = this.#options;
     const { header } = block;
     const parent = blocks.link;
     if (header.height <= parent.height) return 'old_height';
     const set = sets.following(blocks.last);
     if (header.height > parent.height + 1 || set === undefined) {
-      fellBehind();
+      onFellBehind();
       return 'behind';
     }
     if (!equalBytes(header.parent, parent.hash)) return 'wrong_parent';
-    // A block that fails one of these checks could be committed, but never applied.
+    // Reject an inconsistent view or set now, because such a block could be committed but would then fail to apply.
     if (header.view > view || header.view <= parent.view) return 'wrong_view';
     if (header.set !== set.number) return 'wrong_set';
     if (justify === undefined) {
@@ -189,25 +189,25 @@ export class Voter {
     const { view, block, height } = certificate;
     if (!isLeader(from, view)) return this.#reject('not_the_head');
     if (view < this.#votingState.view) return this.#reject('old_view');
-    const candidate = this.#candidate;
-    if (candidate === undefined || !equalBytes(blockHash(candidate.block.header), block))
+    const votedBlock = this.#votedBlock;
+    if (votedBlock === undefined || !equalBytes(blockHash(votedBlock.block.header), block))
       return this.#reject('unknown_block');
     if (height !== blocks.height + 1) return this.#reject('old_height');
     const set = sets.following(blocks.last);
-    if (set === undefined || !isPrepared(this.#options, certificate, candidate.block.header, set))
+    if (set === undefined || !isPrepared(this.#options, certificate, votedBlock.block.header, set))
       return this.#reject('bad_certificate');
     this.#persist({
       ...this.#votingState,
       view,
-      lock: { certificate: encodeCertificate(certificate), block: candidate.bytes },
+      lock: { certificate: encodeCertificate(certificate), block: votedBlock.bytes },
     });
     return this.#vote({ phase: 'commit', set: set.number, view, height, block });
   }
 
   /** Applies a decided block. While blocks are missing, it only triggers a sync. */
   #handleDecided(decision: BlockAnnouncement): RoundReply {
-    const { blocks, applyDecided, fellBehind } = this.#options;
-    if (!this.participates || applyDecided(decision) === 'ahead') fellBehind();
+    const { blocks, applyDecided, fellBehind: onFellBehind } = this.#options;
+    if (!this.participates || applyDecided(decision) === 'ahead') onFellBehind();
     return { height: blocks.height };
   }
 

@@ -2,9 +2,9 @@
  * The current membership snapshot of this node. A newer snapshot is persisted before anything acts on it, so that a
  * crash cannot bring back an older one.
  *
- * Format of the current membership. Where: entry `membership.snapshot` of a store. What: the signed envelope, which
- * version 0.1 did not store. If it is missing or older than `membership.json`, that file is used. Version 0.1 ignores
- * the fields `revoked`, `rank_max`, `generation`, `logins`, `token_shares` (later with `routes`) and `settings`.
+ * Stored format: the entry `membership.snapshot` holds the signed envelope, which version 0.1 did not store. If it is
+ * missing or older than `membership.json`, that file is used. Version 0.1 ignores the fields `revoked`, `rank_max`,
+ * `generation`, `logins`, `token_shares` (later with `routes`) and `settings`.
  */
 import { type Envelope, envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { assertBuiltOn, compareSnapshots, isSuccessor } from '../../protocol/membership/successor.ts';
@@ -23,11 +23,11 @@ export interface SignedSnapshot {
 type SnapshotWorld = Pick<NodeActorWorld, 'clock' | 'config' | 'facts' | 'identity' | 'log' | 'memory' | 'store'>;
 
 const snapshotKey = 'membership.snapshot';
-const currentMemo = memo('membership.held', (): SignedSnapshot | undefined => undefined);
+const currentSnapshotMemo = memo('membership.held', (): SignedSnapshot | undefined => undefined);
 
 /** Returns the current snapshot, or undefined before the first valid one. */
 export const currentSnapshot = (world: Pick<NodeActorWorld, 'memory'>): SignedSnapshot | undefined =>
-  currentMemo.of(world);
+  currentSnapshotMemo.of(world);
 
 const membersCache = new WeakMap<Snapshot, Members>();
 
@@ -61,9 +61,9 @@ const readStoredSnapshot = (world: SnapshotWorld): SignedSnapshot | undefined =>
  * @throws MembershipError if neither is valid
  */
 export const loadSnapshot = (world: SnapshotWorld): SignedSnapshot => {
-  const storedSnapshot = currentMemo.of(world) ?? readStoredSnapshot(world);
+  const storedSnapshot = currentSnapshotMemo.of(world) ?? readStoredSnapshot(world);
   const newestSnapshot = loadNewerSnapshot(world, storedSnapshot);
-  currentMemo.set(world, newestSnapshot);
+  currentSnapshotMemo.set(world, newestSnapshot);
   return newestSnapshot;
 };
 
@@ -95,15 +95,15 @@ export const adoptSnapshot = (
   envelope: unknown,
   from: 'admin' | 'member',
 ): SignedSnapshot | undefined => {
-  const current = currentMemo.of(world)?.snapshot;
-  const snapshot = verifySuccessor(envelope, { ...trustOptions(world), nowMs: clusterNow(world) }, current);
-  if (current !== undefined) {
-    if (from === 'admin') assertBuiltOn(snapshot, current);
-    if (!isSuccessor(snapshot, current)) return undefined;
+  const previousSnapshot = currentSnapshotMemo.of(world)?.snapshot;
+  const snapshot = verifySuccessor(envelope, { ...trustOptions(world), nowMs: clusterNow(world) }, previousSnapshot);
+  if (previousSnapshot !== undefined) {
+    if (from === 'admin') assertBuiltOn(snapshot, previousSnapshot);
+    if (!isSuccessor(snapshot, previousSnapshot)) return undefined;
   }
   const parsedEnvelope: Envelope = envelopeSchema.parse(envelope);
   world.store.put(snapshotKey, parsedEnvelope);
   const signedSnapshot = { envelope: parsedEnvelope, snapshot };
-  currentMemo.set(world, signedSnapshot);
+  currentSnapshotMemo.set(world, signedSnapshot);
   return signedSnapshot;
 };

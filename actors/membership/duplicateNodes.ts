@@ -13,6 +13,9 @@
  * rely on it. A laptop that resumes from sleep counts as later than its replacement. The other machine stays connected
  * but inactive, so that it remains visible.
  *
+ * In a `DuplicateMachine`, `start` is the start ID, `place` describes the host, and `isMeant` says whether the
+ * membership lists that machine's keys and server.
+ *
  * Trade-off: a clone of a running memory image has the same ID and is not detected. Each ping also gets an extra reply
  * while the duplicate exists.
  */
@@ -54,8 +57,8 @@ export class DuplicateDetector {
     const member = this.#pingedMembers.get(name) ?? { recentPings: [], responders: new Map() };
     this.#pingedMembers.set(name, member);
     member.recentPings = [...member.recentPings.slice(-missedPingsMax), ++this.#pingCount];
-    for (const [start, { lastAnsweredPing }] of member.responders)
-      if (lastAnsweredPing < (member.recentPings[0] ?? 0)) member.responders.delete(start);
+    for (const [startId, { lastAnsweredPing }] of member.responders)
+      if (lastAnsweredPing < (member.recentPings[0] ?? 0)) member.responders.delete(startId);
     return this.#pingCount;
   }
 
@@ -97,10 +100,10 @@ export class DuplicateDetector {
    */
   of(name: string): readonly DuplicateMachine[] {
     const responders = [...(this.#pingedMembers.get(name)?.responders.values() ?? [])];
-    const overlap = (a: Responder, b: Responder): boolean =>
+    const ranConcurrently = (a: Responder, b: Responder): boolean =>
       a !== b && Math.max(a.knownSincePing, b.knownSincePing) < Math.min(a.lastAnsweredPing, b.lastAnsweredPing);
     return responders
-      .filter((responder) => responders.some((rival) => overlap(responder, rival)))
+      .filter((responder) => responders.some((rival) => ranConcurrently(responder, rival)))
       .map(({ machine }) => machine)
       .sort((a, b) => (a.start < b.start ? -1 : 1));
   }
@@ -126,15 +129,16 @@ export const duplicateDetector = memo('presence.namesakes', () => new DuplicateD
 /** Two machines that connected within this time of each other are tied, and the lower start ID wins. */
 const tieToleranceMs = 2_000;
 /** A stopped machine considers the other machine gone if no member has reported it for this long. */
-const goneAfterMs = 30_000;
+const reportExpiryBaseMs = 30_000;
 /**
  * An overlap shorter than this counts as a replacement, because some deployments start the new container before they
  * stop the old one.
  */
-const handOverMs = 30_000;
+const replacementOverlapMaxMs = 30_000;
 
-const goneTimeoutMs = (world: Pick<NodeActorWorld, 'memory'>): number =>
-  goneAfterMs + pingIntervalMs * (currentSnapshot(world)?.snapshot.members.length ?? 0);
+/** Returns how long a report stays valid. It grows with the cluster, because members are pinged in turn. */
+const reportExpiryMs = (world: Pick<NodeActorWorld, 'memory'>): number =>
+  reportExpiryBaseMs + pingIntervalMs * (currentSnapshot(world)?.snapshot.members.length ?? 0);
 
 /** Each member's latest report of the machines that use this node's name. */
 const duplicateReports = memo(
@@ -149,8 +153,9 @@ const duplicateReports = memo(
  */
 const reportedMachines = (world: DuplicateWorld): readonly DuplicateMachine[] => {
   const reports = duplicateReports.of(world);
-  for (const [name, { atMs }] of reports) if (world.clock.elapsed() - atMs > goneTimeoutMs(world)) reports.delete(name);
-  // This runs for every ping, so the usual case must not scan the members.
+  for (const [name, { atMs }] of reports)
+    if (world.clock.elapsed() - atMs > reportExpiryMs(world)) reports.delete(name);
+  // Return early if there are no reports, because this runs for every ping and the rest scans all members.
   if (reports.size === 0) return [];
   const connected = new Set(world.facts.get(presenceFact)?.connected);
   const members = currentSnapshot(world)?.snapshot.members ?? [];
@@ -160,9 +165,9 @@ const reportedMachines = (world: DuplicateWorld): readonly DuplicateMachine[] =>
   const machines = new Map(
     [...reports.values()].flatMap((report) => report.machines.map((machine) => [machine.start, machine])),
   );
-  return [...machines.values()].filter(({ start }) => {
+  return [...machines.values()].filter(({ start: startId }) => {
     const names = [...reports].flatMap(([name, report]) =>
-      report.machines.some((machine) => machine.start === start) ? [name] : [],
+      report.machines.some((machine) => machine.start === startId) ? [name] : [],
     );
     return isStopped || 2 * names.filter((name) => voters.includes(name)).length > voters.length;
   });
@@ -224,9 +229,15 @@ export const recordConnection = (world: Pick<NodeActorWorld, 'clock' | 'memory'>
 export const ownMachine = (world: DuplicateWorld): DuplicateMachine | undefined => {
   const { clock, config } = world;
   if (config.start === undefined) return undefined;
-  const { number: start, place } = config.start;
+  const { number: startId, place: location } = config.start;
   const upMs = Math.round(clock.elapsed() - (connectedAtMs.of(world) ?? config.startedAtMs));
-  return { start, place, upMs, isMeant: matchesMembership(world), isStopped: whyStopped(world) !== undefined };
+  return {
+    start: startId,
+    place: location,
+    upMs,
+    isMeant: matchesMembership(world),
+    isStopped: whyStopped(world) !== undefined,
+  };
 };
 
 /** Checks whether the membership lists this machine's keys and the address of its server. */
@@ -249,21 +260,21 @@ export const resolveDuplicate = (world: DuplicateWorld, from: string, machines: 
   if (thisMachine === undefined) return;
   if (machines.length === 0) duplicateReports.of(world).delete(from);
   else duplicateReports.of(world).set(from, { machines, atMs: clock.elapsed() });
-  const otherMachines = reportedMachines(world).filter(({ start }) => start !== thisMachine.start);
+  const otherMachines = reportedMachines(world).filter(({ start: startId }) => startId !== thisMachine.start);
   const previousStop = stopState.of(world);
   if (otherMachines.length === 0) {
-    if (previousStop === undefined || clock.elapsed() - previousStop.lastReportedMs <= goneTimeoutMs(world)) return;
+    if (previousStop === undefined || clock.elapsed() - previousStop.lastReportedMs <= reportExpiryMs(world)) return;
     bus.answerOnly(undefined);
     // The other machine has gone. A brief overlap was a planned replacement, so this machine resumes. After a long
     // overlap, an operator must decide which machine is the right one.
-    if (thisMachine.isMeant && previousStop.lastReportedMs - previousStop.sinceMs < handOverMs)
+    if (thisMachine.isMeant && previousStop.lastReportedMs - previousStop.sinceMs < replacementOverlapMaxMs)
       stopState.set(world, undefined);
-    else if (!previousStop.reason.endsWith(goneText))
-      stopState.set(world, { ...previousStop, reason: previousStop.reason + goneText });
+    else if (!previousStop.reason.endsWith(duplicateDisconnectedHint))
+      stopState.set(world, { ...previousStop, reason: previousStop.reason + duplicateDisconnectedHint });
     return;
   }
   const winner = otherMachines.reduce(preferredMachine, thisMachine);
-  const reason = winner === thisMachine ? undefined : stopReason(world.identity.name, thisMachine, winner);
+  const reason = winner === thisMachine ? undefined : describeStop(world.identity.name, thisMachine, winner);
   const lastReportedMs = Math.max(...[...duplicateReports.of(world).values()].map(({ atMs }) => atMs));
   stopState.set(
     world,
@@ -272,9 +283,10 @@ export const resolveDuplicate = (world: DuplicateWorld, from: string, machines: 
   bus.answerOnly(reason === undefined ? undefined : methodsWhileStopped);
 };
 
-const goneText = '; the other machine has disconnected, so restart this machine if it should take over';
+const duplicateDisconnectedHint =
+  '; the other machine has disconnected, so restart this machine if it should take over';
 
-const stopReason = (name: string, thisMachine: DuplicateMachine, winner: DuplicateMachine): string => {
+const describeStop = (name: string, thisMachine: DuplicateMachine, winner: DuplicateMachine): string => {
   const cause = thisMachine.isMeant ? 'it connected first' : 'the membership lists that machine';
   return `${winner.place} is also running as ${name} and ${cause}, so this machine is inactive`;
 };
@@ -282,7 +294,7 @@ const stopReason = (name: string, thisMachine: DuplicateMachine, winner: Duplica
 /** Resumes this machine at an operator's request. Returns the reason if it cannot resume, or undefined. */
 export const tryResume = (world: DuplicateWorld): string | undefined => {
   const previousStop = stopState.of(world);
-  if (previousStop === undefined || world.clock.elapsed() - previousStop.lastReportedMs <= goneTimeoutMs(world))
+  if (previousStop === undefined || world.clock.elapsed() - previousStop.lastReportedMs <= reportExpiryMs(world))
     return previousStop?.reason;
   stopState.set(world, undefined);
   lastReportedStopReason.set(world, undefined);
@@ -293,6 +305,6 @@ export const tryResume = (world: DuplicateWorld): string | undefined => {
 
 /** Describes a duplicate node and the command that resolves it. */
 export const duplicateNodeText = (name: string, machines: readonly DuplicateMachine[]): string => {
-  const locations = machines.map(({ isStopped, place }) => `${place}${isStopped ? ' (inactive)' : ''}`);
+  const locations = machines.map(({ isStopped, place: location }) => `${location}${isStopped ? ' (inactive)' : ''}`);
   return `two machines are running as ${name}: ${locations.join(' and ')}; switch off the wrong one, or give the right one new keys: isochron replace ${name} --revoke`;
 };

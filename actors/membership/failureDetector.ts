@@ -15,7 +15,7 @@ const silenceTimeoutMs = 2.5 * heartbeatIntervalMs;
 const pingTimeoutMs = 3_000;
 /** Timeout for pinging back a caller that is waiting for the result. */
 const pingBackTimeoutMs = 2_000;
-const pingReply = verbs['presence.ping'].reply;
+const pingReplySchema = verbs['presence.ping'].reply;
 /** Maximum number of suspected members pinged in one round, so that a large cluster does not ping all at once. */
 const suspectsMax = 16;
 /**
@@ -36,6 +36,11 @@ export const readClocks = ({ clock }: Pick<NodeActorWorld, 'clock'>): ClockReadi
   elapsedMs: clock.elapsed(),
 });
 
+/**
+ * Pings the members in rounds and updates the peer table. Each round covers the next member in turn, and the suspects:
+ * members that have been silent or were reported missing. A node broadcasts a failure only if it found that failure
+ * itself.
+ */
 export class FailureDetector {
   readonly #world: NodeActorWorld;
   readonly #sendHeartbeat: (missing?: Names) => void;
@@ -122,10 +127,10 @@ export class FailureDetector {
     this.#reportedMissing.clear();
     const nextName = peers.names[this.#nextPingIndex++ % Math.max(1, peers.names.length)];
     for (const name of suspects)
-      void this.#probe(name, unresolvedNames.includes(name) && !this.#suspectedByOthers.has(name));
+      void this.#probe(name, { shouldBroadcast: unresolvedNames.includes(name) && !this.#suspectedByOthers.has(name) });
     if (nextName === undefined || suspects.includes(nextName)) return;
     this.#suspectedByOthers.delete(nextName);
-    void this.#probe(nextName, true);
+    void this.#probe(nextName, { shouldBroadcast: true });
   }
 
   /**
@@ -138,7 +143,7 @@ export class FailureDetector {
     return [...names.slice(start), ...names.slice(0, start)].slice(0, suspectsMax);
   }
 
-  async #probe(name: string, shouldBroadcast = false): Promise<void> {
+  async #probe(name: string, { shouldBroadcast }: { readonly shouldBroadcast: boolean }): Promise<void> {
     if (this.#pendingPings.has(name)) return;
     this.#pendingPings.add(name);
     const peers = peerTable.of(this.#world);
@@ -167,10 +172,10 @@ export class FailureDetector {
       this.#checkDuplicates(name, shouldBroadcast);
     };
     const onExtraReply = (reply: unknown): void => {
-      const { data } = pingReply.safeParse(reply);
+      const { data } = pingReplySchema.safeParse(reply);
       if (data === undefined) return;
       onReply(data);
-      // A second reply to the first ping may also come from a process that has just restarted.
+      // Two replies could also come from a process and its restarted successor, so ping again to confirm the duplicate.
       if (duplicates.mayBeTwo(name)) this.#probeAgain(name, shouldBroadcast);
     };
     const machines = duplicates.of(name).slice(0, duplicateMachinesMax);
@@ -198,7 +203,7 @@ export class FailureDetector {
   }
 
   #probeAgain(name: string, shouldBroadcast: boolean): void {
-    this.#world.clock.after(0, () => void this.#probe(name, shouldBroadcast));
+    this.#world.clock.after(0, () => void this.#probe(name, { shouldBroadcast }));
   }
 
   /**

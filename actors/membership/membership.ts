@@ -65,7 +65,8 @@ export const membership = defineNodeActor({
     verifySnapshot: async () => {
       const localSnapshot = loadSnapshot(world);
       const { snapshot } = localSnapshot;
-      // A replaced machine often has outdated keys too, and must remain in the state `replaced`.
+      // Check the name first. A replaced machine often has outdated keys too, but must end up in `replaced`, not
+      // `unconfigured`.
       assertNameNotTaken(world);
       assertMember(world, localSnapshot);
       world.log.info('membership_confirmed', { seq: snapshot.seq, members: snapshot.members.length });
@@ -98,29 +99,29 @@ const createSnapshotReceiver = (world: NodeActorWorld): SnapshotReceiver => ({
   log: world.log,
   holders: snapshotSources.of(world),
   present: () => currentSnapshot(world)?.snapshot,
-  take: (envelope, from) => adopt(world, envelope, from),
+  take: (envelope, from) => adoptAndAnnounce(world, envelope, from),
 });
 
 /**
  * Adopts a snapshot if it is newer.
  * @throws MembershipError, StoreError
  */
-const adopt = (world: NodeActorWorld, envelope: unknown, from: 'admin' | 'member'): boolean => {
+const adoptAndAnnounce = (world: NodeActorWorld, envelope: unknown, from: 'admin' | 'member'): boolean => {
   const previousSnapshot = currentSnapshot(world);
   const newSnapshot = adoptSnapshot(world, envelope, from);
-  if (newSnapshot !== undefined) announce(world, newSnapshot, previousSnapshot);
+  if (newSnapshot !== undefined) announceSnapshot(world, newSnapshot, previousSnapshot);
   return newSnapshot !== undefined;
 };
 
 /** Announces a newly adopted snapshot to other nodes, the log and the statechart. */
-const announce = (
+const announceSnapshot = (
   world: NodeActorWorld,
   newSnapshot: SignedSnapshot,
   previousSnapshot: SignedSnapshot | undefined,
 ): void => {
   const { log, self } = world;
   const { snapshot } = newSnapshot;
-  // Removed members must learn of their removal before their server rejects them.
+  // Removed members get the offer first, so that they learn of their removal before their server rejects them.
   const removedNames = nonClientNames(previousSnapshot?.snapshot ?? { members: [] }).filter(
     (name) => name !== world.identity.name && indexedMembers(snapshot).byName(name) === undefined,
   );
@@ -138,7 +139,7 @@ const isListed = ({ identity }: NodeActorWorld, localSnapshot: SignedSnapshot | 
 // ── Spreading a snapshot ──
 
 /** Interval between comparisons with other nodes. */
-const compareEveryMs = 30_000;
+const comparisonIntervalMs = 30_000;
 /** How often to check whether a comparison should run. While this node is not a member, every check runs one. */
 const checkIntervalMs = 1_000;
 
@@ -149,7 +150,7 @@ const checkIntervalMs = 1_000;
 const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
   const { bus, clock } = world;
   let nextComparisonMs = 0;
-  const check = (): void => {
+  const compareIfDue = (): void => {
     const reason = takeStopChange(world);
     if (reason === null) world.self.send({ type: 'operator.verify' });
     else if (reason !== undefined) world.self.send({ type: 'name.taken', reason });
@@ -162,17 +163,17 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
       (clock.elapsed() < nextComparisonMs && isListed(world, localSnapshot))
     )
       return;
-    nextComparisonMs = clock.elapsed() + compareEveryMs;
+    nextComparisonMs = clock.elapsed() + comparisonIntervalMs;
     const validators = localSnapshot.snapshot.members.filter(({ role }) => role === 'validator');
     for (const name of gossipTargets(world, nonClientNames({ members: validators })))
-      void compareWith(world, name).catch(ignoreIsochronError);
+      void syncSnapshotWith(world, name).catch(ignoreIsochronError);
     offerTo(world, 'host', localSnapshot);
   };
-  clock.after(0, () => signal.aborted || check());
-  every(clock, checkIntervalMs, check, signal);
+  clock.after(0, () => signal.aborted || compareIfDue());
+  every(clock, checkIntervalMs, compareIfDue, signal);
 };
 
-const compareWith = async (world: NodeActorWorld, name: string): Promise<void> => {
+const syncSnapshotWith = async (world: NodeActorWorld, name: string): Promise<void> => {
   const { snapshot } = await askVerb(world.bus, name, 'membership.status', {});
   if (snapshot !== null && mayBeNewer(snapshot, currentSnapshot(world)?.snapshot))
     await fetchFrom(createSnapshotReceiver(world), name, snapshot);
@@ -207,7 +208,7 @@ type Status = VerbReply<'membership.status'>;
 type StatusWorld = Pick<NodeActorWorld, 'clock' | 'facts' | 'identity' | 'memory'>;
 
 /** Maximum number of absent members listed in a reply. */
-const absentMax = 100;
+const absentNamesMax = 100;
 const nsPerMs = 1_000_000n;
 
 const hasPassed = (timeNs: bigint | undefined, world: StatusWorld): boolean =>
@@ -216,13 +217,13 @@ const hasPassed = (timeNs: bigint | undefined, world: StatusWorld): boolean =>
 const membershipHealth = (
   world: StatusWorld,
   { expiresAtNs, members }: Snapshot,
-  online: number,
+  onlineCount: number,
 ): Pick<Status, 'state' | 'reason'> => {
   if (hasPassed(expiresAtNs, world)) return { state: 'degraded', reason: 'the membership has expired; sign a new one' };
-  if (online * 2 > members.length) return { state: 'healthy', reason: null };
+  if (onlineCount * 2 > members.length) return { state: 'healthy', reason: null };
   return {
     state: 'degraded',
-    reason: `this node can reach only ${online} of ${members.length} members, including itself`,
+    reason: `this node can reach only ${onlineCount} of ${members.length} members, including itself`,
   };
 };
 
@@ -233,11 +234,14 @@ interface AbsentMembers {
 }
 const absentMembersCache = memo('membership.absent', (): AbsentMembers | undefined => undefined);
 
-/** The result is cached, because every member requests a validator's status twice a minute. */
+/**
+ * Lists the unreachable members. The result is cached, because every member requests a validator's status twice a
+ * minute.
+ */
 const absentMembers = (world: StatusWorld, snapshot: Snapshot): readonly string[] => {
   const connected = world.facts.get(presenceFact)?.connected;
-  const cached = absentMembersCache.of(world);
-  if (cached?.snapshot === snapshot && cached.connected === connected) return cached.names;
+  const cacheEntry = absentMembersCache.of(world);
+  if (cacheEntry?.snapshot === snapshot && cacheEntry.connected === connected) return cacheEntry.names;
   const onlineNames = new Set(connected).add(world.identity.name);
   const names = snapshot.members.map(({ name }) => name).filter((name) => !onlineNames.has(name));
   absentMembersCache.set(world, { snapshot, connected, names });
@@ -250,16 +254,16 @@ const absentMembers = (world: StatusWorld, snapshot: Snapshot): readonly string[
  */
 const buildStatus = (world: StatusWorld, current: Snapshot | null, reason: string | null): Status => {
   const localSnapshot = currentSnapshot(world)?.snapshot;
-  const absent = current === null ? [] : absentMembers(world, current);
+  const absentNames = current === null ? [] : absentMembers(world, current);
   const members = current?.members.length ?? 0;
-  const online = members - absent.length;
+  const onlineCount = members - absentNames.length;
   return {
     ...(current === null
       ? { state: 'unconfigured', reason: reason ?? 'the membership is being verified' }
-      : membershipHealth(world, current, online)),
-    online,
+      : membershipHealth(world, current, onlineCount)),
+    online: onlineCount,
     members,
-    absent: absent.slice(0, absentMax),
+    absent: absentNames.slice(0, absentNamesMax),
     snapshot: localSnapshot === undefined ? null : describeSnapshot(localSnapshot),
   };
 };

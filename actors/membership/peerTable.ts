@@ -1,4 +1,7 @@
-/** A node's table of peer statuses: when each member last responded, and whether it is up, busy, hung or gone. */
+/**
+ * A node's table of peer statuses: when each member last responded, and its state. The states are `here` (up), `busy`
+ * (up, but its event loop lags), `hung` (connected, but not replying), `gone` (disconnected) and `unknown`.
+ */
 import type { PeerState, PeerStatusReport } from '../../protocol/membership/verbs.ts';
 import { memo } from '../../runtime/world/memory.ts';
 import type { Store, StoreValue } from '../../storage/store.ts';
@@ -55,11 +58,11 @@ class PeerTable {
   }
 
   /** Records that this node's own event loop lagged by the given time. */
-  recordLag(byMs: number): void {
-    this.#eventLoopLagMs = Math.max(this.#eventLoopLagMs, Math.round(byMs));
+  recordLag(lagMs: number): void {
+    this.#eventLoopLagMs = Math.max(this.#eventLoopLagMs, Math.round(lagMs));
   }
 
-  /** This node's maximum event loop lag since the last call to `takeLateMs`. */
+  /** This node's maximum event loop lag since the last call to `takeMaxLagMs`. */
   get lateMs(): number {
     return this.#eventLoopLagMs;
   }
@@ -82,24 +85,24 @@ class PeerTable {
   }
 
   /** Records a heartbeat or a ping reply from a member. */
-  recordResponse(name: string, lateMs: number, clocks: ClockReadings, count?: number): void {
+  recordResponse(name: string, lateMs: number, clocks: ClockReadings, heartbeatSeq?: number): void {
     const peer = this.#peers.get(name);
     if (peer === undefined) return;
     peer.heardMs = clocks.nowMs;
     peer.lastResponseAtMs = clocks.elapsedMs;
     peer.missedPings = 0;
-    if (count !== undefined) peer.count = count;
+    if (heartbeatSeq !== undefined) peer.count = heartbeatSeq;
     this.#setState(peer, lateMs > busyLagMs ? 'busy' : 'here', clocks);
   }
 
   /**
-   * Records a ping timeout. A member that has been silent for `goneMs` is marked as gone even if a server still lists
+   * Records a ping timeout. A member that has been silent for `silenceTimeoutMs` is marked as gone even if a server still lists
    * it, because that server must have missed the disconnect.
    */
-  recordTimeout(name: string, clocks: ClockReadings, goneMs: number): void {
+  recordTimeout(name: string, clocks: ClockReadings, silenceTimeoutMs: number): void {
     const peer = this.#peers.get(name);
     if (peer === undefined || ++peer.missedPings < missedPingsMax) return;
-    this.#setState(peer, clocks.elapsedMs - peer.lastResponseAtMs > goneMs ? 'gone' : 'hung', clocks);
+    this.#setState(peer, clocks.elapsedMs - peer.lastResponseAtMs > silenceTimeoutMs ? 'gone' : 'hung', clocks);
   }
 
   /** Records that the bus has no connection under this name. */
@@ -179,8 +182,8 @@ class PeerTable {
 
   /** Loads the table saved by an earlier process. A corrupt entry is treated as missing. */
   load(store: Pick<Store, 'get'>, clocks: ClockReadings): void {
-    const { count, members } = asRecord(store.get(peerTableKey));
-    if (typeof count === 'number') this.#heartbeatSeq = count;
+    const { count: heartbeatSeq, members } = asRecord(store.get(peerTableKey));
+    if (typeof heartbeatSeq === 'number') this.#heartbeatSeq = heartbeatSeq;
     for (const [name, value] of Object.entries(asRecord(members))) {
       const [state, sinceMs, heardMs, lastHeartbeatSeq] = Array.isArray(value) ? value : [];
       if (typeof sinceMs !== 'number' || typeof lastHeartbeatSeq !== 'number') continue;

@@ -30,8 +30,8 @@ const saveIntervalMs = 60_000;
 const createHeartbeatSender = (world: NodeActorWorld) => {
   const peers = peerTable.of(world);
   const { bus, facts, identity } = world;
-  return (missing: Names = []): void => {
-    const macs = missing.flatMap((name) => facts.get(membersFact)?.byName(name)?.mac ?? []);
+  return (missingMembers: Names = []): void => {
+    const macs = missingMembers.flatMap((name) => facts.get(membersFact)?.byName(name)?.mac ?? []);
     const heartbeat = {
       type: 'presence',
       from: identity.mac,
@@ -51,9 +51,9 @@ const presenceEffects = (world: NodeActorWorld): EffectsOf<typeof presenceMachin
   const detector = new FailureDetector(world, sendHeartbeat);
   return {
     trackMembers: () => detector.trackMembers(),
-    recordHeartbeat: ({ from, count, lateMs, missing }) => {
-      peers.recordResponse(from, lateMs, readClocks(world), count);
-      detector.suspect(missing);
+    recordHeartbeat: ({ from, count: heartbeatSeq, lateMs, missing: missingMembers }) => {
+      peers.recordResponse(from, lateMs, readClocks(world), heartbeatSeq);
+      detector.suspect(missingMembers);
       detector.publishConnected();
     },
     sendHeartbeats: (_input, signal) => {
@@ -104,22 +104,23 @@ const reportDuplicates = (world: NodeActorWorld): void => {
 /** Verifies heartbeats from other members. Messages from non-members are counted and ignored. */
 const receiveHeartbeat = (world: NodeActorWorld) => {
   const peers = peerTable.of(world);
-  const ignore = (reason: string): undefined => world.metrics.count('presence_ignored_total', { reason }) as undefined;
+  const countIgnored = (reason: string): undefined =>
+    world.metrics.count('presence_ignored_total', { reason }) as undefined;
   return (
-    bus: BusMessage<'presence.here'>,
+    busMessage: BusMessage<'presence.here'>,
   ): ({ readonly type: 'heartbeat.received' } & PresenceHeartbeatParams) | Refusal | undefined => {
     const members = world.facts.get(membersFact);
-    const sender = members?.byName(bus.from);
-    if (!members?.byName(world.identity.name)) return ignore('no_membership');
-    if (sender === undefined) return ignore('not_a_member');
-    if (sender.role === 'client') return ignore('client');
-    const verification = verifyBusMessage(world, bus);
+    const sender = members?.byName(busMessage.from);
+    if (!members?.byName(world.identity.name)) return countIgnored('no_membership');
+    if (sender === undefined) return countIgnored('not_a_member');
+    if (sender.role === 'client') return countIgnored('client');
+    const verification = verifyBusMessage(world, busMessage);
     if ('refused' in verification) return verification;
-    const { count, lateMs, missing, timestampMs } = verification.message;
+    const { count: heartbeatSeq, lateMs, missing: missingMembers, timestampMs } = verification.message;
     if (Math.abs(timestampMs - clusterNow(world)) > clockToleranceMs) return refuse('not_fresh');
-    if (count <= peers.lastSequenceNumber(sender.name)) return refuse('replayed');
-    const names = missing.flatMap((mac) => members.byMac(mac)?.name ?? []);
-    return { type: 'heartbeat.received', from: sender.name, count, lateMs, missing: names };
+    if (heartbeatSeq <= peers.lastSequenceNumber(sender.name)) return refuse('replayed');
+    const names = missingMembers.flatMap((mac) => members.byMac(mac)?.name ?? []);
+    return { type: 'heartbeat.received', from: sender.name, count: heartbeatSeq, lateMs, missing: names };
   };
 };
 

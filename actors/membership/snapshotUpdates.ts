@@ -31,17 +31,17 @@ export interface SnapshotReceiver {
 
 /**
  * Handles a snapshot pushed by an administrator.
- * @throws the errors of `SnapshotReceiver.take`
+ * @throws the errors of `SnapshotReceiver.adoptSnapshot`
  */
 export const handlePush = (
-  { log, present, take }: SnapshotReceiver,
+  { log, present: getCurrentSnapshot, take: adoptSnapshot }: SnapshotReceiver,
   request: BusRequest<VerbRequest<'membership.push'>>,
 ): VerbReply<'membership.push'> => {
   const { from, payload } = request;
   audit(log, request, {});
   try {
-    const isAdopted = take(payload.envelope, 'admin');
-    const seq = present()?.seq ?? 0;
+    const isAdopted = adoptSnapshot(payload.envelope, 'admin');
+    const seq = getCurrentSnapshot()?.seq ?? 0;
     log.info('apply_snapshot_push', { from, seq, taken: isAdopted });
     return { taken: isAdopted, seq, knows: extensionFields };
   } catch (error) {
@@ -66,16 +66,16 @@ export const handleOffer = (
  * may drop a reply.
  */
 export const fetchFrom = async (receiver: SnapshotReceiver, name: string, { hash }: SnapshotSummary): Promise<void> => {
-  const { holders } = receiver;
-  const pendingSources = holders.get(hash);
+  const { holders: sourcesByHash } = receiver;
+  const pendingSources = sourcesByHash.get(hash);
   if (pendingSources !== undefined) return void pendingSources.push(name);
   const names = [name, name];
-  holders.set(hash, names);
+  sourcesByHash.set(hash, names);
   try {
-    // More names may be appended during the loop.
+    // Nodes that offer the same snapshot during the loop are appended to `names`, and are tried too.
     for (const source of names) if (await tryFetch(receiver, source)) break;
   } finally {
-    holders.delete(hash);
+    sourcesByHash.delete(hash);
   }
 };
 
@@ -83,10 +83,14 @@ export const fetchFrom = async (receiver: SnapshotReceiver, name: string, { hash
 const fetchTimeoutMs = 5_000;
 
 /** Fetches and adopts a node's snapshot. Problems are logged, because bad input must not crash the actor. */
-const tryFetch = async ({ bus, log, present, take }: SnapshotReceiver, name: string): Promise<boolean> => {
+const tryFetch = async (
+  { bus, log, present: getCurrentSnapshot, take: adoptSnapshot }: SnapshotReceiver,
+  name: string,
+): Promise<boolean> => {
   try {
     const { envelope } = await askVerb(bus, name, 'membership.get', {}, { timeoutMs: fetchTimeoutMs });
-    if (take(envelope, 'member')) log.info('apply_snapshot_pull', { from: name, seq: present()?.seq });
+    if (adoptSnapshot(envelope, 'member'))
+      log.info('apply_snapshot_pull', { from: name, seq: getCurrentSnapshot()?.seq });
     return true;
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;

@@ -2,6 +2,9 @@
  * The channel bits of each link, which are combined with the link secret to derive keys. Measured bits need a radio and
  * a key agreement between both ends (docs/hardware.md). Nodes without a radio use the test channel, and every reply
  * states which channel was used.
+ *
+ * A link is a pair of a device and a validator. A window is one period of channel measurement, and is spent once an
+ * agreement has used it.
  */
 import { concatBytes, fromHex, toHex, u32Bytes, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
@@ -52,9 +55,7 @@ export const testChannel = {
 
 // ── Measured windows and agreed bits ──
 
-/**
- * Number of agreements whose bits are retained, one per epoch and home validator. A device may request its keys again.
- */
+/** Number of key agreements whose bits are cached, so that a device can verify its keys when it fetches them again. */
 const cachedAgreementsMax = 8;
 
 class Links {

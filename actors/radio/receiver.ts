@@ -54,7 +54,7 @@ export class RadioReceiver {
     const totalDrops = countDamaged(this.counts);
     const newlyDropped = totalDrops - this.#reportedDrops;
     this.#reportedDrops = totalDrops;
-    // A reopened device counts from zero.
+    // A negative difference means that the device was reopened and its counter restarted from zero.
     return newlyDropped < 0 ? totalDrops : newlyDropped;
   }
 

@@ -1,4 +1,8 @@
-/** The state of one incarnation of the sampler: its device, its current window and the history of each link. */
+/**
+ * The state of one incarnation of the sampler: its radio, its current measurement window, and the history of each link
+ * between a device and a validator. The pilot plan, which is part of the leader's feature configuration, determines
+ * when the windows are and which reference frames (pilots) the nodes send in them.
+ */
 
 import { averageAmplitudes, ChannelHistory } from '../../hardware/csi/amplitudes.ts';
 import type { HeaderStore } from '../../hardware/csi/streamHeader.ts';
@@ -34,13 +38,18 @@ const injectingFormats: readonly CsiFrame['format'][] = ['intel5300', 'atheros']
 
 const measurementsByEstimate = new WeakMap<Estimate, Measurements>();
 
-/** Returns the channel measurements of an estimate. They are kept out of the statechart's context, which is public. */
+/**
+ * Returns the channel measurements of an estimate. They are secret, so they are kept out of the statechart's context.
+ */
 export const measurementsOf = (estimate: Estimate | null): Measurements =>
   (estimate && measurementsByEstimate.get(estimate)) ?? {};
 
 const headerKey = 'sampler.header';
 
-/** Persists a source's header, because the program that writes to a pipe can outlive both this actor and the node. */
+/**
+ * Persists the header of a capture stream. A program that writes to a pipe sends the header only once, so it must be
+ * remembered when this actor or the node restarts.
+ */
 const createHeaderStore = (world: NodeActorWorld, source: string): HeaderStore => ({
   load: () => {
     const storedHeader = world.store.get(headerKey) as
@@ -74,7 +83,7 @@ export class Sampling {
       open: (signal) => this.#openSource(signal),
       isStale: () => this.#needsReopen(),
       clock: world.clock,
-      senderOf: (frame) => this.#senderOf(frame),
+      senderOf: (frame) => this.#identifySender(frame),
     });
   }
 
@@ -82,9 +91,9 @@ export class Sampling {
   async awaitWindow(signal: AbortSignal): Promise<MeasurementWindow> {
     const { clock } = this.#world;
     for (;;) {
-      const upcomingWindow = this.#windowFrom(Math.max(this.#now(), this.#lastWindowStartMs + 1));
+      const upcomingWindow = this.#nextWindowFrom(Math.max(this.#now(), this.#lastWindowStartMs + 1));
       await delay(clock, Math.max(0, upcomingWindow.startMs - this.#now()), signal);
-      // The clock may have been corrected during the wait.
+      // If a clock correction during the wait has moved the time outside the window, choose the window again.
       if (this.#now() < upcomingWindow.startMs - timerToleranceMs || this.#now() >= upcomingWindow.endMs) continue;
       this.#lastWindowStartMs = upcomingWindow.startMs;
       return upcomingWindow;
@@ -107,7 +116,7 @@ export class Sampling {
       fault,
       reason,
     });
-    // After such a delay, the frames may belong to another window.
+    // If the timer fired more than a window's length late, the collected frames may belong to another window.
     if (lateMs > endMs - startMs) return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
     if (this.#gapCount() > gapsBefore) return toCapture('gap', 'samples are missing within the window');
     if (collection.complete().length === 0) return toCapture('tooFewFrames', this.#describeShortfall(collection));
@@ -130,7 +139,7 @@ export class Sampling {
     };
     measurementsByEstimate.set(estimate, measurements);
     for (const [mac, { usable, frames }] of Object.entries(measurements))
-      this.#historyOf(mac).add(averageAmplitudes(frames.map((values) => ({ usable, values }))));
+      this.#linkHistory(mac).add(averageAmplitudes(frames.map((values) => ({ usable, values }))));
     return estimate;
   }
 
@@ -139,7 +148,7 @@ export class Sampling {
     return this.#histories.get(mac)?.entropyBits ?? null;
   }
 
-  #historyOf(mac: string): ChannelHistory {
+  #linkHistory(mac: string): ChannelHistory {
     const history = this.#histories.get(mac) ?? new ChannelHistory();
     this.#histories.set(mac, history);
     return history;
@@ -163,7 +172,7 @@ export class Sampling {
     return config;
   }
 
-  #windowFrom(clusterMs: number): MeasurementWindow {
+  #nextWindowFrom(clusterMs: number): MeasurementWindow {
     return nextWindow(clusterMs, this.#config(), epochAnchorOf(this.#world));
   }
 
@@ -180,7 +189,7 @@ export class Sampling {
   /** Returns this node's link peers, keyed by MAC in hex. A link connects a device and a validator. */
   #peers(): ReadonlyMap<string, Member> {
     const { facts, identity } = this.#world;
-    // In a thread the fact is plain data, without the methods of `Members`.
+    // Use only the `all` array, because in a worker thread the fact is plain data without the methods of `Members`.
     const members = facts.get(membersFact)?.all ?? noMembers;
     if (members !== this.#peerCache.members) {
       const peerRole = identity.role === 'validator' ? 'device' : 'validator';
@@ -190,12 +199,12 @@ export class Sampling {
     return this.#peerCache.peers;
   }
 
-  #senderOf(frame: CsiFrame): string | undefined {
+  #identifySender(frame: CsiFrame): string | undefined {
     const { sender } = frame;
     const peers = this.#peers();
     if (sender !== undefined && peers.has(sender)) return sender;
     if (sender !== undefined && !injectingFormats.includes(frame.format)) return undefined;
-    // IQ samples contain frames from all nearby stations. Only the plan's pilots come from this cluster.
+    // Raw IQ samples contain frames from all nearby stations, so ignore those that are not this cluster's pilots.
     if (frame.format === 'iq' && !isOwnPilot(frame)) return undefined;
     const configuredPeer = this.#world.config.hardware?.peer;
     // The frame does not identify its sender, so attribute it to the configured peer, or else to the only one.
@@ -239,7 +248,7 @@ export class Sampling {
   /** Simulated nodes send the pilots that the plan requires in each window, and none between windows. */
   async #awaitPilots(signal: AbortSignal): Promise<Pilots> {
     const { clock, config } = this.#world;
-    const upcomingWindow = this.#windowFrom(this.#now() + 1);
+    const upcomingWindow = this.#nextWindowFrom(this.#now() + 1);
     const { pilotPlan, sampleCount, measurementWindowMs } = this.#config();
     const timesMs = pilotTimes(pilotPlan, upcomingWindow.startMs, measurementWindowMs).slice(0, sampleCount);
     await delay(clock, Math.max(0, (timesMs.at(-1) ?? upcomingWindow.startMs) - this.#now()), signal);

@@ -40,9 +40,10 @@ export const nextWindow = (clusterMs: number, plan: Plan, schedule: EpochSchedul
 
 // ── Frames ──
 
-/** Maximum number of groups in one window. A radio in a crowded area receives thousands of senders. */
+/** Maximum number of frame groups in one window. It bounds memory use where a radio receives thousands of senders. */
 const groupsMax = 1_024;
 
+/** Frames that have the same sender and shape, and can therefore be averaged. */
 interface FrameGroup {
   /** The sender's MAC in hex. */
   readonly sender: string;
@@ -107,13 +108,13 @@ interface ChannelEstimate {
   readonly reason: string | null;
 }
 
-/** @param groups the complete group of frames from each node */
+/** Estimates the channel to each node from its complete group of frames, and detects antenna and SNR faults. */
 export const estimateChannel = (
   groups: readonly FrameGroup[],
   { epoch, window }: Pick<MeasuredWindow, 'epoch' | 'window'>,
   chains: number,
 ): ChannelEstimate => {
-  const antennaProblem = antennaFault(
+  const antennaProblem = findAntennaFault(
     groups.flatMap(({ frames }) => frames),
     chains,
   );
@@ -159,11 +160,11 @@ const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
  * Describes an antenna failure, or returns undefined.
  * @param chains the number of receive chains this device had before
  */
-const antennaFault = (frames: readonly CsiFrame[], chains: number): string | undefined => {
+const findAntennaFault = (frames: readonly CsiFrame[], chains: number): string | undefined => {
   const powers = chainPowers(frames);
   if (powers.length < chains) return `found ${powers.length} receive chains, expected ${chains}`;
-  const strongest = Math.max(...powers);
-  const deadChain = powers.findIndex((power) => power <= strongest / 10 ** (deadChainDb / 10));
+  const strongestPower = Math.max(...powers);
+  const deadChain = powers.findIndex((power) => power <= strongestPower / 10 ** (deadChainDb / 10));
   return deadChain < 0 || powers.length < 2
     ? undefined
     : `receive chain ${deadChain} is ${deadChainDb} dB weaker than the strongest`;

@@ -53,7 +53,7 @@ const askSelfOrValidator = async <V extends Verb>(
   const { bus, identity, askOwn } = node;
   const { answeredBy, askedBy }: VerbSpec = verbs[verb];
   if (!answeredBy.includes(identity.role)) {
-    // Devices have fewer permissions than validators.
+    // This node cannot handle the method, so it asks a validator, unless its role is not permitted to.
     if (!askedBy.includes(identity.role)) {
       const message = `a ${identity.role} may not use ${verb}; send the request to a validator instead`;
       throw new IsochronError('ROLE_DENIED', 403, message, { details: { role: identity.role } });
@@ -91,21 +91,25 @@ const toServiceKeys = (node: ServedNode, material: KeyMaterial): ServiceKeys => 
 type KeyRequest = ServiceRequest<'get_key_material'> & Pick<DeriveRequest, 'features' | 'featureVector'>;
 
 /** Timeout for a device that can fall back to cached keys. It allows for one hung validator. */
-const cachedTimeoutMs = 1_500;
+const timeoutWithCacheMs = 1_500;
 
 /** Returns a device's cached keys, preferably those that it shares with the leader. */
 const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRequest): KeyMaterial | undefined => {
   const { facts, identity } = node;
   const mac = toHex(identity.mac);
   if (identity.role !== 'device' || (deviceMac ?? mac) !== mac) return undefined;
-  const ring = keyring.of(node);
-  if (pseudonym !== undefined) return ring.findIn(epoch === undefined ? ring.epochs() : [epoch], pseudonym);
+  const nodeKeyring = keyring.of(node);
+  if (pseudonym !== undefined)
+    return nodeKeyring.findIn(epoch === undefined ? nodeKeyring.epochs() : [epoch], pseudonym);
   if (epoch === undefined) return undefined;
   const leader = facts.get(membersFact)?.byName(facts.get(clockFact)?.head ?? '');
-  return ring.receivedFor(epoch, mac, leader?.mac) ?? ring.receivedFor(epoch, mac);
+  return nodeKeyring.receivedFor(epoch, mac, leader?.mac) ?? nodeKeyring.receivedFor(epoch, mac);
 };
 
-/** With an `epochTolerance` of 0, keys stay valid for one epoch longer than validators accept requests for them. */
+/**
+ * Checks whether a device may serve its cached keys after this error. That includes a rejected epoch, because with an
+ * `epochTolerance` of 0, keys stay valid for one epoch longer than validators accept requests for them.
+ */
 const allowsCachedKeys = (error: unknown): boolean =>
   isRetryable(error) || (error instanceof IsochronError && error.code === 'EPOCH_NOT_TOLERATED');
 
@@ -122,11 +126,11 @@ const fetchServiceKeys = async (
     assertChannelAllowed(node, keys);
     return { ...toServiceKeys(node, keys), ...measurementField(request, keys) };
   };
-  // The keys of a pseudonym never change.
+  // The keys of a pseudonym never change, so the cached copy can be served without asking a validator.
   if (cachedKeys !== undefined && request.pseudonym !== undefined) return fromCache(cachedKeys);
   try {
     const reply = await fetchKeys(
-      cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: cachedTimeoutMs },
+      cachedKeys === undefined || hasMeasurement(request) ? {} : { timeoutMs: timeoutWithCacheMs },
     );
     const material = decryptKeyReply(
       node,

@@ -46,11 +46,11 @@ const parseDatagram = (
 };
 
 /** Builds the fact for other actors, or returns undefined before the first beacon. */
-const buildUdpBeaconFact = (context: UdpContext, isProved: boolean) => {
+const buildUdpBeaconFact = (context: UdpContext, isVerified: boolean) => {
   if (context.lastReceived === null) return undefined;
   const { baseMs, spreadMs } = estimateClockOffset(context);
   const { leader, beacon, atMs } = context.lastReceived;
-  return { head: leader, beacon, atMs, isProved, baseMs, spreadMs };
+  return { head: leader, beacon, atMs, isProved: isVerified, baseMs, spreadMs };
 };
 
 export const air = defineNodeActor({
@@ -66,15 +66,15 @@ export const air = defineNodeActor({
       lastBusBeaconMs.set(world, world.clock.elapsed());
       const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
       const onDatagram = (datagram: Uint8Array, atMs: number) => {
-        const received = parseDatagram(world, datagram, atMs);
-        if (received === undefined) return;
-        if ('refused' in received) {
-          const reason = received.refused;
+        const receivedBeacon = parseDatagram(world, datagram, atMs);
+        if (receivedBeacon === undefined) return;
+        if ('refused' in receivedBeacon) {
+          const reason = receivedBeacon.refused;
           world.metrics.count('messages_refused_total', { topic, reason });
           rejectionLog.warn('message_refused', { topic, reason });
         } else {
           world.metrics.count('air_beacons_total', { way: 'caught' });
-          send({ type: 'beacon.received', received });
+          send({ type: 'beacon.received', received: receivedBeacon });
         }
       };
       const unsubscribe = world.air?.hear((datagram) => {
@@ -90,7 +90,7 @@ export const air = defineNodeActor({
     },
   }),
   receives: (world) => ({
-    // Rejections are not counted here, because `epoch` validates the same beacons.
+    // Only the arrival time is recorded. The `epoch` actor validates the same beacons and counts their rejections.
     'beacon.beacon': (message) => {
       if (!('refused' in verifyBusMessage(world, message))) lastBusBeaconMs.set(world, world.clock.elapsed());
       return undefined;

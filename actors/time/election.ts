@@ -139,7 +139,7 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
       const checkTerms = async () => {
         const highestSeenTerm = highestTerm(world, await askForTerms(world));
         if (highestSeenTerm <= term || clock.elapsed() - leadingSinceMs < overtakeDelayMs(world)) return;
-        // If the leader of that term is alive, its heartbeat arrives first and ends this activity.
+        // Wait for two heartbeats first. If the leader of the later term is alive, this node then follows it instead.
         clock.after(2 * config.parameters.heartbeatIntervalMs, () => {
           if (!signal.aborted) send({ type: 'term.seen', term: highestSeenTerm });
         });
@@ -165,7 +165,7 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
     reportElected: ({ term }) => log.info('head_won', { term }),
     broadcastCoordinator: ({ term }) => {
       const nowMs = clock.elapsed();
-      // Messages from other nodes trigger this broadcast, so it is rate-limited.
+      // Messages from other nodes trigger this broadcast, so it is limited to one per heartbeat interval in each term.
       if (term === lastAnnouncement.term && nowMs - lastAnnouncement.atMs < config.parameters.heartbeatIntervalMs)
         return;
       lastAnnouncement = { term, atMs: nowMs };
@@ -184,18 +184,18 @@ const electionEffects = (world: NodeActorWorld): EffectsOf<typeof electionMachin
 };
 
 /**
- * Number of beacons that a leader sends before another leader may overtake its term. Devices need only two, plus some
- * to cover losses. The value is much higher to slow term growth: at this rate, it takes a month to exceed the one day
- * of term credit that an offline node can accumulate.
+ * Number of beacons that a leader sends before another leader may claim a later term. Devices need only two beacons to
+ * synchronise, plus some to cover losses. The value is much higher so that terms grow slowly: a node that was offline
+ * for up to a month then still finds the current term plausible (`terms.ts`).
  */
 const beaconsBeforeOvertake = 12;
 
 /**
  * Returns how long a leader waits before overtaking a later term that others have seen, in ms.
  *
- * Two leaders without a server receive only each other's beacons, so neither steps down. If each claimed a later term
- * immediately, no device would receive two beacons from the same term. If neither did, a device in range of only the
- * older leader could not follow anyone. The leaders therefore take turns.
+ * Two leaders without a NATS server receive only each other's UDP beacons, so neither steps down. If each claimed a
+ * later term immediately, no device would receive two beacons from the same term. If neither did, a device in range of
+ * only the older leader could not follow anyone. The leaders therefore take turns.
  */
 const overtakeDelayMs = (world: NodeActorWorld): number => {
   const { bus, config, facts, identity } = world;
@@ -206,7 +206,7 @@ const overtakeDelayMs = (world: NodeActorWorld): number => {
 };
 
 /** Number of devices that are asked for the latest term they have seen. */
-const devicesPolled = 8;
+const polledDevicesMax = 8;
 
 /** Returns the reply, or undefined if the node does not reply or its reply is malformed. */
 const ignoreFailure = <Reply>(reply: Promise<Reply>): Promise<Reply | undefined> => reply.catch(() => undefined);
@@ -234,7 +234,7 @@ const sampleDevices = ({ facts, random }: NodeActorWorld): string[] => {
   const devices = facts.get(membersFact)?.devices ?? [];
   const startIndex = Math.floor(random.fraction() * devices.length);
   return [...devices.slice(startIndex), ...devices.slice(0, startIndex)]
-    .slice(0, devicesPolled)
+    .slice(0, polledDevicesMax)
     .map(({ name }) => name);
 };
 
@@ -290,7 +290,7 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
       ownPriority(world),
       priorityFactors,
     );
-  const leaderEvent = (name: string, term: number, isAnnouncement: boolean) =>
+  const leaderEvent = (name: string, term: number, { isAnnouncement }: { readonly isAnnouncement: boolean }) =>
     ({ type: 'leader.seen', name, term, atMs: clock.elapsed(), isAnnouncement }) as const;
 
   const verifyClaim = <T extends ClaimTopic>(message: BusMessage<T>) => {
@@ -307,21 +307,22 @@ const electionReceivers = (world: NodeActorWorld): ReceiversOf<typeof electionMa
       const { term, seq } = verification.message;
       if (isReplayed(name, term, seq)) return refuse('replayed');
       lastHeartbeats.set(name, { term, seq });
-      if (term >= context.term) return leaderEvent(name, term, false);
+      if (term >= context.term) return leaderEvent(name, term, { isAnnouncement: false });
       return isLeader(context, identity.name) ? { type: 'staleLeader.seen', name, term } : refuse('stale_term');
     },
     'election.coordinator': (message, { context }) => {
       const verification = verifyClaim(message);
       if ('refused' in verification) return verification;
       const { term } = verification.message;
-      if (term > context.term) return leaderEvent(verification.member.name, term, true);
+      if (term > context.term) return leaderEvent(verification.member.name, term, { isAnnouncement: true });
       return refuse(term < context.term ? 'stale_term' : 'replayed');
     },
     'election.election': (message, { context }) => {
       const verification = verifyClaim(message);
       if ('refused' in verification) return verification;
       const { term } = verification.message;
-      // A candidate for an old term has not seen this leader yet. The next heartbeat informs it.
+      // A candidate for an old term has not seen this leader yet. It needs no reply, because the next heartbeat informs
+      // it.
       if (term <= context.term && isLeader(context, identity.name)) return refuse('stale_term');
       if (!mayClaimAfter(world, term)) return refuse('implausible_term');
       return {

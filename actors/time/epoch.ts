@@ -70,7 +70,10 @@ const roundingCorrectionMs = 0.5;
 /** Corrupt configurations are logged only once. Logging resumes after this long without one. */
 const corruptionLogBurstMs = 60_000;
 
-/** The record is cached, so that an actor restarted while the disk is full does not resume from an older stored one. */
+/**
+ * The current epoch record. It is also held in memory, so that an actor that restarts while the disk is full does not
+ * resume from an outdated stored record.
+ */
 const epochRecord = memo('epoch.record', ({ store }: Pick<NodeActorWorld, 'store'>): EpochRecord => {
   const storedRecord = store.get(recordKey) as Partial<EpochRecord> | undefined;
   return { epoch: storedRecord?.epoch ?? 0, term: storedRecord?.term ?? 0, seq: storedRecord?.seq ?? 0 };
@@ -224,7 +227,7 @@ const epochReceivers = (world: NodeActorWorld) => {
     if (pendingRequest === null) return refuse('unasked');
     const { nonce, receiveTimeMs, beacon } = verification.message;
     if (!equalBytes(nonce, pendingRequest.nonce)) return refuse('wrong_nonce');
-    // The timeout does not run while the host is suspended, and a round trip that spans a suspend is meaningless.
+    // Check the round trip explicitly: timers stop while the host is suspended, and such a reply would skew the clock.
     if (arrivedMs - pendingRequest.sentAtMs > parameters.answerTimeoutMs) return refuse('too_late');
     if (verification.member.role !== 'validator') return refuse('not_a_validator');
     const signedBeacon = verifySigner(world, beacon);
@@ -261,13 +264,13 @@ const epochReceivers = (world: NodeActorWorld) => {
  */
 const onUdpBeacon = (
   world: NodeActorWorld,
-  { head: leader, beacon, isProved, baseMs, spreadMs, atMs }: UdpBeaconFact,
+  { head: leader, beacon, isProved: isVerified, baseMs, spreadMs, atMs }: UdpBeaconFact,
 ) => {
   const isSynchronized = world.facts.get(clockFact)?.synchronized === true;
   const lateMs = clusterNow(world) - beacon.timestampMs;
   if (isSynchronized && Math.abs(lateMs) > world.config.parameters.beaconFreshnessMs) return undefined;
   const signedBeacon = { leader, beacon, isConfigValid: isValidConfig(world, beacon.featureConfig, beacon.epoch) };
-  if (!isProved) return { type: 'beacon.accepted', ...signedBeacon } as const;
+  if (!isVerified) return { type: 'beacon.accepted', ...signedBeacon } as const;
   return {
     type: 'udpBeacon.verified',
     ...signedBeacon,

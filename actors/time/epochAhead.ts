@@ -16,7 +16,7 @@ import { clockFact, clusterNow, epochAnchorOf } from '../facts.ts';
 import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';
 
-/** A day covers every wrong time zone, which is the usual cause of a large clock error. */
+/** Maximum forward step of cluster time. A day covers a wrong time zone, the usual cause of a large clock error. */
 const stepMaxMs = 86_400_000;
 const nsPerMs = 1_000_000n;
 

@@ -1,4 +1,7 @@
-/** A node's newest feature configuration: how it is created, validated and stored. */
+/**
+ * A node's newest feature configuration: how it is created, validated and stored. The configuration tells all radios
+ * which subcarriers to measure for the keys. The leader rotates it periodically and sends it in every beacon.
+ */
 import type { ConfigRotationParams } from '../../machines/beacon.ts';
 import { compareBytes } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -18,7 +21,7 @@ export class NotConfiguredError extends IsochronError {
 
 const configIdBytes = 16;
 const seedBytes = 8;
-/** The pattern is long enough to detect in noise, and short enough for a beacon to fit in one datagram. */
+/** Length of the radio training pattern: long enough to detect in noise, and short enough for a one-datagram beacon. */
 const trainingPatternBytes = 32;
 const configKey = 'config.current';
 

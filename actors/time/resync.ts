@@ -12,7 +12,7 @@ export const resync = defineNodeActor({
   machine: resyncMachine,
   input: ({ config: { parameters } }) => ({
     maxLocalEpochs: parameters.maxLocalEpochs,
-    // This leaves time for a reply before the next request.
+    // Twice the reply timeout, so that a time request can complete before the next one is sent.
     backoffMinMs: 2 * parameters.answerTimeoutMs,
     backoffMaxMs: parameters.epochDurationMs,
   }),
@@ -31,7 +31,8 @@ export const resync = defineNodeActor({
     },
   }),
   hears: () => {
-    // The clock fact changes with every epoch and correction, which is no news to a synchronised statechart.
+    // The clock fact changes with every epoch and correction. This flag limits `time.known` to once per
+    // synchronisation.
     let isTimeKnown = false;
     return [
       hears(clockFact, ({ synchronized }) => {

@@ -3,6 +3,8 @@
  * persists a term before claiming it. The highest term is read once and cached, because every beacon needs it and a
  * failing disk must not stop a follower.
  *
+ * A term is round · 256 + rank, where the rank identifies the validator and each election advances the round.
+ *
  * Term growth is rate-limited by a token bucket, called the credit. It gains one round every `answerTimeoutMs` and
  * holds at most a day's worth plus 8. Each jump of the term consumes as many rounds as it skips. A limit that grew
  * without bound would accept the maximum term, 2³² − 1, after a year, and a per-message margin would accept many small
@@ -51,7 +53,9 @@ type TermWorld = Pick<NodeActorWorld, 'store' | 'memory' | 'clock' | 'config'>;
 
 const termKey = 'election.term';
 
-/** The stored form. `atMs` is wall-clock time, because terms may advance while the node is off. */
+/**
+ * The term and its credit as stored. `atMs` is wall-clock time, so that the credit also grows while the node is off.
+ */
 interface StoredTerm {
   readonly term: number;
   readonly atMs: number;
@@ -64,7 +68,7 @@ interface TermState {
   readonly stored: number;
   /** The credit at `atMs` (see `roundCredit`). */
   readonly credit: number;
-  /** Monotonic time, so that the credit keeps growing after the wall clock is set back. */
+  /** When `credit` was computed. It is monotonic time, so that setting the wall clock back does not stop its growth. */
   readonly atMs: number;
   /** Whether a validator has since claimed a term beyond the credit (see `checkClaimedTerm`). */
   readonly isLimitLifted: boolean;

@@ -35,9 +35,9 @@ const keepAlivesPerTimeout = 4;
  * `peerTimeoutMs` as a fraction of an epoch. It is below 1, so that a validator is isolated before its confirmation
  * expires.
  */
-const silenceFraction = 0.75;
+const peerTimeoutEpochFraction = 0.75;
 /** A gap of this many epochs between two epoch starts means that the host was suspended. */
-const suspendEpochs = 1.5;
+const suspensionGapEpochs = 1.5;
 /** Gossip from a different epoch is logged only once. Logging resumes after this long without any. */
 const epochGapLogBurstMs = 60_000;
 
@@ -49,14 +49,14 @@ const createDigestSigner = (world: NodeActorWorld): (() => Uint8Array | undefine
   return () => {
     const epoch = currentEpoch(world);
     if (epoch === undefined) return undefined;
-    const { known } = revocations.of(world);
-    const { version } = known;
+    const { known: knownRevocations } = revocations.of(world);
+    const { version } = knownRevocations;
     if (cachedDigest?.version === version && cachedDigest.epoch === epoch) return cachedDigest.bytes;
     const digest = {
       ...gossipHeader(world, epoch),
       type: 'gossip_digest',
-      count: known.count(epoch),
-      setHash: known.hash(epoch),
+      count: knownRevocations.count(epoch),
+      setHash: knownRevocations.hash(epoch),
     } as const;
     const bytes = signMessage(digest, world.identity.cluster, world.identity.sign);
     cachedDigest = { version, epoch, bytes };
@@ -67,14 +67,14 @@ const createDigestSigner = (world: NodeActorWorld): (() => Uint8Array | undefine
 /** Picks `count` items at random. */
 const pickRandom = <T>({ random }: NodeActorWorld, items: readonly T[], count: number): readonly T[] => {
   if (items.length <= count) return items;
-  const remaining = [...items];
+  const remainingItems = [...items];
   return Array.from({ length: count }, () =>
-    remaining.splice(Math.floor(random.fraction() * remaining.length), 1),
+    remainingItems.splice(Math.floor(random.fraction() * remainingItems.length), 1),
   ).flat();
 };
 
 const gossipTimeouts = ({ epochDurationMs }: Parameters) => ({
-  peerTimeoutMs: silenceFraction * epochDurationMs,
+  peerTimeoutMs: peerTimeoutEpochFraction * epochDurationMs,
   confirmationTimeoutMs: epochDurationMs,
 });
 
@@ -91,9 +91,9 @@ const createRoundFilter = (world: NodeActorWorld): ((tick: number) => boolean) =
   let version = -1;
   let spreadUntilTick = 0;
   return (tick) => {
-    const { known } = revocations.of(world);
-    if (known.version !== version) spreadUntilTick = tick + updateRounds;
-    version = known.version;
+    const { known: knownRevocations } = revocations.of(world);
+    if (knownRevocations.version !== version) spreadUntilTick = tick + updateRounds;
+    version = knownRevocations.version;
     return tick < spreadUntilTick || tick % keepAliveRounds === 0 || world.facts.get(revocationsStaleFact) !== false;
   };
 };
@@ -104,9 +104,9 @@ type EntriesTopic = 'gossip.entries' | 'gossip.revoked';
 const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> => {
   const { bus, clock, config } = world;
   const revocationList = revocations.of(world);
-  const digest = createDigestSigner(world);
+  const getSignedDigest = createDigestSigner(world);
   const sendDigest = (to: string, topic: DigestTopic): void => {
-    const bytes = digest();
+    const bytes = getSignedDigest();
     if (bytes !== undefined) bus.tell(to, topic, bytes);
   };
   /** Chooses the gossip partners for an ordinary round. */
@@ -115,8 +115,8 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
     const isLargeCluster = peers.length + 1 >= largeClusterValidatorsMin;
     return pickRandom(world, peers, isLargeCluster ? Math.max(fanout, largeClusterFanout) : fanout);
   };
-  // A server whose permissions predate `mat.list` denies it every time, which would fill the log.
-  let canList = true;
+  // Cleared once a NATS server with outdated permissions denies `mat.list`, because every retry would be logged.
+  let mayListTokens = true;
   return {
     sendDigests: (_input, signal) => {
       const shouldSendInRound = createRoundFilter(world);
@@ -133,7 +133,7 @@ const gossipEffects = (world: NodeActorWorld): EffectsOf<typeof gossipMachine> =
     },
     sendDigestReply: ({ to }) => {
       sendDigest(to, 'gossip.known');
-      if (canList) void fetchTokens(world, [to]).then((isAllowed) => (canList &&= isAllowed));
+      if (mayListTokens) void fetchTokens(world, [to]).then((isAllowed) => (mayListTokens &&= isAllowed));
     },
     sendRevocations: ({ to, epoch }) => {
       const entries = revocationList.known
@@ -170,18 +170,19 @@ const createGossipVerifier = (world: NodeActorWorld) => {
     return verification.member.role === 'validator' ? verification : refuse('not_a_validator');
   };
   return {
-    entries: (bus: BusMessage<EntriesTopic>): VerifiedGossip<Gossip> => requireValidator(verifyBusMessage(world, bus)),
-    digest: (bus: BusMessage<DigestTopic>): VerifiedGossip<GossipDigest> => {
-      const lastDigest = lastDigests.get(bus.from);
+    entries: (busMessage: BusMessage<EntriesTopic>): VerifiedGossip<Gossip> =>
+      requireValidator(verifyBusMessage(world, busMessage)),
+    digest: (busMessage: BusMessage<DigestTopic>): VerifiedGossip<GossipDigest> => {
+      const lastDigest = lastDigests.get(busMessage.from);
       const members = world.facts.get(membersFact);
       if (
         lastDigest !== undefined &&
         lastDigest.members === members &&
-        payloadEquals(bus.payload, lastDigest.verification.message.bytes)
+        payloadEquals(busMessage.payload, lastDigest.verification.message.bytes)
       )
         return requireValidator(lastDigest.verification);
-      const verification = requireValidator(verifyBusMessage(world, bus));
-      if (!('refused' in verification)) lastDigests.set(bus.from, { verification, members });
+      const verification = requireValidator(verifyBusMessage(world, busMessage));
+      if (!('refused' in verification)) lastDigests.set(busMessage.from, { verification, members });
       return verification;
     },
   };
@@ -201,16 +202,17 @@ const warnOfEpochGap = (
 const gossipReceivers = (world: NodeActorWorld) => {
   const verifier = createGossipVerifier(world);
   const epochGapLog = createBurstLog(world.log, world.clock, epochGapLogBurstMs);
-  const digestReceiver = (type: 'digest.received' | 'digestReply.received') => (bus: BusMessage<DigestTopic>) => {
-    const verification = verifier.digest(bus);
-    if ('refused' in verification) return verification;
-    warnOfEpochGap(world, epochGapLog, verification);
-    const { epoch, setHash } = verification.message;
-    const isMatch = equalBytes(revocations.of(world).known.hash(epoch), setHash);
-    return { type, from: verification.member.name, epoch, isMatch } satisfies GossipEvent;
-  };
-  const onEntries = (bus: BusMessage<EntriesTopic>) => {
-    const verification = verifier.entries(bus);
+  const digestReceiver =
+    (type: 'digest.received' | 'digestReply.received') => (busMessage: BusMessage<DigestTopic>) => {
+      const verification = verifier.digest(busMessage);
+      if ('refused' in verification) return verification;
+      warnOfEpochGap(world, epochGapLog, verification);
+      const { epoch, setHash } = verification.message;
+      const isMatch = equalBytes(revocations.of(world).known.hash(epoch), setHash);
+      return { type, from: verification.member.name, epoch, isMatch } satisfies GossipEvent;
+    };
+  const onEntries = (busMessage: BusMessage<EntriesTopic>) => {
+    const verification = verifier.entries(busMessage);
     if ('refused' in verification) return verification;
     warnOfEpochGap(world, epochGapLog, verification);
     return { type: 'revocations.received', revocations: verification.message.revocations } as const;
@@ -246,7 +248,7 @@ export const gossip = defineNodeActor({
         return {
           type: 'epoch.began',
           epoch,
-          wasSuspended: sinceMs > suspendEpochs * config.parameters.epochDurationMs,
+          wasSuspended: sinceMs > suspensionGapEpochs * config.parameters.epochDurationMs,
         };
       }),
     ];

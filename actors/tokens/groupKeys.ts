@@ -47,8 +47,8 @@ export const updateGroupKeys = (world: NodeActorWorld): void => {
   if (epoch === undefined || activeKey === undefined) return;
   const storedRecord = loadGroupKeys(world);
   if (storedRecord === undefined) askPeersUntilEpoch.set(world, epoch + groupKeyOverlapEpochs(world.config.parameters));
-  const isNew = storedRecord !== undefined && !isSameKey(storedRecord.present, activeKey);
-  const retiringKey = isNew
+  const hasKeyChanged = storedRecord !== undefined && !isSameKey(storedRecord.present, activeKey);
+  const retiringKey = hasKeyChanged
     ? { ...storedRecord.present, untilEpoch: epoch + groupKeyOverlapEpochs(world.config.parameters) }
     : (storedRecord?.before ?? null);
   const nextRecord = {
@@ -56,7 +56,7 @@ export const updateGroupKeys = (world: NodeActorWorld): void => {
     before: retiringKey !== null && retiringKey.untilEpoch >= epoch ? retiringKey : null,
   };
   groupKeysCache.set(world, nextRecord);
-  const isStored = storedRecord !== undefined && !isNew && storedRecord.before === nextRecord.before;
+  const isStored = storedRecord !== undefined && !hasKeyChanged && storedRecord.before === nextRecord.before;
   if (!isStored) tryStore(world, () => world.store.put(storeKey, nextRecord));
 };
 

@@ -25,7 +25,7 @@ import { revocations } from './revocations.ts';
 /** Maximum number of tokens in the index. Only a faulty validator can sign this many within a token's lifetime. */
 const tokensMax = 100_000;
 /** Maximum number of reply pages read from one validator at a time. */
-const repliesMax = tokensMax / tokensPerReplyMax;
+const pagesMax = tokensMax / tokensPerReplyMax;
 
 interface TokenEntry {
   readonly token: IssuedToken;
@@ -42,13 +42,13 @@ interface TokenTime {
 }
 
 /** Another validator may already be in the next epoch, so tokens are retained one epoch longer than they are listed. */
-const extraEpochs = 1;
+const extraRetentionEpochs = 1;
 
 const isValid = ({ epoch, issuedAtMs, ttlMs }: IssuedToken, now: TokenTime): boolean =>
   now.nowMs <= issuedAtMs + ttlMs && Math.abs(epoch - now.epoch) <= now.epochTolerance;
 
 const isRetained = (token: IssuedToken, now: TokenTime): boolean =>
-  isValid(token, { ...now, epochTolerance: now.epochTolerance + extraEpochs });
+  isValid(token, { ...now, epochTolerance: now.epochTolerance + extraRetentionEpochs });
 
 class IssuedTokens {
   readonly #entries = new Map<string, TokenEntry>();
@@ -76,7 +76,7 @@ class IssuedTokens {
     if (existingToken !== undefined && (existingToken.device !== undefined || token.device === undefined)) return;
     if (!isRetained(token, now) || (existingToken === undefined && this.#entries.size >= tokensMax)) return;
     this.#lastSequence += 1;
-    // Delete first, because a Map keeps the original position of an existing key.
+    // Delete the entry first, so that it moves to the end of the Map and the entries stay ordered by sequence number.
     this.#entries.delete(token.matId);
     this.#entries.set(token.matId, { token, sequence: this.#lastSequence });
   }
@@ -152,34 +152,34 @@ export const validTokens = (world: TokenWorld): readonly IssuedToken[] =>
  * the request.
  */
 export const fetchTokens = async (world: NodeActorWorld, validators: readonly string[]): Promise<boolean> => {
-  const outcomes = await Promise.allSettled(validators.map((name) => fetchFrom(world, name)));
+  const outcomes = await Promise.allSettled(validators.map((name) => fetchTokensFrom(world, name)));
   return !outcomes.some((outcome) => outcome.status === 'rejected' && outcome.reason instanceof BusDeniedError);
 };
 
 /** Fetches a validator's new tokens, and returns the pseudonyms in its reply. */
-const fetchFrom = async (world: NodeActorWorld, name: string, pseudonymsOf?: string) => {
+const fetchTokensFrom = async (world: NodeActorWorld, name: string, deviceMac?: string) => {
   const { peerCursors, upgradedPeers } = issuedTokens.of(world);
   const options = { timeoutMs: peerTimeoutMs(world) };
-  for (let replies = 1; ; replies++) {
+  for (let pageCount = 1; ; pageCount++) {
     const reply = await askVerb(
       world.bus,
       name,
       'mat.list',
-      { after: peerCursors.get(name) ?? 0, pseudonymsOf },
+      { after: peerCursors.get(name) ?? 0, pseudonymsOf: deviceMac },
       options,
     );
     for (const { revoked: _, ...token } of reply.tokens) recordToken(world, token);
     peerCursors.set(name, reply.last);
     if (reply.pseudonyms === undefined) upgradedPeers.delete(name);
     else upgradedPeers.add(name);
-    if (!reply.more || replies === repliesMax) return reply.pseudonyms;
+    if (!reply.more || pageCount === pagesMax) return reply.pseudonyms;
   }
 };
 
 /** Fetches the new tokens of all other validators, and the pseudonyms that they know for a device's MAC. */
 export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) => {
   const names = otherValidators(world);
-  const outcomes = await Promise.allSettled(names.map((name) => fetchFrom(world, name, deviceMac)));
+  const outcomes = await Promise.allSettled(names.map((name) => fetchTokensFrom(world, name, deviceMac)));
   const replies = outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? [outcome.value] : []));
   return {
     pseudonyms: replies.flatMap((pseudonyms) => pseudonyms ?? []),
@@ -190,14 +190,20 @@ export const pollValidators = async (world: NodeActorWorld, deviceMac?: string) 
 };
 
 /**
- * Checks whether a validator may have restarted within the lifetime of a token. Its sequence numbers start at the time
- * when its index was created, and it resets a cursor that they have not reached. A cursor equal to the time one token
- * lifetime ago is therefore accepted only if the index is more recent.
+ * Checks whether a validator may have restarted within the lifetime of a token, without asking for its uptime. Its
+ * sequence numbers start at the Unix time at which it created its index. This function sends the time one token
+ * lifetime ago as a cursor. An older index has not reached that number, so it replies with a lower one.
  */
 export const hasRecentIndex = async (world: NodeActorWorld, name: string): Promise<boolean> => {
-  const after = Math.floor(world.clock.now()) - world.config.parameters.matTtlMs;
-  const { last } = await askVerb(world.bus, name, 'mat.list', { after }, { timeoutMs: peerTimeoutMs(world) });
-  return last >= after;
+  const afterSequence = Math.floor(world.clock.now()) - world.config.parameters.matTtlMs;
+  const { last: lastSequence } = await askVerb(
+    world.bus,
+    name,
+    'mat.list',
+    { after: afterSequence },
+    { timeoutMs: peerTimeoutMs(world) },
+  );
+  return lastSequence >= afterSequence;
 };
 
 export const otherValidators = ({ facts, identity }: NodeActorWorld): readonly string[] =>
@@ -206,23 +212,23 @@ export const otherValidators = ({ facts, identity }: NodeActorWorld): readonly s
 /** Lists the valid tokens after a sequence number. With `fresh`, it first polls the other validators. */
 export const listTokens = async (
   world: NodeActorWorld,
-  { after = 0, fresh = false, pseudonymsOf }: VerbRequest<'mat.list'>,
+  { after: afterSequence = 0, fresh: pollsPeersFirst = false, pseudonymsOf: deviceMac }: VerbRequest<'mat.list'>,
 ): Promise<VerbReply<'mat.list'>> => {
-  const unreachable = fresh ? (await pollValidators(world)).unreachable : [];
+  const unreachable = pollsPeersFirst ? (await pollValidators(world)).unreachable : [];
   const tokenIndex = issuedTokens.of(world);
   // If the cursor is beyond the last entry, it came from an earlier process whose clock was ahead, so start from the
   // beginning.
-  const cursor = after > tokenIndex.last ? 0 : after;
+  const cursor = afterSequence > tokenIndex.last ? 0 : afterSequence;
   const newEntries = tokenIndex.valid(currentTokenTime(world)).filter(({ sequence }) => sequence > cursor);
   const page = newEntries.slice(0, tokensPerReplyMax);
-  const { known } = revocations.of(world);
+  const { known: knownRevocations } = revocations.of(world);
   const isRevoked = ({ devicePseudonym, issuedAtMs, matId }: IssuedToken): boolean =>
-    known.covers({ devicePseudonym: fromHex(devicePseudonym), issuedAtMs, matId: fromHex(matId) });
+    knownRevocations.covers({ devicePseudonym: fromHex(devicePseudonym), issuedAtMs, matId: fromHex(matId) });
   return {
     tokens: page.map(({ token }) => ({ ...token, revoked: isRevoked(token) })),
     last: page.at(-1)?.sequence ?? cursor,
     more: newEntries.length > page.length,
-    pseudonyms: pseudonymsOf === undefined ? [] : [...keyring.of(world).pseudonymsOf(pseudonymsOf)],
+    pseudonyms: deviceMac === undefined ? [] : [...keyring.of(world).pseudonymsOf(deviceMac)],
     ...(unreachable.length > 0 && { unreachable }),
   };
 };

@@ -64,12 +64,15 @@ const tokenTimeoutMs = 30_000;
 
 // ── Issuing ──────────────────────────────────────────────────────────────────
 
-/** Whether the statechart lets requests bypass it. A transition per token would cost as much as the signature. */
+/**
+ * True while the statechart is in `signingAlone`. Requests are then signed directly instead of being sent to it,
+ * because a transition per token would cost as much as the signature.
+ */
 const signingAloneFact = fact<boolean>('mat.signingAlone', { orphaned: () => false });
 
 const signToken = (world: NodeActorWorld, caller: TokenCaller, request: TokenRequest): Promise<Uint8Array> => {
   if (world.facts.get(signingAloneFact) === true) return signAlone(world, request);
-  const threshold = thresholdOf(world);
+  const threshold = requireSigningThreshold(world);
   const timeoutMs = Math.min(caller.timeoutMs ?? tokenTimeoutMs, tokenTimeoutMs);
   const send = (event: MatEvent) => world.self.send(event);
   return pendingTokens(world).submit(request, {
@@ -104,31 +107,31 @@ const issueToken = async (world: NodeActorWorld, caller: TokenCaller, request: T
  * Returns the number of validators that must sign together.
  * @throws NoShareError
  */
-const thresholdOf = ({ identity }: NodeActorWorld): number => {
+const requireSigningThreshold = ({ identity }: NodeActorWorld): number => {
   const share = identity.groupShare();
   if (share === undefined) throw new NoShareError();
   return readShareHeader(share).threshold;
 };
 
-/** Signers by key share. Importing the key takes several times as long as signing a token. */
-const soleSigners = new WeakMap<Uint8Array, ReturnType<typeof createSigner>>();
+/** Caches the Ed25519 signer of each key share, because importing a key takes several times as long as signing. */
+const singleKeySigners = new WeakMap<Uint8Array, ReturnType<typeof createSigner>>();
 
-const loadSoleSigner = async (bytes: Uint8Array) => {
+const loadSingleKeySigner = async (bytes: Uint8Array) => {
   const share = await parseGroupShare(bytes);
   if (share.scheme !== 'ed25519') throw new NoShareError();
   const signer = createSigner(share.seed);
-  soleSigners.set(bytes, signer);
+  singleKeySigners.set(bytes, signer);
   return signer;
 };
 
 const signAlone = async (world: NodeActorWorld, request: TokenRequest): Promise<Uint8Array> => {
   const share = world.identity.groupShare() ?? new Uint8Array();
-  const { sign } = soleSigners.get(share) ?? (await loadSoleSigner(share));
+  const { sign } = singleKeySigners.get(share) ?? (await loadSingleKeySigner(share));
   return signMessage(newToken(world, request, [world.identity.mac]), world.identity.cluster, sign);
 };
 
 /** Returns the sender's MAC if it is a device, so that devices do not have to send it. */
-const deviceMacOf = ({ facts }: NodeActorWorld, name: string): string | undefined => {
+const findSenderDeviceMac = ({ facts }: NodeActorWorld, name: string): string | undefined => {
   const member = facts.get(membersFact)?.byName(name);
   return member?.role === 'device' ? toHex(member.mac) : undefined;
 };
@@ -136,7 +139,7 @@ const deviceMacOf = ({ facts }: NodeActorWorld, name: string): string | undefine
 // ── Signing for other validators ──
 
 const prepareCommitments = async (world: NodeActorWorld, count: number): Promise<VerbReply<'signer.prepare'>> => {
-  if (thresholdOf(world) === 1) throw new UnsignableError('threshold');
+  if (requireSigningThreshold(world) === 1) throw new UnsignableError('threshold');
   const { groupKey } = readShareHeader(world.identity.groupShare() ?? new Uint8Array());
   const commitments = (await runSignerTask(world, { type: 'prepare', count })) as readonly Commitment[];
   return { groupKey: toHex(groupKey), commitments: commitments.map(commitmentToJson) };
@@ -216,7 +219,10 @@ export const mat = defineNodeActor({
     const rejectionLog = createBurstLog(world.log, world.clock, rejectionLogBurstMs);
     return {
       'mat.issue': (_, { payload, ...caller }) =>
-        issueToken(world, caller, { ...payload, deviceMac: payload.deviceMac ?? deviceMacOf(world, caller.from) }),
+        issueToken(world, caller, {
+          ...payload,
+          deviceMac: payload.deviceMac ?? findSenderDeviceMac(world, caller.from),
+        }),
       'mat.grant': (_, request) => {
         const { device = '', epoch } = request.payload;
         const devicePseudonym = request.payload.devicePseudonym ?? pseudonymOfDevice(world, device, epoch);

@@ -1,6 +1,6 @@
 /**
  * Correlates requests with their results, which arrive through a statechart. Events carry only a request ID, because
- * they are public and a request can contain secrets.
+ * operators can inspect events and a request can contain secrets.
  */
 
 import { memo } from '../../runtime/world/memory.ts';
@@ -20,7 +20,10 @@ interface SubmitOptions {
   readonly onTimeout?: (requestId: number) => unknown;
 }
 
-/** A mailbox survives a restart, so IDs must not repeat. Otherwise a queued event could complete the wrong request. */
+/**
+ * The last request ID. It survives an actor restart, as the mailbox does, because a reused ID would let an old queued
+ * event complete the wrong request.
+ */
 const requestIds = memo('mat.requestIds', () => ({ last: 0 }));
 
 export class PendingRequests<Request, Result> {

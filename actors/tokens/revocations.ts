@@ -33,18 +33,18 @@ const revocationKey = (epoch: number, chunk: number): string => `${storePrefix}$
 export class StoredRevocations {
   /** The revocations in memory, including any that are not stored yet. */
   readonly known: Revocations;
-  readonly #tolerance: number;
+  readonly #epochTolerance: number;
   readonly #store: Store;
-  readonly #byEpoch = new Map<number, EpochRevocations>();
+  readonly #revocationsByEpoch = new Map<number, EpochRevocations>();
 
   constructor({ store, config }: RevocationWorld) {
     this.#store = store;
-    this.#tolerance = config.parameters.epochTolerance;
+    this.#epochTolerance = config.parameters.epochTolerance;
     for (const key of store.keys(storePrefix)) this.#load(key, store.get(key));
-    const entries = [...this.#byEpoch].sort(([a], [b]) => a - b);
+    const entries = [...this.#revocationsByEpoch].sort(([a], [b]) => a - b);
     // If a token was revoked for two epochs, the later one applies.
     this.known = new Revocations(
-      this.#tolerance,
+      this.#epochTolerance,
       entries.flatMap(([epoch, { ids }]) => ids.map((id) => [id, epoch] as const)),
     );
   }
@@ -62,7 +62,7 @@ export class StoredRevocations {
    */
   save(): void {
     const chunks: Record<string, Uint8Array> = {};
-    for (const [epoch, { ids, storedCount }] of this.#byEpoch) {
+    for (const [epoch, { ids, storedCount }] of this.#revocationsByEpoch) {
       if (storedCount === ids.length) continue;
       for (let chunk = Math.floor(storedCount / idsPerChunk); chunk * idsPerChunk < ids.length; chunk++) {
         chunks[revocationKey(epoch, chunk)] = fromHex(
@@ -72,23 +72,23 @@ export class StoredRevocations {
     }
     if (Object.keys(chunks).length === 0) return;
     this.#store.putAll(chunks);
-    for (const epochEntries of this.#byEpoch.values()) epochEntries.storedCount = epochEntries.ids.length;
+    for (const epochEntries of this.#revocationsByEpoch.values()) epochEntries.storedCount = epochEntries.ids.length;
   }
 
   /** Deletes revocations of tokens that have expired. */
   prune(epoch: number): void {
     this.known.forget(epoch);
-    const oldestEpoch = oldestRetainedEpoch(epoch, this.#tolerance);
-    for (const tokenEpoch of this.#byEpoch.keys()) {
+    const oldestEpoch = oldestRetainedEpoch(epoch, this.#epochTolerance);
+    for (const tokenEpoch of this.#revocationsByEpoch.keys()) {
       if (tokenEpoch >= oldestEpoch) continue;
       for (const key of this.#store.keys(`${storePrefix}${tokenEpoch}.`)) this.#store.delete(key);
-      this.#byEpoch.delete(tokenEpoch);
+      this.#revocationsByEpoch.delete(tokenEpoch);
     }
   }
 
   #forEpoch(epoch: number): EpochRevocations {
-    const epochEntries = this.#byEpoch.get(epoch) ?? { ids: [], storedCount: 0 };
-    this.#byEpoch.set(epoch, epochEntries);
+    const epochEntries = this.#revocationsByEpoch.get(epoch) ?? { ids: [], storedCount: 0 };
+    this.#revocationsByEpoch.set(epoch, epochEntries);
     return epochEntries;
   }
 

@@ -1,10 +1,11 @@
 /**
  * The revocation effects of `machines/mat.ts`: finds the affected tokens, and stores and broadcasts their revocations.
  *
- * The record of a token is lost if its issuer stops or restarts. Revoking a device therefore also adds a cutoff for each
- * of its pseudonyms, which covers the tokens that no validator can list. The pseudonyms survive, because keys are stored
- * and copied to all validators. An unreachable validator may still have handed out keys that no other has received, so
- * the statechart then reports the result as incomplete.
+ * The record of a token is lost if its issuer stops or restarts. Revoking a device therefore also adds a cutoff for
+ * each of its pseudonyms: an entry that revokes every token issued to that pseudonym so far, including those that no
+ * validator can list. The pseudonyms survive, because keys are stored and copied to all validators. An unreachable
+ * validator may still have handed out keys that no other has received, so the statechart then reports the result as
+ * incomplete.
  *
  * `gossip` receives the requests, because an operator who has stopped `mat` must still be able to revoke tokens.
  */
@@ -48,7 +49,7 @@ interface RevocationRequest {
   readonly coverage: RevocationCoverage;
 }
 
-/** This is longer than all requests of a revocation together. */
+/** Timeout for a whole revocation. It exceeds the sum of the timeouts of the requests that a revocation sends. */
 const revocationTimeoutMs = 30_000;
 /** After this long, a revocation is repeated without the `mat` actor. Repeating one is harmless. */
 const matTimeoutMs = 250;
@@ -73,7 +74,7 @@ const countUnrevoked = (world: NodeActorWorld, ids: readonly string[]): number =
 const submitRevocation = async (world: NodeActorWorld, revocation: RevocationRequest): Promise<boolean> => {
   const newTokens = countUnrevoked(world, revocation.matIds);
   const newEntries = newTokens + countUnrevoked(world, revocation.cutoffIds);
-  // Gossip can fill the list beyond the limit.
+  // The result is clamped, because revocations received by gossip can take the list beyond its limit.
   const freeEntries = Math.max(0, revocationsMax - revocations.of(world).known.size);
   const requests = pendingRevocations(world);
   sharedRevocations.set(world, requests);
@@ -153,15 +154,15 @@ export const revocationEffects = (world: NodeActorWorld, { send, onRevoked }: Re
   const findRequest = (requestId: number) => sharedRevocations.of(world)?.get(requestId);
   return {
     storeRevocation: ({ requestId }) => {
-      const pending = findRequest(requestId);
-      if (pending === undefined) return;
+      const pendingRevocation = findRequest(requestId);
+      if (pendingRevocation === undefined) return;
       try {
-        const newTokens = countUnrevoked(world, pending.request.matIds);
-        storeAndBroadcast(world, pending.request);
+        const newTokens = countUnrevoked(world, pendingRevocation.request.matIds);
+        storeAndBroadcast(world, pendingRevocation.request);
         onRevoked?.(newTokens);
-        send({ type: 'revocation.stored', requestId, ...pending.request.coverage });
+        send({ type: 'revocation.stored', requestId, ...pendingRevocation.request.coverage });
       } catch (error) {
-        pending.reject(error);
+        pendingRevocation.reject(error);
       }
     },
     refuseRevocation: ({ requestId }) => {
@@ -173,11 +174,13 @@ export const revocationEffects = (world: NodeActorWorld, { send, onRevoked }: Re
       send({ type: 'uptimes.checked', requestId, restarted: await findRecentlyStarted(world) }),
     confirmRevocation: ({ requestId }) => findRequest(requestId)?.resolve(),
     reportIncomplete: ({ requestId, validators, reason }) => {
-      const pending = findRequest(requestId);
-      if (pending === undefined) return;
-      const { subject, matIds } = pending.request;
+      const pendingRevocation = findRequest(requestId);
+      if (pendingRevocation === undefined) return;
+      const { subject, matIds } = pendingRevocation.request;
       const message = `the known tokens of ${subject} are revoked, but others may still be valid, because ${validators.join(', ')} ${reason}; repeat the command later, or wait ${world.config.parameters.matTtlMs / 1_000} s for them to expire`;
-      pending.reject(new IsochronError('REVOCATION_INCOMPLETE', 409, message, { details: { validators, matIds } }));
+      pendingRevocation.reject(
+        new IsochronError('REVOCATION_INCOMPLETE', 409, message, { details: { validators, matIds } }),
+      );
     },
   } satisfies Partial<EffectsOf<typeof matMachine>>;
 };
@@ -193,7 +196,7 @@ const findRecentlyStarted = async (world: NodeActorWorld): Promise<readonly stri
     if (name === identity.name) return clock.elapsed() - config.startedAtMs <= matTtlMs;
     return askVerb(bus, name, 'health.get', {}, { timeoutMs: peerTimeoutMs(world) }).then(
       ({ uptimeMs }) => uptimeMs <= matTtlMs,
-      // Versions before 0.5 do not report their uptime to other validators.
+      // Versions before 0.5 do not report their uptime to other validators, so infer it from their token index.
       () => hasRecentIndex(world, name),
     );
   };

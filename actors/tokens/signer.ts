@@ -68,7 +68,7 @@ class SigningShare {
     const nonces = key === undefined ? undefined : this.#preparedNonces.get(key);
     if (key === undefined || nonces === undefined)
       throw new Error('this signer has no unused nonces for these commitments');
-    // Using a nonce twice would reveal the key share.
+    // Delete the nonces before signing, because using them twice would reveal the key share.
     this.#preparedNonces.delete(key);
     return this.#signer.sign(nonces, commitments, message);
   }

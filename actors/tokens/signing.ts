@@ -64,7 +64,10 @@ const commitmentsPerRequest = 8;
 const stragglerWaitMs = 100;
 /** Timeout for one validator. A signature share takes 9 to 18 ms. */
 const signerTimeoutMs = 1_500;
-/** This timeout is longer, because it rejects the whole queue, and runs out only if too few validators have replied. */
+/**
+ * Timeout for collecting commitments. It is generous, because every queued token is rejected if too few validators
+ * reply in time.
+ */
 const commitmentsTimeoutMs = 3_000;
 
 export class SigningRoundError extends Error implements RoundFailure {
@@ -117,12 +120,13 @@ export const collectCommitments = async (world: NodeActorWorld, signal: AbortSig
   const commitmentPool: Record<string, readonly Commitment[]> = {};
   const thresholdReached = deferred<void>();
   const requests = (facts.get(membersFact)?.validators ?? []).map(async ({ name }) => {
+    // A validator that fails to provide commitments is left out. The statechart checks whether enough remain.
     const newCommitments = await requestCommitments(name).catch(() => []);
     if (newCommitments.length === 0) return;
     commitmentPool[name] = newCommitments;
     if (Object.keys(commitmentPool).length === share.threshold) thresholdReached.resolve();
   });
-  // A hung validator must not delay the queued tokens.
+  // Once enough validators have replied, wait only briefly for the rest, so that a hung one does not delay tokens.
   await Promise.race([
     Promise.all(requests),
     thresholdReached.promise.then(() => delay(clock, stragglerWaitMs, signal)),
@@ -203,7 +207,7 @@ const collectShares = async (
 
 // ── Token encoding ──
 
-/** @param issuers the MACs of the validators that will sign */
+/** Builds the fields of an unsigned token. `issuers` are the MACs of the validators that will sign it. */
 export const newToken = (world: NodeActorWorld, request: TokenRequest, issuers: readonly Uint8Array[]): MatFields => ({
   type: 'mat',
   issuers: [...issuers].sort((a, b) => (toHex(a) < toHex(b) ? -1 : 1)),

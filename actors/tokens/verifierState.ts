@@ -10,7 +10,7 @@ import type { NodeActorWorld } from '../world.ts';
 import { acceptedGroupKeys } from './groupKeys.ts';
 import { revocations } from './revocations.ts';
 
-/** @throws NotSynchronizedError */
+/** Returns the keys, parameters and one page of revocations. Throws `NotSynchronizedError` if the epoch is unknown. */
 export const readVerifierState = (world: NodeActorWorld, request: VerifierStateRequest): VerifierStateReply => {
   const { config, facts, identity } = world;
   const epoch = currentEpoch(world);

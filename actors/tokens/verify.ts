@@ -41,6 +41,7 @@ const isAcceptedByPeers = async (world: NodeActorWorld, { from, payload }: BusRe
     const { valid } = await askVerb(bus, name, 'mat.verify', payload, { timeoutMs: config.parameters.answerTimeoutMs });
     return valid || Promise.reject(new Error('not valid'));
   });
+  // `Promise.any` rejects if no reachable validator accepts the token.
   return Promise.any(requests).catch(() => false);
 };
 
@@ -52,7 +53,7 @@ export const verifyWithPeers = async (
 ): Promise<MatReason> => {
   const localResult = verifyToken(world, token);
   if (localResult !== 'bad_signature' || !(await isAcceptedByPeers(world, request))) return localResult;
-  // The validator that accepted the token may not have received its revocation yet.
+  // Check the local revocations too, because the validator that accepted the token may not have received them yet.
   const mat = decodeMat(token);
   return mat !== undefined && revocations.of(world).known.covers(mat) ? 'revoked' : 'ok';
 };

@@ -18,8 +18,8 @@ import { addLaterTables, DeliveryRecords } from './records.ts';
 import { deliverySchema, deliveryTablesName } from './schema.ts';
 
 const dayMs = 86_400_000;
-/** Number of backups retained of each kind. */
-const retainedBackups = 7;
+/** Number of backups to retain of each kind. The suffix of a backup's name determines its kind. */
+const retainedBackupsMax = 7;
 const beforeRestoreSuffix = '-before-restore';
 /**
  * Name suffix of a backup that saves changes which only this validator had, before the replicated log overwrote them.
@@ -57,12 +57,14 @@ export const saveBackup = async (
 ): Promise<string | undefined> => {
   const { backups, clock, log } = world;
   if (backups === undefined) return undefined;
-  let name = backupNameAt(clock.now(), suffix);
-  for (let ms = clock.now(); backups.names().includes(name); name = backupNameAt(ms, suffix)) ms += 1_000;
+  // Names have a resolution of one second, so a name that is taken is moved to the next second.
+  let nameTimeMs = clock.now();
+  while (backups.names().includes(backupNameAt(nameTimeMs, suffix))) nameTimeMs += 1_000;
+  const name = backupNameAt(nameTimeMs, suffix);
   await backups.write(name, tables.copy());
   log.info('delivery_backup', { name });
   const backupsOfSameKind = listBackupNames(world).filter((backupName) => backupSuffix(backupName) === suffix);
-  for (const expiredBackup of backupsOfSameKind.slice(0, -retainedBackups)) backups.remove(expiredBackup);
+  for (const expiredBackup of backupsOfSameKind.slice(0, -retainedBackupsMax)) backups.remove(expiredBackup);
   removeFormerKeys(backups);
   return name;
 };
@@ -88,7 +90,7 @@ const noBackup = 'none';
 /** Lists the backups. Given a name, it backs up the current deliveries and then replaces them with that backup. */
 export const restoreDeliveries = async (
   server: ServerContext,
-  { backup, by }: VerbRequest<'delivery.restore'>,
+  { backup, by: operator }: VerbRequest<'delivery.restore'>,
 ): Promise<VerbReply<'delivery.restore'>> => {
   const { keys, tables, world } = server;
   const { backups, log } = world;
@@ -103,18 +105,18 @@ export const restoreDeliveries = async (
     const hint = names.length === 0 ? 'no backups exist' : `available backups: ${names.join(', ')}`;
     throw new DeliveryError('BACKUP_UNKNOWN', `there is no delivery backup named ${backup}; ${hint}`);
   }
-  const draft = await backups.open(backup, deliverySchema);
+  const stagedTables = await backups.open(backup, deliverySchema);
   try {
-    await addLaterTables(draft);
-    await reencryptShares(server, draft, await createBackupDecryptor(server, backups, backup, draft));
-    const lostResharings = resharingsMissingFrom(tables, draft);
-    await draft.write(() => {
-      preserveKeys(server, draft);
-      preserveResealedShares(server, draft);
-      recordEvent({ now: server.now, tables: draft }, { did: 'restored', who: by, more: backup });
+    await addLaterTables(stagedTables);
+    await reencryptShares(server, stagedTables, await createBackupDecryptor(server, backups, backup, stagedTables));
+    const lostResharings = resharingsMissingFrom(tables, stagedTables);
+    await stagedTables.write(() => {
+      preserveKeys(server, stagedTables);
+      preserveResealedShares(server, stagedTables);
+      recordEvent({ now: server.now, tables: stagedTables }, { did: 'restored', who: operator, more: backup });
     });
     const safetyBackup = keys.isLost ? undefined : await saveBackup(world, tables, beforeRestoreSuffix);
-    await tables.restore(() => draft.copy());
+    await tables.restore(() => stagedTables.copy());
     log.warn('delivery_restored', { name: backup, saved: safetyBackup });
     const nameFields = new DeliveryRecords(tables).displayNames(lostResharings.map((resharing) => resharing.backup_id));
     return {
@@ -124,15 +126,15 @@ export const restoreDeliveries = async (
       ...(lostResharings.length === 0 ? {} : { forgotten: lostResharings, ...nameFields }),
     };
   } finally {
-    draft.close();
+    stagedTables.close();
   }
 };
 
 /** Lists the reshared backups whose new shares are missing from the database that is being restored. */
-const resharingsMissingFrom = (tables: Tables, draft: Tables) => {
+const resharingsMissingFrom = (tables: Tables, stagedTables: Tables) => {
   const sql = `SELECT backup_id, next_id FROM retired WHERE next_id IS NOT NULL
     UNION SELECT backup_id, next_id FROM reshare WHERE next_id IS NOT NULL`;
-  const records = new DeliveryRecords(draft);
+  const records = new DeliveryRecords(stagedTables);
   return tables
     .rows(sql)
     .map(([backupId, nextId]) => ({ backup_id: String(backupId), next_backup_id: String(nextId) }))
@@ -146,28 +148,26 @@ const createBackupDecryptor = async (
   { keys }: ServerContext,
   backups: Backups,
   name: string,
-  draft: Tables,
+  stagedTables: Tables,
 ): Promise<ShareDecryptor> => {
   const keyFiles = await readKeyFiles(backups);
-  const decryptor = keys.createBackupDecryptor(draft, keyFiles);
+  const decryptor = keys.createBackupDecryptor(stagedTables, keyFiles);
   if (decryptor !== undefined) return decryptor;
   const advice = "copy that validator's kex.key into this validator's backups/ directory, and restore again";
   throw new DeliveryError('KEY_MISMATCH', `${name} was created by another validator; ${advice}. Nothing was changed`);
 };
 
 /** Re-encrypts the shares of a backup with the current disk key. */
-const reencryptShares = async ({ keys }: ServerContext, draft: Tables, decrypt: ShareDecryptor): Promise<void> => {
-  const records = new DeliveryRecords(draft);
-  for (let after: number | undefined = 0; after !== undefined; )
-    after = await draft.write((): number | undefined => {
-      const shares = records.storedShares(after);
-      for (const { number, deliveryId, ciphertext } of shares) {
-        const plaintext = tryDecryptShare(decrypt, ciphertext, deliveryId);
-        if (plaintext === undefined) continue;
-        records.updateStoredShare(number, keys.encrypt(plaintext, deliveryId));
-      }
-      return shares.at(-1)?.number;
-    });
+const reencryptShares = async (
+  { keys }: ServerContext,
+  stagedTables: Tables,
+  decrypt: ShareDecryptor,
+): Promise<void> => {
+  const records = new DeliveryRecords(stagedTables);
+  await records.rewriteStoredShares(({ number, deliveryId, ciphertext }) => {
+    const plaintext = tryDecryptShare(decrypt, ciphertext, deliveryId);
+    if (plaintext !== undefined) records.updateStoredShare(number, keys.encrypt(plaintext, deliveryId));
+  });
 };
 
 /** Returns undefined for a corrupt share, which `repair` reports. */
@@ -179,6 +179,7 @@ const tryDecryptShare = (decrypt: ShareDecryptor, share: Uint8Array, deliveryId:
   }
 };
 
+/** Tables whose contents a restore takes from the backup. The other tables keep their current rows. */
 const restoredTables: readonly unknown[] = [
   'backup',
   'delivery',
@@ -202,23 +203,23 @@ const restoredTables: readonly unknown[] = [
 const mergedTables: readonly unknown[] = ['client', 'signed_key', 'name', 'event'];
 
 /** Keeps the current keys instead of those in the backup, so that a holder whose key was replaced keeps the new one. */
-const preserveKeys = (server: ServerContext, draft: Tables): void => {
+const preserveKeys = (server: ServerContext, stagedTables: Tables): void => {
   const { tables } = server;
-  const records = new DeliveryRecords(draft);
+  const records = new DeliveryRecords(stagedTables);
   for (const [name, publicKey] of tables.rows('SELECT client_id, public_key FROM client')) {
     const restoredClient = records.client(String(name));
     if (restoredClient === undefined || equalBytes(restoredClient.publicKey, publicKey as Uint8Array)) continue;
     const reason = 'the client has another key now';
-    for (const delivery of records.list({ clientId: restoredClient.clientId, status: 'DELIVERED' }, -1))
-      transitionDelivery({ ...server, records, tables: draft }, delivery, { type: 'share.rejected', reason });
+    for (const delivery of records.list({ clientId: restoredClient.clientId, status: 'DELIVERED' }))
+      transitionDelivery({ ...server, records, tables: stagedTables }, delivery, { type: 'share.rejected', reason });
   }
   const tableNames = tables
     .rows("SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
     .flat();
   for (const table of tableNames.filter((name) => !restoredTables.includes(name))) {
-    if (!mergedTables.includes(table)) draft.change(`DELETE FROM ${table}`);
+    if (!mergedTables.includes(table)) stagedTables.change(`DELETE FROM ${table}`);
     for (const row of tables.rows(`SELECT * FROM ${table}`))
-      draft.change(`INSERT OR REPLACE INTO ${table} VALUES (${row.map(() => '?').join()})`, ...row);
+      stagedTables.change(`INSERT OR REPLACE INTO ${table} VALUES (${row.map(() => '?').join()})`, ...row);
   }
-  draft.change("DELETE FROM meta WHERE name = 'lost'");
+  stagedTables.change("DELETE FROM meta WHERE name = 'lost'");
 };

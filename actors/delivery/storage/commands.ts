@@ -150,6 +150,7 @@ const createCommandChecks = (cluster: string, systemKey: string): CommandChecks 
       const approval = { ...signedFields, admin_proof: JSON.parse(proof) };
       return findApprovingAdmin({ cluster, systemKey }, { clientId, publicKey }, approval) !== undefined;
     } catch {
+      // A malformed or invalid approval counts as no signature, so the command is rejected.
       return false;
     }
   };

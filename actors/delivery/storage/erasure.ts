@@ -30,27 +30,29 @@ const debounceMs = 2_000;
 /** Maximum time for which debouncing can delay an erasure. */
 const debounceMaxMs = 60_000;
 /** Minimum interval between erasures, proportional to the table size (10 seconds per MB). */
-const spacingMsPerByte = 0.01;
+const intervalMsPerByte = 0.01;
 /** Backoff after a failed erasure. */
 const retryMs = 5_000;
 
 export class ErasureSchedule {
   /** Times of the first and last deletion that the log still contains. */
-  #pending: { readonly firstMs: number; readonly lastMs: number } | undefined;
+  #pendingDeletions: { readonly firstMs: number; readonly lastMs: number } | undefined;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
 
   recordDeletion(nowMs: number): void {
-    this.#pending = { firstMs: this.#pending?.firstMs ?? nowMs, lastMs: nowMs };
+    this.#pendingDeletions = { firstMs: this.#pendingDeletions?.firstMs ?? nowMs, lastMs: nowMs };
   }
 
   isDue(nowMs: number): boolean {
-    if (this.#pending === undefined || nowMs < this.#notBeforeMs) return false;
-    return nowMs >= Math.min(this.#pending.lastMs + debounceMs, this.#pending.firstMs + debounceMaxMs);
+    if (this.#pendingDeletions === undefined || nowMs < this.#notBeforeMs) return false;
+    return (
+      nowMs >= Math.min(this.#pendingDeletions.lastMs + debounceMs, this.#pendingDeletions.firstMs + debounceMaxMs)
+    );
   }
 
   recordErasure(nowMs: number, tableBytes: number): void {
-    this.#pending = undefined;
-    this.#notBeforeMs = nowMs + tableBytes * spacingMsPerByte;
+    this.#pendingDeletions = undefined;
+    this.#notBeforeMs = nowMs + tableBytes * intervalMsPerByte;
   }
 
   recordFailure(nowMs: number): void {

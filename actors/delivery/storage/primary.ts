@@ -62,7 +62,7 @@ export interface DeliveryPrimary {
 /** How long a request waits for a primary to be chosen. */
 const primaryWaitMs = 3_000;
 const leasePollMs = 50;
-const watchIntervalMs = 5_000;
+const streamCheckIntervalMs = 5_000;
 const erasurePollMs = 500;
 const erasureWarningIntervalMs = 3_600_000;
 
@@ -115,6 +115,9 @@ class Lazy<T> {
   }
 }
 
+/**
+ * The primary in a cluster without replication. It never changes, so the methods for the log and the lease do nothing.
+ */
 class FixedPrimary implements DeliveryPrimary {
   readonly #world: NodeActorWorld;
   readonly #context: Lazy<ServerContext>;
@@ -154,6 +157,7 @@ type Role =
   /** The validator has released the lease, and does not compete for it until `resume` is called. */
   | { readonly kind: 'leaving' };
 
+/** Competes with the other validators for the primary's lease, and keeps the local tables in sync with the log. */
 class LeasedPrimary implements DeliveryPrimary {
   readonly #world: NodeActorWorld;
   readonly #openTables: () => Tables;
@@ -173,18 +177,20 @@ class LeasedPrimary implements DeliveryPrimary {
       [streamName, `KV_${leaseBucket}`, `KV_${leaseBucket}-followers`],
       world.clock,
     );
-    void this.#watch();
+    void this.#reapLeaderlessStreams();
     void this.#eraseWhenDue(runExclusive);
   }
 
-  async #watch(): Promise<void> {
+  async #reapLeaderlessStreams(): Promise<void> {
     const { clock, log } = this.#world;
     const checkStreams = async (): Promise<void> => {
       const names = await this.#streamReaper.look(await this.#jetStream.open());
       if (names.length > 0) log.warn('delivery_streams_renewed', { streams: names.join(' ') });
     };
     for (;;) {
-      await delay(clock, watchIntervalMs);
+      await delay(clock, streamCheckIntervalMs);
+      // The check fails while JetStream is unavailable. Requests report that themselves, and the next iteration
+      // retries.
       await checkStreams().catch(() => undefined);
     }
   }
@@ -213,22 +219,23 @@ class LeasedPrimary implements DeliveryPrimary {
    * land in the new stream.
    */
   async #erase(runExclusive: RunExclusive): Promise<void> {
-    const { tables, changes } = await this.#replicatedTables.get();
+    const { tables, changes: changeLog } = await this.#replicatedTables.get();
     const assertCaughtUp = async (): Promise<void> => {
       const laggingReplicas = await this.#replicas.findLagging(tables.position);
       if (laggingReplicas.length > 0)
         throw new Error(`waiting for ${laggingReplicas.join(', ')} to catch up with the delivery log`);
     };
-    if (!(await changes.isReplicated())) throw new Error('waiting for all stream replicas to come online');
+    if (!(await changeLog.isReplicated())) throw new Error('waiting for all stream replicas to come online');
     // Check before taking the lock too, so that a validator that is down does not block requests.
     await assertCaughtUp();
     await runExclusive(async () => {
       // This validator may have lost the lease in the meantime, or may still be taking over.
       await this.context();
       await assertCaughtUp();
-      await tables.restartLog(() => changes.remove());
+      await tables.restartLog(() => changeLog.remove());
       this.#erasure.recordErasure(this.#world.clock.elapsed(), tables.bytes);
-      // Notify the replicas now. One that sees the new stream before its first entry can skip downloading the snapshot.
+      // Make the replicas catch up now. A replica that sees the new stream while it is still empty need not download
+      // the snapshot.
       await this.#replicas.findLagging(tables.position);
     });
   }
@@ -286,7 +293,7 @@ class LeasedPrimary implements DeliveryPrimary {
   #becomePrimary(lease: Lease): Promise<ServerContext> {
     if (this.#role.kind === 'primary') return this.#role.server;
     const server = this.#takeOver().catch(async (error: unknown) => {
-      const leavingRole = await this.#leave();
+      const leavingRole = await this.#releaseLease();
       // Do not resume if an operator has drained this validator in the meantime.
       if (this.#role === leavingRole) this.resume();
       throw error;
@@ -297,8 +304,9 @@ class LeasedPrimary implements DeliveryPrimary {
 
   async #takeOver(): Promise<ServerContext> {
     const { tables } = await this.#replicatedTables.get();
-    // Another validator may have entries that the log has lost. Deliveries that predate the log are on the
-    // lowest-ranked validator.
+    // Another validator may have entries that the log has lost, so the one that is furthest ahead uploads its tables
+    // first. If nothing was ever logged, the lowest-ranked validator does, because it has the deliveries from before
+    // replication. A failure of this first catch-up is ignored, because the second one below reports it.
     const isLogged = await tables.catchUp().catch(() => false);
     const initialSource = isLogged || tables.position ? undefined : lowestRankedValidator(this.#world);
     const source = (await this.#replicas.findFurthestAhead(tables.position)) ?? initialSource;
@@ -309,7 +317,7 @@ class LeasedPrimary implements DeliveryPrimary {
     // A former primary, a restore or a release up to 0.4 may have left deleted shares in the log.
     if (tables.row('SELECT 1 FROM backup LIMIT 1') !== undefined)
       this.#erasure.recordDeletion(this.#world.clock.elapsed());
-    return this.#shareKey(await openServerContext(this.#world, tables));
+    return this.#shareDiskKey(await openServerContext(this.#world, tables));
   }
 
   reopen(): void {
@@ -317,10 +325,10 @@ class LeasedPrimary implements DeliveryPrimary {
   }
 
   async handOver(): Promise<void> {
-    await this.#leave();
+    await this.#releaseLease();
   }
 
-  async #leave(): Promise<Role> {
+  async #releaseLease(): Promise<Role> {
     const previousRole = this.#role;
     const leavingRole: Role = { kind: 'leaving' };
     this.#role = leavingRole;
@@ -337,7 +345,7 @@ class LeasedPrimary implements DeliveryPrimary {
   async follow(): Promise<void> {
     const { tables } = await this.#replicatedTables.get();
     if (this.#role.kind !== 'primary') await tables.catchUp();
-    else await Promise.all([this.#role.server.then((server) => this.#shareKey(server)), tables.tidy()]);
+    else await Promise.all([this.#role.server.then((server) => this.#shareDiskKey(server)), tables.tidy()]);
   }
 
   assertUpdated(): void {
@@ -345,22 +353,26 @@ class LeasedPrimary implements DeliveryPrimary {
   }
 
   async purgeHistory(): Promise<readonly string[]> {
-    const { tables, changes } = await this.#replicatedTables.get();
-    await tables.restartLog(() => changes.remove().catch(throwUnavailable));
+    const { tables, changes: changeLog } = await this.#replicatedTables.get();
+    await tables.restartLog(() => changeLog.remove().catch(throwUnavailable));
     await tables.takeOver();
     return this.#replicas.deleteBackups();
   }
 
-  async position({ copy = false, forget = false, to }: VerbRequest<'delivery.follow'>): Promise<string | undefined> {
+  async position({
+    copy: uploadsSnapshot = false,
+    forget: deletesBackups = false,
+    to: targetPosition,
+  }: VerbRequest<'delivery.follow'>): Promise<string | undefined> {
     const { tables } = await this.#replicatedTables.get();
-    if (this.#role.kind !== 'primary') await tables.catchUp(parsePosition(to));
-    if (forget) removeBackups(this.#world);
-    if (copy) await tables.putCopy();
+    if (this.#role.kind !== 'primary') await tables.catchUp(parsePosition(targetPosition));
+    if (deletesBackups) removeBackups(this.#world);
+    if (uploadsSnapshot) await tables.putCopy();
     return tables.position && formatPosition(tables.position);
   }
 
   /** Shares the disk key with the current validators, because some may have joined or left. */
-  async #shareKey(server: ServerContext): Promise<ServerContext> {
+  async #shareDiskKey(server: ServerContext): Promise<ServerContext> {
     await server.keys.shareDiskKey(this.#world.facts.get(membersFact)?.validators ?? []);
     return server;
   }
@@ -381,12 +393,12 @@ class LeasedPrimary implements DeliveryPrimary {
     const { clock, config, identity, log, random } = this.#world;
     const { open, replicas } = this.#jetStream;
     const localTables = this.#openLocalTables();
-    const changes = await JetStreamLog.open({ connection: await open(), name: streamName, replicas }).catch(
+    const changeLog = await JetStreamLog.open({ connection: await open(), name: streamName, replicas }).catch(
       throwUnavailable,
     );
     const tables = new ReplicatedTables({
       own: localTables,
-      log: withRetryableErrors(changes),
+      log: withRetryableErrors(changeLog),
       version: deliverySchema.length,
       random,
       commands: deliveryCommands(identity.cluster, config.systemKey),
@@ -403,7 +415,7 @@ class LeasedPrimary implements DeliveryPrimary {
       onBroughtBack: (entries) => log.warn('delivery_log_completed', { entries }),
       onLost: (entries) => this.#backUpUnreplicated(localTables, entries),
     });
-    return { tables, changes };
+    return { tables, changes: changeLog };
   }
 
   /** Writes a backup of the changes that only this validator had, so that an operator can recover them. */

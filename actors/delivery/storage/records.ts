@@ -18,6 +18,7 @@ export const addLaterTables = async (tables: Tables, generation = 0): Promise<vo
 };
 
 export interface Delivery {
+  /** The row's primary key, which increases with each new delivery. */
   readonly number: number;
   readonly deliveryId: string;
   readonly clientId: string;
@@ -143,7 +144,10 @@ export const overdueCondition = 'asked_at <= ? AND coalesce(proven_at, 0) < aske
 
 const isRemoved = ([publicKey]: Row): boolean => (publicKey as Uint8Array).length === 0;
 
-/** Every method that writes must be called inside `tables.write`. */
+/**
+ * The queries and updates of the delivery tables. Every method that writes must be called inside `tables.write`, unless
+ * it says otherwise.
+ */
 export class DeliveryRecords {
   readonly #tables: Tables;
 
@@ -292,11 +296,8 @@ export class DeliveryRecords {
     return this.#tables.rows(sql, now, limit).map(parseDeliveryRow);
   }
 
-  /** Lists the matching deliveries, newest first. */
-  list(
-    { backupId, clientId, status, before, proofRequestedBefore }: DeliveryFilter,
-    limit: number,
-  ): readonly Delivery[] {
+  /** Lists the matching deliveries, newest first. SQLite treats the default `limit` of -1 as unlimited. */
+  list({ backupId, clientId, status, before, proofRequestedBefore }: DeliveryFilter, limit = -1): readonly Delivery[] {
     const conditions = {
       'backup_id = ?': backupId,
       'client_id = ?': clientId,
@@ -336,13 +337,24 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'delivery.keep', dueAt, number);
   }
 
-  /** Returns the next batch of stored shares by delivery number. Batching keeps the node responsive. */
-  storedShares(after = 0): readonly StoredShare[] {
+  /** Returns the next batch of the shares that are encrypted with the disk key. Batching keeps the node responsive. */
+  storedShares(afterNumber = 0): readonly StoredShare[] {
     const sql = `SELECT number, delivery_id, kept_share FROM delivery
       WHERE number > ? AND kept_share IS NOT NULL ORDER BY number LIMIT 200`;
     return this.#tables
-      .rows(sql, after)
+      .rows(sql, afterNumber)
       .map(([number, deliveryId, ciphertext]) => ({ number, deliveryId, ciphertext }) as StoredShare);
+  }
+
+  /** Calls `rewrite` for every share that is encrypted with the disk key. It opens one transaction per batch itself. */
+  async rewriteStoredShares(rewrite: (share: StoredShare) => void): Promise<void> {
+    let lastNumber: number | undefined = 0;
+    while (lastNumber !== undefined)
+      lastNumber = await this.#tables.write((): number | undefined => {
+        const shares = this.storedShares(lastNumber);
+        for (const share of shares) rewrite(share);
+        return shares.at(-1)?.number;
+      });
   }
 
   /** Replaces a stored share with its re-encrypted form. */

@@ -1,8 +1,13 @@
+/** The consistency check and repair of the delivery database (`isochron delivery repair`). */
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
 import { delay } from '../../../timing/waiting.ts';
 import type { ServerContext } from '../serverContext.ts';
 import { runCommand } from './commands.ts';
 
+/**
+ * An inconsistency in the tables: its description, a query that counts the affected rows, and the command that fixes
+ * it.
+ */
 interface TableFault {
   readonly problem: string;
   readonly countSql: string;
@@ -28,6 +33,7 @@ const faults: readonly TableFault[] = [
   },
 ];
 
+/** Checks the delivery database and fixes the inconsistencies that it can. In the reply, `mended` means repaired. */
 export const repair = async (server: ServerContext, { check: isDryRun = false }: VerbRequest<'delivery.repair'>) => {
   const { tables } = server;
   const problems: VerbReply<'delivery.repair'>['found'] = [];
@@ -48,8 +54,9 @@ export const repair = async (server: ServerContext, { check: isDryRun = false }:
 
 const countUnreadableShares = async ({ keys, records, world }: ServerContext): Promise<number> => {
   let count = 0;
-  for (let after: number | undefined = 0; after !== undefined; await delay(world.clock, 0)) {
-    const shares = records.storedShares(after);
+  let lastNumber: number | undefined = 0;
+  while (lastNumber !== undefined) {
+    const shares = records.storedShares(lastNumber);
     for (const { deliveryId, ciphertext } of shares) {
       try {
         keys.decrypt(ciphertext, deliveryId);
@@ -57,7 +64,9 @@ const countUnreadableShares = async ({ keys, records, world }: ServerContext): P
         count += 1;
       }
     }
-    after = shares.at(-1)?.number;
+    lastNumber = shares.at(-1)?.number;
+    // Yield to other actors between batches.
+    await delay(world.clock, 0);
   }
   return count;
 };

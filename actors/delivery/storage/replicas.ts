@@ -50,10 +50,10 @@ const succeedsAtLeast = (requiredCount: number, promises: readonly Promise<unkno
 
 export class Replicas {
   readonly #world: NodeActorWorld;
-  readonly #inFlight = new Map<string, Promise<void>>();
+  readonly #pendingCatchUps = new Map<string, Promise<void>>();
   readonly #positions = new Map<string, LogPosition>();
-  readonly #skipUntil = new Map<string, number>();
-  /** Whether each validator supports the log's commands, according to its last reply. */
+  readonly #skipUntilMs = new Map<string, number>();
+  /** Whether each validator understands named commands in the log (0.4 and later), according to its last reply. */
   readonly #supportsCommands = new Map<string, boolean>();
   readonly #warnings: BurstLog;
   #newestPosition: LogPosition | undefined;
@@ -143,22 +143,24 @@ export class Replicas {
       const peerPosition = this.#positions.get(name);
       return peerPosition !== undefined && hasAllEntries(peerPosition, position);
     };
-    await this.#inFlight.get(name)?.catch(() => undefined);
-    if (!hasReachedPosition()) await (this.#inFlight.get(name) ?? this.#requestCatchUp(name));
+    // The earlier request's caller handles its failure. Only the position that it reached matters here.
+    await this.#pendingCatchUps.get(name)?.catch(() => undefined);
+    if (!hasReachedPosition()) await (this.#pendingCatchUps.get(name) ?? this.#requestCatchUp(name));
     if (!hasReachedPosition()) throw new Error(`${name} has not caught up with the log`);
   }
 
   #requestCatchUp(name: string): Promise<void> {
     const { clock } = this.#world;
-    if (clock.elapsed() < (this.#skipUntil.get(name) ?? 0)) return Promise.reject(new Error(`${name} is unreachable`));
+    if (clock.elapsed() < (this.#skipUntilMs.get(name) ?? 0))
+      return Promise.reject(new Error(`${name} is unreachable`));
     const request = this.catchUp(name, this.#newestPosition && { to: formatPosition(this.#newestPosition) })
       .then((position) => void (position && this.#positions.set(name, position)))
       .catch((error: unknown) => {
-        this.#skipUntil.set(name, clock.elapsed() + skipUnreachableMs);
+        this.#skipUntilMs.set(name, clock.elapsed() + skipUnreachableMs);
         throw error;
       })
-      .finally(() => this.#inFlight.delete(name));
-    this.#inFlight.set(name, request);
+      .finally(() => this.#pendingCatchUps.delete(name));
+    this.#pendingCatchUps.set(name, request);
     return request;
   }
 

@@ -96,7 +96,7 @@ export const laterTables: readonly string[] = [
   )`,
   // The holder set of each resharing, as signed by an administrator. It is retained after the resharing ends.
   'CREATE TABLE IF NOT EXISTS circle (reshare_id TEXT PRIMARY KEY, next_id TEXT, envelope TEXT NOT NULL)',
-  // Accompanies `part`, and tells the new holders which system key to trust.
+  // The MACs that come with each contribution in `part`. They tell the new holders which system key to trust.
   'CREATE TABLE IF NOT EXISTS mark (reshare_id TEXT NOT NULL, place INTEGER NOT NULL, marks BLOB NOT NULL, PRIMARY KEY (reshare_id, place))',
   // Holders of reshared shares who have proved that they know the value of their share.
   'CREATE TABLE IF NOT EXISTS evidence (delivery INTEGER PRIMARY KEY, at INTEGER NOT NULL)',

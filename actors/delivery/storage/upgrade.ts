@@ -34,26 +34,22 @@ const sealStoredShares = async (server: ServerContext): Promise<number> => {
   const { keys, now, records, tables, world } = server;
   const random = (length: number): Uint8Array => world.random.bytes(length);
   let sealedCount = 0;
-  for (let after: number | undefined = 0; after !== undefined; )
-    after = await tables.write((): number | undefined => {
-      const shares = records.storedShares(after);
-      for (const { deliveryId, ciphertext } of shares) {
-        const delivery = records.delivery(deliveryId);
-        const plaintext = keys.decrypt(ciphertext, deliveryId);
-        // The holders have already sealed the parts of a reshared share for each other.
-        if (delivery === undefined || isSubShareBundle(plaintext)) continue;
-        const client = records.client(delivery.clientId);
-        if (client === undefined) records.setSealed(delivery, new Uint8Array(), now());
-        else {
-          const options = { systemKey: world.config.systemKey, now: now(), random };
-          const sealedShare = sealForHolder(readShare(plaintext), client, deliveryId, options);
-          records.setSealed(delivery, sealedShare.encryptedShare, sealedShare.sealedAt);
-          putSealMetadata(server, sealedShare);
-        }
-        sealedCount += 1;
-      }
-      return shares.at(-1)?.number;
-    });
+  await records.rewriteStoredShares(({ deliveryId, ciphertext }) => {
+    const delivery = records.delivery(deliveryId);
+    const plaintext = keys.decrypt(ciphertext, deliveryId);
+    // Skip a reshared share, because the old holders have already sealed its parts for the new holder.
+    if (delivery === undefined || isSubShareBundle(plaintext)) return;
+    const client = records.client(delivery.clientId);
+    // A removed client has no key to seal for, so its share is erased.
+    if (client === undefined) records.setSealed(delivery, new Uint8Array(), now());
+    else {
+      const options = { systemKey: world.config.systemKey, now: now(), random };
+      const sealedShare = sealForHolder(readShare(plaintext), client, deliveryId, options);
+      records.setSealed(delivery, sealedShare.encryptedShare, sealedShare.sealedAt);
+      putSealMetadata(server, sealedShare);
+    }
+    sealedCount += 1;
+  });
   return sealedCount;
 };
 
