@@ -1,10 +1,9 @@
 /**
  * Replicates the fleet, the list of enrolled devices, between validators (anti-entropy).
  *
- * Each validator compares its fleet with the others'
- * after connecting and then periodically, and copies the devices it lacks. This covers a replaced disk, a new
- * validator, and enrolments made while it was down. Until the first comparison, and for unknown devices, it forwards
- * requests to the other validators.
+ * Each validator compares its fleet with the others' after connecting and then periodically, and copies the devices it
+ * lacks. This covers a replaced disk, a new validator, and enrolments made while it was down. Until the first
+ * comparison, and for unknown devices, it forwards requests to the other validators.
  *
  * Trade-off: after reconnecting, a validator forwards key requests until its comparison has finished.
  */

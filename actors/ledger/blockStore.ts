@@ -235,6 +235,7 @@ export class BlockStore {
     return this.#entries.findLost({ from: this.#lowestExpectedHeight, to: this.height });
   }
 
+  /** Stores blocks that had been lost, starting at a height. */
   repair(from: number, segment: BlockSegment): void {
     const repairedEntries = this.#entries.prepare(from, [segment]);
     this.#store.putAll(repairedEntries.values);

@@ -105,6 +105,7 @@ export class KnownSets {
     return this.#proofCache.find((entry) => equalBytes(entry.bytes, bytes))?.proven;
   }
 
+  /** Caches a verified proof, because most peers send the same one. */
   noteProved(bytes: Uint8Array, proven: ProvenHeader): void {
     this.#proofCache.push({ bytes, proven });
     if (this.#proofCache.length > proofCacheMax) this.#proofCache.shift();

@@ -1,3 +1,4 @@
+/** The ping side of the presence actor's failure detector. `presence.ts` sends and receives the heartbeats. */
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { duplicateMachinesMax } from '../../protocol/membership/verbs.ts';

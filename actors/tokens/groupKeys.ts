@@ -1,3 +1,7 @@
+/**
+ * Tracks the group keys, the public keys against which admission tokens are verified. After a key change, the previous
+ * key is accepted for a few more epochs, so that tokens that were already issued stay valid.
+ */
 import { equalBytes } from '../../protocol/crypto.ts';
 import { groupKeyOverlapEpochs, readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { memo } from '../../runtime/world/memory.ts';

@@ -31,7 +31,7 @@ export const listExposedSecrets = ({ tables }: Pick<ServerContext, 'tables'>): s
 
 /** Seals every share that this node can decrypt for its holder's current key, and returns how many it sealed. */
 const sealStoredShares = async (server: ServerContext): Promise<number> => {
-  const { keys, now, records, tables, world } = server;
+  const { keys, now, records, world } = server;
   const random = (length: number): Uint8Array => world.random.bytes(length);
   let sealedCount = 0;
   await records.rewriteStoredShares(({ deliveryId, ciphertext }) => {

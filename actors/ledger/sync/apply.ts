@@ -28,7 +28,7 @@ import { type BlockSegment, blocksAbove } from './segment.ts';
 export const applyAnnounced = (
   context: SyncContext,
   { block: bytes, proof }: BlockAnnouncement,
-  onVerified: (proven: ProvenHeader, payload: Uint8Array) => void = () => {},
+  onVerified: (provenHeader: ProvenHeader, payload: Uint8Array) => void = () => {},
 ): 'applied' | 'known' | 'ahead' => {
   const { chain, blocks, sets } = context;
   const proven = decodeProven(proof);

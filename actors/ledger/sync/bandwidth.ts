@@ -6,6 +6,7 @@ import type { PeerId } from '../chain.ts';
 
 const msPerSecond = 1_000;
 
+/** A token-bucket rate limiter that lets the balance go negative, and reports how long to wait until it recovers. */
 export class BandwidthLimiter {
   readonly #clock: Pick<Clock, 'elapsed'>;
   readonly #bytesPerMs: number;
@@ -36,6 +37,7 @@ export class BandwidthLimiter {
   }
 }
 
+/** One `BandwidthLimiter` per peer, created on first use. */
 export class PeerLimiters {
   readonly #createLimiter: () => BandwidthLimiter;
   readonly #limiters = new Map<PeerId, BandwidthLimiter>();
@@ -66,9 +68,10 @@ export interface DownloadStatistics extends DownloadProgress {
   readonly blocksPerPeer: ReadonlyMap<PeerId, number>;
 }
 
+/** Lower bound of the request size on a slow link, as a fraction of a full reply. */
 const requestFractionMin = 1 / 64;
 /** If a reply takes less than this fraction of its timeout, the next one may be twice as large. */
-const fastFraction = 0.25;
+const fastReplyFraction = 0.25;
 
 /** Counts downloads, and enforces the total and per-peer bandwidth limits. */
 export class Downloads {
@@ -116,19 +119,19 @@ export class Downloads {
   }
 
   /**
-   * Adapts the request size.
+   * Adapts the request size to the link: it is halved after a timeout, and doubled after a fast, large reply.
    * @param elapsedFraction the fraction of the timeout that had passed when the reply arrived or failed
    */
   notePace(elapsedFraction: number, bytes: number): void {
     const isFull = 2 * bytes >= replyBytesMax * this.#requestFraction;
     if (elapsedFraction >= 1) this.#requestFraction = Math.max(requestFractionMin, this.#requestFraction / 2);
-    else if (elapsedFraction < fastFraction && isFull) this.#requestFraction = Math.min(1, this.#requestFraction * 2);
+    else if (elapsedFraction < fastReplyFraction && isFull) this.#requestFraction = Math.min(1, this.#requestFraction * 2);
   }
 
   /** Counts the start of a request. */
-  begun(isRepeated: boolean): void {
+  begun(isRetry: boolean): void {
     this.#activeRequests++;
-    if (isRepeated) this.#reassignments++;
+    if (isRetry) this.#reassignments++;
   }
 
   /** The monotonic time of the last valid reply. */

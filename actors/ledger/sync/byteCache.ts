@@ -22,9 +22,9 @@ export class ByteCache<K, V> {
     this.delete(key);
     this.#values.set(key, value);
     this.#bytes += this.#sizeOf(value);
-    for (const oldest of this.#values.keys()) {
+    for (const oldestKey of this.#values.keys()) {
       if (this.#bytes <= this.#bytesMax) break;
-      this.delete(oldest);
+      this.delete(oldestKey);
     }
   }
 

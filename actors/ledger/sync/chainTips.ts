@@ -1,6 +1,7 @@
 /**
- * Determines the chain tip and the validator sets that lead to it. Only proven blocks count, so no peer can invent a
- * height. Trade-off: the headers must be fetched before the first payload.
+ * Determines the chain tip and the validator sets that lead to it. Only proven blocks count, which are those with a
+ * valid finality proof, so no peer can invent a height. Trade-off: the headers must be fetched before the first
+ * payload.
  */
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { blockHash, encodeHeader } from '../../../protocol/ledger/block.ts';
@@ -35,13 +36,13 @@ export type ReadTip<T extends ChainTip = ChainTip> = (bytes: Uint8Array, peer: P
  * them is honest and up to date.
  * @throws ConflictError
  */
-export const findTarget = async (context: SyncContext, read: ReadTip, signal: AbortSignal) => {
+export const findTarget = async (context: SyncContext, readTip: ReadTip, signal: AbortSignal) => {
   const { peers } = context;
   await peers.discoverSyncPeers();
   peers.rotateSyncPeers();
   const polledPeers = peers.selectOptimalPeers(peersToPoll(context));
   const requestTip = async (peer: PeerId) => {
-    const tip = await requestProvenBlock(context, { peer, question: { want: 'head' }, read }, signal);
+    const tip = await requestProvenBlock(context, { peer, question: { want: 'head' }, read: readTip }, signal);
     // A custom-format chain is verified in steps, and a later step may prove a lower height. Keep the highest one.
     const previousHeight = context.format === undefined ? 0 : peers.headOf(peer);
     if (typeof tip === 'object') peers.noteRange(peer, { head: Math.max(previousHeight, tip.header.height) });
@@ -50,28 +51,29 @@ export const findTarget = async (context: SyncContext, read: ReadTip, signal: Ab
   const replies = await Promise.all(polledPeers.map(requestTip));
   signal.throwIfAborted();
   const tips = replies.filter((reply) => reply !== undefined);
-  const proven = [...new Set(tips.filter((tip) => tip !== 'none'))];
-  for (const tip of proven) if (tip.proof !== undefined) checkForConflicts(context, tip, proven);
-  const target = proven.reduce<ChainTip | undefined>(
+  const provenTips = [...new Set(tips.filter((tip) => tip !== 'none'))];
+  for (const tip of provenTips) if (tip.proof !== undefined) checkForConflicts(context, tip, provenTips);
+  const target = provenTips.reduce<ChainTip | undefined>(
     (best, tip) => (best === undefined || tip.header.height > best.header.height ? tip : best),
     undefined,
   );
   const isSoleValidator =
     (context.consensus !== undefined && context.sets.isSole) || context.isOnlyValidator?.() === true;
+  // With fewer than a third of the peers faulty, replies from more than a third include an honest one.
   return { target, isCertain: isSoleValidator || (tips.length > 0 && tips.length * 3 > peers.all.length) };
 };
 
 /** Requests a proven block from a peer. Returns `none` if it has none, or undefined if its reply is unusable. */
 export const requestProvenBlock = async <T extends ChainTip>(
   context: SyncContext,
-  { peer, question, read }: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly read: ReadTip<T> },
+  { peer, question: request, read: readTip }: { readonly peer: PeerId; readonly question: SyncPeerRequest; readonly read: ReadTip<T> },
   signal: AbortSignal,
 ): Promise<T | 'none' | undefined> => {
   const { peers, clock, monitor } = context;
   const startedMs = clock.elapsed();
   peers.asked(peer);
   try {
-    const tip = await read(await requestFromPeer(context, peer, question, signal), peer);
+    const tip = await readTip(await requestFromPeer(context, peer, request, signal), peer);
     const durationMs = clock.elapsed() - startedMs;
     peers.updateScore(peer, { bytes: 0, durationMs, isUseful: true });
     monitor.recordPeerLatency(durationMs, peer);
@@ -98,17 +100,17 @@ export const verifyProvenBlock = async (
   const { chain, sets, blocks } = context;
   const cachedProof = sets.proved(bytes);
   if (cachedProof !== undefined) return cachedProof;
-  const proven = decodeProven(bytes);
-  const { header, proof } = proven;
-  // The local chain tip already has a proof, so another one need not be verified.
+  const provenHeader = decodeProven(bytes);
+  const { header, proof } = provenHeader;
+  // If the peer's block is the highest locally proven block, reuse the local proof instead of verifying the peer's.
   if (blocks.proven !== undefined && equalBytes(blockHash(header), blockHash(blocks.proven.header)))
     return blocks.proven;
   const lastSetNumber = proof.kind === 'consecutive' ? proof.child.set : header.set;
   while (sets.newest.number < lastSetNumber) await fetchValidatorSets(context, peer, signal);
-  const fault = findProofFault(chain, proven, sets.lookup, sets.recoveryVoters);
+  const fault = findProofFault(chain, provenHeader, sets.lookup, sets.recoveryVoters);
   if (fault !== undefined) throw new PeerFaultError('bad_proof', `${fault} at height ${header.height}`);
-  sets.noteProved(bytes, proven);
-  return proven;
+  sets.noteProved(bytes, provenHeader);
+  return provenHeader;
 };
 
 const fetchValidatorSets = async (context: SyncContext, peer: PeerId, signal: AbortSignal): Promise<void> => {
@@ -131,18 +133,18 @@ const fetchValidatorSets = async (context: SyncContext, peer: PeerId, signal: Ab
  */
 export const checkForConflicts = (
   context: SyncContext,
-  proven: ChainTip,
+  provenTip: ChainTip,
   otherTips: readonly ChainTip[] = [],
 ): void => {
-  const { height } = proven.header;
-  const hash = blockHash(proven.header);
+  const { height } = provenTip.header;
+  const hash = blockHash(provenTip.header);
   const localHeader = context.blocks.headerAt(height);
   const finalTips = [...(localHeader === undefined ? [] : [{ header: localHeader }]), ...otherTips];
   const conflictingTip = finalTips.find(
     ({ header }) => header.height === height && !equalBytes(blockHash(header), hash),
   );
   if (conflictingTip !== undefined)
-    haltOnConflict(context, height, encodeEvidence(proven), encodeEvidence(conflictingTip));
+    haltOnConflict(context, height, encodeEvidence(provenTip), encodeEvidence(conflictingTip));
 };
 
 export const encodeEvidence = ({ header, proof }: ChainTip): Uint8Array =>

@@ -75,12 +75,15 @@ export interface SyncContext extends Omit<ChainWorld, 'metrics'>, Pick<ChainOpti
   readonly isOnlyValidator?: () => boolean;
   readonly config: SyncConfig;
   readonly blocks: BlockStore;
+  /** The validator sets that have been verified so far. */
   readonly sets: KnownSets;
+  /** Passes stored blocks to the application's database, if it has one. */
   readonly feed: DatabaseFeed | undefined;
   readonly peers: SyncPeerManager;
   readonly downloads: Downloads;
   readonly progress: SyncProgressTracker;
   readonly monitor: SyncPerformanceMonitor;
+  /** Serves the sync requests of other nodes. */
   readonly supplier: Supplier;
   readonly inflate: ((bytes: Uint8Array, bytesMax: number) => Uint8Array) | undefined;
 }
@@ -101,15 +104,15 @@ const guardCallback = <A extends readonly unknown[]>(log: Log, callback: string,
 
 /** @throws SyncConfigError, WireError for an invalid validator set */
 export const createContext = (options: ChainOptions, world: ChainWorld): SyncContext => {
-  const { chain, link, state, format, after, validators = [], database, compression, consensus } = options;
+  const { chain, link, state, format, after: trustedBlock, validators = [], database, compression, consensus } = options;
   const { onProgress, onApplied, systemKey } = options;
   const { clock, random, store, log, metrics } = world;
   const config = parseSyncConfig(options.config);
   const blocks = new BlockStore(store, originOf(chain));
   const trust = systemKey === undefined ? undefined : { chain, systemKey };
   const sets = new KnownSets(store, format === undefined ? validators : undefined, 'ledger', trust);
-  if (format !== undefined && after !== undefined && blocks.height === 0) {
-    blocks.restart(chainTipOf(format, blockBytesOf('after', after)));
+  if (format !== undefined && trustedBlock !== undefined && blocks.height === 0) {
+    blocks.restart(chainTipOf(format, blockBytesOf('after', trustedBlock)));
   }
   const supplier = new Supplier({
     snapshotInterval: config.snapshotInterval,
@@ -150,8 +153,8 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
   };
 };
 
-export const isStateAtLastBlock = ({ blocks: { last }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
-  last === undefined || state === undefined || equalBytes(last.stateRoot, state.root);
+export const isStateAtLastBlock = ({ blocks: { last: lastHeader }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
+  lastHeader === undefined || state === undefined || equalBytes(lastHeader.stateRoot, state.root);
 
 /** Lists the entries, including corrupt ones, that exist only if the ledger has had a chain tip. */
 const listChainKeys = (store: SyncContext['store']): readonly string[] =>
@@ -160,7 +163,7 @@ const listChainKeys = (store: SyncContext['store']): readonly string[] =>
 /** Returns the reason why a stored ledger has to be dropped, or undefined if it is usable. */
 export const findLedgerDamage = (context: Pick<SyncContext, 'blocks' | 'state' | 'store'>): string | undefined => {
   const { blocks, store } = context;
-  // Without its tip the chain looks new, so block 1 would be applied to the state of a later block.
+  // A ledger that has lost only its tip would look new, and block 1 would be applied to the state of a later block.
   if (blocks.last === undefined && listChainKeys(store).length > 0) return 'the chain tip is missing';
   return isStateAtLastBlock(context) ? undefined : 'the state does not match the last block';
 };

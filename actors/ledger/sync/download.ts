@@ -1,3 +1,4 @@
+/** Block downloads: the interface that hides a chain's format, and its implementation for Isochron's own format. */
 import { blockHeaderBytes, findPayloadFault, HeaderBatch } from '../../../protocol/ledger/block.ts';
 import { replyBytesMax } from '../../../protocol/ledger/verbs.ts';
 import type { BlockRange, ChainTip, PeerId } from '../chain.ts';
@@ -30,7 +31,7 @@ export interface BlockTransfer<Download extends DownloadedRange = DownloadedRang
 
 type DownloadedSegment = DownloadedRange & BlockSegment;
 
-/** Transfers blocks in Isochron's own format. */
+/** Transfers blocks in Isochron's own format: first their headers, and then the payloads, which the headers verify. */
 export class HeadersFirstTransfer implements BlockTransfer<DownloadedSegment> {
   readonly #context: SyncContext;
   readonly #headers: PendingHeaders;
@@ -55,7 +56,8 @@ export class HeadersFirstTransfer implements BlockTransfer<DownloadedSegment> {
   async applyRanges(downloads: readonly DownloadedSegment[], target: ChainTip): Promise<boolean> {
     const lastHeight = downloads.at(-1)?.to ?? 0;
     applySegments(this.#context, downloads, lastHeight === target.header.height ? target : undefined);
-    // Announced blocks may have taken the chain further, but the strategy can still request the ranges in between.
+    // Drop headers only up to these ranges, even if announced blocks have taken the chain further, because the strategy
+    // may still request the ranges in between.
     this.#headers.dropUpTo(lastHeight);
     return true;
   }

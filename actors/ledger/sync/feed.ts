@@ -43,10 +43,10 @@ export class DatabaseFeed {
 
   async #applyMissing(): Promise<void> {
     this.height = await this.#readHeight();
-    const { begin } = this.#blocks;
-    if (this.height + 1 < begin) {
+    const { begin: lowestHeight } = this.#blocks;
+    if (this.height + 1 < lowestHeight) {
       throw new LocalFaultError(
-        `the database has blocks up to ${this.height}, but the stored blocks start at ${begin}`,
+        `the database has blocks up to ${this.height}, but the stored blocks start at ${lowestHeight}`,
       );
     }
     while (this.height < this.#blocks.height) {

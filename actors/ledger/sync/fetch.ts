@@ -12,6 +12,7 @@ import type { SyncContext } from './context.ts';
 import { noPeerError } from './failure.ts';
 
 export interface FetchRequest<T> {
+  /** The message to send to the peer. */
   readonly question: SyncPeerRequest;
   readonly range: BlockRange;
   /** The expected size of the reply, if known. It is charged against the bandwidth limit in advance. */
@@ -46,6 +47,8 @@ export const deriveSignal = (signal: AbortSignal): AbortSignal => AbortSignal.an
 
 /** Minimum wait before a busy peer is asked again. */
 const busyBackoffMsMin = 50;
+const messageBytesMax = 1_048_576;
+const largeBlockAllowanceBytes = 131_072;
 
 /**
  * Fetches headers, snapshot chunks or lost blocks, and fails over to the next peer. For new blocks, the statechart of
@@ -106,7 +109,7 @@ const downloadReply = async <T>(
   isRetry: boolean,
   signal: AbortSignal,
 ): Promise<PeerReply<T> | undefined> => {
-  const { question, ask, bytes: expectedBytes = 0 } = request;
+  const { question: peerRequest, ask, bytes: expectedBytes = 0 } = request;
   const { peers, downloads, clock, config } = context;
   let receivedBytes = 0;
   let startedMs = clock.elapsed();
@@ -116,7 +119,7 @@ const downloadReply = async <T>(
     const waitMs = downloads.take(peer, expectedBytes);
     if (waitMs > 0) await delay(clock, waitMs, signal);
     startedMs = clock.elapsed();
-    const bytes = await (ask?.(peer, signal) ?? sendRequest(context, peer, question, signal));
+    const bytes = await (ask?.(peer, signal) ?? sendRequest(context, peer, peerRequest, signal));
     receivedBytes = bytes.length;
     return { request, peer, bytes, durationMs: clock.elapsed() - startedMs };
   } catch (error) {
@@ -138,11 +141,11 @@ const downloadReply = async <T>(
 export const verifyReply = <T extends object>(context: SyncContext, reply: PeerReply<T>): T | undefined => {
   const { peers, downloads, monitor, clock } = context;
   const { peer, bytes, durationMs } = reply;
-  const { question, range, verify } = reply.request;
+  const { question: peerRequest, range, verify } = reply.request;
   const startedMs = clock.elapsed();
   try {
     const result = verify(bytes, peer);
-    const blockCount = question.want === 'payloads' || question.want === 'blocks' ? range.to - range.from + 1 : 0;
+    const blockCount = peerRequest.want === 'payloads' || peerRequest.want === 'blocks' ? range.to - range.from + 1 : 0;
     monitor.recordBandwidthUsage(bytes.length, peer);
     monitor.recordBlockDownloadTime(blockCount, durationMs);
     monitor.recordBlockValidationTime(blockCount, clock.elapsed() - startedMs);
@@ -160,7 +163,7 @@ export const verifyReply = <T extends object>(context: SyncContext, reply: PeerR
  * Returns the maximum reply size for a request. A single block may slightly exceed the normal size, and a chunk from
  * version 0.2 may fill a whole message.
  */
-const replySizeLimit = ({ want }: SyncPeerRequest): number => (want === 'chunk' ? 1_048_576 : replyBytesMax + 131_072);
+const replySizeLimit = ({ want }: SyncPeerRequest): number => (want === 'chunk' ? messageBytesMax : replyBytesMax + largeBlockAllowanceBytes);
 
 /**
  * Sends one request to a peer.
@@ -169,30 +172,30 @@ const replySizeLimit = ({ want }: SyncPeerRequest): number => (want === 'chunk' 
 export const requestFromPeer = (
   context: SyncContext,
   peer: PeerId,
-  question: SyncPeerRequest,
+  peerRequest: SyncPeerRequest,
   signal: AbortSignal,
-): Promise<Uint8Array> => sendRequest(context, peer, question, deriveSignal(signal));
+): Promise<Uint8Array> => sendRequest(context, peer, peerRequest, deriveSignal(signal));
 
 const sendRequest = async (
   { link, peers, config, clock, inflate }: SyncContext,
   peer: PeerId,
-  question: SyncPeerRequest,
+  peerRequest: SyncPeerRequest,
   signal: AbortSignal,
 ): Promise<Uint8Array> => {
-  const timeoutMs = question.want === 'head' ? config.connectionTimeoutMs : config.peerTimeoutMs;
-  const canBeDeflated = inflate !== undefined && ['headers', 'payloads', 'blocks', 'chunk'].includes(question.want);
-  const outgoing = canBeDeflated ? ({ ...question, deflate: true } as SyncPeerRequest) : question;
-  const ask = (requestSignal: AbortSignal) => link.ask(peer, outgoing, { timeoutMs, signal: requestSignal });
+  const timeoutMs = peerRequest.want === 'head' ? config.connectionTimeoutMs : config.peerTimeoutMs;
+  const canBeDeflated = inflate !== undefined && ['headers', 'payloads', 'blocks', 'chunk'].includes(peerRequest.want);
+  const outgoingRequest = canBeDeflated ? ({ ...peerRequest, deflate: true } as SyncPeerRequest) : peerRequest;
+  const ask = (requestSignal: AbortSignal) => link.ask(peer, outgoingRequest, { timeoutMs, signal: requestSignal });
   const reply = await deadline(clock, timeoutMs, ask, { what: `a reply from ${peer}`, signal });
   if (reply.refused === 'busy') peers.noteBusy(peer, Math.min(Math.max(reply.afterMs ?? 0, 1), config.peerTimeoutMs));
   else if (typeof reply.first === 'number') peers.noteRange(peer, { first: reply.first });
   if (reply.refused !== undefined) throw new PeerUnavailableError(reply.refused);
   const { bytes } = reply;
   if (!(bytes instanceof Uint8Array)) throw new PeerFaultError('malformed', 'no bytes');
-  if (bytes.length > replySizeLimit(question)) throw new PeerFaultError('too_large', `${bytes.length} bytes`);
+  if (bytes.length > replySizeLimit(peerRequest)) throw new PeerFaultError('too_large', `${bytes.length} bytes`);
   if (reply.deflated !== true || inflate === undefined) return bytes;
   try {
-    return inflate(bytes, replySizeLimit(question));
+    return inflate(bytes, replySizeLimit(peerRequest));
   } catch {
     throw new PeerFaultError('malformed', 'the reply could not be decompressed, or is too large');
   }

@@ -96,8 +96,8 @@ const totalPayloadBytes = (batches: readonly Batch[]): number =>
     0,
   );
 
-const notFinalError = ([firstHeight]: readonly Batch[]): PeerFaultError =>
-  blockNotFinalError(firstHeight?.headers.at(-1)?.height);
+const notFinalError = ([firstBatch]: readonly Batch[]): PeerFaultError =>
+  blockNotFinalError(firstBatch?.headers.at(-1)?.height);
 
 const firstHeightHint = (height: number): string =>
   `the first block has height ${height}, expected 1. Add ${1 - height} in \`format.read\`, or pass that block as \`after\` if it is unsigned`;

@@ -1,3 +1,4 @@
+/** The metrics of ledger sync, and the class that records them. */
 import type { MetricTable } from '../../../runtime/observability/metrics/metricsTable.ts';
 import type { Metrics } from '../../../runtime/world/world.ts';
 import type { PeerId } from '../chain.ts';
@@ -37,6 +38,7 @@ export const ledgerMetrics = {
   },
 } as const satisfies MetricTable;
 
+/** Besides the reasons for a ban, `away` means that the peer refused the request and `silent` that it did not reply. */
 export type PeerFailureType = BlacklistReason | 'away' | 'useless' | 'silent';
 
 export class SyncPerformanceMonitor {

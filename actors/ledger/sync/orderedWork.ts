@@ -10,7 +10,10 @@ interface OrderedWork<T, R> {
   readonly consume: (results: readonly R[]) => void | Promise<void>;
 }
 
-/** The first failure, in the order of the items, cancels all work and rejects. */
+/**
+ * Runs `work` on the items concurrently, and passes the results to `consume` in item order. The first failure in that
+ * order cancels the remaining work and rejects.
+ */
 export const workInOrder = async <T, R>(
   { items, concurrency, bufferSize, work, consume }: OrderedWork<T, R>,
   signal: AbortSignal,

@@ -38,11 +38,11 @@ class PeerRecord {
   bannedUntilMs = 0;
   bans = 0;
   reason: BlacklistReason | undefined;
-  /** The error of its last request, or undefined after a useful reply. */
+  /** The error of the last request to this peer, or undefined after a useful reply. */
   error: unknown;
-  /** Number of snapshots that it offered but did not deliver. */
+  /** Number of snapshots that the peer offered but did not deliver. */
   undelivered = 0;
-  /** The range of blocks that it claims to have, from `first` to `head`. */
+  /** The range of block heights that the peer claims to have, from `first` to `head`. */
   first = 1;
   head = 0;
 }
@@ -50,7 +50,7 @@ class PeerRecord {
 /** Weight of the newest reply in the moving averages. */
 const smoothingFactor = 0.3;
 const msPerSecond = 1_000;
-const banMs = 60_000;
+const firstBanMs = 60_000;
 const banMsMax = 86_400_000;
 /** A peer with a lower fraction of useful replies is considered slow. */
 const reliabilityMin = 0.5;
@@ -82,6 +82,7 @@ export class SyncPeerManager {
   readonly #addedPeers = new Set<PeerId>();
   /** Manually removed peers, which stay excluded even if they are discovered. */
   readonly #removedPeers = new Set<PeerId>();
+  /** The preferred peers for downloads, at most `maxSyncPeers`. `rotateSyncPeers` changes the selection. */
   #activePeers = new Set<PeerId>();
   #rotatedAtMs = 0;
 
@@ -89,11 +90,11 @@ export class SyncPeerManager {
     this.#options = options;
     const { book: persistence, clock } = options;
     if (persistence === undefined) return;
-    const { banned = [], removed = [] } = (persistence.store.get(peersKey) ?? {}) as Partial<StoredPeers>;
-    for (const peer of removed) this.#removedPeers.add(peer);
-    for (const [peer, untilMs, bans, reason] of banned) {
+    const { banned: storedBans = [], removed: removedPeers = [] } = (persistence.store.get(peersKey) ?? {}) as Partial<StoredPeers>;
+    for (const peer of removedPeers) this.#removedPeers.add(peer);
+    for (const [peer, untilMs, banCount, reason] of storedBans) {
       const remainingMs = Math.min(Math.max(0, untilMs - persistence.now()), banMsMax);
-      this.#records.set(peer, { ...new PeerRecord(), bans, reason, bannedUntilMs: clock.elapsed() + remainingMs });
+      this.#records.set(peer, { ...new PeerRecord(), bans: banCount, reason, bannedUntilMs: clock.elapsed() + remainingMs });
     }
   }
 
@@ -101,10 +102,10 @@ export class SyncPeerManager {
   async discoverSyncPeers(): Promise<readonly PeerId[]> {
     const discoveredPeers = new Set([...(await this.#discover()), ...this.#addedPeers]);
     this.#listedPeers = new Set([...discoveredPeers].filter((peer) => !this.#removedPeers.has(peer)));
-    for (const [peer, { pendingRequests, bans }] of this.#records) {
+    for (const [peer, { pendingRequests, bans: banCount }] of this.#records) {
       // Keep the record of a banned peer even after it disappears. Otherwise a malicious peer could clear its ban by
       // leaving and rejoining.
-      if (!discoveredPeers.has(peer) && pendingRequests === 0 && bans === 0) this.#records.delete(peer);
+      if (!discoveredPeers.has(peer) && pendingRequests === 0 && banCount === 0) this.#records.delete(peer);
     }
     this.#activePeers = new Set([...this.#activePeers].filter((peer) => this.#listedPeers.has(peer)));
     return this.all.filter((peer) => this.#isUsable(peer));
@@ -166,13 +167,13 @@ export class SyncPeerManager {
 
   /** Returns the best eligible peer for a request, preferring the active ones. */
   choose(isEligible: (peer: PeerId) => boolean): PeerId | undefined {
-    const [active] = this.selectOptimalPeers(1, (peer) => this.#activePeers.has(peer) && isEligible(peer));
-    return active ?? this.selectOptimalPeers(1, isEligible)[0];
+    const [activePeer] = this.selectOptimalPeers(1, (peer) => this.#activePeers.has(peer) && isEligible(peer));
+    return activePeer ?? this.selectOptimalPeers(1, isEligible)[0];
   }
 
   hasBlocks(peer: PeerId, { from, to }: BlockRange): boolean {
-    const { first, head } = this.#readRecord(peer);
-    return first <= from && to <= head;
+    const { first: firstHeight, head: tipHeight } = this.#readRecord(peer);
+    return firstHeight <= from && to <= tipHeight;
   }
 
   /** Returns the height of the peer's highest proven block. */
@@ -196,8 +197,8 @@ export class SyncPeerManager {
   rotateSyncPeers(): void {
     const { clock, config } = this.#options;
     const isDue = clock.elapsed() - this.#rotatedAtMs >= config.peerRotationIntervalMs;
-    const active = this.selectOptimalPeers(this.#activePeers.size, (peer) => this.#activePeers.has(peer));
-    const retainedPeers = isDue && active.length >= config.maxSyncPeers ? active.slice(0, -1) : active;
+    const activePeers = this.selectOptimalPeers(this.#activePeers.size, (peer) => this.#activePeers.has(peer));
+    const retainedPeers = isDue && activePeers.length >= config.maxSyncPeers ? activePeers.slice(0, -1) : activePeers;
     const newPeers = this.selectOptimalPeers(
       config.maxSyncPeers - retainedPeers.length,
       (peer) => !this.#activePeers.has(peer),
@@ -240,10 +241,10 @@ export class SyncPeerManager {
   }
 
   /** Records which blocks the peer has. `head` must be proven. */
-  noteRange(peer: PeerId, { first, head }: { readonly first?: number | undefined; readonly head?: number }): void {
+  noteRange(peer: PeerId, { first: firstHeight, head: tipHeight }: { readonly first?: number | undefined; readonly head?: number }): void {
     const record = this.#ensureRecord(peer);
-    if (first !== undefined) record.first = first;
-    if (head !== undefined) record.head = head;
+    if (firstHeight !== undefined) record.first = firstHeight;
+    if (tipHeight !== undefined) record.head = tipHeight;
   }
 
   noteError(peer: PeerId, error: unknown): void {
@@ -286,7 +287,7 @@ export class SyncPeerManager {
   /** Bans a peer for a provable fault. The first ban lasts a minute, and each further one twice as long. */
   blacklistUnreliablePeer(peer: PeerId, reason: BlacklistReason): void {
     const record = this.#ensureRecord(peer);
-    record.bannedUntilMs = this.#options.clock.elapsed() + backoffMs(record.bans, { minMs: banMs, maxMs: banMsMax });
+    record.bannedUntilMs = this.#options.clock.elapsed() + backoffMs(record.bans, { minMs: firstBanMs, maxMs: banMsMax });
     record.bans++;
     record.reason = reason;
     this.#activePeers.delete(peer);
@@ -345,13 +346,13 @@ export class SyncPeerManager {
     const { book: persistence, clock } = this.#options;
     if (persistence === undefined) return;
     const startMs = persistence.now() - clock.elapsed();
-    const banned = [...this.#records].flatMap(([peer, { bannedUntilMs, bans, reason }]): StoredPeers['banned'] =>
-      reason === undefined ? [] : [[peer, startMs + bannedUntilMs, bans, reason]],
+    const storedBans = [...this.#records].flatMap(([peer, { bannedUntilMs, bans: banCount, reason }]): StoredPeers['banned'] =>
+      reason === undefined ? [] : [[peer, startMs + bannedUntilMs, banCount, reason]],
     );
     try {
-      persistence.store.put(peersKey, { banned, removed: [...this.#removedPeers] });
+      persistence.store.put(peersKey, { banned: storedBans, removed: [...this.#removedPeers] });
     } catch (error) {
-      // A ban applies even if it cannot be persisted.
+      // A failed write is ignored, because the bans and removals still apply in memory until the process restarts.
       ignoreIsochronError(error);
     }
   }

@@ -15,7 +15,7 @@ import { workInOrder } from './orderedWork.ts';
 /** Maximum size of the headers held in memory. Those of higher blocks are spilled to disk. */
 const memoryBytesMax = 167_772_160;
 const headerConcurrency = 3;
-const storedPrefix = 'ledger.headers.';
+const spillKeyPrefix = 'ledger.headers.';
 
 /** Verified headers from one reply. */
 interface HeaderPiece extends BlockRange {
@@ -35,12 +35,12 @@ export class PendingHeaders {
   /** Header pieces, keyed by their highest height. */
   readonly #pieces = new Map<number, HeaderPiece>();
   /** Block hashes that are known to be final because a proven block descends from them, keyed by height. */
-  readonly #hashes = new Map<number, Uint8Array>();
+  readonly #finalHashes = new Map<number, Uint8Array>();
 
   constructor(context: SyncContext, memoryBytes = memoryBytesMax) {
     this.#context = context;
     this.#memoryBytes = memoryBytes;
-    for (const key of context.store.keys(storedPrefix)) context.store.delete(key);
+    for (const key of context.store.keys(spillKeyPrefix)) context.store.delete(key);
   }
 
   /**
@@ -50,7 +50,7 @@ export class PendingHeaders {
   async link(target: ChainTip, signal: AbortSignal): Promise<void> {
     this.dropUpTo(this.#context.blocks.height);
     const { height, hash } = this.#context.blocks.link;
-    this.#hashes.set(height, hash);
+    this.#finalHashes.set(height, hash);
     this.#recordFinalHash(target.header.height, blockHash(target.header), target);
     await workInOrder(
       {
@@ -59,8 +59,8 @@ export class PendingHeaders {
         bufferSize: 1,
         work: async (range, workSignal) => ({ range, received: await this.#download(range, workSignal) }),
         consume: async (replies) => {
-          for (const { range, received } of replies)
-            this.#retain(range, await this.#verifyOrRefetch(range, received, signal), target);
+          for (const { range, received: receivedHeaders } of replies)
+            this.#retain(range, await this.#verifyOrRefetch(range, receivedHeaders, signal), target);
         },
       },
       signal,
@@ -107,7 +107,7 @@ export class PendingHeaders {
     { headers, peer }: ReceivedHeaders,
     signal: AbortSignal,
   ): Promise<HeaderBatch> {
-    const hash = this.#hashes.get(range.to) ?? new Uint8Array();
+    const hash = this.#finalHashes.get(range.to) ?? new Uint8Array();
     try {
       verifyHeaderChain(this.#context, headers, range, hash);
       return headers;
@@ -126,7 +126,7 @@ export class PendingHeaders {
     const bytes = piecesInMemory.reduce((sum, piece) => sum + (piece.headers?.bytes.length ?? 0), 0);
     if (bytes <= this.#memoryBytes || highestPiece.headers === undefined) return;
     // Spill the highest piece, because it is needed last.
-    this.#context.store.put(storedKey(highestPiece), highestPiece.headers.bytes);
+    this.#context.store.put(spillKey(highestPiece), highestPiece.headers.bytes);
     highestPiece.headers = undefined;
   }
 
@@ -135,7 +135,7 @@ export class PendingHeaders {
    * @throws ConflictError
    */
   #recordFinalHash(height: number, hash: Uint8Array, target: ChainTip, headers?: HeaderBatch): void {
-    const finalHash = this.#hashes.get(height);
+    const finalHash = this.#finalHashes.get(height);
     if (finalHash !== undefined && !equalBytes(finalHash, hash)) {
       haltOnConflict(
         this.#context,
@@ -144,11 +144,11 @@ export class PendingHeaders {
         headers?.bytes.slice(0, blockHeaderBytes) ?? finalHash,
       );
     }
-    this.#hashes.set(height, hash);
+    this.#finalHashes.set(height, hash);
   }
 
   #load(piece: HeaderPiece): HeaderBatch {
-    const bytes = this.#context.store.get(storedKey(piece));
+    const bytes = this.#context.store.get(spillKey(piece));
     if (bytes instanceof Uint8Array) return new HeaderBatch(bytes);
     this.#pieces.delete(piece.to);
     throw new UselessReplyError(`the headers up to ${piece.to} are missing from local storage`);
@@ -156,16 +156,16 @@ export class PendingHeaders {
 
   /** Releases the headers of blocks that have been applied. */
   dropUpTo(appliedHeight: number): void {
-    for (const height of this.#hashes.keys()) if (height < appliedHeight) this.#hashes.delete(height);
+    for (const height of this.#finalHashes.keys()) if (height < appliedHeight) this.#finalHashes.delete(height);
     for (const piece of this.#pieces.values()) {
       if (piece.to > appliedHeight) continue;
       this.#pieces.delete(piece.to);
-      this.#context.store.delete(storedKey(piece));
+      this.#context.store.delete(spillKey(piece));
     }
   }
 }
 
-const storedKey = ({ to }: BlockRange): string => `${storedPrefix}${to}`;
+const spillKey = ({ to }: BlockRange): string => `${spillKeyPrefix}${to}`;
 const countBlocks = ({ from, to }: BlockRange): number => to - from + 1;
 const headersRequest = (range: BlockRange) =>
   ({ range, question: { want: 'headers', ...range }, bytes: countBlocks(range) * blockHeaderBytes }) as const;

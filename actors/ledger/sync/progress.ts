@@ -20,7 +20,9 @@ export interface SyncProgress {
 }
 
 interface ProgressReports {
+  /** Minimum interval between reports. */
   readonly everyMs: number;
+  /** The callback that receives the reports. */
   readonly to: (progress: SyncProgress) => void;
 }
 
@@ -29,7 +31,7 @@ interface HeightSample {
   readonly height: number;
 }
 
-/** The rate is measured over this window rather than over the whole run. */
+/** The sliding window over which the download rate is measured. */
 const windowMs = 10_000;
 const msPerSecond = 1_000;
 /** A change in rate of up to this fraction is treated as noise. */

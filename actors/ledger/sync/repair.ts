@@ -1,3 +1,4 @@
+/** Repairs the block store by fetching missing or corrupt blocks from peers. */
 import { blockHeaderBytes, HeaderBatch } from '../../../protocol/ledger/block.ts';
 import { headersMax, replyBytesMax } from '../../../protocol/ledger/verbs.ts';
 import { delay } from '../../../timing/waiting.ts';

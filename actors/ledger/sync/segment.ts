@@ -42,7 +42,9 @@ export const joinSegments = (a: BlockSegment, b: BlockSegment): BlockSegment => 
   payloads: concatBytes(a.payloads, b.payloads),
 });
 
-/** Returns the blocks above `height`, because some may have been announced and applied during the download. */
+/**
+ * Returns the part of a segment above `height`. Lower blocks may have been announced and applied during the download.
+ */
 export const blocksAbove = (segment: BlockSegment, height: number): BlockSegment => {
   const batch = new HeaderBatch(segment.headers);
   if (batch.count === 0 || batch.height(0) > height) return segment;

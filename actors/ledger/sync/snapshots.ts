@@ -2,6 +2,9 @@
  * Downloads state snapshots from peers. Each chunk is verified against the state root of a proven block before it is
  * staged, so it may come from any peer that has the snapshot. Staged chunks survive a crash, and are reused for another
  * snapshot where they are identical. The state is replaced in one transaction once all chunks have arrived.
+ *
+ * The state is divided into buckets, whose hashes are the leaves of a Merkle tree. A chunk is a range of buckets, and
+ * staging it means writing it to disk next to the current state.
  */
 import { concatBytes, toHex } from '../../../protocol/bytes.ts';
 import { equalBytes } from '../../../protocol/crypto.ts';
@@ -35,28 +38,28 @@ export const findOffers = async (
   height?: number,
 ): Promise<readonly SnapshotOffer[]> => {
   const { peers, blocks } = context;
-  const byTrust = (a: PeerId, b: PeerId): number => peers.undelivered(a) - peers.undelivered(b);
-  const polledPeers = peers.selectOptimalPeers(peers.all.length).toSorted(byTrust).slice(0, peersToPoll(context));
+  const compareReliability = (a: PeerId, b: PeerId): number => peers.undelivered(a) - peers.undelivered(b);
+  const polledPeers = peers.selectOptimalPeers(peers.all.length).toSorted(compareReliability).slice(0, peersToPoll(context));
   const verifyOffer = async (bytes: Uint8Array, peer: PeerId): Promise<ProvenHeader> => {
-    const proven = await verifyProvenBlock(context, peer, bytes, signal);
-    checkForConflicts(context, proven);
-    return proven;
+    const provenHeader = await verifyProvenBlock(context, peer, bytes, signal);
+    checkForConflicts(context, provenHeader);
+    return provenHeader;
   };
-  const question = { want: 'snapshot', height } as const;
+  const peerRequest = { want: 'snapshot', height } as const;
   const replies = await Promise.all(
-    polledPeers.map((peer) => requestProvenBlock(context, { peer, question, read: verifyOffer }, signal)),
+    polledPeers.map((peer) => requestProvenBlock(context, { peer, question: peerRequest, read: verifyOffer }, signal)),
   );
   signal.throwIfAborted();
   const offers = new Map<string, SnapshotOffer>();
-  for (const [i, proven] of replies.entries()) {
-    if (typeof proven !== 'object' || proven.header.height <= blocks.height) continue;
-    const id = toHex(blockHash(proven.header));
+  for (const [i, provenHeader] of replies.entries()) {
+    if (typeof provenHeader !== 'object' || provenHeader.header.height <= blocks.height) continue;
+    const id = toHex(blockHash(provenHeader.header));
     const offeringPeers = [...(offers.get(id)?.peers ?? []), polledPeers[i] ?? ''];
-    offers.set(id, { id, proven, peers: offeringPeers.sort(byTrust) });
+    offers.set(id, { id, proven: provenHeader, peers: offeringPeers.sort(compareReliability) });
   }
   return [...offers.values()].sort(
     (a, b) =>
-      byTrust(a.peers[0] ?? '', b.peers[0] ?? '') ||
+      compareReliability(a.peers[0] ?? '', b.peers[0] ?? '') ||
       b.peers.length - a.peers.length ||
       b.proven.header.height - a.proven.header.height,
   );
@@ -130,13 +133,13 @@ export class SnapshotDownload {
   /** @throws LocalFaultError or StoreError, in which case the previous state remains */
   install(): void {
     const { blocks, progress, onApplied } = this.#context;
-    const { proven } = this.#offer;
+    const { proven: provenHeader } = this.#offer;
     const state = this.#state;
     state.restore?.(this.#staging.chunks());
     try {
-      if (!equalBytes(state.root, proven.header.stateRoot))
+      if (!equalBytes(state.root, provenHeader.header.stateRoot))
         throw new LocalFaultError('a verified snapshot produced a different state root');
-      blocks.restart(proven, state.takeChanges());
+      blocks.restart(provenHeader, state.takeChanges());
     } catch (error) {
       state.undoRestore?.();
       throw error;
@@ -163,8 +166,8 @@ const fetchLeaves = async (context: SyncContext, offer: SnapshotOffer, signal: A
     if (leaves === undefined) throw new PeerFaultError('bad_snapshot', `hashes at height ${height}`);
     return leaves;
   };
-  const question = { want: 'leaves', height } as const;
-  return fetchFromPeers(context, { ...restrictToOffer(offer), question, verify }, signal).catch((error: unknown) => {
+  const peerRequest = { want: 'leaves', height } as const;
+  return fetchFromPeers(context, { ...restrictToOffer(offer), question: peerRequest, verify }, signal).catch((error: unknown) => {
     if (!(error instanceof NoPeerError)) throw error;
     return undefined;
   });
@@ -190,7 +193,7 @@ const fetchChunks = async (
     onProgress(staging.stagedPercent);
     return bucket + chunk.bucketCount;
   };
-  // A small state arrives completely with the first chunk.
+  // Fetch the first chunk alone, because it may contain all of a small state. Its length determines the region size.
   const regionSize = Math.max(bucketsPerRegion, await fetchNext(0, totalBuckets, signal));
   staging.dropOtherSnapshots();
   await workInOrder(
@@ -199,8 +202,8 @@ const fetchChunks = async (
       concurrency: context.config.parallelDownloadLimit,
       bufferSize: 0,
       work: async (start, workSignal) => {
-        for (let next = start; next < start + regionSize; )
-          next = await fetchNext(next, start + regionSize, workSignal);
+        for (let nextBucket = start; nextBucket < start + regionSize; )
+          nextBucket = await fetchNext(nextBucket, start + regionSize, workSignal);
       },
       consume: () => {},
     },
@@ -218,20 +221,20 @@ const fetchChunk = (
   signal: AbortSignal,
 ) => {
   const { height, stateRoot } = offer.proven.header;
-  const question = { want: 'chunk', height, ...bucketRange, at: 0 } as const;
+  const peerRequest = { want: 'chunk', height, ...bucketRange, at: 0 } as const;
   const ask = async (peer: PeerId, workSignal: AbortSignal): Promise<Uint8Array> => {
-    const bytes = await requestFromPeer(context, peer, question, workSignal);
+    const bytes = await requestFromPeer(context, peer, peerRequest, workSignal);
     const firstReply = decodePart(bytes);
     if (firstReply === undefined) return bytes;
     if (firstReply.length > longChunkBytesMax)
       throw new PeerFaultError('too_large', `a chunk of ${firstReply.length} bytes`);
     const parts = [firstReply.part];
     for (let offset = firstReply.part.length; offset < firstReply.length; ) {
-      const next = decodePart(await requestFromPeer(context, peer, { ...question, at: offset }, workSignal));
-      if (next === undefined || next.part.length === 0)
+      const nextReply = decodePart(await requestFromPeer(context, peer, { ...peerRequest, at: offset }, workSignal));
+      if (nextReply === undefined || nextReply.part.length === 0)
         throw new UselessReplyError('the reply contains only part of the requested chunk');
-      parts.push(next.part);
-      offset += next.part.length;
+      parts.push(nextReply.part);
+      offset += nextReply.part.length;
     }
     return concatBytes(...parts);
   };
@@ -241,7 +244,7 @@ const fetchChunk = (
     if (chunk.firstBucket === bucketRange.bucket && leaves !== undefined) return { chunk, leaves };
     throw new PeerFaultError('bad_snapshot', `bucket ${bucketRange.bucket} at height ${height}`);
   };
-  return fetchFromPeers(context, { ...restrictToOffer(offer), ask, question, verify }, signal);
+  return fetchFromPeers(context, { ...restrictToOffer(offer), ask, question: peerRequest, verify }, signal);
 };
 
 /** Returns fetch options that select only the peers that offered the snapshot. */

@@ -1,3 +1,7 @@
+/**
+ * The on-disk staging area of a state snapshot that is being downloaded, so that the download can resume after a crash.
+ * The state is divided into buckets, whose hashes are the leaves of a Merkle tree. A part is a range of buckets.
+ */
 import { equalBytes } from '../../../protocol/crypto.ts';
 import { subtreeRoot } from '../../../protocol/ledger/merkle.ts';
 import {
@@ -25,15 +29,18 @@ export class StagedSnapshot {
   readonly #store: Store;
   readonly #prefix: string;
   readonly #isStaged = new Array<boolean>(totalBuckets).fill(false);
-  /** The hashes of the staged buckets, by index. Those of an earlier attempt are missing until they are read back. */
+  /**
+   * The hashes of the staged buckets, by index. Buckets from an earlier attempt are added when `computeRoot` reads
+   * them.
+   */
   readonly #leaves = new Map<number, Uint8Array>();
 
   constructor({ store }: SyncContext, height: number) {
     this.#store = store;
     this.#prefix = `${stagedPrefix}${height}.`;
     for (const key of store.keys(this.#prefix)) {
-      const [, , first, count] = partPattern.exec(key) ?? [];
-      if (first !== undefined) this.#isStaged.fill(true, Number(first), Number(first) + Number(count));
+      const [, , firstBucket, bucketCount] = partPattern.exec(key) ?? [];
+      if (firstBucket !== undefined) this.#isStaged.fill(true, Number(firstBucket), Number(firstBucket) + Number(bucketCount));
     }
   }
 
@@ -42,16 +49,16 @@ export class StagedSnapshot {
   }
 
   nextMissing(bucket: number): number {
-    const next = this.#isStaged.indexOf(false, bucket);
-    return next < 0 ? totalBuckets : next;
+    const missingBucket = this.#isStaged.indexOf(false, bucket);
+    return missingBucket < 0 ? totalBuckets : missingBucket;
   }
 
   countMissing(bucket: number, end: number): number {
-    const next = this.#isStaged.indexOf(true, bucket);
-    return Math.min(next < 0 ? totalBuckets : next, end) - bucket;
+    const stagedBucket = this.#isStaged.indexOf(true, bucket);
+    return Math.min(stagedBucket < 0 ? totalBuckets : stagedBucket, end) - bucket;
   }
 
-  /** @param leaves the verified hashes of the buckets */
+  /** Writes a verified part of the snapshot to disk. `leaves` are the hashes of its buckets. */
   stage({ firstBucket, bucketCount, entries }: SnapshotPart, leaves: readonly Uint8Array[]): void {
     const rows: Map<string, Uint8Array | null>[] = [new Map()];
     let bytes = 0;
@@ -63,11 +70,11 @@ export class StagedSnapshot {
       }
       rows.at(-1)?.set(key, value);
     }
-    const stored = rows.map((row, n): [string, StoreValue] => [
+    const storeEntries = rows.map((row, n): [string, StoreValue] => [
       `${this.#prefix}${firstBucket}.${bucketCount}.${n}`,
       encodeDelta(row),
     ]);
-    this.#store.putAll(Object.fromEntries(stored));
+    this.#store.putAll(Object.fromEntries(storeEntries));
     this.#isStaged.fill(true, firstBucket, firstBucket + bucketCount);
     this.#recordLeaves(firstBucket, leaves);
   }

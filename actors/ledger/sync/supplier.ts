@@ -27,7 +27,7 @@ const deflatedBytesMin = 1_024;
 interface SuppliedSnapshot {
   readonly proven: ProvenHeader;
   readonly state: FrozenState;
-  /** Whether a peer has requested part of it since the newest snapshot was taken. */
+  /** Whether a peer has requested part of this snapshot since the newest one was taken. */
   isInUse: boolean;
 }
 
@@ -35,6 +35,7 @@ export interface SupplierOptions {
   readonly blocks: BlockStore;
   readonly sets: KnownSets;
   readonly state?: StateMachine | undefined;
+  /** Whether the chain has a custom block format, in which each block carries its own signatures. */
   readonly hasOwnBlocks?: boolean;
   /** Number of blocks between snapshots. Nodes with the same value take them at the same heights. */
   readonly snapshotInterval?: number;
@@ -54,11 +55,11 @@ export class Supplier {
   }
 
   /** Handles a request. One reply may exceed the peer's budget, after which the peer is told to wait. */
-  answer(from: PeerId, question: SyncPeerRequest): SyncPeerReply {
+  answer(from: PeerId, request: SyncPeerRequest): SyncPeerReply {
     const limiter = this.#limiters.of(from);
-    const afterMs = limiter.waitMs();
-    if (afterMs > 0) return { refused: 'busy', afterMs: Math.ceil(afterMs) };
-    const reply = this.#compress(question, this.#reply(question));
+    const retryAfterMs = limiter.waitMs();
+    if (retryAfterMs > 0) return { refused: 'busy', afterMs: Math.ceil(retryAfterMs) };
+    const reply = this.#compress(request, this.#reply(request));
     limiter.take(reply.bytes?.length ?? 0);
     return reply;
   }
@@ -69,12 +70,12 @@ export class Supplier {
    */
   noteProven(): void {
     const { blocks, state, snapshotInterval = snapshotIntervalDefault } = this.#options;
-    const { proven } = blocks;
-    if (proven === undefined || proven.header.height !== blocks.height || state?.freeze === undefined) return;
+    const { proven: provenHeader } = blocks;
+    if (provenHeader === undefined || provenHeader.header.height !== blocks.height || state?.freeze === undefined) return;
     const lastSnapshotHeight = this.#snapshots.at(-1)?.proven.header.height;
     const intervalIndex = (height: number): number => Math.floor(height / snapshotInterval);
     if (lastSnapshotHeight !== undefined && intervalIndex(blocks.height) === intervalIndex(lastSnapshotHeight)) return;
-    const snapshots = [...this.#snapshots, { proven, state: state.freeze(), isInUse: false }];
+    const snapshots = [...this.#snapshots, { proven: provenHeader, state: state.freeze(), isInUse: false }];
     const retainedSnapshots = snapshots
       .filter(({ isInUse }, i) => isInUse || i >= snapshots.length - recentSnapshotCount)
       .slice(-snapshotsMax);
@@ -85,9 +86,9 @@ export class Supplier {
     this.#snapshots = retainedSnapshots;
   }
 
-  #reply(question: SyncPeerRequest): SyncPeerReply {
+  #reply(request: SyncPeerRequest): SyncPeerReply {
     const { blocks, sets } = this.#options;
-    switch (question.want) {
+    switch (request.want) {
       case 'head':
         if (this.#options.hasOwnBlocks) {
           const height = Math.max(1, blocks.height);
@@ -97,37 +98,37 @@ export class Supplier {
           ? { refused: 'unknown' }
           : { first: blocks.first, bytes: encodeProven(blocks.proven) };
       case 'headers':
-        return this.#replyWithRange(question, () => blocks.headers(question.from, question.to, headersMax));
+        return this.#replyWithRange(request, () => blocks.headers(request.from, request.to, headersMax));
       case 'payloads':
-        return this.#replyWithRange(question, () => blocks.payloads(question.from, question.to, replyBytesMax));
+        return this.#replyWithRange(request, () => blocks.payloads(request.from, request.to, replyBytesMax));
       case 'blocks':
-        return this.#replyWithRange(question, () =>
-          encodeBlocks(blocks.read(question.from, question.to).map(({ payload }) => payload)),
+        return this.#replyWithRange(request, () =>
+          encodeBlocks(blocks.read(request.from, request.to).map(({ payload }) => payload)),
         );
       case 'sets':
-        return { bytes: sets.after(question.after) };
+        return { bytes: sets.after(request.after) };
       case 'snapshot': {
-        const { height } = question;
+        const { height } = request;
         const snapshot = this.#snapshots.findLast(
-          ({ proven }) => height === undefined || proven.header.height === height,
+          ({ proven: provenHeader }) => height === undefined || provenHeader.header.height === height,
         );
         return snapshot === undefined ? { refused: 'unknown' } : { bytes: encodeProven(snapshot.proven) };
       }
       case 'chunk':
       case 'leaves': {
-        const snapshot = this.#snapshots.find(({ proven }) => proven.header.height === question.height);
+        const snapshot = this.#snapshots.find(({ proven: provenHeader }) => provenHeader.header.height === request.height);
         if (snapshot === undefined) return { refused: 'pruned' };
         snapshot.isInUse = true;
         const bytes =
-          question.want === 'chunk' ? encodeChunkReply(snapshot.state, question) : snapshot.state.leaves?.();
+          request.want === 'chunk' ? encodeChunkReply(snapshot.state, request) : snapshot.state.leaves?.();
         return bytes === undefined ? { refused: 'unknown' } : { bytes };
       }
     }
   }
 
-  #compress(question: SyncPeerRequest, reply: SyncPeerReply): SyncPeerReply {
+  #compress(request: SyncPeerRequest, reply: SyncPeerReply): SyncPeerReply {
     const { deflate } = this.#options;
-    const isAccepted = 'deflate' in question && question.deflate === true;
+    const isAccepted = 'deflate' in request && request.deflate === true;
     if (!isAccepted || deflate === undefined || reply.bytes === undefined || reply.bytes.length < deflatedBytesMin)
       return reply;
     const bytes = deflate(reply.bytes);
@@ -136,13 +137,13 @@ export class Supplier {
 
   #replyWithRange({ from, to }: { readonly from: number; readonly to: number }, read: () => Uint8Array): SyncPeerReply {
     const { blocks } = this.#options;
-    const { first } = blocks;
-    if (from < first) return { refused: 'pruned', first };
-    if (from > blocks.height || to < from) return { refused: 'unknown', first };
+    const { first: firstHeight } = blocks;
+    if (from < firstHeight) return { refused: 'pruned', first: firstHeight };
+    if (from > blocks.height || to < from) return { refused: 'unknown', first: firstHeight };
     try {
-      return { first, bytes: read() };
+      return { first: firstHeight, bytes: read() };
     } catch (error) {
-      // The lost block is fetched again at the next poll of the peers.
+      // Report a lost block as pruned, so that the peer asks another node. The next poll of the peers repairs it.
       if (error instanceof MissingBlockError) return { refused: 'pruned' };
       throw error;
     }
@@ -150,8 +151,8 @@ export class Supplier {
 }
 
 /** Encodes a chunk. Returns undefined if it is too large for one reply and the peer cannot reassemble parts. */
-const encodeChunkReply = (state: FrozenState, { bucket, buckets, at }: Extract<SyncPeerRequest, { want: 'chunk' }>) => {
+const encodeChunkReply = (state: FrozenState, { bucket, buckets, at: byteOffset }: Extract<SyncPeerRequest, { want: 'chunk' }>) => {
   const bytes = encodeChunk(state.chunk(bucket, replyBytesMax, buckets));
-  if (bytes.length <= chunkBytesMax && (at ?? 0) === 0) return bytes;
-  return at === undefined ? undefined : encodePart(bytes, at);
+  if (bytes.length <= chunkBytesMax && (byteOffset ?? 0) === 0) return bytes;
+  return byteOffset === undefined ? undefined : encodePart(bytes, byteOffset);
 };

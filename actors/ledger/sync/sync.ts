@@ -49,7 +49,7 @@ const defineSync = (
         // Fast sync may have handed its remaining blocks to parallel sync.
         if (strategy === 'fast') world.actor(strategyActors.parallel).send({ type: 'strategy.reset' });
       };
-      // If this actor was restarted alone, the strategy that it had started is still running.
+      // If this actor was restarted alone, the strategy that it had started is still running, so cancel it.
       cancelStrategy({ strategy: run.activeStrategy });
       return {
         pollPeers: ({ requestedHeight }, signal) =>

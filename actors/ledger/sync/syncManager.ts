@@ -52,6 +52,9 @@ export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
   readonly world?: ProgramWorld;
 }
 
+/**
+ * `looking` polls the peers, `inStep` means up to date, `waiting` is a retry backoff, and `halted` follows a conflict.
+ */
 export type SyncState = 'looking' | 'syncing' | 'inStep' | 'waiting' | 'stopped' | 'halted';
 
 export interface SyncStatus {
@@ -373,9 +376,9 @@ export class SyncManager {
    * @throws SyncArgumentError if it is malformed
    */
   answer(from: PeerId, question: SyncPeerRequest): SyncPeerReply {
-    const parsed = questionSchema.safeParse(question);
-    if (parsed.success) return this.context.supplier.answer(from, parsed.data);
-    const [issue] = parsed.error.issues;
+    const parseResult = questionSchema.safeParse(question);
+    if (parseResult.success) return this.context.supplier.answer(from, parseResult.data);
+    const [issue] = parseResult.error.issues;
     throw new SyncArgumentError(issue?.path.join('.') || 'question', issue?.message ?? 'invalid');
   }
 

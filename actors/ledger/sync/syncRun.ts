@@ -63,7 +63,7 @@ export class SyncRun {
     if (target !== undefined) await this.customFormat?.skipToDatabase(target, signal);
     await this.#repair(signal);
     await this.#catchUpDatabase();
-    // A proven block stays proven, whatever the peers report later.
+    // Keep the previous target if the peers now report a lower one, because a finality proof stays valid.
     const previousTip = this.#goal?.proven;
     const proven = (target?.header.height ?? 0) > (previousTip?.header.height ?? 0) ? target : previousTip;
     const { height } = blocks;

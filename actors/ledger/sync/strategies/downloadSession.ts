@@ -1,6 +1,7 @@
 /**
- * Runs the steps that a strategy starts during one stay in its state `downloading`. Each step ends with an event.
- * Invoked tasks would not do, because their number is fixed per state, and each costs as much as a small block.
+ * Runs the steps, such as requesting or applying blocks, that a sync strategy starts while it is in its state
+ * `downloading`. Each step ends by sending an event to the strategy. The steps are not invoked tasks, because a state
+ * invokes a fixed number of those, and starting one costs as much CPU time as processing a small block.
  */
 import type { FailureTracker } from '../failure.ts';
 
@@ -20,11 +21,11 @@ export class DownloadSession<Event> {
 
   /** Accepts steps until `signal` aborts. Rejects if a step throws, which it does only for a local fault or a conflict. */
   open(signal: AbortSignal, send: (event: Event) => void): Promise<void> {
-    const ending = new Promise<void>((resolve, fail) => {
+    const sessionEnd = new Promise<void>((resolve, fail) => {
       this.#session = { signal, send, fail };
       signal.addEventListener('abort', () => resolve());
     });
-    return this.#failures.track(signal, () => ending);
+    return this.#failures.track(signal, () => sessionEnd);
   }
 
   async runStep(step: (signal: AbortSignal) => Event | Promise<Event>): Promise<void> {

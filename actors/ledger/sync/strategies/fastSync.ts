@@ -48,7 +48,8 @@ export const defineFastSync = (getRun: GetSyncRun) =>
         demoteOfferingPeers: () => currentDownload().demotePeers(),
         discardChunks: () => currentDownload().discard(),
         startCatchUp: (heights) => {
-          // If a cancellation is waiting in this actor's mailbox, `parallelSync` may already have handled its own.
+          // Do not start `parallelSync` if this attempt was cancelled. It may already have handled its
+          // `strategy.reset`, so nothing would stop it.
           if (run.activeStrategy === 'fast') world.actor('parallelSync').send({ type: 'strategy.start', ...heights });
         },
       };

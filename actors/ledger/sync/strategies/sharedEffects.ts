@@ -8,8 +8,9 @@ import { noPeerError } from '../failure.ts';
 import type { SyncRun } from '../syncRun.ts';
 
 /**
- * Fails the current attempt if it depends on a strategy whose actor is only now starting, so that `sync` retries. An
- * operator can stop or restart one actor alone, which loses its work and any `strategy.start` sent in the meantime.
+ * Called when a strategy's actor starts. If the current sync attempt depends on that actor, it reports the attempt as
+ * failed, so that `sync` retries. An operator can restart one actor alone, which loses that actor's work and any
+ * `strategy.start` sent in the meantime.
  */
 export const failInterruptedAttempt = (
   world: ActorWorld,
