@@ -149,7 +149,7 @@ class EpochNotToleratedError extends IsochronError {
 }
 
 /** Returns the two values that determine when every epoch starts. */
-export const epochAnchorOf = ({ config }: Pick<NodeActorWorld, 'config'>) => ({
+export const epochTiming = ({ config }: Pick<NodeActorWorld, 'config'>) => ({
   genesisMs: config.genesisMs,
   epochDurationMs: config.parameters.epochDurationMs,
 });
@@ -157,8 +157,8 @@ export const epochAnchorOf = ({ config }: Pick<NodeActorWorld, 'config'>) => ({
 /**
  * Returns the validity period of an epoch's keys in cluster time (Unix ms). It lasts as long as the epoch is accepted.
  */
-export const keyValidityOf = (world: Pick<NodeActorWorld, 'config'>, epoch: number) => {
-  const anchor = epochAnchorOf(world);
+export const keyValidityPeriod = (world: Pick<NodeActorWorld, 'config'>, epoch: number) => {
+  const anchor = epochTiming(world);
   const validFromMs = epochStart(epoch, anchor);
   return { validFromMs, validUntilMs: epochStart(epoch + 1 + keyRetentionEpochs(world.config.parameters), anchor) };
 };

@@ -88,7 +88,7 @@ export const deliveryMachine = delivery.createMachine({
 });
 
 /** Returns the timer that a state starts, if it has one. */
-export const timerOf = (
+export const timerForStatus = (
   status: DeliveryStatus,
 ): { readonly delayMs: number; readonly event: TimerEvent } | undefined => {
   const timer = deliveryMachine.states[status]?.after[0];

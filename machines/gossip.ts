@@ -39,7 +39,7 @@ export type GossipEvent =
   | { readonly type: 'epoch.began'; readonly epoch: number; readonly wasSuspended: boolean };
 
 export type DigestReplyParams = { readonly to: string };
-export type EntriesParams = { readonly to: string; readonly epoch: number };
+export type SendRevocationsParams = { readonly to: string; readonly epoch: number };
 
 const gossip = setup({
   types: {
@@ -51,7 +51,7 @@ const gossip = setup({
   actors: { sendDigests: activity() },
   actions: {
     sendDigestReply: action<DigestReplyParams>(),
-    sendRevocations: action<EntriesParams>(),
+    sendRevocations: action<SendRevocationsParams>(),
     mergeRevocations: action<{ readonly revocations: readonly Revocation[] }>(),
     pruneRevocations: action<{ readonly epoch: number }>(),
   },

@@ -65,7 +65,7 @@ export type RotationParams = KeysInput & { readonly devices: number };
 export type DeleteKeysParams = { readonly before: number };
 export type KeyFailure = { readonly error: unknown };
 export type AgreementParams = { readonly entropy: AgreementEntropy };
-export type NoChannelParams = { readonly reason: string };
+export type AgreementFailureParams = { readonly reason: string };
 
 /** The key status at the start of an epoch. `NO_WINDOW` means that the radio has not measured the channel yet. */
 const initialKeyStatus = {
@@ -101,7 +101,7 @@ const errorCode = (error: unknown): string => {
   const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
   return typeof code === 'string' ? code : 'CRASH';
 };
-const failureReason = ({ event }: { event: { readonly error: unknown } }): NoChannelParams => ({
+const failureReason = ({ event }: { event: { readonly error: unknown } }): AgreementFailureParams => ({
   reason: errorCode(event.error),
 });
 
@@ -123,7 +123,7 @@ const keyRotation = setup({
     clearKeys: action(),
     reportRotation: action<RotationParams>(),
     reportFailure: action<KeyFailure>(),
-    reportAgreementFailure: action<NoChannelParams>(),
+    reportAgreementFailure: action<AgreementFailureParams>(),
 
     adoptEpoch: assign(({ context, event }) => {
       const { epoch, home } = narrowEvent(event, 'clock.updated');
@@ -142,15 +142,15 @@ const keyRotation = setup({
       entropy,
     })),
     countRetry: assign(({ context }) => ({ retries: context.retries + 1 })),
-    recordReason: assign((_, { reason }: NoChannelParams) => ({ reason })),
+    recordReason: assign((_, { reason }: AgreementFailureParams) => ({ reason })),
     clearEpoch: assign({ epoch: null, ...initialKeyStatus }),
   },
   guards: {
     isDeviceWithRadio: ({ context }) => context.isDeviceWithRadio === true,
-    canRetrySoon: ({ context }, { reason }: NoChannelParams) =>
+    canRetrySoon: ({ context }, { reason }: AgreementFailureParams) =>
       transientReasons.has(reason) && context.retries < firstAgreementRetriesMax,
     isAlreadyAgreed: (_, { isAgreed }: DerivedKeys) => isAgreed === true,
-    areKeysInUse: (_, { reason }: NoChannelParams) => reason === 'KEYS_IN_USE',
+    areKeysInUse: (_, { reason }: AgreementFailureParams) => reason === 'KEYS_IN_USE',
     isForNextEpoch: ({ context, event }) => narrowEvent(event, 'device.agreed').epoch - 1 === context.epoch,
     isSynchronized: ({ event }) => narrowEvent(event, 'clock.updated').isSynchronized,
     isNewEpochOrLeader: ({ context, event }) => {

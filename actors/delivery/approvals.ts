@@ -42,7 +42,7 @@ export class ApprovalVerifier {
    * used once.
    * @throws DeliveryError, MembershipError
    */
-  check(
+  verify(
     { signature, admin_proof }: Approval,
     clientId: string,
     publicKey: Uint8Array,
@@ -70,7 +70,7 @@ export class ApprovalVerifier {
     return {
       clientId,
       publicKey,
-      replaced: previousKey,
+      previousKey,
       challenge,
       signature: fromBase64(signature),
       adminProof,

@@ -18,7 +18,7 @@ import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import type { Holder } from '../../protocol/delivery/verbs.ts';
 import type { VerbReply, VerbRequest } from '../../protocol/verbs.ts';
 import { recordEvent } from './auditLog.ts';
-import { overdueMs } from './proofs.ts';
+import { proofOverdueMs } from './proofs.ts';
 import { advanceReshares, retirementReason } from './resharing.ts';
 import { isSignedByFormerAdmin, reportDelivery, type ServerContext, transitionDelivery } from './serverContext.ts';
 import { runCommand } from './storage/commands.ts';
@@ -39,7 +39,7 @@ export const registerClient = async (
   const publicKey = fromBase64(request.public_key);
   // The key agreement throws if the key is not a point on the curve.
   curve.agree(new Uint8Array(32).fill(1), publicKey);
-  const existingClient = records.client(clientId);
+  const existingClient = records.findClient(clientId);
   const isSameKey = existingClient !== undefined && equalBytes(existingClient.publicKey, publicKey);
   if (existingClient !== undefined && !isSameKey) assertReplaceable(server, request, existingClient);
   if (existingClient === undefined && records.wasRemoved(clientId)) {
@@ -51,11 +51,11 @@ export const registerClient = async (
       );
   }
   const signedKey =
-    approval && server.approvals.check(approval, clientId, publicKey, existingClient?.publicKey ?? new Uint8Array());
+    approval && server.approvals.verify(approval, clientId, publicKey, existingClient?.publicKey ?? new Uint8Array());
   const isConfirmed =
     existingClient?.isApproved === true &&
     !isSignedByFormerAdmin(server, existingClient) &&
-    records.isSignedKey(existingClient);
+    records.hasKeySignature(existingClient);
   if (isSameKey && (signedKey === undefined || isConfirmed)) return { client_id: clientId };
   const keyAction = isSameKey ? 'key confirmed' : 'key replaced';
   const action = existingClient === undefined ? 'registered' : keyAction;
@@ -63,7 +63,7 @@ export const registerClient = async (
   for (;;) {
     const failedDeliveries: Delivery[] = [];
     const outcome = await tables.write(() => {
-      if (!isUnchanged(records.client(clientId), existingClient)) return 'conflict';
+      if (!isUnchanged(records.findClient(clientId), existingClient)) return 'conflict';
       const keyOwner = records.findOtherClientWithKey(publicKey, clientId);
       if (keyOwner !== undefined)
         throw new DeliveryError(
@@ -167,7 +167,7 @@ export const removeClient = async (
 ): Promise<VerbReply<'delivery.remove'>> => {
   const { now, records, tables } = server;
   const reply = await tables.write(() => {
-    if (records.client(clientId) === undefined && !records.wasRemoved(clientId))
+    if (records.findClient(clientId) === undefined && !records.wasRemoved(clientId))
       throw new DeliveryError('CLIENT_UNKNOWN', `no client is registered as '${clientId}'`);
     const reason = 'the client was removed';
     for (const status of ['PENDING', 'DELIVERED'] as const)
@@ -191,7 +191,7 @@ export const removeClient = async (
   return reply;
 };
 
-/** Decodes a `client` row: an empty key marks a removed client, and a negative registration time an unapproved key. */
+/** Decodes a `findClient` row: an empty key marks a removed client, and a negative registration time an unapproved key. */
 const toHolderState = (
   keyLength: number,
   registeredAt: number,
@@ -219,7 +219,7 @@ export const listHolders = (
   { after = '' }: VerbRequest<'delivery.holders'>,
 ): VerbReply<'delivery.holders'> => {
   const holders = tables
-    .rows(holdersSql, now() - overdueMs, after)
+    .rows(holdersSql, now() - proofOverdueMs, after)
     .map(([name, registeredAt, keyLength, admin, generation, ...counts]): Holder => {
       const [heldBackupIds = 0, undelivered = 0, overdue = 0, seenAt] = counts.map(Number);
       return {

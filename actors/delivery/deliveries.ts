@@ -68,8 +68,8 @@ export const deliveries = defineNodeActor({
     maintenance: async () => {
       const { primary, service, lock } = await loadService(world);
       await lock.withReadLock(async () => {
-        await primary.follow();
-        const server = await primary.context().catch(ignoreNotPrimary);
+        await primary.syncWithLog();
+        const server = await primary.requireContext().catch(ignoreNotPrimary);
         if (server !== undefined) return service.runMaintenance(server);
         service.clearGauges(world);
         liveDeliveries.of(world)?.clear();
@@ -90,7 +90,7 @@ export const deliveries = defineNodeActor({
     rotateKey: async () => {
       const { primary, lock } = await loadService(world);
       await lock.withReadLock(async () => {
-        const server = await primary.context();
+        const server = await primary.requireContext();
         await server.keys.rotateSigningKey(server.now());
         await server.keys.rotateDiskKey();
       });
@@ -123,16 +123,18 @@ export const deliveries = defineNodeActor({
     'delivery.upgrade': async (_, request) => {
       audit(world.log, request, { about: '' });
       const { primary, service, lock } = await loadService(world);
-      return lock.withWriteLock(async () => service.upgrade(await primary.context(), () => primary.purgeHistory()));
+      return lock.withWriteLock(async () =>
+        service.upgrade(await primary.requireContext(), () => primary.purgeHistory()),
+      );
     },
     'delivery.ready': async ({ value }) => {
       if (value === 'draining') throw drainingError();
       const { primary } = await loadService(world);
-      (await primary.context()).keys.checkLoss();
+      (await primary.requireContext()).keys.assertNoDataLoss();
       return {};
     },
     'delivery.follow': async (_, { payload }) => {
-      const position = await (await loadService(world)).primary.position(payload);
+      const position = await (await loadService(world)).primary.handleFollowRequest(payload);
       return { ...(position === undefined ? {} : { position }), commands: true };
     },
   }),
@@ -161,14 +163,14 @@ const instrumentedHandler =
       const { primary, service, lock } = loadedServices.get(world) ?? (await loadService(world));
       if (verb === 'delivery.restore')
         return await lock.withWriteLock(async () => {
-          const reply = await service.handlers[verb](await primary.context(), request.payload);
-          if ('restored' in reply) primary.reopen();
+          const reply = await service.handlers[verb](await primary.requireContext(), request.payload);
+          if ('restored' in reply) primary.resetContext();
           return reply;
         });
       return await lock.withReadLock(async () => {
-        const server = await primary.context();
-        server.keys.checkLoss();
-        if (verb === 'delivery.deposit') primary.assertUpdated();
+        const server = await primary.requireContext();
+        server.keys.assertNoDataLoss();
+        if (verb === 'delivery.deposit') primary.assertValidatorsUpgraded();
         const reply = await service.handlers[verb](server, request.payload);
         // Removing a holder marks its deliveries as failed without reporting them, so refresh the live actors.
         if (verb === 'delivery.remove') service.refreshLiveDeliveries(server);

@@ -189,7 +189,7 @@ const checkRecipients = (server: ServerContext, { admin_proof, shares, threshold
   validateRecipients(server, names, { requireApproval: admin_proof !== undefined || requiresSealing(server) });
   const mismatchedShare = shares.find(
     ({ client_id, public_key }) =>
-      !equalBytes(server.records.client(client_id)?.publicKey ?? emptyBytes, fromBase64(public_key)),
+      !equalBytes(server.records.findClient(client_id)?.publicKey ?? emptyBytes, fromBase64(public_key)),
   );
   if (mismatchedShare !== undefined)
     throw new DeliveryError(
@@ -229,7 +229,7 @@ export const deleteAbandonedUploads = ({ now, tables }: ServerContext): void => 
 
 export const listClientKeys = ({ records, tables }: ServerContext, { clients }: VerbRequest<'delivery.keys'>) => {
   const keys = clients.flatMap((clientId): ClientKey[] => {
-    const client = records.client(clientId);
+    const client = records.findClient(clientId);
     if (client === undefined) return [];
     const { isApproved, publicKey } = client;
     const signed = readKeySignature(tables, clientId, publicKey);
@@ -258,18 +258,18 @@ export const reseal = async (
   const { records, tables } = server;
   const publicKey = fromBase64(public_key);
   return tables.write(() => {
-    const delivery = records.delivery(deliveryId);
+    const delivery = records.findDelivery(deliveryId);
     const metadata = readSealMetadata(tables, deliveryId);
     if (delivery === undefined || metadata === undefined)
       throw new DeliveryError('DELIVERY_UNKNOWN', `no client-sealed delivery with ID ${deliveryId} exists`);
-    const client = records.client(delivery.clientId);
+    const client = records.findClient(delivery.clientId);
     if (client === undefined || !equalBytes(client.publicKey, publicKey))
       throw new DeliveryError('KEY_MISMATCH', `'${delivery.clientId}' is registered with another key`);
     if (delivery.status === 'CONFIRMED' || delivery.status === 'DELIVERED')
       throw new DeliveryError('WRONG_STATE', `delivery ${deliveryId} is ${delivery.status}`, {
         status: delivery.status,
       });
-    records.setSealed(delivery, fromBase64(share), sealedAt);
+    records.replaceSealedShare(delivery, fromBase64(share), sealedAt);
     putSealMetadata(server, { ...metadata, deliveryId, publicKey });
     return { delivery_id: deliveryId };
   });

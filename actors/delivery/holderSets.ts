@@ -57,7 +57,7 @@ export const checkHolderSet = (
     throw new DeliveryError('WRONG_STATE', 'the resharing has changed since it was signed; try again');
   const mismatchedHolder = holderSet.to.find(
     ({ client_id, public_key }) =>
-      !equalBytes(records.client(client_id)?.publicKey ?? new Uint8Array(), fromBase64(public_key)),
+      !equalBytes(records.findClient(client_id)?.publicKey ?? new Uint8Array(), fromBase64(public_key)),
   );
   if (mismatchedHolder !== undefined)
     throw new DeliveryError(

@@ -29,7 +29,7 @@ export class ServerKeys {
   /** The previous disk key, while some data is still encrypted with it. */
   #previousDiskKey: Uint8Array | undefined;
   /** Whether the delivery database was lost, and no operator has restored a backup or accepted the loss yet. */
-  readonly isLost: boolean;
+  readonly hasDataLoss: boolean;
   #signingKey: ServerKey | undefined;
   #signingKeySinceMs = 0;
 
@@ -37,7 +37,7 @@ export class ServerKeys {
     this.#world = world;
     this.#tables = tables;
     this.#diskKey = diskKey;
-    this.isLost = readMeta(tables, dataLostEntry) !== undefined;
+    this.hasDataLoss = readMeta(tables, dataLostEntry) !== undefined;
     const encryptedPreviousKey = readMeta(tables, previousDiskKeyEntry);
     this.#previousDiskKey = encryptedPreviousKey && decrypt(diskKey, encryptedPreviousKey, previousDiskKeyEntry);
   }
@@ -48,7 +48,7 @@ export class ServerKeys {
     const keys = new ServerKeys(world, tables, diskKey);
     keys.#loadSigningKey(now);
     if (usedFormerKexKey) await keys.rotateDiskKey([ownKeyExchange(world).publicKey]);
-    await keys.renew(now);
+    await keys.rotateSigningKeyIfDue(now);
     return keys;
   }
 
@@ -156,8 +156,8 @@ export class ServerKeys {
   }
 
   /** @throws StoreError if this node's deliveries were lost and no backup has been restored */
-  checkLoss(): void {
-    if (this.isLost)
+  assertNoDataLoss(): void {
+    if (this.hasDataLoss)
       throw new StoreError(
         'STORE_UNREADABLE',
         `${deliveryTablesName}.sqlite`,
@@ -166,7 +166,7 @@ export class ServerKeys {
   }
 
   /** Continues without the lost deliveries. */
-  async acceptLoss(): Promise<void> {
+  async acceptDataLoss(): Promise<void> {
     await this.#tables.write(() => runCommand(this.#tables, 'meta.remove', dataLostEntry));
   }
 
@@ -191,7 +191,7 @@ export class ServerKeys {
   }
 
   /** Rotates the signing key if there is none or it has reached the end of its lifetime. Returns whether it did. */
-  async renew(now: number): Promise<boolean> {
+  async rotateSigningKeyIfDue(now: number): Promise<boolean> {
     const isDue = this.#signingKey === undefined || now >= this.#signingKeySinceMs + signingKeyLifetimeMs;
     if (isDue) await this.rotateSigningKey(now);
     return isDue;

@@ -1,5 +1,5 @@
 /** Passes the stored progress of deliveries to their live actors (`liveDeliveries.ts`). */
-import { applyDeliveryEvent, type ShareEvent, timerOf } from '../../machines/delivery.ts';
+import { applyDeliveryEvent, type ShareEvent, timerForStatus } from '../../machines/delivery.ts';
 import type { DeliveryStep } from '../../protocol/delivery/verbs.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { liveDeliveries, liveDeliveriesMax } from './liveDeliveries.ts';
@@ -12,7 +12,7 @@ interface ProgressSource {
 
 /** Finds an event that leads from one stored step to the next. The history stores only the states. */
 const eventBetween = (previousStep: DeliveryStep, { status, error }: DeliveryStep): ShareEvent => {
-  const timer = timerOf(previousStep.status);
+  const timer = timerForStatus(previousStep.status);
   const candidates: readonly ShareEvent[] = [
     ...(timer === undefined ? [] : [timer.event]),
     { type: 'share.requested' },
@@ -60,7 +60,7 @@ export const refreshLiveDeliveries = (source: ProgressSource): void => {
   if (liveActors === undefined) return;
   liveActors.removeFinished();
   for (const deliveryId of liveActors.deliveryIds) {
-    const delivery = records.delivery(deliveryId);
+    const delivery = records.findDelivery(deliveryId);
     if (delivery === undefined) liveActors.remove(deliveryId);
     else updateLiveDelivery(source, delivery);
   }

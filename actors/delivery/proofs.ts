@@ -17,7 +17,7 @@ import { runCommand } from './storage/commands.ts';
 import { type Delivery, overdueCondition, toDeliveryRecord } from './storage/records.ts';
 
 /** A proof request is overdue after this long without a reply, which allows for a holder's two-week holiday. */
-export const overdueMs: number = 14 * 86_400_000;
+export const proofOverdueMs: number = 14 * 86_400_000;
 
 /**
  * Requests new proofs from the holders. If an earlier request is still outstanding, its timestamp is kept.
@@ -52,8 +52,8 @@ export const recordProof = (server: ServerContext, { backupId, clientId, number 
   recordEvent(server, { did: 'proven', backup_id: backupId, client_id: clientId, who: clientId });
 };
 
-export const countOverdue = ({ now, tables }: ServerContext): number =>
-  Number(tables.row(`SELECT count(*) FROM proof WHERE ${overdueCondition}`, now() - overdueMs)?.[0]);
+export const countOverdueProofs = ({ now, tables }: ServerContext): number =>
+  Number(tables.row(`SELECT count(*) FROM proof WHERE ${overdueCondition}`, now() - proofOverdueMs)?.[0]);
 
 /** Returns the operator's view of a delivery. */
 export const toListEntry = (server: ServerContext, delivery: Delivery): DeliveryRecord => {

@@ -265,7 +265,7 @@ export const inviteHolder = (
     threshold: resharing.threshold,
     place: heldDelivery.share,
     to: resharing.clients.map((name) => {
-      const recipient = records.client(name);
+      const recipient = records.findClient(name);
       if (recipient !== undefined) return { client_id: name, public_key: recipient.publicKey };
       throw new DeliveryError('WRONG_STATE', `${name} was removed; an operator must restart the resharing`);
     }),
@@ -289,7 +289,7 @@ const requireContributorShare = (
   { clientId }: RegisteredClient,
   { backupId, nextId }: Reshare,
 ) => {
-  const heldDelivery = records.deliveryTo(clientId, backupId);
+  const heldDelivery = records.findDeliveryForClient(clientId, backupId);
   if (heldDelivery?.status !== 'CONFIRMED')
     throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no share of backup ${backupId} to split`);
   if (nextId !== null) throw new DeliveryError('WRONG_STATE', 'enough holders have already contributed');
@@ -298,11 +298,11 @@ const requireContributorShare = (
 
 /** @throws DeliveryError if the parts were not derived from this client's share */
 export const contribute = async (server: ServerContext, request: Contribution): Promise<ContributionReply> => {
-  const { signers, tables, world } = server;
+  const { requestVerifier: signers, tables, world } = server;
   const { reshare_id: reshareId } = request;
   const points = fromBase64(request.points);
   const parts = request.parts.map((part) => fromBase64(part));
-  const client = signers.check('contribute', request, [reshareId, points, ...parts]);
+  const client = signers.authenticate('contribute', request, [reshareId, points, ...parts]);
   const requireReshare = (): Reshare => {
     const [activeReshare] = queryReshares(tables, 'WHERE reshare_id = ?', reshareId);
     if (activeReshare === undefined)
@@ -395,7 +395,10 @@ const createNewShares = async (server: ServerContext, resharing: Reshare): Promi
       clientId,
       backupId,
       share: index + 1,
-      keptShare: keys.encrypt(encodeSubShareBundle({ ...header, ...signatureFields, parts: holderParts }), deliveryId),
+      shareUnderDiskKey: keys.encrypt(
+        encodeSubShareBundle({ ...header, ...signatureFields, parts: holderParts }),
+        deliveryId,
+      ),
     };
   });
   const isStored = await tables.write(() => {

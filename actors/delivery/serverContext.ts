@@ -3,7 +3,7 @@
  * function that moves a delivery to its next state. It is loaded on the first request, because most nodes never deliver
  * anything.
  */
-import { applyDeliveryEvent, type DeliveryStatus, type ShareEvent, timerOf } from '../../machines/delivery.ts';
+import { applyDeliveryEvent, type DeliveryStatus, type ShareEvent, timerForStatus } from '../../machines/delivery.ts';
 import { toHex } from '../../protocol/bytes.ts';
 import { type Curve, openCurve } from '../../protocol/delivery/curve.ts';
 import { DeliveryError, ShareError } from '../../protocol/delivery/limits.ts';
@@ -16,7 +16,7 @@ import { ServerKeys } from './keys.ts';
 import { updateLiveDelivery } from './liveProgress.ts';
 import { RequestVerifier } from './signers.ts';
 import {
-  addLaterTables,
+  createMissingTables,
   type Delivery,
   type DeliveryChange,
   DeliveryRecords,
@@ -28,14 +28,14 @@ const dayMs = 86_400_000;
 const neverExpiresMs = 365_000 * dayMs;
 
 /** Returns how long a delivery may stay in a state. */
-export const stateTimeoutMs = (status: DeliveryStatus): number => timerOf(status)?.delayMs ?? neverExpiresMs;
+export const stateTimeoutMs = (status: DeliveryStatus): number => timerForStatus(status)?.delayMs ?? neverExpiresMs;
 
 export interface ServerContext {
   readonly world: NodeActorWorld;
   readonly tables: Tables;
   readonly records: DeliveryRecords;
   readonly keys: ServerKeys;
-  readonly signers: RequestVerifier;
+  readonly requestVerifier: RequestVerifier;
   readonly approvals: ApprovalVerifier;
   readonly curve: Curve;
   /** Returns the time in whole milliseconds, the form in which it is stored and signed. */
@@ -49,7 +49,7 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
   const { clock, identity, log, metrics } = world;
   const now = (): number => Math.floor(clock.now());
   const approvals = new ApprovalVerifier(world);
-  await addLaterTables(tables, approvals.generation);
+  await createMissingTables(tables, approvals.generation);
   const records = new DeliveryRecords(tables);
   const keys = await ServerKeys.open(world, tables, now());
   const curve = openCurve();
@@ -57,11 +57,11 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
     cluster: identity.cluster,
     curve,
     clock,
-    findClient: (clientId) => records.client(clientId),
+    findClient: (clientId) => records.findClient(clientId),
   });
   metrics.gauge('delivery_curve_native', curve.name === 'native' ? 1 : 0);
   log.info('delivery_opened', { curve: curve.name });
-  return { world, tables, records, keys, signers, approvals, curve, now };
+  return { world, tables, records, keys, requestVerifier: signers, approvals, curve, now };
 };
 
 /** Whether the signed membership forbids unsealed secrets and unsigned holder keys. */
@@ -79,14 +79,14 @@ export const validateRecipients = (
 ): readonly string[] => {
   const duplicateName = recipients.find((name, index) => recipients.indexOf(name) < index);
   if (duplicateName !== undefined) throw new ShareError('to', `client '${duplicateName}' is listed twice`);
-  const clients = recipients.map((name) => server.records.client(name));
+  const clients = recipients.map((name) => server.records.findClient(name));
   const unknownNames = recipients.filter((_, index) => clients[index] === undefined);
   if (unknownNames.length > 0)
     throw new DeliveryError('CLIENT_UNKNOWN', `register these clients first: ${unknownNames.join(', ')}`, {
       clients: unknownNames,
     });
   assertDistinctKeys(clients);
-  for (const client of clients) if (client !== undefined) assertConfirmed(server, client);
+  for (const client of clients) if (client !== undefined) assertNotSignedByFormerAdmin(server, client);
   const unapprovedNames = recipients.filter((_, index) => clients[index]?.isApproved === false);
   if (requireApproval && unapprovedNames.length > 0) {
     const names = unapprovedNames.join(', ');
@@ -120,7 +120,7 @@ export const isSignedByFormerAdmin = (
 /**
  * @throws DeliveryError if the client's key must be confirmed by the current administrator before it gets new shares
  */
-export const assertConfirmed = (server: ServerContext, client: RegisteredClient): void => {
+export const assertNotSignedByFormerAdmin = (server: ServerContext, client: RegisteredClient): void => {
   if (!isSignedByFormerAdmin(server, client)) return;
   const { clientId } = client;
   const reason = `the key for ${clientId} was signed by a former administrator; confirm it with: isochron delivery register ${clientId}`;
@@ -142,7 +142,7 @@ export const transitionDelivery = (
   if (nextState.value === status) throw new DeliveryError('WRONG_STATE', rejectionText(delivery, event), { status });
   const now = server.now();
   const { context, value: newStatus } = nextState;
-  server.records.move(
+  server.records.applyTransition(
     delivery,
     { status: newStatus, context, dueAt: now + stateTimeoutMs(newStatus), ...(sent && { sent }) },
     now,

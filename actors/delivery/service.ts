@@ -3,7 +3,7 @@
  * queries, and the maintenance that runs every minute.
  */
 
-import { timerOf } from '../../machines/delivery.ts';
+import { timerForStatus } from '../../machines/delivery.ts';
 import { toBase64 } from '../../protocol/bytes.ts';
 import { DeliveryError } from '../../protocol/delivery/limits.ts';
 import { type DeliveryRecord, deliveriesListedMax, type deliveryVerbs } from '../../protocol/delivery/verbs.ts';
@@ -13,7 +13,7 @@ import { listEvents, recordEvent, trimEvents } from './auditLog.ts';
 import { listHolders, registerClient, removeClient } from './clients.ts';
 import { deleteAbandonedUploads, handleDeposit, handleSecretRequest, listClientKeys, reseal } from './deposits.ts';
 import { refreshLiveDeliveries } from './liveProgress.ts';
-import { countOverdue, overdueMs, requestProofs, toListEntry } from './proofs.ts';
+import { countOverdueProofs, proofOverdueMs, requestProofs, toListEntry } from './proofs.ts';
 import { advanceReshares, contribute, handleReshare } from './resharing.ts';
 import { reportDelivery, type ServerContext, stateTimeoutMs, transitionDelivery } from './serverContext.ts';
 import { createBackup, handleConfirmation, handleStatusQuery, sendShare, sendShares } from './shareTransfer.ts';
@@ -65,7 +65,7 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   const { client_id: clientId, id, limit = listLimitDefault } = request;
   const counts = records.counts();
   const toEntry = (delivery: Delivery): DeliveryRecord => toListEntry(server, delivery);
-  const requestedDelivery = id === undefined ? undefined : records.delivery(id);
+  const requestedDelivery = id === undefined ? undefined : records.findDelivery(id);
   if (requestedDelivery !== undefined) {
     const nameFields = records.displayNames([requestedDelivery.backupId]);
     return {
@@ -78,7 +78,7 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   if (id !== undefined && !records.hasBackup(id))
     throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery or backup with ID ${id}`);
   const filter: DeliveryFilter = { backupId: id, clientId, status: request.status, before: request.before };
-  const overdueCutoff = request.overdue ? server.now() - overdueMs : undefined;
+  const overdueCutoff = request.overdue ? server.now() - proofOverdueMs : undefined;
   const deliveries = records.list(
     { ...filter, proofRequestedBefore: overdueCutoff },
     Math.min(limit, deliveriesListedMax),
@@ -86,13 +86,13 @@ const listDeliveries = (server: ServerContext, request: VerbRequest<'delivery.li
   const nextCursor = deliveries.length === limit ? deliveries.at(-1)?.number : undefined;
   const page = {
     counts,
-    overdue: countOverdue(server),
+    overdue: countOverdueProofs(server),
     deliveries: deliveries.map(toEntry),
     ...records.displayNames(deliveries.map(({ backupId }) => backupId)),
     ...(nextCursor === undefined ? {} : { next: nextCursor }),
   };
   if (clientId === undefined) return page;
-  const client = records.client(clientId);
+  const client = records.findClient(clientId);
   const key = client === undefined ? {} : { public_key: toBase64(client.publicKey) };
   return { ...page, client: { ...key, challenge: approvals.challenge } };
 };
@@ -105,7 +105,7 @@ const retryDelivery = async (
   { by: operator, delivery_id: deliveryId }: VerbRequest<'delivery.retry'>,
 ): Promise<DeliveryRecord> => {
   const retriedDelivery = await server.tables.write((): Delivery => {
-    const delivery = server.records.delivery(deliveryId);
+    const delivery = server.records.findDelivery(deliveryId);
     if (delivery === undefined) throw new DeliveryError('DELIVERY_UNKNOWN', `there is no delivery ${deliveryId}`);
     recordEvent(server, { did: 'retried', backup_id: delivery.backupId, client_id: delivery.clientId, who: operator });
     return transitionDelivery(server, delivery, { type: 'retry.forced' });
@@ -159,8 +159,8 @@ const expireBatchSize = 200;
 /** Expires overdue deliveries, rotates the signing key and writes backups. */
 export const runMaintenance = async (server: ServerContext): Promise<void> => {
   const { keys, now, world } = server;
-  keys.checkLoss();
-  if (await keys.renew(now())) world.log.info('delivery_key_replaced');
+  keys.assertNoDataLoss();
+  if (await keys.rotateSigningKeyIfDue(now())) world.log.info('delivery_key_replaced');
   await keys.finishDiskKeyRotation();
   let hasMoreExpired = true;
   while (hasMoreExpired) hasMoreExpired = (await expireBatch(server)) === expireBatchSize;
@@ -169,7 +169,7 @@ export const runMaintenance = async (server: ServerContext): Promise<void> => {
   refreshLiveDeliveries(server);
   await trimEvents(server);
   await backUpIfDue(server);
-  world.metrics.gauge('delivery_proofs_overdue', countOverdue(server));
+  world.metrics.gauge('delivery_proofs_overdue', countOverdueProofs(server));
   const counts = Object.entries(server.records.counts());
   world.metrics.gauges(
     'deliveries',
@@ -189,7 +189,7 @@ const expireBatch = async (server: ServerContext): Promise<number> => {
   const count = await tables.write(() => {
     const expiredDeliveries = records.listExpired(now(), expireBatchSize);
     for (const delivery of expiredDeliveries) {
-      const timer = timerOf(delivery.status);
+      const timer = timerForStatus(delivery.status);
       if (timer !== undefined) failedDeliveries.push(transitionDelivery(server, delivery, timer.event));
       // A finished delivery still has the expiry at which 0.2 would have deleted it. Keep it: it records who holds a
       // share.

@@ -33,7 +33,7 @@ import { readSealedShare, readSealMetadata, reportSecretShared, storeDealing, sy
 import { recordProof } from './proofs.ts';
 import { advanceReshares, findOpenReshareId, inviteHolder, readDealing, retirementReason } from './resharing.ts';
 import {
-  assertConfirmed,
+  assertNotSignedByFormerAdmin,
   reportDelivery,
   requiresSealing,
   type ServerContext,
@@ -64,7 +64,7 @@ export const createBackup = async (
     throw new DeliveryError('APPROVAL_NEEDED', reason);
   }
   const unapprovedNames = validateRecipients(server, holderNames, { requireApproval });
-  const recipients = holderNames.flatMap((name) => records.client(name) ?? []);
+  const recipients = holderNames.flatMap((name) => records.findClient(name) ?? []);
   const plaintext = decryptSecret(server, fromBase64(secret));
   const random = (length: number): Uint8Array => world.random.bytes(length);
   const options = { systemKey: world.config.systemKey, now: now(), random };
@@ -93,7 +93,7 @@ const decryptSecret = ({ world }: ServerContext, ciphertext: Uint8Array): Uint8A
 export const sendShare = async (server: ServerContext, request: ShareRequest): Promise<ShareReply> => {
   const publicKey = fromBase64(request.client_public_key);
   const verifySignature = (): RegisteredClient =>
-    server.signers.check('request', request, [request.backup_id, publicKey], publicKey);
+    server.requestVerifier.authenticate('request', request, [request.backup_id, publicKey], publicKey);
   const client = authenticate(server, verifySignature, publicKey, request.backup_id);
   const { delivery, isNew, reply } = await server.tables.write(() =>
     sealAndSign(server, client, request.backup_id, request.nonce),
@@ -138,7 +138,7 @@ const batchBytesMax = 600_000;
 export const sendShares = async (server: ServerContext, request: BatchRequest): Promise<BatchReply> => {
   const publicKey = fromBase64(request.client_public_key);
   const verifySignature = (): RegisteredClient =>
-    server.signers.check('batch', request, [publicKey, ...request.backup_ids], publicKey);
+    server.requestVerifier.authenticate('batch', request, [publicKey, ...request.backup_ids], publicKey);
   const client = authenticate(server, verifySignature, publicKey, request.backup_ids[0] ?? '');
   let replyBytesSoFar = 0;
   const sendNext = (backupId: string): ReturnType<typeof sealAndSign> => {
@@ -188,7 +188,7 @@ const prepareShareForClient = (
   client: RegisteredClient,
   backupId: string,
 ): { delivery: Delivery; isNew: boolean } => {
-  const storedDelivery = server.records.deliveryTo(client.clientId, backupId);
+  const storedDelivery = server.records.findDeliveryForClient(client.clientId, backupId);
   if (storedDelivery === undefined) {
     const delivery = inviteHolder(server, client, backupId);
     if (delivery === undefined) throw unknownDeliveryError(server, client, backupId);
@@ -203,7 +203,7 @@ const prepareShareForClient = (
       { status: 'CONFIRMED', delivery_id: storedDelivery.deliveryId, ...(reshareId && { reshare_id: reshareId }) },
     );
   }
-  assertConfirmed(server, client);
+  assertNotSignedByFormerAdmin(server, client);
   const attempt =
     storedDelivery.status === 'FAILED'
       ? transitionDelivery(server, storedDelivery, { type: 'retry.requested' })
@@ -230,8 +230,8 @@ const sealForClient = (server: ServerContext, delivery: Delivery, { publicKey }:
   const { curve, keys, world } = server;
   const presealedShare = readSealedShare(server, delivery, publicKey);
   if (presealedShare !== undefined) return presealedShare;
-  const { deliveryId, keptShare } = delivery;
-  const share = keys.decrypt(keptShare ?? new Uint8Array(), deliveryId);
+  const { deliveryId, shareUnderDiskKey } = delivery;
+  const share = keys.decrypt(shareUnderDiskKey ?? new Uint8Array(), deliveryId);
   const sealedAt = server.now();
   const context = toShareContext({ ...delivery, sealedAt });
   const encryptedShare = sealShare(curve, publicKey, share, context, (length) => world.random.bytes(length));
@@ -278,7 +278,7 @@ export const handleConfirmation = async (
   const { delivery_id: deliveryId, received_successfully: isReceived, reason = '' } = confirmation;
   const proof = fromBase64(confirmation.proof ?? '');
   const signedValues = [deliveryId, Uint8Array.of(isReceived ? 1 : 0), proof, reason];
-  const client = server.signers.check('confirm', confirmation, signedValues);
+  const client = server.requestVerifier.authenticate('confirm', confirmation, signedValues);
   const { delivery, isNew } = await server.tables.write(() => {
     const storedDelivery = requireClientDelivery(server, client, deliveryId);
     const sealMetadata = readSealMetadata(server.tables, deliveryId);
@@ -335,7 +335,7 @@ const toConfirmationEvent = (isReceived: boolean, isProven: boolean, reason: str
 
 /** Returns the status of one of the requesting client's deliveries. */
 export const handleStatusQuery = async (server: ServerContext, query: StatusQuery): Promise<DeliveryRecord> => {
-  const client = server.signers.check('status', query, [query.delivery_id]);
+  const client = server.requestVerifier.authenticate('status', query, [query.delivery_id]);
   // Reading inside a write transaction ensures that the reply contains only durable data.
   return server.tables.write(() => toDeliveryRecord(requireClientDelivery(server, client, query.delivery_id)));
 };
@@ -346,7 +346,7 @@ const requireClientDelivery = (
   { clientId }: RegisteredClient,
   deliveryId: string,
 ): Delivery => {
-  const delivery = records.delivery(deliveryId);
+  const delivery = records.findDelivery(deliveryId);
   if (delivery?.clientId === clientId) return delivery;
   throw new DeliveryError('DELIVERY_UNKNOWN', `'${clientId}' has no delivery ${deliveryId}`);
 };

@@ -24,7 +24,7 @@ export class RequestVerifier {
    * @param publicKey the key that the request claims, if it includes one
    * @throws DeliveryError
    */
-  check(
+  authenticate(
     kind: SignedKind,
     request: SignedRequest,
     signedValues: readonly (string | Uint8Array)[],
@@ -67,10 +67,10 @@ export class RequestVerifier {
     if (this.#currentWindow.nonces.has(key) || this.#previousWindow.nonces.has(key))
       throw new DeliveryError('REQUEST_REPEATED', 'duplicate request: this nonce has already been used');
     const count = (this.#currentWindow.counts.get(clientId) ?? 0) + 1;
-    if (count > requestsMax)
+    if (count > requestsPerWindowMax)
       throw new DeliveryError(
         'RATE_LIMITED',
-        `'${clientId}' has exceeded the rate limit of ${requestsMax} requests a minute; retry later`,
+        `'${clientId}' has exceeded the rate limit of ${requestsPerWindowMax} requests a minute; retry later`,
       );
     this.#currentWindow.nonces.add(key);
     this.#currentWindow.counts.set(clientId, count);
@@ -89,7 +89,7 @@ type SignedRequest = SignedFields & { readonly signature: string };
 /** Maximum difference between a request's timestamp and the server's clock. */
 const clockToleranceMs = 30_000;
 /** Maximum number of requests per client in `windowMs`. No application that fetches shares needs more. */
-export const requestsMax = 600;
+export const requestsPerWindowMax = 600;
 
 /** Nonces are remembered for at least this long, which covers the whole period in which a request is accepted. */
 const windowMs = 2 * clockToleranceMs;

@@ -142,7 +142,7 @@ const buildAgreementInput = (
     validatorMac: homeValidator.mac,
     planDigest: config.digest,
   };
-  const windows = links.of(world).of(homeValidator.mac).unspent(epoch);
+  const windows = links.of(world).historyFor(homeValidator.mac).unspent(epoch);
   return { terms, config, windows, linkSecret: linkSecret(world, homeValidator), planDigest: config.digest };
 };
 
@@ -172,9 +172,9 @@ export const agreeDeviceKeys = async (
   const request = { ...terms, ...agreementToJson(offer) };
   const answer = answerFromJson(await askVerb(world.bus, homeValidator.name, 'keys.agree', request, options));
   const { sketch, bits } = sketchBits(party, offer, answer, (length) => world.random.bytes(length));
-  const estimate = radioLinks.of(homeValidator.mac).requireFresh(party.config, answer.usable);
+  const estimate = radioLinks.historyFor(homeValidator.mac).requireFresh(party.config, answer.usable);
 
-  radioLinks.of(homeValidator.mac).spend(answer.windows);
+  radioLinks.historyFor(homeValidator.mac).spend(answer.windows);
   radioLinks.cacheBits(terms.nonce, bits);
   try {
     const confirmation = await askVerb(

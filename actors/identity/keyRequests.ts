@@ -16,7 +16,7 @@ import type { Member } from '../../protocol/membership/types.ts';
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import type { AnswersOf } from '../../runtime/core/definition/define.ts';
 import { audit } from '../../runtime/observability/audit.ts';
-import { assertEpochTolerated, currentEpoch, keyValidityOf, membersFact, NotSynchronizedError } from '../facts.ts';
+import { assertEpochTolerated, currentEpoch, keyValidityPeriod, membersFact, NotSynchronizedError } from '../facts.ts';
 import { confirmAgreedBits, handleAgree } from '../radio/links.ts';
 import { checkNonceReplay } from '../signedMessages.ts';
 import type { NodeActorWorld } from '../world.ts';
@@ -96,7 +96,7 @@ const deriveAndCount = (world: NodeActorWorld, spec: KeySpec): void => {
  */
 const ensureStored = (world: NodeActorWorld, { deviceMac, epoch, validatorMac }: KeyMaterial): void => {
   const nodeKeyring = keyring.of(world);
-  if (equalBytes(validatorMac, world.identity.mac) && !nodeKeyring.ofEpoch(epoch).isStored(toHex(deviceMac)))
+  if (equalBytes(validatorMac, world.identity.mac) && !nodeKeyring.keysForEpoch(epoch).isStored(toHex(deviceMac)))
     nodeKeyring.save();
 };
 
@@ -114,7 +114,7 @@ const requireOwnKeys = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest)
 /** Records that an application receives these keys, and copies them to the other validators the first time. */
 const releaseToApplication = async (world: NodeActorWorld, keys: KeyMaterial): Promise<void> => {
   assertChannelAllowed(world, keys);
-  const epochKeys = keyring.of(world).ofEpoch(keys.epoch);
+  const epochKeys = keyring.of(world).keysForEpoch(keys.epoch);
   const mac = toHex(keys.deviceMac);
   if (epochKeys.isInUse(mac)) return;
   epochKeys.markInUse(mac);
@@ -158,7 +158,7 @@ const serveCurrentKeys = async (
   assertEpochTolerated(world, payload.epoch);
   if (verb === 'keys.derive') deriveIfNeeded(world, request, bits);
   const keys = requireOwnKeys(world, payload);
-  if (payload.prefetch) keyring.of(world).ofEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
+  if (payload.prefetch) keyring.of(world).keysForEpoch(keys.epoch).prefetchedMacs.add(payload.deviceMac);
   else await releaseToApplication(world, keys);
   const reply = buildKeyReply(world, keys, member);
   if (bits === undefined) return reply;
@@ -185,7 +185,7 @@ const serveKeysOfPseudonym = async (
 ): Promise<KeyMaterialReply> => {
   const { epoch, own: isLocalOnly } = request;
   const deviceMac = member.role === 'device' ? toHex(member.mac) : request.deviceMac;
-  const localKeys = keyring.of(world).findIn(epoch === undefined ? validKeyEpochs(world) : [epoch], pseudonym);
+  const localKeys = keyring.of(world).findInEpochs(epoch === undefined ? validKeyEpochs(world) : [epoch], pseudonym);
   if (localKeys !== undefined) ensureStored(world, localKeys);
   // Validators set `own` in their requests to each other, so that a request is forwarded at most once.
   const mustFetch = localKeys === undefined && !isLocalOnly;
@@ -244,7 +244,7 @@ export const keyHandlers = (world: NodeActorWorld): AnswersOf<typeof keyRotation
     const { bits, entropy } = confirmAgreedBits(world, request.payload);
     deriveAndCount(world, { epoch, mac: deviceMac, nonce: fromHex(nonce), features: { ...bits, channel: 'sampler' } });
     // A device up to 0.5 sets no `prefetch` and passes the keys straight to its applications, so they count as in use.
-    if (!request.payload.prefetch) keyring.of(world).ofEpoch(epoch).markInUse(deviceMac);
+    if (!request.payload.prefetch) keyring.of(world).keysForEpoch(epoch).markInUse(deviceMac);
     world.metrics.count('keys_agreed_total');
     const reply = buildKeyReply(world, requireOwnKeys(world, { epoch, deviceMac }), member);
     world.self.send({ type: 'device.agreed', epoch, entropy });
@@ -263,7 +263,7 @@ const buildKeyReply = (world: NodeActorWorld, keys: KeyMaterial, { kexKey }: Mem
     planDigest: toHex(keys.planDigest),
     pseudonym: toHex(keys.pseudonym),
     digest: toHex(keys.digest),
-    ...keyValidityOf(world, keys.epoch),
+    ...keyValidityPeriod(world, keys.epoch),
     channel: keys.channel,
     sealed: toBase64(sealKeys(kexKey, keys, (length) => random.bytes(length))),
   };

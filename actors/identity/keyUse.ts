@@ -14,7 +14,7 @@ import { IsochronError } from '../../protocol/errors.ts';
 import { type DeriveRequest, hasMeasurement, type KeyRequest } from '../../protocol/identity/verbs.ts';
 import type { Member } from '../../protocol/membership/types.ts';
 import { pollUntil } from '../../timing/waiting.ts';
-import { clockFact, clusterNow, keyValidityOf } from '../facts.ts';
+import { clockFact, clusterNow, keyValidityPeriod } from '../facts.ts';
 import { links } from '../radio/links.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { type KeyMaterial, keyring } from './keyring.ts';
@@ -37,7 +37,9 @@ export const assertChannelAllowed = (
 const isInUse = (world: NodeActorWorld, { deviceMac, epoch }: KeyRequest): boolean => {
   const nodeKeyring = keyring.of(world);
   const keys = nodeKeyring.derivedFor(epoch, deviceMac);
-  return keys !== undefined && isChannelAllowed(world, keys.channel) && nodeKeyring.ofEpoch(epoch).isInUse(deviceMac);
+  return (
+    keys !== undefined && isChannelAllowed(world, keys.channel) && nodeKeyring.keysForEpoch(epoch).isInUse(deviceMac)
+  );
 };
 
 /** Checks whether a request replaces these keys even if they are in use. */
@@ -73,9 +75,9 @@ const isAgreementExpected = (world: NodeActorWorld, request: KeyRequest): boolea
   const { deviceMac, epoch } = request;
   const clusterClock = world.facts.get(clockFact);
   if (clusterClock?.head !== world.identity.name || !links.of(world).isMeasured(deviceMac, epoch)) return false;
-  if (epoch < clusterClock.epoch || keyValidityOf(world, epoch).validFromMs > clusterNow(world) + epochLeadMs)
+  if (epoch < clusterClock.epoch || keyValidityPeriod(world, epoch).validFromMs > clusterNow(world) + epochLeadMs)
     return false;
-  const epochKeys = keyring.of(world).ofEpoch(epoch);
+  const epochKeys = keyring.of(world).keysForEpoch(epoch);
   const channel = epochKeys.findByDevice(deviceMac)?.channel ?? 'test';
   return channel === 'test' && !epochKeys.prefetchedMacs.has(deviceMac) && !isInUse(world, request);
 };

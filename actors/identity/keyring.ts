@@ -64,7 +64,7 @@ export class Keyring {
   }
 
   /** Finds keys by their pseudonym in any of the given epochs. */
-  findIn(epochs: readonly number[], pseudonym: string): KeyMaterial | undefined {
+  findInEpochs(epochs: readonly number[], pseudonym: string): KeyMaterial | undefined {
     return epochs.map((epoch) => this.find(epoch, pseudonym)).find((keys) => keys !== undefined);
   }
 
@@ -91,14 +91,14 @@ export class Keyring {
   }
 
   /** Returns every pseudonym of a device that this node knows. The MAC and the pseudonyms are in hex. */
-  pseudonymsOf(mac: string): readonly string[] {
+  listPseudonyms(mac: string): readonly string[] {
     const derivedKeys = [...this.#derivedKeys.values()].flatMap((keys) => keys.listByDevice(mac));
     const receivedKeys = [...this.#receivedByDevice.values()].flatMap((keysByDevice) => keysByDevice.get(mac) ?? []);
     return [...derivedKeys, ...receivedKeys].map(({ pseudonym }) => toHex(pseudonym));
   }
 
   /** Returns the keys that this validator derives for an epoch. `save` persists them. */
-  ofEpoch(epoch: number): EpochKeys {
+  keysForEpoch(epoch: number): EpochKeys {
     const existingKeys = this.#derivedKeys.get(epoch);
     if (existingKeys !== undefined) return existingKeys;
     let slot = 0;
@@ -176,7 +176,7 @@ export class Keyring {
       const epoch = epochOfShard(storedShard);
       const [slot = 0, index = 0] = key.slice(storePrefix.length).split('.').map(Number);
       if (epoch !== undefined && this.#claimSlot(epoch, slot))
-        this.ofEpoch(epoch).loadShard(index, storedShard as Uint8Array);
+        this.keysForEpoch(epoch).loadShard(index, storedShard as Uint8Array);
       else if (storedShard !== null) corruptEntries.push(key);
     }
     for (const key of corruptEntries) this.#pendingDeletes.add(key);

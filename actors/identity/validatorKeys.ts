@@ -63,7 +63,7 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
   try {
     for (const mac of allDeviceMacs(world)) {
       deviceCount++;
-      if (nodeKeyring.ofEpoch(epoch).has(mac)) continue;
+      if (nodeKeyring.keysForEpoch(epoch).has(mac)) continue;
       deriveAndReplaceKeys(world, { epoch, mac, nonce });
       derivedCount++;
       if (derivedCount % devicesPerBatch !== 0) continue;
@@ -98,7 +98,7 @@ export const deriveAndReplaceKeys = (
   const config = world.facts.get(configFact);
   if (config === undefined || config === null) throw new NotConfiguredError();
   const device = requireDevice(world, mac);
-  const epochKeys = keyring.of(world).ofEpoch(epoch);
+  const epochKeys = keyring.of(world).keysForEpoch(epoch);
   const context = {
     domain: world.identity.cluster,
     epoch,

@@ -29,7 +29,7 @@ const describeValue = (value: unknown): string => {
  * Parses blocks that must be consecutive, starting at a height.
  * @throws PeerFaultError
  */
-export const readConsecutive = (
+export const parseConsecutiveBlocks = (
   format: BlockFormat,
   blocks: readonly Uint8Array[],
   from?: number,
@@ -64,7 +64,7 @@ export const readConsecutive = (
  * Parses a trusted block.
  * @throws PeerFaultError if the bytes are not a block
  */
-export const chainTipOf = (format: BlockFormat, block: Uint8Array): ChainTip => {
-  const [header] = readConsecutive(format, [block]);
+export const parseTrustedBlock = (format: BlockFormat, block: Uint8Array): ChainTip => {
+  const [header] = parseConsecutiveBlocks(format, [block]);
   return { header: { ...(header as BlockHeader), parent: noStateRoot } };
 };

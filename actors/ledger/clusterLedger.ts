@@ -42,7 +42,7 @@ const originWaitMs = 1_000;
 const originKey = 'ledger.origin';
 
 /** Sends an event to one of the ledger's actors. */
-export type Notify = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'block.announced') => void;
+export type NotifyActor = (actor: 'ledger' | 'sync', event: 'validator.ready' | 'block.announced') => void;
 
 /** The state that the ledger's actors share. It survives their restarts. */
 export class ClusterLedger {
@@ -57,7 +57,7 @@ export class ClusterLedger {
   /** The validators whose origins were considered when the first validator set was chosen. */
   readonly #originSources = new Set<string>();
 
-  constructor(world: NodeActorWorld, notify: Notify) {
+  constructor(world: NodeActorWorld, notify: NotifyActor) {
     this.#world = world;
     const { identity, store } = world;
     this.state = new KeyValueMachine(store);
@@ -73,11 +73,11 @@ export class ClusterLedger {
     };
     const consensus = {
       pause: () => {
-        this.voter.participates = false;
+        this.voter.isVoting = false;
       },
       resume: () => {
-        const wasPaused = !this.voter.participates;
-        this.voter.participates = true;
+        const wasPaused = !this.voter.isVoting;
+        this.voter.isVoting = true;
         if (wasPaused) notify('ledger', 'validator.ready');
       },
     };
@@ -112,17 +112,17 @@ export class ClusterLedger {
         applyAnnounced(this.context, decision, (proven, payload) =>
           this.#learnSet(proven, validatorsInEntries(decodeDelta(payload))),
         ),
-      fellBehind: onFellBehind,
+      onFellBehind,
     });
     this.#proposer = new Proposer({
       chain,
       blocks,
       sets,
-      electors: (set) => this.#electors(set),
+      listElectors: (set) => this.#electors(set),
       index: (set) => set.indexOf(this.#ownKey()),
       recovery: (set) => activeRecovery(world, this.context, set),
-      draft: (set) => draftBlock(world, this.state, set),
-      fellBehind: onFellBehind,
+      draftBlock: (set) => draftBlock(world, this.state, set),
+      onFellBehind,
     });
   }
 
@@ -137,7 +137,7 @@ export class ClusterLedger {
    * @throws RoundError
    */
   async decide(term: number): Promise<boolean> {
-    if (!this.voter.participates) return true;
+    if (!this.voter.isVoting) return true;
     const view = Math.max(this.voter.nextView, term * viewsPerTerm);
     if (!this.#isBlockDue() || termOfView(view) !== term) return false;
     const decision = await this.#proposer.decide(view);
@@ -163,7 +163,7 @@ export class ClusterLedger {
   #electors(set: ValidatorSet): readonly Elector[] {
     const { facts, identity, bus } = this.#world;
     const ask = async (name: string, request: RoundRequest): Promise<RoundReply> => {
-      if (name === identity.name) return this.voter.answer(name, request);
+      if (name === identity.name) return this.voter.handleRequest(name, request);
       return askVerb(bus, name, 'ledger.round', request, { timeoutMs: voteTimeoutMs, format: 'cbor' });
     };
     // Validators that joined after the last block cannot vote yet, but are notified of the decision.

@@ -12,7 +12,7 @@ import { equalBytes } from '../../protocol/crypto.ts';
 import { errorText } from '../../protocol/errors.ts';
 import { type BlockHeader, blockHash, decodeBlocks, encodeHeader, noStateRoot } from '../../protocol/ledger/block.ts';
 import { isPromiseLike } from '../../timing/promises.ts';
-import { readConsecutive } from './blockFormat.ts';
+import { parseConsecutiveBlocks } from './blockFormat.ts';
 import type { BlockFormat, BlockRange, ChainTip, PeerId } from './chain.ts';
 import { LocalFaultError, PeerFaultError, PeerUnavailableError, UselessReplyError } from './errors.ts';
 import { applySegments } from './sync/apply.ts';
@@ -64,7 +64,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
     const localHeight = Math.max(blocks.height, feed?.height ?? 0);
     let rawBlocks = decodeBlocks(bytes);
     for (let from: number | undefined; ; ) {
-      const [header] = readConsecutive(this.format, rawBlocks, from);
+      const [header] = parseConsecutiveBlocks(this.format, rawBlocks, from);
       if (header === undefined) throw blockNotFinalError();
       const localHash = blocks.headerAt(header.height)?.payloadRoot;
       if (localHash !== undefined && equalBytes(localHash, header.payloadRoot)) return { header };
@@ -88,7 +88,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
    */
   apply(rawBlocks: readonly Uint8Array[]): 'applied' | 'known' | 'ahead' {
     const { height } = this.#context.blocks;
-    const headers = readConsecutive(this.format, rawBlocks);
+    const headers = parseConsecutiveBlocks(this.format, rawBlocks);
     const firstHeight = headers[0]?.height ?? 0;
     const lastHeight = headers.at(-1)?.height ?? 0;
     if (lastHeight <= height) return 'known';
@@ -131,7 +131,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   /** Checks that these are valid blocks and that each is the parent of the next. */
   areConsecutive(blocks: readonly Uint8Array[]): boolean {
     try {
-      return readConsecutive(this.format, blocks).length > 0;
+      return parseConsecutiveBlocks(this.format, blocks).length > 0;
     } catch {
       // The blocks are malformed or not consecutive. The caller needs only the verdict.
       return false;
@@ -180,7 +180,7 @@ export class CustomFormatSync implements BlockTransfer<ReceivedBlocks> {
   createRequest({ from, to }: BlockRange, { mustBeFinal = false } = {}): FetchRequest<ReceivedBlocks> {
     const verify = (bytes: Uint8Array, peer: PeerId): ReceivedBlocks => {
       const blocks = decodeBlocks(bytes).slice(0, to - from + 1);
-      const headers = readConsecutive(this.format, blocks, from);
+      const headers = parseConsecutiveBlocks(this.format, blocks, from);
       const lastHeight = from + blocks.length - 1;
       if (mustBeFinal && !this.isFinal(blocks)) throw blockNotFinalError(lastHeight);
       return { blocks, headers, peer, from, to: lastHeight };

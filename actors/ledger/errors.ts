@@ -14,7 +14,7 @@ export class SyncArgumentError extends IsochronError {
  * Converts a block from the types that databases return.
  * @throws SyncArgumentError if the value is not binary data
  */
-export const blockBytesOf = (field: string, value: unknown): Uint8Array => {
+export const toBlockBytes = (field: string, value: unknown): Uint8Array => {
   if (value instanceof Uint8Array) return value;
   if (value instanceof ArrayBuffer) return new Uint8Array(value);
   throw new SyncArgumentError(field, `a block must be a Uint8Array, got ${value === null ? 'null' : typeof value}`);
@@ -51,21 +51,21 @@ export class UselessReplyError extends IsochronError {
 }
 
 /** A summary of the peers' most recent errors. */
-export interface PeersFault {
+export interface PeerErrorSummary {
   readonly text: string;
   readonly cause: unknown;
 }
 
 /** Too few peers have replied to determine the chain tip. */
 export class TooFewPeersError extends IsochronError {
-  constructor({ text, cause }: PeersFault) {
+  constructor({ text, cause }: PeerErrorSummary) {
     super('TOO_FEW_PEERS', 503, `too few peers have reported their last block: ${text}`, { cause });
   }
 }
 
 /** No peer can currently serve a range of blocks. */
 export class NoPeerError extends IsochronError {
-  constructor({ from, to }: BlockRange, { text, cause }: Partial<PeersFault> = {}) {
+  constructor({ from, to }: BlockRange, { text, cause }: Partial<PeerErrorSummary> = {}) {
     const suffix = text === undefined ? '' : `: ${text}`;
     super('NO_SYNC_PEER', 503, `no peer can serve blocks ${from} to ${to} now${suffix}`, {
       cause,

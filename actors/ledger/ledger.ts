@@ -12,7 +12,7 @@ import { StoreError } from '../../storage/errors.ts';
 import { clockFact, leaderFact, membersFact, presenceFact } from '../facts.ts';
 import { defineRestartGroup } from '../restartGroup.ts';
 import { defineNodeActor, type NodeActorWorld, type NodeWorld } from '../world.ts';
-import { ClusterLedger, type Notify } from './clusterLedger.ts';
+import { ClusterLedger, type NotifyActor } from './clusterLedger.ts';
 import { ledgerPause, storePause, tryStorePause } from './pause.ts';
 import { acceptRecovery, describeNextSet } from './recovery.ts';
 import { dropLedger, findLedgerDamage } from './sync/context.ts';
@@ -52,7 +52,7 @@ const syncHandlers =
         strategy: value === 'syncing' ? activeStrategy : null,
         peers: peers.all.length,
         reason,
-        votes: voter.participates,
+        votes: voter.isVoting,
         hash: blocks.last === undefined ? null : toHex(blockHash(blocks.last)),
         progress: progress.progress,
         nextSet: describeNextSet(world, context),
@@ -131,7 +131,7 @@ const defineLedger = (getLedger: GetLedger) =>
       ];
     },
     answers: (world): AnswersOf<typeof ledgerMachine> => ({
-      'ledger.round': (_snapshot, { from, payload }) => getLedger(world).voter.answer(from, payload),
+      'ledger.round': (_snapshot, { from, payload }) => getLedger(world).voter.handleRequest(from, payload),
       'ledger.fetch': (_snapshot, { from, payload }) => {
         const ledger = getLedger(world);
         // A validator asks for the chain tip just before it resumes voting, so a failed round may now be worth
@@ -156,7 +156,7 @@ const defineLedger = (getLedger: GetLedger) =>
  * and fetched again from the other validators.
  * @throws StoreError if the disk fails
  */
-const openLedger = (world: NodeActorWorld, notify: Notify): ClusterLedger => {
+const openLedger = (world: NodeActorWorld, notify: NotifyActor): ClusterLedger => {
   let reason: string | undefined;
   try {
     const ledger = new ClusterLedger(world, notify);
@@ -186,7 +186,7 @@ export const ledgerChildren = (node: Pick<NodeWorld, 'clock' | 'log' | 'config'>
   // Events are sent through the World of the actor that last used the ledger, because an exited actor can no longer
   // send.
   let latestWorld: NodeActorWorld | undefined;
-  const notify: Notify = (name, type) => void latestWorld?.actor(name).send({ type });
+  const notify: NotifyActor = (name, type) => void latestWorld?.actor(name).send({ type });
   const getLedger: GetLedger = (world) => {
     latestWorld = world;
     // Use the node's clock and log, because an actor's own are disposed of when it restarts.

@@ -56,14 +56,14 @@ interface ProposerOptions {
   readonly blocks: BlockStore;
   readonly sets: KnownSets;
   /** Returns all validators, including this one. */
-  readonly electors: (set: ValidatorSet) => readonly Elector[];
+  readonly listElectors: (set: ValidatorSet) => readonly Elector[];
   /** Returns this validator's index in the set, or −1 if it is not in the set yet. */
   readonly index: (set: ValidatorSet) => number;
   /** Returns the voters that an administrator has put in place of the set, if there are any. */
   readonly recovery?: (set: ValidatorSet) => RecoveryVoters | undefined;
-  readonly draft: (set: ValidatorSet) => BlockDraft | undefined;
+  readonly draftBlock: (set: ValidatorSet) => BlockDraft | undefined;
   /** Called when another validator reports more blocks than this one has. */
-  readonly fellBehind: () => void;
+  readonly onFellBehind: () => void;
 }
 
 type BlockFailure = 'NO_QUORUM' | 'BEHIND';
@@ -97,7 +97,7 @@ export class Proposer {
    * @throws RoundError
    */
   async decide(view: number): Promise<{ readonly block: Block; readonly proven: ProvenHeader } | undefined> {
-    const { blocks, sets, electors, recovery } = this.#options;
+    const { blocks, sets, listElectors: electors, recovery } = this.#options;
     const { height } = blocks;
     const set = sets.following(blocks.last);
     if (set === undefined) throw new RoundError('BEHIND', 'the validator set for the next block is not known yet');
@@ -133,7 +133,7 @@ export class Proposer {
    * @throws RoundError
    */
   #requireLocks(set: ValidatorSet, height: number, replies: readonly ElectorReply[]): void {
-    const { blocks, fellBehind: onFellBehind } = this.#options;
+    const { blocks, onFellBehind } = this.#options;
     if (blocks.height !== height) throw new RoundError('BEHIND', 'a block arrived during the round');
     const upToDateReplies = replies.filter(({ reply }) => reply.height <= height);
     if (upToDateReplies.length < replies.length) {
@@ -170,7 +170,7 @@ export class Proposer {
   }
 
   #draftProposal(view: number, set: ValidatorSet): Proposal | undefined {
-    const { blocks, draft: draftBlock, index } = this.#options;
+    const { blocks, draftBlock, index } = this.#options;
     const content = draftBlock(set);
     if (content === undefined) return undefined;
     const { payload, stateRoot, timeMs, nextSet } = content;

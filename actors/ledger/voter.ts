@@ -42,7 +42,7 @@ interface VoterOptions {
    */
   readonly applyDecided: (decision: BlockAnnouncement) => 'applied' | 'known' | 'ahead';
   /** Called when a request shows that this validator is missing blocks. */
-  readonly fellBehind: () => void;
+  readonly onFellBehind: () => void;
 }
 
 /** The store key of the voting state. A validator that lost it could vote twice. */
@@ -81,7 +81,7 @@ export class Voter {
   /** The block of the last prepare vote. It is kept because the commit request contains only the certificate. */
   #votedBlock: { readonly block: Block; readonly bytes: Uint8Array } | undefined;
   /** False while blocks are missing, because a validator must not vote on what it cannot verify. */
-  participates = false;
+  isVoting = false;
 
   constructor(options: VoterOptions) {
     this.#options = options;
@@ -97,9 +97,9 @@ export class Voter {
    * Handles a request from the leader.
    * @throws WireError for malformed bytes, or StoreError, in which case no vote is cast
    */
-  answer(from: string, request: RoundRequest): RoundReply {
+  handleRequest(from: string, request: RoundRequest): RoundReply {
     if (request.step === 'decided') return this.#handleDecided(request);
-    if (!this.participates) return this.#reject('away');
+    if (!this.isVoting) return this.#reject('away');
     switch (request.step) {
       case 'lock':
         return this.#promiseView(from, request.view);
@@ -150,7 +150,7 @@ export class Voter {
   }
 
   #findFault(block: Block, view: number, justify: Uint8Array | undefined): string | undefined {
-    const { blocks, sets, validate: validateContent, fellBehind: onFellBehind } = this.#options;
+    const { blocks, sets, validate: validateContent, onFellBehind } = this.#options;
     const { header } = block;
     const parent = blocks.link;
     if (header.height <= parent.height) return 'old_height';
@@ -206,8 +206,8 @@ export class Voter {
 
   /** Applies a decided block. While blocks are missing, it only triggers a sync. */
   #handleDecided(decision: BlockAnnouncement): RoundReply {
-    const { blocks, applyDecided, fellBehind: onFellBehind } = this.#options;
-    if (!this.participates || applyDecided(decision) === 'ahead') onFellBehind();
+    const { blocks, applyDecided, onFellBehind } = this.#options;
+    if (!this.isVoting || applyDecided(decision) === 'ahead') onFellBehind();
     return { height: blocks.height };
   }
 

@@ -74,13 +74,13 @@ export class DuplicateDetector {
   }
 
   /** Returns the names to ping again, to learn whether there are still two machines and which one has stopped. */
-  unresolved(): readonly string[] {
+  unresolvedNames(): readonly string[] {
     const names: string[] = [];
     for (const [name, { responders, recentPings }] of this.#pingedMembers) {
       if (responders.size < 2) continue;
       const lastPing = recentPings.at(-1) ?? 0;
       const hasMissingReply = [...responders.values()].some(({ lastAnsweredPing }) => lastAnsweredPing < lastPing);
-      const activeCount = this.of(name).filter(({ isStopped }) => !isStopped).length;
+      const activeCount = this.findDuplicates(name).filter(({ isStopped }) => !isStopped).length;
       if (hasMissingReply || activeCount !== 1) names.push(name);
     }
     return names;
@@ -90,15 +90,15 @@ export class DuplicateDetector {
    * Returns true if several machines have replied under this name but are not yet known to have run at the same time.
    * The next ping decides.
    */
-  mayBeTwo(name: string): boolean {
-    return (this.#pingedMembers.get(name)?.responders.size ?? 0) > 1 && this.of(name).length === 0;
+  isPossibleDuplicate(name: string): boolean {
+    return (this.#pingedMembers.get(name)?.responders.size ?? 0) > 1 && this.findDuplicates(name).length === 0;
   }
 
   /**
    * Returns the machines that share a name, or an empty list if there is only one. Two machines that were both known
    * before a ping that both answered were running at the same time, regardless of message delays and clock errors.
    */
-  of(name: string): readonly DuplicateMachine[] {
+  findDuplicates(name: string): readonly DuplicateMachine[] {
     const responders = [...(this.#pingedMembers.get(name)?.responders.values() ?? [])];
     const ranConcurrently = (a: Responder, b: Responder): boolean =>
       a !== b && Math.max(a.knownSincePing, b.knownSincePing) < Math.min(a.lastAnsweredPing, b.lastAnsweredPing);
@@ -111,7 +111,7 @@ export class DuplicateDetector {
   /** Returns every name that is used by several machines. */
   all(): readonly { readonly name: string; readonly machines: readonly DuplicateMachine[] }[] {
     return [...this.#pingedMembers.keys()]
-      .map((name) => ({ name, machines: this.of(name) }))
+      .map((name) => ({ name, machines: this.findDuplicates(name) }))
       .filter(({ machines }) => machines.length > 0);
   }
 

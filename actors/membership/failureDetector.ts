@@ -25,9 +25,9 @@ const suspectsMax = 16;
  */
 const updatesPerRoundMax = 8;
 
-export type Names = readonly string[];
+export type MemberNames = readonly string[];
 
-const otherMemberNames = ({ facts, identity }: NodeActorWorld): Names =>
+const otherMemberNames = ({ facts, identity }: NodeActorWorld): MemberNames =>
   (facts.get(membersFact)?.all ?? [])
     .filter(({ name, role }) => role !== 'client' && name !== identity.name)
     .map(({ name }) => name);
@@ -44,7 +44,7 @@ export const readClocks = ({ clock }: Pick<NodeActorWorld, 'clock'>): ClockReadi
  */
 export class FailureDetector {
   readonly #world: NodeActorWorld;
-  readonly #sendHeartbeat: (missing?: Names) => void;
+  readonly #sendHeartbeat: (missing?: MemberNames) => void;
   readonly #pendingPings = new Set<string>();
   /** Members that other nodes have reported missing, to be pinged in the next round. */
   readonly #reportedMissing = new Set<string>();
@@ -62,7 +62,7 @@ export class FailureDetector {
   #reportedVersion = -1;
   #updatesThisRound = 0;
 
-  constructor(world: NodeActorWorld, sendHeartbeat: (missing?: Names) => void) {
+  constructor(world: NodeActorWorld, sendHeartbeat: (missing?: MemberNames) => void) {
     this.#world = world;
     this.#sendHeartbeat = sendHeartbeat;
   }
@@ -91,7 +91,7 @@ export class FailureDetector {
     this.#world.self.send({ type: 'connected.changed', connected });
   }
 
-  suspect(names: Names): void {
+  suspect(names: MemberNames): void {
     for (const name of names) {
       if (!peerTable.of(this.#world).isConnected(name)) continue;
       this.#reportedMissing.add(name);
@@ -117,7 +117,7 @@ export class FailureDetector {
   /** Pings the suspected members, and the next member in turn. */
   #pingSuspectsAndNext(clocks: ClockReadings): void {
     const peers = peerTable.of(this.#world);
-    const unresolvedNames = duplicateDetector.of(this.#world).unresolved();
+    const unresolvedNames = duplicateDetector.of(this.#world).unresolvedNames();
     const suspects = [
       ...new Set([
         ...this.#reportedMissing,
@@ -138,7 +138,7 @@ export class FailureDetector {
    * Selects this round's share of the suspects. It differs between nodes and between rounds. Otherwise all nodes would
    * ping the same few members, and a few hung members would hide the rest.
    */
-  #selectSuspects(names: Names): Names {
+  #selectSuspects(names: MemberNames): MemberNames {
     if (names.length <= suspectsMax) return names;
     const start = (this.#nextPingIndex * suspectsMax) % names.length;
     return [...names.slice(start), ...names.slice(0, start)].slice(0, suspectsMax);
@@ -177,9 +177,9 @@ export class FailureDetector {
       if (data === undefined) return;
       onReply(data);
       // Two replies could also come from a process and its restarted successor, so ping again to confirm the duplicate.
-      if (duplicates.mayBeTwo(name)) this.#probeAgain(name, shouldBroadcast);
+      if (duplicates.isPossibleDuplicate(name)) this.#probeAgain(name, shouldBroadcast);
     };
-    const machines = duplicates.of(name).slice(0, duplicateMachinesMax);
+    const machines = duplicates.findDuplicates(name).slice(0, duplicateMachinesMax);
     const request = machines.length > 0 ? { machines } : {};
     const reply = await askVerb(this.#world.bus, name, 'presence.ping', request, {
       timeoutMs: pingTimeoutMs,
@@ -193,7 +193,7 @@ export class FailureDetector {
    * When the number of machines with a name changes, alerts the other members and tells the machines about each other.
    */
   #checkDuplicates(name: string, shouldBroadcast: boolean): void {
-    const machines = duplicateDetector.of(this.#world).of(name);
+    const machines = duplicateDetector.of(this.#world).findDuplicates(name);
     if (machines.length === (this.#reportedMachineCounts.get(name) ?? 0)) return;
     this.#reportedMachineCounts.set(name, machines.length);
     if (machines.length > 0) {

@@ -42,7 +42,7 @@ import {
   type SignedSnapshot,
 } from './currentSnapshot.ts';
 import { takeStopChange, tryResume } from './duplicateNodes.ts';
-import { fetchFrom, handleOffer, handlePush, type SnapshotReceiver } from './snapshotUpdates.ts';
+import { fetchOfferedSnapshot, handleOffer, handlePush, type SnapshotReceiver } from './snapshotUpdates.ts';
 
 /** @throws MembershipError if the snapshot does not list this node with its current key */
 const assertMember = (world: NodeActorWorld, localSnapshot: SignedSnapshot): void => {
@@ -176,7 +176,7 @@ const syncWithMembers = (world: NodeActorWorld, signal: AbortSignal): void => {
 const syncSnapshotWith = async (world: NodeActorWorld, name: string): Promise<void> => {
   const { snapshot } = await askVerb(world.bus, name, 'membership.status', {});
   if (snapshot !== null && mayBeNewer(snapshot, currentSnapshot(world)?.snapshot))
-    await fetchFrom(createSnapshotReceiver(world), name, snapshot);
+    await fetchOfferedSnapshot(createSnapshotReceiver(world), name, snapshot);
   const localSnapshot = currentSnapshot(world);
   if (localSnapshot === undefined || snapshotSummaryOf(localSnapshot.snapshot).hash === snapshot?.hash) return;
   await askVerb(world.bus, name, 'membership.offer', snapshotSummaryOf(localSnapshot.snapshot));

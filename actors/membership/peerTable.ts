@@ -29,7 +29,7 @@ interface PeerStatus {
   /** Monotonic time of the member's last response. Until it responds, this is the time at which tracking began. */
   lastResponseAtMs: number;
   /** Sequence number of the member's last heartbeat. */
-  count: number;
+  heartbeatSeq: number;
   missedPings: number;
   /** The member's state before it became `unknown`. */
   lastKnown: { readonly state: PeerState; readonly sinceMs: number } | undefined;
@@ -67,7 +67,7 @@ class PeerTable {
     return this.#eventLoopLagMs;
   }
 
-  takeLateMs(): number {
+  takeMaxLagMs(): number {
     const lateMs = this.#eventLoopLagMs;
     this.#eventLoopLagMs = 0;
     return lateMs;
@@ -81,7 +81,7 @@ class PeerTable {
 
   /** Returns the sequence number of a member's last heartbeat, or 0 before the first. */
   lastSequenceNumber(name: string): number {
-    return this.#peers.get(name)?.count ?? 0;
+    return this.#peers.get(name)?.heartbeatSeq ?? 0;
   }
 
   /** Records a heartbeat or a ping reply from a member. */
@@ -91,7 +91,7 @@ class PeerTable {
     peer.heardMs = clocks.nowMs;
     peer.lastResponseAtMs = clocks.elapsedMs;
     peer.missedPings = 0;
-    if (heartbeatSeq !== undefined) peer.count = heartbeatSeq;
+    if (heartbeatSeq !== undefined) peer.heartbeatSeq = heartbeatSeq;
     this.#setState(peer, lateMs > busyLagMs ? 'busy' : 'here', clocks);
   }
 
@@ -173,7 +173,7 @@ class PeerTable {
         const { state, sinceMs } = (peer.state === 'unknown' && peer.lastKnown) || peer;
         return [
           name,
-          [state, Math.round(sinceMs), peer.heardMs === null ? null : Math.round(peer.heardMs), peer.count],
+          [state, Math.round(sinceMs), peer.heardMs === null ? null : Math.round(peer.heardMs), peer.heartbeatSeq],
         ];
       }),
     );
@@ -190,7 +190,7 @@ class PeerTable {
       const lastKnown = { state: state as PeerState, sinceMs };
       this.#peers.set(name, {
         ...unknownPeer(clocks),
-        count: lastHeartbeatSeq,
+        heartbeatSeq: lastHeartbeatSeq,
         heardMs: typeof heardMs === 'number' ? heardMs : null,
         lastKnown,
       });
@@ -208,7 +208,7 @@ const unknownPeer = ({ nowMs, elapsedMs }: ClockReadings): PeerStatus => ({
   sinceMs: nowMs,
   heardMs: null,
   lastResponseAtMs: elapsedMs,
-  count: 0,
+  heartbeatSeq: 0,
   missedPings: 0,
   lastKnown: undefined,
 });

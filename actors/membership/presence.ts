@@ -16,7 +16,7 @@ import { verifyBusMessage } from '../signedMessages.ts';
 import { tryStore } from '../tryStore.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { duplicateDetector, ownMachine, resolveDuplicate } from './duplicateNodes.ts';
-import { FailureDetector, heartbeatIntervalMs, isReachable, type Names, readClocks } from './failureDetector.ts';
+import { FailureDetector, heartbeatIntervalMs, isReachable, type MemberNames, readClocks } from './failureDetector.ts';
 import { peerTable, pingIntervalMs } from './peerTable.ts';
 
 /** Maximum difference between a heartbeat's signed timestamp and the local cluster time. */
@@ -30,14 +30,14 @@ const saveIntervalMs = 60_000;
 const createHeartbeatSender = (world: NodeActorWorld) => {
   const peers = peerTable.of(world);
   const { bus, facts, identity } = world;
-  return (missingMembers: Names = []): void => {
+  return (missingMembers: MemberNames = []): void => {
     const macs = missingMembers.flatMap((name) => facts.get(membersFact)?.byName(name)?.mac ?? []);
     const heartbeat = {
       type: 'presence',
       from: identity.mac,
       count: peers.nextSequenceNumber(clusterNow(world)),
       timestampMs: Math.floor(clusterNow(world)),
-      lateMs: peers.takeLateMs(),
+      lateMs: peers.takeMaxLagMs(),
       missing: macs.slice(0, missingMembersMax),
     } as const;
     bus.say('presence.here', signMessage(heartbeat, identity.cluster, identity.sign));

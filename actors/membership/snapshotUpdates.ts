@@ -31,7 +31,7 @@ export interface SnapshotReceiver {
 
 /**
  * Handles a snapshot pushed by an administrator.
- * @throws the errors of `SnapshotReceiver.adoptSnapshot`
+ * @throws the errors of the receiver that adopts the snapshot
  */
 export const handlePush = (
   { log, present: getCurrentSnapshot, take: adoptSnapshot }: SnapshotReceiver,
@@ -57,7 +57,7 @@ export const handleOffer = (
   { from, payload }: BusRequest<SnapshotSummary>,
 ): VerbReply<'membership.offer'> => {
   const isNewer = mayBeNewer(payload, receiver.present());
-  if (isNewer) void fetchFrom(receiver, from, payload);
+  if (isNewer) void fetchOfferedSnapshot(receiver, from, payload);
   return { wanted: isNewer };
 };
 
@@ -65,7 +65,11 @@ export const handleOffer = (
  * Fetches a snapshot from the nodes that offered it. The first node is tried twice, because a server that is reloading
  * may drop a reply.
  */
-export const fetchFrom = async (receiver: SnapshotReceiver, name: string, { hash }: SnapshotSummary): Promise<void> => {
+export const fetchOfferedSnapshot = async (
+  receiver: SnapshotReceiver,
+  name: string,
+  { hash }: SnapshotSummary,
+): Promise<void> => {
   const { holders: sourcesByHash } = receiver;
   const pendingSources = sourcesByHash.get(hash);
   if (pendingSources !== undefined) return void pendingSources.push(name);

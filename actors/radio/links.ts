@@ -69,7 +69,7 @@ class Links {
     this.#role = role;
   }
 
-  of(mac: Uint8Array | string): LinkHistory {
+  historyFor(mac: Uint8Array | string): LinkHistory {
     const macHex = typeof mac === 'string' ? mac : toHex(mac);
     const history = this.#histories.get(macHex) ?? new LinkHistory(this.#role);
     this.#histories.set(macHex, history);
@@ -104,7 +104,8 @@ export const recordWindows = (
 ): void => {
   const config = world.facts.get(configFact);
   if (config === undefined || config === null) return;
-  for (const [mac, window] of Object.entries(measurements)) links.of(world).of(mac).add(window, config.sampleCount);
+  for (const [mac, window] of Object.entries(measurements))
+    links.of(world).historyFor(mac).add(window, config.sampleCount);
 };
 
 // ── The validator's side of a key agreement: two requests from a device ──
@@ -131,7 +132,12 @@ const buildAgreementInput = (
     validatorMac: world.identity.mac,
     planDigest: config.digest,
   };
-  return { terms, config, linkSecret: device.linkSecret, windows: links.of(world).of(deviceMac).unspent(epoch) };
+  return {
+    terms,
+    config,
+    linkSecret: device.linkSecret,
+    windows: links.of(world).historyFor(deviceMac).unspent(epoch),
+  };
 };
 
 /**
@@ -140,7 +146,7 @@ const buildAgreementInput = (
  */
 export const handleAgree = (world: NodeActorWorld, request: AgreeRequest) => {
   const answer = answerPlaces(buildAgreementInput(world, request), offerFromJson(request));
-  links.of(world).of(request.deviceMac).revealOnce(answer.windows, answer.usable);
+  links.of(world).historyFor(request.deviceMac).revealOnce(answer.windows, answer.usable);
   return agreementToJson(answer);
 };
 
@@ -165,7 +171,7 @@ const recoverAgreedBits = (history: LinkHistory, party: AgreementParty, sketch: 
 export const confirmAgreedBits = (world: NodeActorWorld, request: ConfirmRequest) => {
   const party = buildAgreementInput(world, request);
   const sketch = sketchFromJson(request);
-  const history = links.of(world).of(request.deviceMac);
+  const history = links.of(world).historyFor(request.deviceMac);
   const bits = recoverAgreedBits(history, party, sketch);
   history.spend(sketch.windows);
   history.revealOnce(sketch.windows, sketch.usable);

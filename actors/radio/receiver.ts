@@ -16,10 +16,10 @@ const rateWindowSeconds = 5;
 export interface ReceiverOptions {
   readonly open: (signal: AbortSignal) => Promise<CsiSource>;
   /** Whether the device must be reopened, because the options it was opened with are outdated. */
-  readonly isStale: () => boolean;
+  readonly needsReopen: () => boolean;
   readonly clock: Clock;
   /** Returns the sender's MAC in hex, or undefined if the frame does not belong to one of this node's links. */
-  readonly senderOf: (frame: CsiFrame) => string | undefined;
+  readonly identifySender: (frame: CsiFrame) => string | undefined;
 }
 
 const zeroCounts: Readonly<CaptureCounts> = { bytes: 0, frames: 0, others: 0, damaged: {} };
@@ -35,7 +35,7 @@ export class RadioReceiver {
    * Maximum number of receive chains seen since the device was opened. It is taken from whole windows, because a single
    * frame may be corrupt.
    */
-  chains = 0;
+  receiveChainCount = 0;
 
   constructor(options: ReceiverOptions) {
     this.#options = options;
@@ -92,11 +92,11 @@ export class RadioReceiver {
     const source = await this.#options.open(signal);
     try {
       this.#source = source;
-      this.chains = 0;
+      this.receiveChainCount = 0;
       onOpened();
       let count = 0;
       for await (const frame of source.frames(signal)) {
-        if (signal.aborted || this.#options.isStale()) return;
+        if (signal.aborted || this.#options.needsReopen()) return;
         this.#onFrame(frame);
         if (++count % framesPerYield === 0) await delay(this.#options.clock, 0, signal);
       }
@@ -115,7 +115,7 @@ export class RadioReceiver {
     const lastBucket = this.#framesPerSecond.at(-1);
     if (lastBucket?.second === second) lastBucket.frames++;
     else this.#framesPerSecond = [...this.#framesPerSecond.slice(-rateWindowSeconds), { second, frames: 1 }];
-    const sender = this.#options.senderOf(frame);
+    const sender = this.#options.identifySender(frame);
     if (sender === undefined) return;
     for (const collection of this.#collections) collection.add(sender, frame);
   }

@@ -15,8 +15,8 @@ import { delay } from '../../timing/waiting.ts';
 import { clockFact, configFact, featuresFact, holdoverEpochsFact, membersFact, resyncFact } from '../facts.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
-import { measurementsOf, type OpenRadio, Sampling } from './sampling.ts';
-import { FrameCollection, snrOfFrames } from './window.ts';
+import { measurementsForEstimate, type OpenRadio, Sampling } from './sampling.ts';
+import { FrameCollection, meanSnrDb } from './window.ts';
 
 /** A device that takes longer than this to open is considered hung. Even a remote server replies within a second. */
 const openTimeoutMs = 10_000;
@@ -107,7 +107,7 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
 
   /** Returns the entropy of the weakest link. */
   const lowestEntropy = (macs: readonly string[]): number | null => {
-    const estimates = macs.map((mac) => sampling.entropyOf(mac)).filter((bits) => bits !== null);
+    const estimates = macs.map((mac) => sampling.linkEntropy(mac)).filter((bits) => bits !== null);
     return estimates.length === 0 ? null : Math.min(...estimates);
   };
 
@@ -116,7 +116,7 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
     const { receiver } = sampling;
     const { estimate, reason } = context;
     const state = stateText(value);
-    const peers = Object.entries(measurementsOf(estimate)).map(([mac, { frames, usable, snrDb }]) => ({
+    const peers = Object.entries(measurementsForEstimate(estimate)).map(([mac, { frames, usable, snrDb }]) => ({
       node: memberName(mac),
       frames: frames.length,
       places: usable.reduce((sum, isUsable) => sum + isUsable, 0),
@@ -134,7 +134,7 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
       rateHz: receiver.rateHz,
       dropped: countDamaged(receiver.counts),
       snrDb: estimate?.snrDb ?? null,
-      entropyBits: lowestEntropy(Object.keys(measurementsOf(estimate))),
+      entropyBits: lowestEntropy(Object.keys(measurementsForEstimate(estimate))),
       peers,
     };
   };
@@ -154,13 +154,13 @@ const hardwareHandlers = (world: NodeActorWorld, sampling: Sampling): AnswersOf<
       frames,
       rateHz: (1_000 * frames) / durationMs,
       dropped: countDamaged(receiver.counts) - countsBefore.dropped,
-      snrDb: snrOfFrames(groups.flatMap((group) => group.frames)) ?? null,
+      snrDb: meanSnrDb(groups.flatMap((group) => group.frames)) ?? null,
       entropyBits: lowestEntropy(groups.map(({ sender }) => sender)),
       peers: groups.map(({ sender, frames: peerFrames }) => ({
         node: memberName(sender),
         frames: peerFrames.length,
         places: usableSubcarriers(peerFrames[0]),
-        snrDb: snrOfFrames(peerFrames) ?? null,
+        snrDb: meanSnrDb(peerFrames) ?? null,
       })),
     };
   };
@@ -188,7 +188,7 @@ export const defineSampler = (open: OpenRadio): ActorDefinition<typeof samplerMa
       const onChange = createPlanEventMapper(world);
       return [hears(configFact, onChange), hears(clockFact, onChange), hears(resyncFact, onChange)];
     },
-    states: (state) => [state(featuresFact, ({ context }) => measurementsOf(context.estimate))],
+    states: (state) => [state(featuresFact, ({ context }) => measurementsForEstimate(context.estimate))],
     answers: (world) => hardwareHandlers(world, getSampling(world)),
     operable: ['operator.reopen'],
   });

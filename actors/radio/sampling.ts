@@ -15,7 +15,7 @@ import type { Member } from '../../protocol/membership/types.ts';
 import type { FeatureConfig } from '../../protocol/messages.ts';
 import { pilotTimes } from '../../protocol/time/featureConfig.ts';
 import { delay } from '../../timing/waiting.ts';
-import { clusterNow, configFact, epochAnchorOf, membersFact } from '../facts.ts';
+import { clusterNow, configFact, epochTiming, membersFact } from '../facts.ts';
 import { tryStore } from '../tryStore.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { RadioReceiver } from './receiver.ts';
@@ -41,7 +41,7 @@ const measurementsByEstimate = new WeakMap<Estimate, Measurements>();
 /**
  * Returns the channel measurements of an estimate. They are secret, so they are kept out of the statechart's context.
  */
-export const measurementsOf = (estimate: Estimate | null): Measurements =>
+export const measurementsForEstimate = (estimate: Estimate | null): Measurements =>
   (estimate && measurementsByEstimate.get(estimate)) ?? {};
 
 const headerKey = 'sampler.header';
@@ -81,9 +81,9 @@ export class Sampling {
     this.#openRadio = open;
     this.receiver = new RadioReceiver({
       open: (signal) => this.#openSource(signal),
-      isStale: () => this.#needsReopen(),
+      needsReopen: () => this.#needsReopen(),
       clock: world.clock,
-      senderOf: (frame) => this.#identifySender(frame),
+      identifySender: (frame) => this.#identifySender(frame),
     });
   }
 
@@ -112,22 +112,29 @@ export class Sampling {
     this.#collection = collection;
     const lateMs = this.#now() - endMs;
     const toCapture = (fault: Capture['fault'], reason: string | null): Capture => ({
-      frames: collection.received,
+      frames: collection.receivedCount,
       fault,
       reason,
     });
     // If the timer fired more than a window's length late, the collected frames may belong to another window.
     if (lateMs > endMs - startMs) return toCapture('overrun', `the window was read ${Math.round(lateMs)} ms too late`);
     if (this.#gapCount() > gapsBefore) return toCapture('gap', 'samples are missing within the window');
-    if (collection.complete().length === 0) return toCapture('tooFewFrames', this.#describeShortfall(collection));
+    if (collection.completeGroups().length === 0) return toCapture('tooFewFrames', this.#describeShortfall(collection));
     return toCapture(null, null);
   }
 
   estimate({ epoch, window }: MeasurementWindow): Estimate {
-    const groups = this.#collection?.complete() ?? [];
+    const groups = this.#collection?.completeGroups() ?? [];
     const { receiver } = this;
-    const { measurements, snrDb, fault, reason } = estimateChannel(groups, { epoch, window }, receiver.chains);
-    receiver.chains = Math.max(receiver.chains, ...Object.values(measurements).map(({ receivers }) => receivers));
+    const { measurements, snrDb, fault, reason } = estimateChannel(
+      groups,
+      { epoch, window },
+      receiver.receiveChainCount,
+    );
+    receiver.receiveChainCount = Math.max(
+      receiver.receiveChainCount,
+      ...Object.values(measurements).map(({ receivers }) => receivers),
+    );
     const estimate = {
       epoch,
       window,
@@ -144,7 +151,7 @@ export class Sampling {
   }
 
   /** Returns the min-entropy per window of the link to a node, or null until there are enough windows. */
-  entropyOf(mac: string): number | null {
+  linkEntropy(mac: string): number | null {
     return this.#histories.get(mac)?.entropyBits ?? null;
   }
 
@@ -173,13 +180,13 @@ export class Sampling {
   }
 
   #nextWindowFrom(clusterMs: number): MeasurementWindow {
-    return nextWindow(clusterMs, this.#config(), epochAnchorOf(this.#world));
+    return nextWindow(clusterMs, this.#config(), epochTiming(this.#world));
   }
 
   #describeShortfall(collection: FrameCollection): string {
     const bestCount = Math.max(0, ...collection.largestGroups().map(({ frames }) => frames.length));
     const { sampleCount } = this.#config();
-    return bestCount === 0 && collection.received === 0
+    return bestCount === 0 && collection.receivedCount === 0
       ? `no frames received from any node; ${sampleCount} are needed`
       : `received at most ${bestCount} frames from any one node; ${sampleCount} are needed`;
   }

@@ -54,7 +54,7 @@ export class FrameCollection {
   readonly #framesMax: number;
   readonly #groups = new Map<string, FrameGroup>();
   /** Number of frames received, including those that were discarded. */
-  received = 0;
+  receivedCount = 0;
 
   /** @param framesMax the maximum number of frames retained per group */
   constructor(framesMax: number) {
@@ -62,7 +62,7 @@ export class FrameCollection {
   }
 
   add(sender: string, frame: CsiFrame): void {
-    this.received++;
+    this.receivedCount++;
     const key = `${sender} ${frameShapeOf(frame)}`;
     const group = this.#groups.get(key) ?? { sender, frames: [] };
     if (group.frames.length === this.#framesMax) return;
@@ -83,7 +83,7 @@ export class FrameCollection {
   }
 
   /** Returns the groups that have as many frames as the plan requires. */
-  complete(): readonly FrameGroup[] {
+  completeGroups(): readonly FrameGroup[] {
     return this.largestGroups().filter(({ frames }) => frames.length === this.#framesMax);
   }
 }
@@ -140,7 +140,7 @@ const mean = (values: readonly number[]): number | undefined =>
 const frameSnr = ({ snrDb, rssiDbm, noiseDbm }: CsiFrame): number | undefined =>
   snrDb ?? (rssiDbm === undefined || noiseDbm === undefined ? undefined : rssiDbm - noiseDbm);
 
-export const snrOfFrames = (frames: readonly CsiFrame[]): number | undefined =>
+export const meanSnrDb = (frames: readonly CsiFrame[]): number | undefined =>
   mean(frames.map(frameSnr).filter((snrDb) => snrDb !== undefined));
 
 const chainPowers = (frames: readonly CsiFrame[]): readonly number[] => {
@@ -188,6 +188,6 @@ const measureWindow = (frames: readonly CsiFrame[]): Omit<MeasuredWindow, 'epoch
     transmitters,
     usable: usableToneMask(amplitudes),
     frames: amplitudes.map(({ values }) => values),
-    snrDb: snrOfFrames(frames),
+    snrDb: meanSnrDb(frames),
   };
 };

@@ -24,7 +24,7 @@ import { serviceTimeoutMs } from '../../protocol/service/methods.ts';
 import { type GivenRequest, type Verb, type VerbReply, verbs } from '../../protocol/verbs.ts';
 import type { FactReader } from '../../runtime/core/messaging/facts.ts';
 import type { MemoStore } from '../../runtime/world/memory.ts';
-import { clockFact, keyValidityOf, membersFact } from '../facts.ts';
+import { clockFact, keyValidityPeriod, membersFact } from '../facts.ts';
 import { type KeyMaterial, keyring } from '../identity/keyring.ts';
 import { assertChannelAllowed } from '../identity/keyUse.ts';
 import { parseChannelBits } from '../identity/validatorKeys.ts';
@@ -84,7 +84,7 @@ const toServiceKeys = (node: ServedNode, material: KeyMaterial): ServiceKeys => 
     featureKey: toHex(featureKey),
     sessionKey: toHex(sessionKey),
     channel: material.channel,
-    ...keyValidityOf(node, epoch),
+    ...keyValidityPeriod(node, epoch),
   };
 };
 
@@ -100,7 +100,7 @@ const findCachedKeys = (node: ServedNode, { deviceMac, epoch, pseudonym }: KeyRe
   if (identity.role !== 'device' || (deviceMac ?? mac) !== mac) return undefined;
   const nodeKeyring = keyring.of(node);
   if (pseudonym !== undefined)
-    return nodeKeyring.findIn(epoch === undefined ? nodeKeyring.epochs() : [epoch], pseudonym);
+    return nodeKeyring.findInEpochs(epoch === undefined ? nodeKeyring.epochs() : [epoch], pseudonym);
   if (epoch === undefined) return undefined;
   const leader = facts.get(membersFact)?.byName(facts.get(clockFact)?.head ?? '');
   return nodeKeyring.receivedFor(epoch, mac, leader?.mac) ?? nodeKeyring.receivedFor(epoch, mac);

@@ -4,7 +4,7 @@ import { type Beacon, signatureBytes } from '../../protocol/messages.ts';
 import { epochStart } from '../../protocol/time/epochs.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { hears } from '../../runtime/core/definition/define.ts';
-import { clockFact, clusterNow, epochAnchorOf, leaderFact, ownBeaconFact } from '../facts.ts';
+import { clockFact, clusterNow, epochTiming, leaderFact, ownBeaconFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { createConfig, highestConfig, NotConfiguredError } from './featureConfig.ts';
 
@@ -18,7 +18,7 @@ const signBeacon = (world: NodeActorWorld, params: BeaconParams): Beacon => {
     featureConfig,
     deltaTMs: config.parameters.epochDurationMs,
     clusterHead: identity.mac,
-    epochStartMs: epochStart(params.epoch, epochAnchorOf(world)),
+    epochStartMs: epochStart(params.epoch, epochTiming(world)),
   } as const;
   const bytes = signMessage(fields, identity.cluster, identity.sign);
   return { ...fields, signature: bytes.subarray(-signatureBytes), bytes };
@@ -30,7 +30,7 @@ export const beacon = defineNodeActor({
   input: (world) => {
     const { beaconIntervalMs, configRotationEpochs } = world.config.parameters;
     return {
-      timing: { ...epochAnchorOf(world), beaconIntervalMs, configRotationEpochs },
+      timing: { ...epochTiming(world), beaconIntervalMs, configRotationEpochs },
       lastBeacon: world.facts.get(ownBeaconFact) ?? null,
     };
   },

@@ -47,7 +47,7 @@ import {
   clockFact,
   clusterNow,
   configFact,
-  epochAnchorOf,
+  epochTiming,
   holdoverEpochsFact,
   leaderFact,
   membersFact,
@@ -83,7 +83,7 @@ const epochRecord = memo('epoch.record', ({ store }: Pick<NodeActorWorld, 'store
 
 const epochEffects = (world: NodeActorWorld): EffectsOf<typeof epochMachine> => {
   const { bus, clock, identity, log, random, store } = world;
-  const schedule = epochAnchorOf(world);
+  const schedule = epochTiming(world);
   const corruptionLog = createBurstLog(log, clock, corruptionLogBurstMs);
   let lastLoggedEpoch = -1;
   return {
@@ -175,7 +175,7 @@ export const checkBeacon = (
   { record }: Pick<EpochContext, 'record'>,
 ): Refusal | undefined => {
   const { parameters } = world.config;
-  const schedule = epochAnchorOf(world);
+  const schedule = epochTiming(world);
   const highestTerm = Math.max(record.term, world.facts.get(leaderFact)?.term ?? 0);
   const { term, epoch, timestampMs } = message;
   const termRefusal = checkClaimedTerm(world, member, term, highestTerm);
@@ -295,7 +295,7 @@ const epochReply = (world: NodeActorWorld, snapshot: EpochSnapshot): EpochReply 
   const { epoch, term } = context.record;
   return {
     epoch,
-    epochStartMs: epochStart(epoch, epochAnchorOf(world)),
+    epochStartMs: epochStart(epoch, epochTiming(world)),
     epochDurationMs: world.config.parameters.epochDurationMs,
     synchronized: snapshot.hasTag('synchronized'),
     toleratedEpochs: toleratedEpochs(context),

@@ -12,7 +12,7 @@
  */
 import { keyRetentionEpochs } from '../../protocol/parameters.ts';
 import { epochAt, epochStart } from '../../protocol/time/epochs.ts';
-import { clockFact, clusterNow, epochAnchorOf } from '../facts.ts';
+import { clockFact, clusterNow, epochTiming } from '../facts.ts';
 import { currentSnapshot } from '../membership/currentSnapshot.ts';
 import type { NodeActorWorld } from '../world.ts';
 
@@ -43,7 +43,7 @@ export interface EpochsAhead {
 export const measureEpochsAhead = (world: NodeActorWorld, term: number): EpochsAhead | undefined => {
   const clock = world.facts.get(clockFact);
   if (clock?.synchronized !== true || clock.term !== term) return undefined;
-  const schedule = epochAnchorOf(world);
+  const schedule = epochTiming(world);
   const nowMs = clusterNow(world);
   const epochs = clock.epoch - epochAt(nowMs, schedule);
   if (epochs <= keyRetentionEpochs(world.config.parameters)) return undefined;

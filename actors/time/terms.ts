@@ -65,7 +65,7 @@ interface StoredTerm {
 interface TermState {
   readonly term: number;
   /** The persisted term. It lags behind `term` while the disk is full. */
-  readonly stored: number;
+  readonly storedTerm: number;
   /** The credit at `atMs` (see `roundCredit`). */
   readonly credit: number;
   /** When `credit` was computed. It is monotonic time, so that setting the wall clock back does not stop its growth. */
@@ -78,7 +78,7 @@ const termState = memo('election.terms', ({ store, clock, config }: Omit<TermWor
   const storedTerm = store.get(termKey) as Partial<StoredTerm> | undefined;
   const { term = 0, atMs = config.genesisMs, credit = initialRoundCredit } = storedTerm ?? {};
   const currentCredit = roundCredit(credit, clock.now() - atMs, config.parameters.answerTimeoutMs);
-  return { term, stored: term, credit: currentCredit, atMs: clock.elapsed(), isLimitLifted: false };
+  return { term, storedTerm: term, credit: currentCredit, atMs: clock.elapsed(), isLimitLifted: false };
 });
 
 /** Returns the credit capped at its maximum, which is the same on all nodes. */
@@ -150,7 +150,7 @@ export const claimTerm = (world: TermWorld, term: number): void => {
 export const recordTerm = (world: TermWorld & ReportingWorld, term: number): void => {
   const nextState = advanceToTerm(world, term);
   termState.set(world, nextState);
-  if (nextState.term > nextState.stored) tryStore(world, () => persistTerm(world, nextState));
+  if (nextState.term > nextState.storedTerm) tryStore(world, () => persistTerm(world, nextState));
 };
 
 const advanceToTerm = (world: TermWorld, term: number): TermState => {
@@ -163,5 +163,5 @@ const advanceToTerm = (world: TermWorld, term: number): TermState => {
 const persistTerm = (world: TermWorld, { term, credit, atMs }: TermState): void => {
   const { store, clock } = world;
   store.put(termKey, { term, atMs: Math.floor(clock.now()), credit });
-  termState.set(world, { term, stored: term, credit, atMs, isLimitLifted: false });
+  termState.set(world, { term, storedTerm: term, credit, atMs, isLimitLifted: false });
 };

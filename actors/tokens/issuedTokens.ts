@@ -66,7 +66,7 @@ class IssuedTokens {
   }
 
   /** The sequence number of the latest entry. */
-  get last(): number {
+  get lastSequence(): number {
     return this.#lastSequence;
   }
 
@@ -82,7 +82,7 @@ class IssuedTokens {
   }
 
   /** Returns the valid tokens, oldest entry first. */
-  valid(now: TokenTime): readonly TokenEntry[] {
+  listValid(now: TokenTime): readonly TokenEntry[] {
     return [...this.#entries.values()].filter(({ token }) => isValid(token, now));
   }
 
@@ -142,7 +142,7 @@ export const dropExpiredTokens = (world: TokenWorld): void => {
 export const validTokens = (world: TokenWorld): readonly IssuedToken[] =>
   issuedTokens
     .of(world)
-    .valid(currentTokenTime(world))
+    .listValid(currentTokenTime(world))
     .map(({ token }) => token);
 
 // ── Tokens of all validators ──
@@ -218,8 +218,8 @@ export const listTokens = async (
   const tokenIndex = issuedTokens.of(world);
   // If the cursor is beyond the last entry, it came from an earlier process whose clock was ahead, so start from the
   // beginning.
-  const cursor = afterSequence > tokenIndex.last ? 0 : afterSequence;
-  const newEntries = tokenIndex.valid(currentTokenTime(world)).filter(({ sequence }) => sequence > cursor);
+  const cursor = afterSequence > tokenIndex.lastSequence ? 0 : afterSequence;
+  const newEntries = tokenIndex.listValid(currentTokenTime(world)).filter(({ sequence }) => sequence > cursor);
   const page = newEntries.slice(0, tokensPerReplyMax);
   const { known: knownRevocations } = revocations.of(world);
   const isRevoked = ({ devicePseudonym, issuedAtMs, matId }: IssuedToken): boolean =>
@@ -228,7 +228,7 @@ export const listTokens = async (
     tokens: page.map(({ token }) => ({ ...token, revoked: isRevoked(token) })),
     last: page.at(-1)?.sequence ?? cursor,
     more: newEntries.length > page.length,
-    pseudonyms: deviceMac === undefined ? [] : [...keyring.of(world).pseudonymsOf(deviceMac)],
+    pseudonyms: deviceMac === undefined ? [] : [...keyring.of(world).listPseudonyms(deviceMac)],
     ...(unreachable.length > 0 && { unreachable }),
   };
 };

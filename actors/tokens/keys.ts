@@ -35,7 +35,7 @@ export interface KeyClaim extends KeyLookup {
 }
 
 /** Resolves a member's name or a MAC to a MAC in hex. */
-export const macOfDevice = ({ facts }: NodeActorWorld, device: string): string | undefined => {
+export const resolveDeviceMac = ({ facts }: NodeActorWorld, device: string): string | undefined => {
   const member = facts.get(membersFact)?.byName(device);
   return member === undefined ? readMac(device) : toHex(member.mac);
 };
@@ -45,8 +45,8 @@ export const macOfDevice = ({ facts }: NodeActorWorld, device: string): string |
  * @param device the name of a member, or a MAC in hex
  * @throws KEYS_NOT_FOUND
  */
-export const pseudonymOfDevice = (world: NodeActorWorld, device: string, epoch: number): string => {
-  const mac = macOfDevice(world, device);
+export const requireDevicePseudonym = (world: NodeActorWorld, device: string, epoch: number): string => {
+  const mac = resolveDeviceMac(world, device);
   const nodeKeyring = keyring.of(world);
   const keys =
     mac === undefined ? undefined : (nodeKeyring.derivedFor(epoch, mac) ?? nodeKeyring.receivedFor(epoch, mac));

@@ -25,7 +25,7 @@ import { assertEpochTolerated, clockFact, membersFact } from '../facts.ts';
 import { defineNodeActor, type NodeActorWorld } from '../world.ts';
 import { updateGroupKeys } from './groupKeys.ts';
 import { dropExpiredTokens, recordIssued } from './issuedTokens.ts';
-import { checkProof, pseudonymOfDevice } from './keys.ts';
+import { checkProof, requireDevicePseudonym } from './keys.ts';
 import { revocationEffects } from './revoke.ts';
 import type { SignerResult } from './signer.ts';
 import { runSignerTask, settleSignerTask } from './signerTasks.ts';
@@ -225,7 +225,7 @@ export const mat = defineNodeActor({
         }),
       'mat.grant': (_, request) => {
         const { device = '', epoch } = request.payload;
-        const devicePseudonym = request.payload.devicePseudonym ?? pseudonymOfDevice(world, device, epoch);
+        const devicePseudonym = request.payload.devicePseudonym ?? requireDevicePseudonym(world, device, epoch);
         audit(world.log, request, { devicePseudonym, epoch });
         return issueToken(world, request, { devicePseudonym, epoch });
       },

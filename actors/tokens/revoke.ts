@@ -27,7 +27,7 @@ import { keyring } from '../identity/keyring.ts';
 import { perIncarnation } from '../perIncarnation.ts';
 import type { NodeActorWorld } from '../world.ts';
 import { deviceName, hasRecentIndex, otherValidators, pollValidators, validTokens } from './issuedTokens.ts';
-import { macOfDevice, peerTimeoutMs } from './keys.ts';
+import { peerTimeoutMs, resolveDeviceMac } from './keys.ts';
 import { PendingRequests } from './pendingRequests.ts';
 import { revocations } from './revocations.ts';
 
@@ -129,10 +129,10 @@ const findOwnerTokens = async (
   { device, devicePseudonym }: VerbRequest<'mat.revoke'>,
 ): Promise<RevocationRequest> => {
   const cutoffMs = clusterNow(world);
-  const mac = device && macOfDevice(world, device);
+  const mac = device && resolveDeviceMac(world, device);
   const name = device && deviceName(world, device);
   const poll = await pollValidators(world, mac);
-  const pseudonyms = new Set([...poll.pseudonyms, ...(mac === undefined ? [] : keyring.of(world).pseudonymsOf(mac))]);
+  const pseudonyms = new Set([...poll.pseudonyms, ...(mac === undefined ? [] : keyring.of(world).listPseudonyms(mac))]);
   if (devicePseudonym !== undefined) pseudonyms.add(devicePseudonym);
   const tokens = validTokens(world);
   for (const token of tokens) if (name !== undefined && token.device === name) pseudonyms.add(token.devicePseudonym);

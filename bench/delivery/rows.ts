@@ -36,7 +36,7 @@ export const rows = async ({ rounds, say }: Scale): Promise<Part> => {
         const number = 1 + Math.floor((i * count) / queries);
         const id = ((number * 2_654_435_761) % 2 ** 32).toString(16).padStart(32, '0');
         const start = clock.elapsed();
-        const delivery = records.delivery(id);
+        const delivery = records.findDelivery(id);
         times.push(clock.elapsed() - start);
         if (delivery?.number !== number) throw new Error(`delivery ${id} was not found`);
       }

@@ -1,7 +1,7 @@
 /** Checks that docs/limits.md matches the limits in the code. */
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { requestsMax } from '../../actors/delivery/signers.ts';
+import { requestsPerWindowMax } from '../../actors/delivery/signers.ts';
 import { outboxMessagesMax } from '../../bus/core.ts';
 import { askTimeoutMaxMs } from '../../bus/requester.ts';
 import { requestsInFlightMax } from '../../bus/responder.ts';
@@ -47,7 +47,7 @@ it.each([
   ["Value in a node's store", kib(valueBytesMax)],
   ['Shared secret size', kib(secretBytesMax)],
   ['Shares per secret', plain(sharesMax)],
-  ['Requests per minute from one delivery client', plain(requestsMax)],
+  ['Requests per minute from one delivery client', plain(requestsPerWindowMax)],
   ['Ledger block size', kib(payloadBytesMax)],
   ['Request body for the local HTTP API', kib(serviceBodyBytesMax)],
   ['Duration of `hardware --listen`', seconds(captureMsMax)],

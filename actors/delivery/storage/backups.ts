@@ -14,7 +14,7 @@ import { recordEvent } from '../auditLog.ts';
 import { preserveResealedShares } from '../deposits.ts';
 import { readKeyFiles } from '../keys.ts';
 import { type ServerContext, transitionDelivery } from '../serverContext.ts';
-import { addLaterTables, DeliveryRecords } from './records.ts';
+import { createMissingTables, DeliveryRecords } from './records.ts';
 import { deliverySchema, deliveryTablesName } from './schema.ts';
 
 const dayMs = 86_400_000;
@@ -96,8 +96,8 @@ export const restoreDeliveries = async (
   const { backups, log } = world;
   const names = [...listBackupNames(world)].reverse();
   if (backup === undefined || backups === undefined) return { backups: names };
-  if (backup === noBackup && keys.isLost) {
-    await keys.acceptLoss();
+  if (backup === noBackup && keys.hasDataLoss) {
+    await keys.acceptDataLoss();
     log.warn('delivery_begun_anew');
     return { backups: names, restored: noBackup };
   }
@@ -107,7 +107,7 @@ export const restoreDeliveries = async (
   }
   const stagedTables = await backups.open(backup, deliverySchema);
   try {
-    await addLaterTables(stagedTables);
+    await createMissingTables(stagedTables);
     await reencryptShares(server, stagedTables, await createBackupDecryptor(server, backups, backup, stagedTables));
     const lostResharings = resharingsMissingFrom(tables, stagedTables);
     await stagedTables.write(() => {
@@ -115,7 +115,7 @@ export const restoreDeliveries = async (
       preserveResealedShares(server, stagedTables);
       recordEvent({ now: server.now, tables: stagedTables }, { did: 'restored', who: operator, more: backup });
     });
-    const safetyBackup = keys.isLost ? undefined : await saveBackup(world, tables, beforeRestoreSuffix);
+    const safetyBackup = keys.hasDataLoss ? undefined : await saveBackup(world, tables, beforeRestoreSuffix);
     await tables.restore(() => stagedTables.copy());
     log.warn('delivery_restored', { name: backup, saved: safetyBackup });
     const nameFields = new DeliveryRecords(tables).displayNames(lostResharings.map((resharing) => resharing.backup_id));
@@ -207,7 +207,7 @@ const preserveKeys = (server: ServerContext, stagedTables: Tables): void => {
   const { tables } = server;
   const records = new DeliveryRecords(stagedTables);
   for (const [name, publicKey] of tables.rows('SELECT client_id, public_key FROM client')) {
-    const restoredClient = records.client(String(name));
+    const restoredClient = records.findClient(String(name));
     if (restoredClient === undefined || equalBytes(restoredClient.publicKey, publicKey as Uint8Array)) continue;
     const reason = 'the client has another key now';
     for (const delivery of records.list({ clientId: restoredClient.clientId, status: 'DELIVERED' }))

@@ -9,7 +9,7 @@ import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { findApprovingAdmin } from '../../../protocol/delivery/signed.ts';
 import type { CommandChecks, Commands } from '../../../storage/replicatedTables/commands.ts';
 import type { SqlValue, Tables } from '../../../storage/store.ts';
-import { laterTables } from './schema.ts';
+import { additionalTables } from './schema.ts';
 
 /**
  * Each command has a signature with one letter per value: `t` for text, `i` for an integer, `b` for bytes and `*` for
@@ -117,7 +117,7 @@ const commands = {
 export type CommandName = keyof typeof commands;
 
 const createTableCommands: Commands['commands'] = Object.fromEntries(
-  laterTables.map((sql) => [`table.${/EXISTS (\w+)/.exec(sql)?.[1]}`, ['', sql]]),
+  additionalTables.map((sql) => [`table.${/EXISTS (\w+)/.exec(sql)?.[1]}`, ['', sql]]),
 );
 
 /**

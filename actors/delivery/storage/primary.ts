@@ -35,20 +35,20 @@ export interface DeliveryPrimary {
    * Returns the server context.
    * @throws DeliveryError if another validator is the primary, named in `details.keeper`
    */
-  context(): Promise<ServerContext>;
+  requireContext(): Promise<ServerContext>;
   /** Discards the server context after a restore, so that everything is read again. */
-  reopen(): void;
+  resetContext(): void;
   /**
    * Keeps this validator in sync with the log. It is called every minute, even while another validator is the primary.
    */
-  follow(): Promise<void>;
+  syncWithLog(): Promise<void>;
   /** Catches up with the log, and returns this validator's position in it. */
-  position(request: VerbRequest<'delivery.follow'>): Promise<string | undefined>;
+  handleFollowRequest(request: VerbRequest<'delivery.follow'>): Promise<string | undefined>;
   /**
    * Checks that all validators support deposits of sealed secrets.
    * @throws DeliveryError
    */
-  assertUpdated(): void;
+  assertValidatorsUpgraded(): void;
   /**
    * Deletes old data from the log and from the other validators' backups. Returns the validators that were unreachable.
    */
@@ -127,19 +127,19 @@ class FixedPrimary implements DeliveryPrimary {
     this.#context = new Lazy(async () => openServerContext(world, tables()));
   }
 
-  async context(): Promise<ServerContext> {
+  async requireContext(): Promise<ServerContext> {
     const primary = lowestRankedValidator(this.#world);
     if (primary !== this.#world.identity.name) throw notPrimaryError(primary);
     return this.#context.get();
   }
 
-  reopen(): void {
+  resetContext(): void {
     this.#context.reset();
   }
 
-  async follow(): Promise<void> {}
-  async position(): Promise<undefined> {}
-  assertUpdated(): void {}
+  async syncWithLog(): Promise<void> {}
+  async handleFollowRequest(): Promise<undefined> {}
+  assertValidatorsUpgraded(): void {}
   async purgeHistory(): Promise<readonly string[]> {
     return [];
   }
@@ -230,7 +230,7 @@ class LeasedPrimary implements DeliveryPrimary {
     await assertCaughtUp();
     await runExclusive(async () => {
       // This validator may have lost the lease in the meantime, or may still be taking over.
-      await this.context();
+      await this.requireContext();
       await assertCaughtUp();
       await tables.restartLog(() => changeLog.remove());
       this.#erasure.recordErasure(this.#world.clock.elapsed(), tables.bytes);
@@ -242,7 +242,7 @@ class LeasedPrimary implements DeliveryPrimary {
 
   // ── Choosing the primary ──
 
-  async context(): Promise<ServerContext> {
+  async requireContext(): Promise<ServerContext> {
     this.#assertNotLeaving();
     await this.#replicatedTables.get();
     const { clock, identity } = this.#world;
@@ -281,7 +281,7 @@ class LeasedPrimary implements DeliveryPrimary {
       holder: identity.name,
       onHeld: (fence) => log.info('delivery_lease_held', { fence }),
       onLost: () => {
-        this.reopen();
+        this.resetContext();
         log.warn('delivery_lease_lost');
       },
     });
@@ -320,7 +320,7 @@ class LeasedPrimary implements DeliveryPrimary {
     return this.#shareDiskKey(await openServerContext(this.#world, tables));
   }
 
-  reopen(): void {
+  resetContext(): void {
     if (this.#role.kind === 'primary') this.#role = { kind: 'candidate', lease: this.#role.lease };
   }
 
@@ -342,14 +342,14 @@ class LeasedPrimary implements DeliveryPrimary {
 
   // ── Replication ──
 
-  async follow(): Promise<void> {
+  async syncWithLog(): Promise<void> {
     const { tables } = await this.#replicatedTables.get();
     if (this.#role.kind !== 'primary') await tables.catchUp();
     else await Promise.all([this.#role.server.then((server) => this.#shareDiskKey(server)), tables.tidy()]);
   }
 
-  assertUpdated(): void {
-    this.#replicas.assertUpdated();
+  assertValidatorsUpgraded(): void {
+    this.#replicas.assertValidatorsUpgraded();
   }
 
   async purgeHistory(): Promise<readonly string[]> {
@@ -359,7 +359,7 @@ class LeasedPrimary implements DeliveryPrimary {
     return this.#replicas.deleteBackups();
   }
 
-  async position({
+  async handleFollowRequest({
     copy: uploadsSnapshot = false,
     forget: deletesBackups = false,
     to: targetPosition,

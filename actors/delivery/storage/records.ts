@@ -3,16 +3,16 @@ import type { DeliveryContext, DeliveryStatus } from '../../../machines/delivery
 import type { DeliveryCounts, DeliveryRecord, DeliveryStep } from '../../../protocol/delivery/verbs.ts';
 import type { Row, Tables } from '../../../storage/store.ts';
 import { runCommand } from './commands.ts';
-import { laterTables } from './schema.ts';
+import { additionalTables } from './schema.ts';
 
 /**
  * Creates the tables that were added after the first schema.
  * @param generation the administrator generation to which keys approved before `signed_key` existed are attributed
  */
-export const addLaterTables = async (tables: Tables, generation = 0): Promise<void> => {
+export const createMissingTables = async (tables: Tables, generation = 0): Promise<void> => {
   if (tables.row("SELECT 1 FROM sqlite_schema WHERE name = 'event'") !== undefined) return;
   await tables.write(() => {
-    for (const sql of laterTables) tables.change(sql);
+    for (const sql of additionalTables) tables.change(sql);
     runCommand(tables, 'meta.generation', generation);
   });
 };
@@ -35,8 +35,8 @@ export interface Delivery {
    * A share stored by release 0.2 or 0.3, or the parts of a reshared one, encrypted with the disk key. Null once
    * confirmed.
    */
-  readonly keptShare: Uint8Array | null;
-  /** The share sealed for its client. It is null once confirmed, and before it is sent if `keptShare` is set. */
+  readonly shareUnderDiskKey: Uint8Array | null;
+  /** The share sealed for its client. It is null once confirmed, and before it is sent if `shareUnderDiskKey` is set. */
   readonly encryptedShare: Uint8Array | null;
   readonly sealedAt: number | null;
   /**
@@ -51,7 +51,8 @@ const columns =
 
 const parseDeliveryRow = (row: Row): Delivery => {
   const [number, deliveryId, clientId, backupId, share, status, createdAt, ...remainingCells] = row;
-  const [deliveredAt, confirmedAt, retryCount, lastError, keptShare, encryptedShare, sealedAt, proof] = remainingCells;
+  const [deliveredAt, confirmedAt, retryCount, lastError, shareUnderDiskKey, encryptedShare, sealedAt, proof] =
+    remainingCells;
   return {
     number,
     deliveryId,
@@ -64,7 +65,7 @@ const parseDeliveryRow = (row: Row): Delivery => {
     confirmedAt,
     retryCount,
     lastError,
-    keptShare,
+    shareUnderDiskKey,
     encryptedShare,
     sealedAt,
     proof,
@@ -95,7 +96,7 @@ export interface KeyApproval {
   readonly clientId: string;
   readonly publicKey: Uint8Array;
   /** The previous key, or an empty array for a new client. */
-  readonly replaced: Uint8Array;
+  readonly previousKey: Uint8Array;
   readonly challenge: Uint8Array;
   readonly signature: Uint8Array;
   /** The administrator's authorisation as JSON, if it is known. */
@@ -106,7 +107,7 @@ export interface KeyApproval {
 }
 
 type NewDelivery = Pick<Delivery, 'deliveryId' | 'clientId' | 'backupId' | 'share'> & {
-  readonly keptShare: Uint8Array;
+  readonly shareUnderDiskKey: Uint8Array;
 };
 
 type NewSealedDelivery = Pick<Delivery, 'deliveryId' | 'clientId' | 'backupId' | 'share'> & {
@@ -155,7 +156,7 @@ export class DeliveryRecords {
     this.#tables = tables;
   }
 
-  client(clientId: string): RegisteredClient | undefined {
+  findClient(clientId: string): RegisteredClient | undefined {
     const row = this.#tables.row('SELECT public_key, registered_at FROM client WHERE client_id = ?', clientId);
     if (row === undefined || isRemoved(row)) return undefined;
     return { clientId, publicKey: row[0] as Uint8Array, isApproved: Number(row[1]) >= 0 };
@@ -177,7 +178,7 @@ export class DeliveryRecords {
   }
 
   putSignedKey(key: KeyApproval): void {
-    const { admin, adminProof, challenge, clientId, generation, publicKey, replaced, signature } = key;
+    const { admin, adminProof, challenge, clientId, generation, publicKey, previousKey: replaced, signature } = key;
     const signatureCells = [challenge, signature, adminProof, admin, generation];
     runCommand(this.#tables, 'client.sign', clientId, publicKey, replaced, ...signatureCells);
   }
@@ -235,7 +236,7 @@ export class DeliveryRecords {
   }
 
   /** Checks whether the administrator's signature for this key is stored. Releases up to 0.3 did not store it. */
-  isSignedKey({ clientId, publicKey }: Pick<RegisteredClient, 'clientId' | 'publicKey'>): boolean {
+  hasKeySignature({ clientId, publicKey }: Pick<RegisteredClient, 'clientId' | 'publicKey'>): boolean {
     const sql = 'SELECT 1 FROM signed_key WHERE client_id = ? AND public_key = ?';
     return this.#tables.row(sql, clientId, publicKey) !== undefined;
   }
@@ -248,8 +249,8 @@ export class DeliveryRecords {
     runCommand(this.#tables, 'backup.add', backupId, threshold, total, now);
   }
 
-  add({ deliveryId, clientId, backupId, share, keptShare }: NewDelivery, now: number, dueAt: number): void {
-    runCommand(this.#tables, 'delivery.add', deliveryId, clientId, backupId, share, now, dueAt, keptShare);
+  add({ deliveryId, clientId, backupId, share, shareUnderDiskKey }: NewDelivery, now: number, dueAt: number): void {
+    runCommand(this.#tables, 'delivery.add', deliveryId, clientId, backupId, share, now, dueAt, shareUnderDiskKey);
     runCommand(this.#tables, 'delivery.begin', now, deliveryId);
   }
 
@@ -275,16 +276,16 @@ export class DeliveryRecords {
   }
 
   /** Replaces a share with the same share sealed for another key. */
-  setSealed({ number }: Delivery, encryptedShare: Uint8Array, sealedAt: number): void {
+  replaceSealedShare({ number }: Delivery, encryptedShare: Uint8Array, sealedAt: number): void {
     runCommand(this.#tables, 'delivery.reseal', encryptedShare, sealedAt, number);
   }
 
-  delivery(deliveryId: string): Delivery | undefined {
+  findDelivery(deliveryId: string): Delivery | undefined {
     const row = this.#tables.row(`SELECT ${columns} FROM delivery WHERE delivery_id = ?`, deliveryId);
     return row && parseDeliveryRow(row);
   }
 
-  deliveryTo(clientId: string, backupId: string): Delivery | undefined {
+  findDeliveryForClient(clientId: string, backupId: string): Delivery | undefined {
     const condition = 'backup_id = ? AND client_id = ?';
     const row = this.#tables.row(`SELECT ${columns} FROM delivery WHERE ${condition}`, backupId, clientId);
     return row && parseDeliveryRow(row);
@@ -315,7 +316,7 @@ export class DeliveryRecords {
   }
 
   /** Moves a delivery to its next state. A confirmed share is deleted, so that only its holder has it. */
-  move({ number }: Delivery, { status, context, dueAt, sent }: DeliveryChange, now: number): void {
+  applyTransition({ number }: Delivery, { status, context, dueAt, sent }: DeliveryChange, now: number): void {
     const { retryCount, lastError } = context;
     const step = [status, retryCount, lastError, dueAt] as const;
     if (status === 'CONFIRMED') runCommand(this.#tables, 'delivery.confirm', ...step, now, null, null, number);
@@ -338,7 +339,7 @@ export class DeliveryRecords {
   }
 
   /** Returns the next batch of the shares that are encrypted with the disk key. Batching keeps the node responsive. */
-  storedShares(afterNumber = 0): readonly StoredShare[] {
+  listStoredShares(afterNumber = 0): readonly StoredShare[] {
     const sql = `SELECT number, delivery_id, kept_share FROM delivery
       WHERE number > ? AND kept_share IS NOT NULL ORDER BY number LIMIT 200`;
     return this.#tables
@@ -351,15 +352,15 @@ export class DeliveryRecords {
     let lastNumber: number | undefined = 0;
     while (lastNumber !== undefined)
       lastNumber = await this.#tables.write((): number | undefined => {
-        const shares = this.storedShares(lastNumber);
+        const shares = this.listStoredShares(lastNumber);
         for (const share of shares) rewrite(share);
         return shares.at(-1)?.number;
       });
   }
 
   /** Replaces a stored share with its re-encrypted form. */
-  updateStoredShare(number: number, keptShare: Uint8Array): void {
-    runCommand(this.#tables, 'delivery.keepShare', keptShare, number);
+  updateStoredShare(number: number, shareUnderDiskKey: Uint8Array): void {
+    runCommand(this.#tables, 'delivery.keepShare', shareUnderDiskKey, number);
   }
 
   history({ number }: Delivery): readonly DeliveryStep[] {

@@ -56,7 +56,7 @@ const countUnreadableShares = async ({ keys, records, world }: ServerContext): P
   let count = 0;
   let lastNumber: number | undefined = 0;
   while (lastNumber !== undefined) {
-    const shares = records.storedShares(lastNumber);
+    const shares = records.listStoredShares(lastNumber);
     for (const { deliveryId, ciphertext } of shares) {
       try {
         keys.decrypt(ciphertext, deliveryId);

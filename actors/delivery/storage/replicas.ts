@@ -127,7 +127,7 @@ export class Replicas {
   }
 
   /** @throws DeliveryError if a validator runs release 0.3 or earlier, which could not deliver pre-sealed shares */
-  assertUpdated(): void {
+  assertValidatorsUpgraded(): void {
     const outdatedValidators = this.#peerNames().filter((name) => this.#supportsCommands.get(name) === false);
     if (outdatedValidators.length === 0) return;
     const reason = `${outdatedValidators.join(', ')} ${outdatedValidators.length === 1 ? 'is' : 'are'} running an earlier version: update all validators first`;

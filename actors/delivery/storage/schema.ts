@@ -12,7 +12,7 @@
  * while the disk key is being rotated.
  *
  * A negative `client.registered_at` marks a key that no administrator has signed. An empty `public_key` marks a removed
- * client. A delivery with a row in `sealing` has no `kept_share`. The tables in `laterTables` are created if they are
+ * client. A delivery with a row in `sealing` has no `kept_share`. The tables in `additionalTables` are created if they are
  * missing, and releases 0.2 and 0.3 ignore those that they do not know.
  *
  * Backup names may end in `-before-restore` or `-lost-elsewhere`. A file `former-<time>.key` next to them is a previous
@@ -69,7 +69,7 @@ export const deliverySchema: readonly string[] = [
  * Tables added in 0.3 and 0.4. They do not increase the schema version, because 0.2 validators would reject it, and
  * old and new validators may replicate the same database.
  */
-export const laterTables: readonly string[] = [
+export const additionalTables: readonly string[] = [
   // The commitments against which new shares are verified, and the encrypted secret (protocol/delivery/reshare.ts).
   'CREATE TABLE IF NOT EXISTS dealing (backup_id TEXT PRIMARY KEY, points BLOB NOT NULL, sealed BLOB NOT NULL)',
   // Resharings in progress. `next_id` is the backup ID of the new shares.

@@ -35,17 +35,17 @@ const sealStoredShares = async (server: ServerContext): Promise<number> => {
   const random = (length: number): Uint8Array => world.random.bytes(length);
   let sealedCount = 0;
   await records.rewriteStoredShares(({ deliveryId, ciphertext }) => {
-    const delivery = records.delivery(deliveryId);
+    const delivery = records.findDelivery(deliveryId);
     const plaintext = keys.decrypt(ciphertext, deliveryId);
     // Skip a reshared share, because the old holders have already sealed its parts for the new holder.
     if (delivery === undefined || isSubShareBundle(plaintext)) return;
-    const client = records.client(delivery.clientId);
+    const client = records.findClient(delivery.clientId);
     // A removed client has no key to seal for, so its share is erased.
-    if (client === undefined) records.setSealed(delivery, new Uint8Array(), now());
+    if (client === undefined) records.replaceSealedShare(delivery, new Uint8Array(), now());
     else {
       const options = { systemKey: world.config.systemKey, now: now(), random };
       const sealedShare = sealForHolder(readShare(plaintext), client, deliveryId, options);
-      records.setSealed(delivery, sealedShare.encryptedShare, sealedShare.sealedAt);
+      records.replaceSealedShare(delivery, sealedShare.encryptedShare, sealedShare.sealedAt);
       putSealMetadata(server, sealedShare);
     }
     sealedCount += 1;

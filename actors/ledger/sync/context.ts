@@ -10,10 +10,10 @@ import { parseSyncConfig, type SyncConfig, type SyncConfigInput } from '../../..
 import type { Log, Metrics, Random } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
 import type { Clock } from '../../../timing/clock.ts';
-import { chainTipOf } from '../blockFormat.ts';
+import { parseTrustedBlock } from '../blockFormat.ts';
 import { BlockStore } from '../blockStore.ts';
 import type { BlockFormat, ConsensusLink, Database, PeerLink, StateMachine } from '../chain.ts';
-import { blockBytesOf } from '../errors.ts';
+import { toBlockBytes } from '../errors.ts';
 import { KnownSets } from '../validatorSets.ts';
 import { votesKey } from '../voter.ts';
 import { Downloads } from './bandwidth.ts';
@@ -104,7 +104,17 @@ const guardCallback = <A extends readonly unknown[]>(log: Log, callback: string,
 
 /** @throws SyncConfigError, WireError for an invalid validator set */
 export const createContext = (options: ChainOptions, world: ChainWorld): SyncContext => {
-  const { chain, link, state, format, after: trustedBlock, validators = [], database, compression, consensus } = options;
+  const {
+    chain,
+    link,
+    state,
+    format,
+    after: trustedBlock,
+    validators = [],
+    database,
+    compression,
+    consensus,
+  } = options;
   const { onProgress, onApplied, systemKey } = options;
   const { clock, random, store, log, metrics } = world;
   const config = parseSyncConfig(options.config);
@@ -112,7 +122,7 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
   const trust = systemKey === undefined ? undefined : { chain, systemKey };
   const sets = new KnownSets(store, format === undefined ? validators : undefined, 'ledger', trust);
   if (format !== undefined && trustedBlock !== undefined && blocks.height === 0) {
-    blocks.restart(chainTipOf(format, blockBytesOf('after', trustedBlock)));
+    blocks.restart(parseTrustedBlock(format, toBlockBytes('after', trustedBlock)));
   }
   const supplier = new Supplier({
     snapshotInterval: config.snapshotInterval,
@@ -153,7 +163,10 @@ export const createContext = (options: ChainOptions, world: ChainWorld): SyncCon
   };
 };
 
-export const isStateAtLastBlock = ({ blocks: { last: lastHeader }, state }: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
+export const isStateAtLastBlock = ({
+  blocks: { last: lastHeader },
+  state,
+}: Pick<SyncContext, 'blocks' | 'state'>): boolean =>
   lastHeader === undefined || state === undefined || equalBytes(lastHeader.stateRoot, state.root);
 
 /** Lists the entries, including corrupt ones, that exist only if the ledger has had a chain tip. */

@@ -2,13 +2,13 @@
 import { errorText } from '../../../protocol/errors.ts';
 import { WireError } from '../../../protocol/tlv.ts';
 import type { BlockRange, PeerId } from '../chain.ts';
-import { NoPeerError, PeerFaultError, type PeersFault, TooFewPeersError, UselessReplyError } from '../errors.ts';
+import { NoPeerError, type PeerErrorSummary, PeerFaultError, TooFewPeersError, UselessReplyError } from '../errors.ts';
 import type { SyncContext } from './context.ts';
 
 const listedPeersMax = 3;
 
 /** Summarises the most recent error of every peer. */
-export const summarizePeerErrors = ({ peers, chain }: Pick<SyncContext, 'peers' | 'chain'>): PeersFault => {
+export const summarizePeerErrors = ({ peers, chain }: Pick<SyncContext, 'peers' | 'chain'>): PeerErrorSummary => {
   const { all: peerNames } = peers;
   if (peerNames.length === 0) return { text: 'no known peers', cause: undefined };
   const peersByError = new Map<string, PeerId[]>();

@@ -4,9 +4,9 @@ import { type BlockHeader, noStateRoot } from '../../../protocol/ledger/block.ts
 import { replyBytesMax } from '../../../protocol/ledger/verbs.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { delay } from '../../../timing/waiting.ts';
-import { readConsecutive } from '../blockFormat.ts';
+import { parseConsecutiveBlocks } from '../blockFormat.ts';
 import { blockNotFinalError, type CustomFormatSync } from '../customFormat.ts';
-import { blockBytesOf, PeerFaultError, SyncArgumentError } from '../errors.ts';
+import { PeerFaultError, SyncArgumentError, toBlockBytes } from '../errors.ts';
 import type { SyncContext } from './context.ts';
 
 /** Any source of blocks, such as a database cursor. */
@@ -47,7 +47,7 @@ async function* splitIntoBatches(
   let batch: Uint8Array[] = [];
   let bytes = 0;
   for await (const item of source) {
-    const block = blockBytesOf('blocks', item);
+    const block = toBlockBytes('blocks', item);
     if (batch.length >= blocksMax || (batch.length > 0 && bytes + block.length > replyBytesMax)) {
       yield batch;
       // Yield to the event loop, so that peers and timers are served.
@@ -71,7 +71,7 @@ const importBatch = (
   bufferedBatches: Batch[],
   blocks: readonly Uint8Array[],
 ): void => {
-  const headers = readConsecutive(customFormat.format, blocks);
+  const headers = parseConsecutiveBlocks(customFormat.format, blocks);
   const firstHeight = headers[0]?.height ?? 0;
   const lastHeight = headers.at(-1)?.height ?? 0;
   if (lastHeight <= blockStore.height && blockStore.last !== undefined) return;

@@ -19,7 +19,7 @@ import type { World } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
 import { DeadlineError } from '../../../timing/waiting.ts';
 import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
-import { blockBytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from '../errors.ts';
+import { LocalFaultError, MissingBlockError, SyncArgumentError, toBlockBytes } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnounced } from './apply.ts';
 import {
@@ -225,7 +225,7 @@ export class SyncManager {
     const { customFormat } = this.#run;
     const { from, proof = new Uint8Array() } = announcement;
     try {
-      const block = blockBytesOf('block', announcement.block);
+      const block = toBlockBytes('block', announcement.block);
       return customFormat?.announce(from, block) ?? applyAnnounced(this.context, { block, proof }) !== 'ahead';
     } catch (error) {
       // After a local fault, start a sync, which fails for the same reason and reports it.

@@ -80,14 +80,14 @@ test('the disk key is rotated when a validator leaves, and older backups can sti
   const [before] = records.list({ backupId: id }, 1);
   await keys.shareDiskKey([own!]);
   const [after] = records.list({ backupId: id }, 1);
-  expect(after!.keptShare).not.toEqual(before!.keptShare);
-  expect(() => keys.decrypt(after!.keptShare!, after!.deliveryId)).not.toThrow();
+  expect(after!.shareUnderDiskKey).not.toEqual(before!.shareUnderDiskKey);
+  expect(() => keys.decrypt(after!.shareUnderDiskKey!, after!.deliveryId)).not.toThrow();
   // The previous key is retained, encrypted with the new one, until nothing uses it any more.
   expect(tables.row("SELECT 1 FROM meta WHERE name = 'former_disk_key'")).toBeDefined();
   expect(await secretOf(id)).toBe('secret');
   await keys.finishDiskKeyRotation();
   expect(tables.row("SELECT 1 FROM meta WHERE name = 'former_disk_key'")).toBeUndefined();
-  expect(() => keys.decrypt(before!.keptShare!, before!.deliveryId)).toThrow();
+  expect(() => keys.decrypt(before!.shareUnderDiskKey!, before!.deliveryId)).toThrow();
   expect(await secretOf(id)).toBe('secret');
   await restoreDeliveries(await desk(), { backup });
   expect(await secretOf(id)).toBe('secret');
@@ -132,13 +132,13 @@ test('a validator with a new kex.key decrypts its data with the old one and re-e
   const before = validatorIn(temporaryDirectory());
   for (const name of ['alice', 'bob']) await before.keep(name);
   const id = await before.shareAsBefore('secret');
-  const { keptShare } = (await before.desk()).records.list({ backupId: id }, 1)[0]!;
+  const { shareUnderDiskKey } = (await before.desk()).records.list({ backupId: id }, 1)[0]!;
   before.tables.close();
   const after = validatorIn(before.dir, undefined, before.store);
   await expect(after.desk()).rejects.toMatchObject({ code: 'KEY_MISMATCH' });
   await after.world.backups!.write('former-20260101T000000Z.key', pieces(toHex(before.kexSecret)));
   expect(await after.secretOf(id)).toBe('secret');
-  expect((await after.desk()).records.list({ backupId: id }, 1)[0]!.keptShare).not.toEqual(keptShare);
+  expect((await after.desk()).records.list({ backupId: id }, 1)[0]!.shareUnderDiskKey).not.toEqual(shareUnderDiskKey);
   await after.daily();
   expect(after.world.backups!.names().filter((name) => name.endsWith('.key'))).toEqual([]);
   expect(await after.secretOf(id)).toBe('secret');

@@ -228,7 +228,7 @@ test("correcting the server's clock rejects no valid request and accepts no repl
     const check = (timestamp: number, nonce = String(timestamp)) => {
       const fields = { client_id: 'alice', nonce, timestamp };
       const signature = toBase64(curve.sign(secret, requestBytes('sim', 'request', fields, [])));
-      return () => signers.check('request', { ...fields, signature }, []);
+      return () => signers.authenticate('request', { ...fields, signature }, []);
     };
     elapsed += 10_000;
     now = 1_700_000_010_000;

@@ -44,7 +44,10 @@ test('only the right proof confirms a share, which is then deleted from the vali
   const damaged = { ...received, share: { ...received.share, bytes: utf8('damaged') } };
   expect(await verdictOf(() => alice.confirm(damaged))).toBe('PROOF_INVALID');
   await alice.confirm(await alice.request(backupId));
-  expect(server().records.delivery(received.deliveryId)).toMatchObject({ status: 'CONFIRMED', encryptedShare: null });
+  expect(server().records.findDelivery(received.deliveryId)).toMatchObject({
+    status: 'CONFIRMED',
+    encryptedShare: null,
+  });
   expect(await verdictOf(() => alice.request(backupId))).toBe('WRONG_STATE');
   expect(await verdictOf(() => alice.confirm(damaged))).toBe('WRONG_STATE');
   expect(await verdictOf(() => alice.confirm(received))).toBe('accepted');
@@ -60,7 +63,7 @@ test.each([
   const statusAt = async (elapsedMs: number) => {
     time.elapsedMs = elapsedMs;
     await runMaintenance(server());
-    return server().records.deliveryTo('alice', backupId)?.status;
+    return server().records.findDeliveryForClient('alice', backupId)?.status;
   };
   expect(await statusAt(timeoutMs - 1)).toBe(status);
   expect(await statusAt(timeoutMs)).toBe('FAILED');
@@ -84,10 +87,10 @@ test('a share that an older release stored also needs the right proof', async ()
   const share = (await splitSecret(utf8('secret'), 2, 2, (length) => world.random.bytes(length)))[0]!;
   const { backupId } = share;
   const deliveryId = '11'.repeat(16);
-  const keptShare = keys.encrypt(share.bytes, deliveryId);
+  const shareUnderDiskKey = keys.encrypt(share.bytes, deliveryId);
   await tables.write(() => {
     records.addBackup(backupId, 2, 2, now());
-    records.add({ deliveryId, clientId: 'alice', backupId, share: 1, keptShare }, now(), now() + dayMs);
+    records.add({ deliveryId, clientId: 'alice', backupId, share: 1, shareUnderDiskKey }, now(), now() + dayMs);
   });
   const alice = holder('alice');
   await alice.request(backupId);

@@ -1,6 +1,6 @@
 /** Each condition that a holder's request or an administrator's approval must meet. */
 import { describe, expect, test } from 'vitest';
-import { RequestVerifier, requestsMax } from '../../../actors/delivery/signers.ts';
+import { RequestVerifier, requestsPerWindowMax } from '../../../actors/delivery/signers.ts';
 import { toBase64 } from '../../../protocol/bytes.ts';
 import { openCurve } from '../../../protocol/delivery/curve.ts';
 import { requestBytes } from '../../../protocol/delivery/seal.ts';
@@ -32,7 +32,7 @@ describe('requests', () => {
     });
     const check = (request: ReturnType<typeof sign>, atMs = 100_000) => {
       timeMs = atMs;
-      return verdictOf(() => verifier.check('status', request, ['id']));
+      return verdictOf(() => verifier.authenticate('status', request, ['id']));
     };
     return { verifier, check };
   };
@@ -58,7 +58,7 @@ describe('requests', () => {
     ['public key', 'KEY_MISMATCH', 'status', 'id', 'bob'],
   ] as const)('a signature that is used with another %s: %s', async (_, verdict, kind, id, keyOwner) => {
     const { verifier } = startVerifier(100_000);
-    expect(await verdictOf(() => verifier.check(kind, sign(), [id], publicKeyOf(keyOwner)))).toBe(verdict);
+    expect(await verdictOf(() => verifier.authenticate(kind, sign(), [id], publicKeyOf(keyOwner)))).toBe(verdict);
   });
 
   test('a request that is dated before a restart is rejected, because its nonce is forgotten', async () => {
@@ -88,7 +88,7 @@ describe('requests', () => {
     // Hundreds of real signatures would be slow, and the tests above cover them.
     const { check } = startVerifier(0, { ...curve, verify: () => true });
     const request = sign();
-    for (let count = 0; count < requestsMax; count++)
+    for (let count = 0; count < requestsPerWindowMax; count++)
       expect(await check({ ...request, nonce: String(count) })).toBe('accepted');
     expect(await check(request)).toBe('RATE_LIMITED');
     expect(await check({ ...request, client_id: 'bob' })).toBe('accepted');
@@ -112,7 +112,7 @@ describe('approvals', () => {
     members.adminProof.generation = 2;
     const admin_proof = signAdminProof({ ...proofFields, generation: 2, ...change }, system);
     const approval = { ...approvalOf('carol', key), admin_proof };
-    expect(await verdictOf(() => server().approvals.check(approval, 'carol', key, noKey))).toBe(verdict);
+    expect(await verdictOf(() => server().approvals.verify(approval, 'carol', key, noKey))).toBe(verdict);
   });
 
   test('an approval needs the system key, covers one exact change, and works once, even after a restart', async () => {
@@ -123,7 +123,7 @@ describe('approvals', () => {
       newKey = key,
       oldKey = noKey as Uint8Array,
       admin_proof = approval.admin_proof,
-    } = {}) => verdictOf(() => server().approvals.check({ ...approval, admin_proof }, name, newKey, oldKey));
+    } = {}) => verdictOf(() => server().approvals.verify({ ...approval, admin_proof }, name, newKey, oldKey));
     expect(await check({ admin_proof: signAdminProof(proofFields, stranger) })).toMatch(/^ADMIN_PROOF_/);
     expect(await check({ name: 'dave' })).toBe('APPROVAL_NEEDED');
     expect(await check({ newKey: publicKeyOf('dave') })).toBe('APPROVAL_NEEDED');

@@ -132,7 +132,7 @@ describe('erasure', () => {
     const superseded = keysOf(10, 1);
     const current = { ...keysOf(10, 2), sessionKey: filled(32, 9), counter: 1 };
     const received = keysOf(10, 3);
-    for (const keys of [superseded, current]) ring.ofEpoch(10).put(toHex(keys.deviceMac), keys);
+    for (const keys of [superseded, current]) ring.keysForEpoch(10).put(toHex(keys.deviceMac), keys);
     ring.put(received);
     ring.save();
     const isOnDisk = (secret: Uint8Array): boolean =>
@@ -174,7 +174,7 @@ describe('erasure', () => {
     expect(remaining()).toEqual({ inMemory: 0, onDisk: 0 });
     const reloaded = new Keyring(node.store);
     reloaded.load();
-    expect(reloaded.ofEpoch(10).derivationCount(toHex(received.deviceMac))).toBe(2);
+    expect(reloaded.keysForEpoch(10).derivationCount(toHex(received.deviceMac))).toBe(2);
   });
 
   test.each([
@@ -215,7 +215,7 @@ test('the keyring never returns keys of another device, validator or pseudonym',
   expect(ring.receivedFor(10, deviceMac, macOf('validator-3'))).toBe(keys);
   expect(ring.receivedFor(10, deviceMac, macOf('validator-1'))).toBeUndefined();
   expect(ring.receivedFor(10, toHex(macOf('device-2')))).toBeUndefined();
-  for (const fill of [1, 2]) ring.ofEpoch(10).put(deviceMac, keysOf(10, fill));
+  for (const fill of [1, 2]) ring.keysForEpoch(10).put(deviceMac, keysOf(10, fill));
   expect(ring.find(10, keysOf(10, 1).pseudonym)?.featureKey).toEqual(filled(32, 1));
   expect(ring.find(10, keysOf(10, 3).pseudonym)).toBeUndefined();
 });

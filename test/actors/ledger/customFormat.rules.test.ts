@@ -1,7 +1,7 @@
 /** Tests each check of blocks in an application's own format alone. */
 
 import { expect, test } from 'vitest';
-import { chainTipOf, readConsecutive } from '../../../actors/ledger/blockFormat.ts';
+import { parseConsecutiveBlocks, parseTrustedBlock } from '../../../actors/ledger/blockFormat.ts';
 import type { BlockFormat } from '../../../actors/ledger/chain.ts';
 import { CustomFormatSync } from '../../../actors/ledger/customFormat.ts';
 import { ConflictError, PeerFaultError } from '../../../actors/ledger/errors.ts';
@@ -58,7 +58,7 @@ test.each([
   ['starts too late', [block(3)]],
   ['skips a height', [block(2), block(4, { parent: 2 })]],
 ])('a range that %s is rejected', (_, blocks) => {
-  expect(() => readConsecutive(format, blocks, 2)).toThrow('expected consecutive blocks');
+  expect(() => parseConsecutiveBlocks(format, blocks, 2)).toThrow('expected consecutive blocks');
 });
 
 test.each([
@@ -85,5 +85,7 @@ test('a node does not resume from its database with a block that is not final', 
     database: { height: () => 5, apply: () => {} },
   });
   await context.feed!.catchUp();
-  await expect(settled(node, sync.skipToDatabase(chainTipOf(format, block(9)), signal))).rejects.toThrow('not final');
+  await expect(settled(node, sync.skipToDatabase(parseTrustedBlock(format, block(9)), signal))).rejects.toThrow(
+    'not final',
+  );
 });

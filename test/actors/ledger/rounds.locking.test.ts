@@ -76,9 +76,9 @@ const validatorOf = (signer: Signer, acceptable: Set<string>) => {
     isLeader: () => true,
     validate: ({ payload }) => (acceptable.has(Buffer.from(payload).toString()) ? undefined : 'unacceptable'),
     applyDecided: (decided) => applyAnnounced(context, decided),
-    fellBehind: () => {},
+    onFellBehind: () => {},
   });
-  voter.participates = true;
+  voter.isVoting = true;
   return { context, voter };
 };
 
@@ -89,13 +89,14 @@ const interrupted = (locks = 3) => {
   const parent = honest[0]!.context.blocks.link.hash;
   const locked = blockOf('locked', { view: 10, parent });
   const certificate = encodeCertificate(certificateOf(locked, 10, current));
-  for (const { voter } of honest) voter.answer('leader', { step: 'prepare', view: 10, block: encodeBlock(locked) });
-  for (const { voter } of honest.slice(0, locks)) voter.answer('leader', { step: 'commit', certificate });
+  for (const { voter } of honest)
+    voter.handleRequest('leader', { step: 'prepare', view: 10, block: encodeBlock(locked) });
+  for (const { voter } of honest.slice(0, locks)) voter.handleRequest('leader', { step: 'commit', certificate });
   acceptable.delete('locked');
   /** Returns the first validator's reply to a proposal in view 20. */
   const propose = (block: Block, justify?: ReturnType<typeof certificateOf>): string => {
     const request = { step: 'prepare', view: 20, block: encodeBlock(block) } as const;
-    const reply = honest[0]!.voter.answer('leader', {
+    const reply = honest[0]!.voter.handleRequest('leader', {
       ...request,
       ...(justify && { justify: encodeCertificate(justify) }),
     });
@@ -167,15 +168,15 @@ test.each<[string, (round: Interrupted) => RoundReply]>([
     blocks,
     sets: known,
     index: () => 1,
-    fellBehind: () => {},
-    electors: () => [
+    onFellBehind: () => {},
+    listElectors: () => [
       { index: 3, ask: async () => lie(round) },
       ...honest.map(({ voter }, index) => ({
         index,
-        ask: async (asked: RoundRequest) => voter.answer('leader', asked),
+        ask: async (asked: RoundRequest) => voter.handleRequest('leader', asked),
       })),
     ],
-    draft: () => ({ payload: utf8('other'), stateRoot: noStateRoot, timeMs: 0, nextSet: sets[1] }),
+    draftBlock: () => ({ payload: utf8('other'), stateRoot: noStateRoot, timeMs: 0, nextSet: sets[1] }),
   });
   await proposer.decide(20);
   for (const { context } of honest) expect(toHex(context.blocks.link.hash)).toBe(toHex(blockHash(locked.header)));

@@ -68,11 +68,11 @@ const createVoter = (index = 0, node = new TestNode()) => {
     isLeader: (from) => from === 'leader',
     validate: () => undefined,
     applyDecided: (decided) => applyAnnounced(context, decided),
-    fellBehind: () => {},
+    onFellBehind: () => {},
   });
-  voter.participates = true;
+  voter.isVoting = true;
   const accept = (...requests: RoundRequest[]): void => {
-    for (const request of requests) expect(voter.answer('leader', request).refused).toBeUndefined();
+    for (const request of requests) expect(voter.handleRequest('leader', request).refused).toBeUndefined();
   };
   return { node, context, voter, accept };
 };
@@ -106,9 +106,9 @@ test.each<[string, RoundRequest[], RoundRequest, string]>([
 ])('a voter refuses %s, even after a restart that discards its blocks', (_, history, request, refused) => {
   const { node, context, voter, accept } = createVoter();
   accept(...history);
-  expect(voter.answer('leader', request)).toEqual({ height: 0, refused });
+  expect(voter.handleRequest('leader', request)).toEqual({ height: 0, refused });
   dropLedger(context, 'damaged');
-  expect(createVoter(0, node.restart()).voter.answer('leader', request)).toEqual({ height: 0, refused });
+  expect(createVoter(0, node.restart()).voter.handleRequest('leader', request)).toEqual({ height: 0, refused });
 });
 
 test.each([
@@ -119,7 +119,7 @@ test.each([
 ])('a voter does not lock on a certificate with %s', (_, request, refused) => {
   const { voter, accept } = createVoter();
   accept(prepare(5));
-  expect(voter.answer('leader', request)).toEqual({ height: 0, refused });
+  expect(voter.handleRequest('leader', request)).toEqual({ height: 0, refused });
   expect(voter.lock).toBeUndefined();
 });
 
@@ -128,12 +128,12 @@ test.each([lock(6), prepare(6), commit(5)])(
   (request) => {
     const { node, voter, accept } = createVoter();
     accept(prepare(5));
-    expect(voter.answer('follower', request).refused).toBe('not_the_head');
-    voter.participates = false;
-    expect(voter.answer('leader', request).refused).toBe('away');
-    voter.participates = true;
+    expect(voter.handleRequest('follower', request).refused).toBe('not_the_head');
+    voter.isVoting = false;
+    expect(voter.handleRequest('leader', request).refused).toBe('away');
+    voter.isVoting = true;
     failDisk(node.store, 'put');
-    expect(() => voter.answer('leader', request)).toThrow('no space left');
+    expect(() => voter.handleRequest('leader', request)).toThrow('no space left');
   },
 );
 
@@ -142,14 +142,14 @@ const createRound = (tamper: Tamper = (reply) => reply) => {
   const voters = signers.map((_, index) => createVoter(index));
   const electors = voters.map(({ voter }, index) => ({
     index,
-    ask: async (request: RoundRequest) => tamper(voter.answer('leader', request), request, index),
+    ask: async (request: RoundRequest) => tamper(voter.handleRequest('leader', request), request, index),
   }));
   const proposer = new Proposer({
     ...voters[0]!.context,
-    electors: () => electors,
+    listElectors: () => electors,
     index: () => 0,
-    draft: () => draft,
-    fellBehind: () => {},
+    draftBlock: () => draft,
+    onFellBehind: () => {},
   });
   return { voters, proposer };
 };

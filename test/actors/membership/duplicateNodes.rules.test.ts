@@ -87,7 +87,7 @@ test('two machines are duplicates only if both were known before a ping that bot
   const duplicatesAfterPing = (...starts: string[]): number => {
     const ping = detector.recordPing('device-1');
     for (const start of starts) detector.recordReply('device-1', { ...rival, start }, ping);
-    return detector.of('device-1').length;
+    return detector.findDuplicates('device-1').length;
   };
   expect(duplicatesAfterPing('1', '2')).toBe(0);
   expect(duplicatesAfterPing('2')).toBe(0);

@@ -10,7 +10,7 @@ const copy = 'copied card';
 const machinesSeenBy = (cluster: SimulatedCluster, node: string, name = 'device-1') =>
   duplicateDetector
     .of(cluster.world(node))
-    .of(name)
+    .findDuplicates(name)
     .map(({ isStopped, place }) => `${place}${isStopped ? ' stopped' : ''}`)
     .sort();
 

@@ -81,5 +81,5 @@ test('a share that could not be saved is not confirmed', async () => {
   await expect(holder('alice').receive(backupId, () => Promise.reject(new Error('disk full')))).rejects.toThrow(
     'disk full',
   );
-  expect(server().records.deliveryTo('alice', backupId)?.status).toBe('FAILED');
+  expect(server().records.findDeliveryForClient('alice', backupId)?.status).toBe('FAILED');
 });

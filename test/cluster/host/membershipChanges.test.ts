@@ -2,7 +2,7 @@
 import { cpSync, renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { fetchFrom } from '../../../actors/membership/snapshotUpdates.ts';
+import { fetchOfferedSnapshot } from '../../../actors/membership/snapshotUpdates.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
 import {
   clusterPaths,
@@ -87,7 +87,7 @@ test('a snapshot that failed with an unexpected error is fetched again when it i
   };
   const follower = { bus: { ask }, log: recordingLog([]), present: () => undefined, take, holders: new Map() };
   for (const count of [1, 2]) {
-    const fetched = fetchFrom(follower as never, 'validator-1', { hash: 'a' } as never);
+    const fetched = fetchOfferedSnapshot(follower as never, 'validator-1', { hash: 'a' } as never);
     await expect(fetched).rejects.toThrow('a mistake');
     expect(asked).toBe(count);
   }

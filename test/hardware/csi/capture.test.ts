@@ -1,7 +1,7 @@
 /** Tests that captures from real devices, and in every documented format variant, are read correctly. */
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { snrOfFrames } from '../../../actors/radio/window.ts';
+import { meanSnrDb } from '../../../actors/radio/window.ts';
 import { openCapture } from '../../../hardware/csi/capture.ts';
 import { SourceError } from '../../../hardware/ports.ts';
 import {
@@ -215,7 +215,7 @@ describe('an unmeasured noise floor', () => {
   ])('noise of %i dBm with an RSSI of %i gives an SNR only if the noise was measured', async (noise, rssi, snrDb) => {
     const { frames } = await readAll(piecesOf(picoFrame(0x2000, shape(2, 1, 56), 4, [noise, rssi])));
     expect(frames[0]?.noiseDbm).toBe(snrDb === undefined ? undefined : noise);
-    expect(snrOfFrames(frames)).toBe(snrDb);
+    expect(meanSnrDb(frames)).toBe(snrDb);
   });
 });
 

@@ -22,7 +22,7 @@ test.each([undefined, 'sim:'])('a correct cluster with the radio %s passes', asy
 test('a leader that forgets which keys are in use is reported', async () => {
   const { cluster, watch } = await start();
   await cluster.clock.advance(74_000);
-  const epochKeys = keyring.of(cluster.world('validator-2')).ofEpoch(2);
+  const epochKeys = keyring.of(cluster.world('validator-2')).keysForEpoch(2);
   epochKeys.erase();
   epochKeys.markInUse = () => undefined;
   await cluster.clock.advance(2_000);

@@ -114,28 +114,28 @@ class Validator {
       // As in the cluster's ledger, the content of a block is outdated once the term has changed.
       validate: ({ header }) => (termOfView(header.view) === this.head?.term ? undefined : 'other_head'),
       applyDecided: (decided) => applyAnnounced(context, decided),
-      fellBehind: () => {
-        this.voter.participates = false;
+      onFellBehind: () => {
+        this.voter.isVoting = false;
       },
     });
-    this.voter.participates = true;
+    this.voter.isVoting = true;
     this.#proposer = new Proposer({
       chain,
       blocks,
       sets,
-      electors: () =>
+      listElectors: () =>
         all.map(({ name }, index) => ({
           index,
           ask: async (request: RoundRequest): Promise<RoundReply> => {
             const voter = name === this.name ? this.voter : this.#network.reach(name).voter;
-            const reply = voter.answer(this.name, request);
+            const reply = voter.handleRequest(this.name, request);
             // A Byzantine leader pretends that no validator is locked and that the view is new.
             return isByzantine(this) && request.step === 'lock' ? { height: blocks.height } : reply;
           },
         })),
       index: () => all.indexOf(this),
-      fellBehind: () => {},
-      draft: () => {
+      onFellBehind: () => {},
+      draftBlock: () => {
         const payload = encodeDelta(new Map([[`k${Math.floor(5 * random.fraction())}`, random.bytes(4)]]));
         return { payload, stateRoot: state.rootAfter(payload), timeMs: clock.now(), nextSet: sets.newest };
       },
@@ -147,7 +147,7 @@ class Validator {
     const first = term * viewsPerTerm;
     // A Byzantine leader reuses the same view for another block.
     const view = this.#network.isByzantine(this) ? first : Math.max(this.voter.nextView, first);
-    if (termOfView(view) !== term || !this.voter.participates) return;
+    if (termOfView(view) !== term || !this.voter.isVoting) return;
     await this.#proposer.decide(view).catch(ignoreExpected);
   }
 
@@ -163,7 +163,7 @@ class Validator {
         await run.applyRanges([await fetchFromPeers(this.context, request, signal)], signal);
         run.verifyChainTip();
       }
-      this.voter.participates = isBehind || isCertain;
+      this.voter.isVoting = isBehind || isCertain;
     } catch (error) {
       ignoreExpected(error);
     }

@@ -100,7 +100,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
    */
   const approve = async (clientId: string, publicKey: Uint8Array): Promise<void> => {
     const server = await openServer();
-    const replaced = server.records.client(clientId)?.publicKey ?? new Uint8Array();
+    const replaced = server.records.findClient(clientId)?.publicKey ?? new Uint8Array();
     const signed = approvalBytes('lab', clientId, publicKey, replaced, fromBase64(server.approvals.challenge));
     const approval = { signature: toBase64(nkeySigner(admin.seed).sign(signed)), admin_proof: proof };
     await registerClient(server, { client_id: clientId, public_key: toBase64(publicKey), replace: true, approval });
@@ -132,8 +132,12 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
       records.addBackup(backupId, threshold, to.length, 1);
       for (const [index, clientId] of to.entries()) {
         const deliveryId = toHex(random.bytes(16));
-        const keptShare = keys.encrypt(shares[index]!.bytes, deliveryId);
-        records.add({ deliveryId, clientId, backupId, share: index + 1, keptShare }, 1, Math.floor(clock.now()) + 1e9);
+        const shareUnderDiskKey = keys.encrypt(shares[index]!.bytes, deliveryId);
+        records.add(
+          { deliveryId, clientId, backupId, share: index + 1, shareUnderDiskKey },
+          1,
+          Math.floor(clock.now()) + 1e9,
+        );
       }
       tables.change('INSERT INTO dealing VALUES (?, ?, ?)', backupId, points, sealed);
     });
@@ -143,7 +147,7 @@ export const validatorIn = (dir: string, kexSecret = random.bytes(32), store = c
   const secretOf = async (backupId: string, holderKeys = secrets): Promise<string> => {
     const { keys, records } = await openServer();
     const shares = records.list({ backupId }, 9).map((delivery): Uint8Array => {
-      if (delivery.keptShare !== null) return keys.decrypt(delivery.keptShare, delivery.deliveryId);
+      if (delivery.shareUnderDiskKey !== null) return keys.decrypt(delivery.shareUnderDiskKey, delivery.deliveryId);
       const context = { ...delivery, timestamp: delivery.sealedAt! };
       for (const secret of holderKeys.get(delivery.clientId)!)
         try {

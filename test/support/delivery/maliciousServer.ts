@@ -44,7 +44,7 @@ export const serveMaliciously = async (server: ServerContext, backup: string): P
   };
   const signed = JSON.stringify(signDocument('circle', holderSet, nkeySigner(admin.seed)));
   const invite = ({ client_id: clientId, client_public_key }: ShareRequest) => {
-    const { share } = server.records.deliveryTo(clientId, backup)!;
+    const { share } = server.records.findDeliveryForClient(clientId, backup)!;
     const text = encodeInvitation(
       { ...resharing, place: share, to: attackers, signed },
       commitmentAt(fromBase64(points), share),

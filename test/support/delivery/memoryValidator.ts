@@ -77,7 +77,7 @@ export const startValidator = async () => {
   );
 
   const approvalOf = (name: string, key: Uint8Array) => {
-    const replaced = server.records.client(name)?.publicKey ?? new Uint8Array();
+    const replaced = server.records.findClient(name)?.publicKey ?? new Uint8Array();
     const signed = approvalBytes('lab', name, key, replaced, fromBase64(server.approvals.challenge));
     return { signature: toBase64(admin.sign(signed)), admin_proof: proof };
   };

@@ -41,7 +41,7 @@ test('a restore keeps the current holder keys, and can be undone', async () => {
   const backup = await daily();
   await register('alice');
   expect(await administrator.tend()).toEqual(['alice']);
-  const key = records.client('alice');
+  const key = records.findClient('alice');
   const since = await share('since');
   // A crash during the restore leaves either the old file or this complete new one.
   const placed = join(dir, 'placed.sqlite');
@@ -52,11 +52,11 @@ test('a restore keeps the current holder keys, and can be undone', async () => {
   };
   const { saved } = await restoreDeliveries(await desk(), { backup });
   const whole = openTables(placed, { clock, schema: deliverySchema });
-  expect(new DeliveryRecords(whole).client('alice')).toEqual(key);
+  expect(new DeliveryRecords(whole).findClient('alice')).toEqual(key);
   whole.close();
   // `secrets` contains only the current keys.
   expect(await secretOf(old)).toBe('old');
-  expect([records.hasBackup(since), records.client('alice')]).toEqual([false, key]);
+  expect([records.hasBackup(since), records.findClient('alice')]).toEqual([false, key]);
   await restoreDeliveries(await desk(), { backup: saved! });
   expect(await secretOf(since)).toBe('since');
   tables.close();
@@ -89,7 +89,7 @@ test('a lost database is reported until a backup is restored or the loss is acce
   first.tables.close();
   const next = begin();
   for (let attempt = 0; attempt < 2; attempt++)
-    await expect(next.desk().then(({ keys }) => keys.checkLoss())).rejects.toThrow('isochron delivery restore');
+    await expect(next.desk().then(({ keys }) => keys.assertNoDataLoss())).rejects.toThrow('isochron delivery restore');
   await expect(runMaintenance(await next.desk())).rejects.toMatchObject({ code: 'STORE_UNREADABLE' });
   await restoreDeliveries(await next.desk(), { backup });
   await runMaintenance(await next.desk());
@@ -106,7 +106,7 @@ test('deliveries from older versions continue, and those versions can still open
   const { clock, desk, file, keep, shareAsBefore, tables, world } = await validatorWithHolders();
   const id = await shareAsBefore('secret');
   const before = await desk();
-  const sent = before.records.deliveryTo('alice', id)!;
+  const sent = before.records.findDeliveryForClient('alice', id)!;
   const proof = new Uint8Array(32).fill(7);
   const delivered = await tables.write(() =>
     transitionDelivery(before, sent, { type: 'share.requested' }, { encryptedShare: proof, sealedAt: 1, proof }),

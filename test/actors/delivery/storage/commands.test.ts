@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { decode, encode } from 'cbor-x';
 import { expect, test } from 'vitest';
 import { deliveryCommands } from '../../../../actors/delivery/storage/commands.ts';
-import { addLaterTables, DeliveryRecords } from '../../../../actors/delivery/storage/records.ts';
+import { createMissingTables, DeliveryRecords } from '../../../../actors/delivery/storage/records.ts';
 import { deliverySchema } from '../../../../actors/delivery/storage/schema.ts';
 import { toBase64 } from '../../../../protocol/bytes.ts';
 import { approvalBytes } from '../../../../protocol/delivery/seal.ts';
@@ -71,7 +71,7 @@ test('arbitrary SQL in the log changes nothing and creates no file', async () =>
   ])
     entries.push(encode([1, changes]));
   await tables.catchUp();
-  expect([records.client('alice'), existsSync(elsewhere), refused.length]).toEqual([undefined, false, 2]);
+  expect([records.findClient('alice'), existsSync(elsewhere), refused.length]).toEqual([undefined, false, 2]);
 });
 
 test('a holder registered by an older version during a rolling upgrade is known to all validators', async () => {
@@ -80,13 +80,13 @@ test('a holder registered by an older version during a rolling upgrade is known 
   // That version marks an approved key with a positive time, and stores no signature.
   entries.push(encode([1, [['REPLACE INTO client VALUES (?, ?, ?)', ['alice', key(2), 9]]]]));
   await tables.catchUp();
-  expect([records.client('alice')?.isApproved, refused]).toEqual([true, []]);
+  expect([records.findClient('alice')?.isApproved, refused]).toEqual([true, []]);
 });
 
 test("every validator requires an administrator's signature to replace a holder's key", async () => {
   const { entries, refused, sign, speak: enableCommands, system, validator } = site();
   const [first, other] = [validator(), validator()];
-  await addLaterTables(first.tables);
+  await createMissingTables(first.tables);
   enableCommands();
   const put = (publicKey: Uint8Array, signed = sign('alice', publicKey)) =>
     first.tables.write(() => {
@@ -114,7 +114,7 @@ test("every validator requires an administrator's signature to replace a holder'
   entries.push(encode([1, [['REPLACE INTO client VALUES (?, ?, ?)', ['alice', key(3), 9]]]]));
   for (const { records, tables } of [first, other]) {
     await tables.catchUp();
-    expect(toBase64(records.client('alice')!.publicKey)).toBe(toBase64(key(2)));
+    expect(toBase64(records.findClient('alice')!.publicKey)).toBe(toBase64(key(2)));
   }
   expect(refused.slice(-5)).toEqual([
     expect.stringContaining("no administrator has signed the key of 'alice'"),

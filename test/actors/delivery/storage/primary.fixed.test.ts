@@ -14,7 +14,7 @@ test('a validator serves deliveries only while it is the last one in the members
   );
   const validators = [{ name: 'validator-2' }, { name: world.identity.name }];
   Object.assign(members, { validators });
-  expect(await verdictOf(() => primary.context())).toBe('accepted');
+  expect(await verdictOf(() => primary.requireContext())).toBe('accepted');
   validators.reverse();
-  expect(await verdictOf(() => primary.context())).toBe('DELIVERY_AWAY');
+  expect(await verdictOf(() => primary.requireContext())).toBe('DELIVERY_AWAY');
 });

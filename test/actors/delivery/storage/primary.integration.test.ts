@@ -57,22 +57,22 @@ const validator = async (name: string) => {
 
 test('one validator is the primary until it hands over, and competes again only after it resumes', async () => {
   const [one, other] = [await validator('validator-1'), await validator('validator-2')];
-  await one.keeping.context();
-  await expect(other.keeping.context()).rejects.toMatchObject({ details: { keeper: 'validator-1' } });
+  await one.keeping.requireContext();
+  await expect(other.keeping.requireContext()).rejects.toMatchObject({ details: { keeper: 'validator-1' } });
   await one.keeping.handOver();
-  await until('the next keeper', () => other.keeping.context());
-  await expect(one.keeping.context()).rejects.toThrow('is about to be replaced');
+  await until('the next keeper', () => other.keeping.requireContext());
+  await expect(one.keeping.requireContext()).rejects.toThrow('is about to be replaced');
   one.keeping.resume();
-  await expect(one.keeping.context()).rejects.toMatchObject({ details: { keeper: 'validator-2' } });
+  await expect(one.keeping.requireContext()).rejects.toMatchObject({ details: { keeper: 'validator-2' } });
 });
 
 test('a validator that cannot open the deliveries yields to another, and can take over later', async () => {
   const [one, other] = [await validator('validator-1'), await validator('validator-2')];
   one.fault.text = 'a fault of this validator';
-  await expect(one.keeping.context()).rejects.toThrow(one.fault.text);
-  await until('the next keeper', () => other.keeping.context());
+  await expect(one.keeping.requireContext()).rejects.toThrow(one.fault.text);
+  await until('the next keeper', () => other.keeping.requireContext());
   one.fault.text = '';
-  await expect(one.keeping.context()).rejects.toMatchObject({ details: { keeper: 'validator-2' } });
+  await expect(one.keeping.requireContext()).rejects.toMatchObject({ details: { keeper: 'validator-2' } });
   await other.keeping.handOver();
-  await until('the first one again', () => one.keeping.context());
+  await until('the first one again', () => one.keeping.requireContext());
 });
