@@ -1,7 +1,7 @@
 /**
  * Statechart of the delivery of one secret share to its holder. Each delivery is a table row, and `applyDeliveryEvent`
- * computes the row's next state inside a transaction. The chart's timers are durable: the row stores the deadline of its
- * state (`timerForStatus`). Recent deliveries also run as actors, so that they can be watched.
+ * computes the row's next state inside a transaction. The chart's timers are durable: the row stores the deadline of
+ * its state (`timerForStatus`). Recent deliveries also run as actors, so that they can be watched.
  */
 import { assign, setup, transition } from 'xstate';
 import { deliveryRetriesMax } from '../protocol/delivery/limits.ts';

@@ -2,9 +2,9 @@
  * Statechart of the admission token service (`mat`), which issues, revokes and rotates tokens.
  *
  * With a threshold of one, this validator signs on its own. Otherwise it coordinates FROST threshold signatures (RFC
- * 9591), one token at a time. Nonce commitments are collected in advance, so a token takes one round. A signer that does
- * not reply is excluded until it provides new commitments. A signer that returns an invalid signature share is excluded
- * until the next epoch.
+ * 9591), one token at a time. Nonce commitments are collected in advance, so a token takes one round. A signer that
+ * does not reply is excluded until it provides new commitments. A signer that returns an invalid signature share is
+ * excluded until the next epoch.
  *
  * Revocation has no state of its own, because it must neither wait for a signing round nor interrupt one.
  *

@@ -67,8 +67,8 @@ export type SyncEvent =
   | { readonly type: 'strategy.ended'; readonly strategy: StrategyName; readonly code: string | null };
 
 /**
- * `targetHeight` is the height to catch up to. Consensus pauses if the node is far behind it, or unconditionally if it is
- * null.
+ * `targetHeight` is the height to catch up to. Consensus pauses if the node is far behind it, or unconditionally if it
+ * is null.
  */
 export type PauseParams = { readonly targetHeight: number | null };
 export type StrategyParams = { readonly strategy: StrategyName | null };

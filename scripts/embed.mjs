@@ -1,7 +1,7 @@
 /**
  * A plugin for the build and for Vitest. It replaces a module `x.embedded.ts` with one whose `source` is `x.ts` and its
- * imports, as a CommonJS script that needs only built-in modules. A thread can run that string wherever an application's
- * bundler puts it, and the compiler and the linter still check the code.
+ * imports, as a CommonJS script that needs only built-in modules. A thread can run that string wherever an
+ * application's bundler puts it, and the compiler and the linter still check the code.
  */
 import { isBuiltin } from 'node:module';
 import { rolldown } from 'rolldown';

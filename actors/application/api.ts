@@ -1,4 +1,6 @@
-/** The interface between a node and an application's actors. Isolated actors load it at each start, so it stays small. */
+/**
+ * The interface between a node and an application's actors. Isolated actors load it at each start, so it stays small.
+ */
 import type { z } from 'zod';
 import type { ServiceMethodName, ServiceReply, serviceMethods } from '../../protocol/service/methods.ts';
 import type { SendingBus } from '../../runtime/core/definition/define.ts';

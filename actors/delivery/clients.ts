@@ -191,7 +191,7 @@ export const removeClient = async (
   return reply;
 };
 
-/** Decodes a `findClient` row: an empty key marks a removed client, and a negative registration time an unapproved key. */
+/** Decodes a `client` row: an empty key marks a removed client, and a negative registration time an unapproved key. */
 const toHolderState = (
   keyLength: number,
   registeredAt: number,

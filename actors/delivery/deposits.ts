@@ -90,7 +90,8 @@ export const reportSecretShared = (
 };
 
 /**
- * Returns the public data of a shared secret and of any resharing in progress. Throws `BACKUP_UNKNOWN` for an unknown ID.
+ * Returns the public data of a shared secret and of any resharing in progress. Throws `BACKUP_UNKNOWN` for an unknown
+ * ID.
  */
 export const handleSecretRequest = (
   { records, tables }: ServerContext,

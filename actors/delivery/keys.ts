@@ -287,7 +287,9 @@ const firstWorkingKey = (
   return undefined;
 };
 
-/** Finds the disk key. `usedFormerKexKey` is true if only one of this validator's previous `kex.key` files decrypts it. */
+/**
+ * Finds the disk key. `usedFormerKexKey` is true if only one of this validator's previous `kex.key` files decrypts it.
+ */
 const findDiskKey = async (world: KeyWorld, tables: Tables) => {
   if (readMeta(tables, 'disk_key') === undefined) await createDiskKey(world, tables);
   const unsealWith = (exchangeKey: Agreer) => () => unsealDiskKey(tables, exchangeKey);

@@ -298,11 +298,11 @@ const requireContributorShare = (
 
 /** @throws DeliveryError if the parts were not derived from this client's share */
 export const contribute = async (server: ServerContext, request: Contribution): Promise<ContributionReply> => {
-  const { requestVerifier: signers, tables, world } = server;
+  const { requestVerifier, tables, world } = server;
   const { reshare_id: reshareId } = request;
   const points = fromBase64(request.points);
   const parts = request.parts.map((part) => fromBase64(part));
-  const client = signers.authenticate('contribute', request, [reshareId, points, ...parts]);
+  const client = requestVerifier.authenticate('contribute', request, [reshareId, points, ...parts]);
   const requireReshare = (): Reshare => {
     const [activeReshare] = queryReshares(tables, 'WHERE reshare_id = ?', reshareId);
     if (activeReshare === undefined)

@@ -53,7 +53,7 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
   const records = new DeliveryRecords(tables);
   const keys = await ServerKeys.open(world, tables, now());
   const curve = openCurve();
-  const signers = new RequestVerifier({
+  const requestVerifier = new RequestVerifier({
     cluster: identity.cluster,
     curve,
     clock,
@@ -61,7 +61,7 @@ export const openServerContext = async (world: NodeActorWorld, tables: Tables): 
   });
   metrics.gauge('delivery_curve_native', curve.name === 'native' ? 1 : 0);
   log.info('delivery_opened', { curve: curve.name });
-  return { world, tables, records, keys, requestVerifier: signers, approvals, curve, now };
+  return { world, tables, records, keys, requestVerifier, approvals, curve, now };
 };
 
 /** Whether the signed membership forbids unsealed secrets and unsigned holder keys. */

@@ -208,8 +208,8 @@ const forwardTimeoutMs = 1_500;
 /**
  * Fetches an enrolled device's keys from another validator, if this one does not know the device or may have missed a
  * newer key. Returns undefined if this validator must reply itself.
- * @throws UnknownDeviceError, FleetUnreachableError, or the error from a validator that knows the device and rejects the
- * request
+ * @throws UnknownDeviceError, FleetUnreachableError, or the error from a validator that knows the device and rejects
+ * the request
  */
 export const forwardKeyRequest = async (
   world: NodeActorWorld,

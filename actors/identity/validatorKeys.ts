@@ -125,7 +125,9 @@ export const persistKeys = (world: Pick<NodeActorWorld, 'store' | 'memory' | 'lo
   if (nodeKeyring.isChanged) tryStore(world, () => nodeKeyring.save());
 };
 
-/** Checks whether this validator derived keys from the given bits. The bits are not stored, so it derives them again. */
+/**
+ * Checks whether this validator derived keys from the given bits. The bits are not stored, so it derives them again.
+ */
 export const isDerivedFrom = (world: NodeActorWorld, keys: KeyMaterial, bits: FeatureBits): boolean => {
   if (keys.channel !== 'request') return false;
   const { deriveKeys = deriveFeatureKeys } = world;

@@ -97,12 +97,12 @@ export class Proposer {
    * @throws RoundError
    */
   async decide(view: number): Promise<{ readonly block: Block; readonly proven: ProvenHeader } | undefined> {
-    const { blocks, sets, listElectors: electors, recovery } = this.#options;
+    const { blocks, sets, listElectors, recovery } = this.#options;
     const { height } = blocks;
     const set = sets.following(blocks.last);
     if (set === undefined) throw new RoundError('BEHIND', 'the validator set for the next block is not known yet');
     const voters = recovery?.(set) ?? set;
-    const roundElectors = electors(voters);
+    const roundElectors = listElectors(voters);
     const locks = await collectReplies(roundElectors, { step: 'lock', view });
     this.#requireLocks(voters, height, locks);
     const proposal = this.#findUndecided(locks, set) ?? this.#draftProposal(view, set);

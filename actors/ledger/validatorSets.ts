@@ -76,8 +76,8 @@ export class KnownSets {
   }
 
   /**
-   * Returns the set that signs the block after `lastHeader`, or undefined until it has been learned. It is not always the
-   * newest one, because a set is stored before the block that introduces it.
+   * Returns the set that signs the block after `lastHeader`, or undefined until it has been learned. It is not always
+   * the newest one, because a set is stored before the block that introduces it.
    */
   following(lastHeader: BlockHeader | undefined): ValidatorSet | undefined {
     if (lastHeader === undefined) return this.#sets[0];

@@ -198,7 +198,10 @@ const gossipTargets = ({ identity, random }: NodeActorWorld, names: readonly str
     .filter((name) => name !== identity.name);
 };
 
-/** Offers a snapshot to a node. A missing reply is harmless: the node is down, or runs version 0.1, which lacks the request. */
+/**
+ * Offers a snapshot to a node. A missing reply is harmless: the node is down, or runs version 0.1, which lacks the
+ * request.
+ */
 const offerTo = (world: NodeActorWorld, name: string, { snapshot }: SignedSnapshot): void =>
   void askVerb(world.bus, name, 'membership.offer', snapshotSummaryOf(snapshot)).catch(ignoreIsochronError);
 

@@ -96,8 +96,8 @@ class PeerTable {
   }
 
   /**
-   * Records a ping timeout. A member that has been silent for `silenceTimeoutMs` is marked as gone even if a server still lists
-   * it, because that server must have missed the disconnect.
+   * Records a ping timeout. A member that has been silent for `silenceTimeoutMs` is marked as gone even if a server
+   * still lists it, because that server must have missed the disconnect.
    */
   recordTimeout(name: string, clocks: ClockReadings, silenceTimeoutMs: number): void {
     const peer = this.#peers.get(name);

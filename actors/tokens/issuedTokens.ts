@@ -60,7 +60,9 @@ class IssuedTokens {
   /** Whether this validator has issued tokens that it has not announced yet. */
   hasNewTokens = false;
 
-  /** @param firstSequence a sequence number above those of any earlier process, so that peers do not miss new entries */
+  /**
+   * @param firstSequence a sequence number above those of any earlier process, so that peers do not miss new entries
+   */
   constructor(firstSequence: number) {
     this.#lastSequence = firstSequence;
   }

@@ -16,8 +16,8 @@ type RevocationWorld = Pick<NodeActorWorld, 'store' | 'config'>;
 const storePrefix = 'revocations.';
 const idBytes = 16;
 /**
- * Number of IDs per chunk. This is a compromise: each revocation rewrites its whole chunk, but expired chunks are deleted
- * one at a time.
+ * Number of IDs per chunk. This is a compromise: each revocation rewrites its whole chunk, but expired chunks are
+ * deleted one at a time.
  */
 const idsPerChunk = 256;
 
@@ -97,8 +97,8 @@ export class StoredRevocations {
     if (!(chunk instanceof Uint8Array)) return;
     const [epoch = 0, index = 0] = key.slice(storePrefix.length).split('.').map(Number);
     const epochEntries = this.#forEpoch(epoch);
-    // The store sorts keys as text, so chunk 10 is loaded before chunk 2. Chunks loaded out of order are rewritten by the
-    // next `save`.
+    // The store sorts keys as text, so chunk 10 is loaded before chunk 2. Chunks loaded out of order are rewritten by
+    // the next `save`.
     const isInPlace =
       epochEntries.storedCount === index * idsPerChunk && epochEntries.storedCount === epochEntries.ids.length;
     for (let offset = 0; offset + idBytes <= chunk.length; offset += idBytes)

@@ -36,7 +36,9 @@ export interface Delivery {
    * confirmed.
    */
   readonly shareUnderDiskKey: Uint8Array | null;
-  /** The share sealed for its client. It is null once confirmed, and before it is sent if `shareUnderDiskKey` is set. */
+  /**
+   * The share sealed for its client. It is null once confirmed, and before it is sent if `shareUnderDiskKey` is set.
+   */
   readonly encryptedShare: Uint8Array | null;
   readonly sealedAt: number | null;
   /**
@@ -178,9 +180,9 @@ export class DeliveryRecords {
   }
 
   putSignedKey(key: KeyApproval): void {
-    const { admin, adminProof, challenge, clientId, generation, publicKey, previousKey: replaced, signature } = key;
+    const { admin, adminProof, challenge, clientId, generation, publicKey, previousKey, signature } = key;
     const signatureCells = [challenge, signature, adminProof, admin, generation];
-    runCommand(this.#tables, 'client.sign', clientId, publicKey, replaced, ...signatureCells);
+    runCommand(this.#tables, 'client.sign', clientId, publicKey, previousKey, ...signatureCells);
   }
 
   /** Returns the generation of the administrator who signed a client's key. */

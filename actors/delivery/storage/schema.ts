@@ -12,8 +12,8 @@
  * while the disk key is being rotated.
  *
  * A negative `client.registered_at` marks a key that no administrator has signed. An empty `public_key` marks a removed
- * client. A delivery with a row in `sealing` has no `kept_share`. The tables in `additionalTables` are created if they are
- * missing, and releases 0.2 and 0.3 ignore those that they do not know.
+ * client. A delivery with a row in `sealing` has no `kept_share`. The tables in `additionalTables` are created if they
+ * are missing, and releases 0.2 and 0.3 ignore those that they do not know.
  *
  * Backup names may end in `-before-restore` or `-lost-elsewhere`. A file `former-<time>.key` next to them is a previous
  * `kex.key`, which is retained until everything that it decrypts has been re-encrypted.

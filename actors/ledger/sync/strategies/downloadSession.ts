@@ -19,7 +19,9 @@ export class DownloadSession<Event> {
     this.#failures = failures;
   }
 
-  /** Accepts steps until `signal` aborts. Rejects if a step throws, which it does only for a local fault or a conflict. */
+  /**
+   * Accepts steps until `signal` aborts. Rejects if a step throws, which it does only for a local fault or a conflict.
+   */
   open(signal: AbortSignal, send: (event: Event) => void): Promise<void> {
     const sessionEnd = new Promise<void>((resolve, fail) => {
       this.#session = { signal, send, fail };
