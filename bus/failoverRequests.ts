@@ -48,8 +48,11 @@ export class FailoverRequests {
   readonly #probes = new Map<string, Promise<boolean>>();
   readonly #lastReplyMs = new Map<string, number>();
   readonly #suspectUntilMs = new Map<string, number>();
-  /** Each verb has its own turn. Otherwise, a caller that alternates two verbs could send each to one validator only. */
-  readonly #turns = new Map<string, number>();
+  /**
+   * The round-robin position for each RPC method. With one shared position, a caller that alternates between two
+   * methods could send each method to the same validator every time.
+   */
+  readonly #roundRobinCounters = new Map<string, number>();
 
   constructor(options: FailoverOptions) {
     this.#options = options;
@@ -97,25 +100,31 @@ export class FailoverRequests {
   /** Returns each validator, and then `any`, because new validators may have joined. */
   #nextTargets(verb: string): readonly string[] {
     const { clock, offset, validators } = this.#options;
-    // The second attempt covers the wrong "no responders" status that `hedgedRequests.ts` describes.
+    // With no known validators, try `any` twice, because an old nats-server may wrongly report "no responders" once
+    // (hedgedRequests.ts).
     if (validators.length === 0) return ['any', 'any'];
-    const turn = this.#turns.get(verb) ?? offset;
-    this.#turns.set(verb, turn + 1);
-    const suspects = validators.filter((name) => clock.elapsed() < (this.#suspectUntilMs.get(name) ?? 0));
-    const healthyValidators = validators.filter((name) => !suspects.includes(name));
-    const startIndex = turn % Math.max(1, healthyValidators.length);
-    return [...healthyValidators.slice(startIndex), ...healthyValidators.slice(0, startIndex), ...suspects, 'any'];
+    const counter = this.#roundRobinCounters.get(verb) ?? offset;
+    this.#roundRobinCounters.set(verb, counter + 1);
+    const suspectedValidators = validators.filter((name) => clock.elapsed() < (this.#suspectUntilMs.get(name) ?? 0));
+    const healthyValidators = validators.filter((name) => !suspectedValidators.includes(name));
+    const startIndex = counter % Math.max(1, healthyValidators.length);
+    return [
+      ...healthyValidators.slice(startIndex),
+      ...healthyValidators.slice(0, startIndex),
+      ...suspectedValidators,
+      'any',
+    ];
   }
 
   /** Resolves when an attempt has finished, or when its validator has stopped responding. */
   #waitWhileAlive(name: string, attemptFinished: Promise<void>, timeoutMs: number): Promise<void> {
     const { deadlines } = this.#options;
-    // A short timeout must leave time for another validator.
+    // Cap each wait at a third of the timeout, so that even a short timeout leaves time to try another validator.
     const waitMsMax = Math.ceil(timeoutMs / 3);
     const probeTimeoutMs = Math.max(probeTimeoutMinMs, Math.ceil(timeoutMs * probeTimeoutFraction));
     return new Promise((resolve) => {
       let isFinished = false;
-      const check = async (): Promise<void> => {
+      const probeValidator = async (): Promise<void> => {
         const isAlive = await this.#isAlive(name, Math.min(probeTimeoutMs, waitMsMax));
         if (isAlive && !isFinished) deadlines.add(nextProbe);
         else resolve();
@@ -123,7 +132,7 @@ export class FailoverRequests {
       const nextProbe: Expirable = {
         timeoutMs: Math.min(probeDelayMs, waitMsMax),
         deadline: 0,
-        expire: () => void check(),
+        expire: () => void probeValidator(),
       };
       deadlines.add(nextProbe);
       void attemptFinished.then(() => {
@@ -154,7 +163,8 @@ export class FailoverRequests {
     if (failure === undefined || failure instanceof RemoteError) this.#lastReplyMs.set(name, clock.elapsed());
     // The probe may be queued behind other requests, whose replies also show that the validator is alive.
     if (this.#hasRepliedWithin(name, timeoutMs)) return true;
-    // If this process was itself blocked, the reply may be waiting unread, so the next probe decides.
+    // A late timeout means that this process was blocked, and the reply may be waiting unread. Assume that the
+    // validator is alive until the next probe.
     if (clock.elapsed() > dueMs + probeDelayMs) return true;
     this.#suspectUntilMs.set(name, clock.elapsed() + suspicionMs);
     return false;
@@ -166,7 +176,7 @@ export class FailoverRequests {
   }
 }
 
-/** A validator's own error explains more than a timeout, and a timeout more than a missing validator. */
+/** Picks the most informative error: a validator's error reply, then a timeout, and only then "no responders". */
 const mostSpecificError = (errors: readonly unknown[], verb: string, timeoutMs: number): unknown => {
   const remoteError = errors.findLast((error) => error instanceof RemoteError);
   if (remoteError !== undefined) return remoteError;

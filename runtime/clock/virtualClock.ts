@@ -14,7 +14,7 @@ import {
   type ClockCallback,
   createCallback,
   type ThrowHandler,
-  TimeLine,
+  Timeline,
   VirtualTimer,
 } from './timeline.ts';
 
@@ -52,7 +52,7 @@ interface Pause {
 }
 
 class LocalClock implements NodeClock, CallbackOwner {
-  readonly #timeline: TimeLine;
+  readonly #timeline: Timeline;
   readonly #originMs: number;
   readonly #rate: number;
   #wallAtOriginMs: number;
@@ -61,14 +61,14 @@ class LocalClock implements NodeClock, CallbackOwner {
   /** The number of pending timers, maintained by the timeline. */
   pendingTimers = 0;
 
-  constructor(timeline: TimeLine, wallMs: number, driftPpm: number) {
+  constructor(timeline: Timeline, wallMs: number, driftPpm: number) {
     this.#timeline = timeline;
     this.#originMs = timeline.elapsedMs;
     this.#rate = 1 + driftPpm / 1e6;
     this.#wallAtOriginMs = wallMs;
   }
 
-  static timelineOf(clock: object): TimeLine | undefined {
+  static timelineOf(clock: object): Timeline | undefined {
     return #timeline in clock ? clock.#timeline : undefined;
   }
 
@@ -136,7 +136,7 @@ class LocalClock implements NodeClock, CallbackOwner {
     this.#pause ??= { startMs, endMs, suspendedTimers: suspendTimers(), overdueCallbacks: [], queuedInput: [] };
     const pause = this.#pause;
     pause.endMs = Math.max(pause.endMs, endMs);
-    this.#timeline.at(endMs, () => {
+    this.#timeline.scheduleAt(endMs, () => {
       if (this.#pause === pause && this.#timeline.elapsedMs >= pause.endMs) this.#endPause(pause);
     });
   }
@@ -164,15 +164,18 @@ class LocalClock implements NodeClock, CallbackOwner {
   }
 }
 
-/** Makes a virtual clock run callbacks without a delay by itself, so that a test can await them. Other clocks do anyway. */
-export const runDueWork = (clock: Clock): void => {
+/**
+ * Makes a virtual clock run zero-delay callbacks automatically, so that a test can await their results without
+ * advancing the time. It has no effect on a real clock.
+ */
+export const autoRunDueCallbacks = (clock: Clock): void => {
   const timeline = LocalClock.timelineOf(clock);
-  if (timeline !== undefined) timeline.runsDueWork = true;
+  if (timeline !== undefined) timeline.autoRunsDueCallbacks = true;
 };
 
 /**
- * Calls `run` if the clock is virtual, and nobody has advanced it for `realMs` real milliseconds. Its timeouts would never
- * expire then. Returns a function that cancels.
+ * Calls `run` if the clock is virtual and has not been advanced for `realMs` real milliseconds, which suggests that its
+ * timeouts will never expire. Returns a function that cancels the check.
  */
 export const whenStalled = (clock: Clock, realMs: number, run: () => void): (() => void) =>
   LocalClock.timelineOf(clock)?.whenStalled(realMs, run) ?? (() => {});
@@ -211,9 +214,9 @@ export interface VirtualClock extends NodeClock {
   advanceSync(byMs: number): void;
   /**
    * Fires timers one by one until `predicate` returns true, and resolves with the elapsed virtual milliseconds.
-   * @throws Error if that does not happen within `limitMs`; `what` describes the condition in the message
+   * @throws Error if that does not happen within `limitMs`; `conditionName` describes the condition in the message
    */
-  runUntil(predicate: () => boolean, limitMs: number, what?: string): Promise<number>;
+  runUntil(predicate: () => boolean, limitMs: number, conditionName?: string): Promise<number>;
   /** Runs all `soon` callbacks, promises and timers that are due now. */
   settle(): Promise<void>;
   /** Returns the number of pending timers of all clocks on the timeline. */
@@ -225,16 +228,16 @@ export interface VirtualClock extends NodeClock {
 }
 
 class TimelineClock extends LocalClock implements VirtualClock {
-  readonly #timeline: TimeLine;
+  readonly #timeline: Timeline;
 
-  constructor(timeline: TimeLine, startMs: number) {
+  constructor(timeline: Timeline, startMs: number) {
     super(timeline, startMs, 0);
     this.#timeline = timeline;
   }
 
   async advance(byMs: number): Promise<void> {
     checkDelay(byMs);
-    await this.#timeline.move(this.#timeline.elapsedMs + byMs, () => false);
+    await this.#timeline.advanceUntil(this.#timeline.elapsedMs + byMs, () => false);
   }
 
   async advanceTo(wallMs: number): Promise<void> {
@@ -243,18 +246,18 @@ class TimelineClock extends LocalClock implements VirtualClock {
 
   advanceSync(byMs: number): void {
     checkDelay(byMs);
-    this.#timeline.moveSync(this.#timeline.elapsedMs + byMs);
+    this.#timeline.advanceUntilSync(this.#timeline.elapsedMs + byMs);
   }
 
-  async runUntil(predicate: () => boolean, limitMs: number, what = 'the condition'): Promise<number> {
+  async runUntil(predicate: () => boolean, limitMs: number, conditionName = 'the condition'): Promise<number> {
     checkDelay(limitMs);
     const startMs = this.#timeline.elapsedMs;
     let isSatisfied = false;
-    await this.#timeline.move(startMs + limitMs, () => {
+    await this.#timeline.advanceUntil(startMs + limitMs, () => {
       isSatisfied = predicate();
       return isSatisfied;
     });
-    if (!isSatisfied) throw new Error(`${what} did not come true within ${limitMs} virtual ms`);
+    if (!isSatisfied) throw new Error(`${conditionName} did not come true within ${limitMs} virtual ms`);
     return this.#timeline.elapsedMs - startMs;
   }
 
@@ -267,8 +270,8 @@ class TimelineClock extends LocalClock implements VirtualClock {
   }
 
   untilNext(): number | undefined {
-    const next = this.#timeline.timers.peek();
-    return next && next.dueMs - this.#timeline.elapsedMs;
+    const nextTimer = this.#timeline.timers.peek();
+    return nextTimer && nextTimer.dueMs - this.#timeline.elapsedMs;
   }
 
   clockOf({ offsetMs = 0, driftPpm = 0 }: NodeClockOptions = {}): NodeClock {
@@ -288,5 +291,5 @@ const rethrow: ThrowHandler = (error) => {
 export const createVirtualClock = (options: VirtualClockOptions = {}): VirtualClock => {
   const { startMs = 0, onThrow = rethrow } = options;
   if (!Number.isFinite(startMs)) throw new RangeError(`startMs must be a finite number; got ${startMs}`);
-  return new TimelineClock(new TimeLine(onThrow), startMs);
+  return new TimelineClock(new Timeline(onThrow), startMs);
 };

@@ -3,6 +3,9 @@
  * fail to start, the pool exits and its supervisor decides what happens.
  *
  * Trade-off: `restart` and `kill` apply to the whole pool, and not to a single worker.
+ *
+ * A task is one call of `run`. A durable job is a job with an `id`, which is stored as a keyed actor (durableJobs.ts)
+ * and submits its task to this pool.
  */
 
 import type { Clock, Timer } from '../../timing/clock.ts';
@@ -54,7 +57,7 @@ interface PoolOptions extends Omit<WorkerOptions, 'site'> {
 /** In the phase `ending`, the pool accepts no more jobs, but running jobs may finish. */
 type PoolState =
   | { readonly phase: 'starting' | 'running'; readonly exit?: undefined }
-  | { readonly phase: 'ending' | 'over'; readonly exit: ExitReason };
+  | { readonly phase: 'ending' | 'exited'; readonly exit: ExitReason };
 
 export class JobPool implements ChildHandle, WorkerHooks {
   readonly id: string;
@@ -67,22 +70,22 @@ export class JobPool implements ChildHandle, WorkerHooks {
   readonly #abortListeners = new AbortListeners();
   /** The child that runs the actors of durable jobs. */
   readonly #durableJobs: ChildHandle | undefined;
-  readonly runningDurable = new RunningJobs();
+  readonly runningDurableJobs = new RunningJobs();
   #areDurableJobsUp = false;
   /** The backoff timers, each with the task to retry, or undefined if it restarts a worker. */
-  readonly #backoffs = new Map<Timer, Task | undefined>();
+  readonly #backoffTimers = new Map<Timer, Task | undefined>();
   #state: PoolState = { phase: 'starting' };
-  #callCount = 0;
+  #lastCallId = 0;
 
-  constructor(options: PoolOptions, site: ProgramContext, hooks: ChildHooks) {
-    this.id = site.id;
+  constructor(options: PoolOptions, context: ProgramContext, hooks: ChildHooks) {
+    this.id = context.id;
     this.#options = options;
-    this.#context = site;
+    this.#context = context;
     this.#hooks = hooks;
     this.#queue = new TaskQueue(options.queue);
-    this.#meters = new JobMeters(site.world, options.job.name, () => this.status());
-    const workerIds = Array.from({ length: options.workers }, (_, index) => `${site.id}-${index + 1}`);
-    this.#workers = workerIds.map((id) => new Worker(id, { ...options, site }, this));
+    this.#meters = new JobMeters(context.world, options.job.name, () => this.status());
+    const workerIds = Array.from({ length: options.workers }, (_, index) => `${context.id}-${index + 1}`);
+    this.#workers = workerIds.map((id) => new Worker(id, { ...options, site: context }, this));
     if (options.keepMs !== undefined) this.#durableJobs = this.#createDurableJobs(options.keepMs);
   }
 
@@ -100,7 +103,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     const hooks: ChildHooks = {
       started: () => {
         this.#areDurableJobsUp = true;
-        this.up();
+        this.onWorkerUp();
       },
       exited: (reason) => {
         this.#areDurableJobsUp = false;
@@ -111,7 +114,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
     };
     const name = this.id.slice(this.id.indexOf('/') + 1);
     return startProgram(
-      defineDurableJobs(name, { keepMs, shards: this.#options.shards }, { run, running: this.runningDurable, actors }),
+      defineDurableJobs(
+        name,
+        { keepMs, shards: this.#options.shards },
+        { run, runningJobs: this.runningDurableJobs, actors },
+      ),
       hooks,
       this.#context,
     );
@@ -138,19 +145,26 @@ export class JobPool implements ChildHandle, WorkerHooks {
       const state = task === undefined ? stateWithoutTask : ('busy' as const);
       return { id, state, incarnation, pid };
     });
-    const retryCount = [...this.#backoffs.values()].filter((task) => task !== undefined).length;
+    const retryCount = [...this.#backoffTimers.values()].filter((task) => task !== undefined).length;
     const running = workers.filter(({ state }) => state === 'busy').length;
     return { waiting: this.#queue.size + retryCount, running, ...this.#meters.counts, workers };
   }
 
-  run(input: unknown, { signal, withinMs, onProgress, begins, isDurable = false }: TaskOptions): Promise<unknown> {
+  run(input: unknown, { signal, withinMs, onProgress, beforeStart, isDurable = false }: TaskOptions): Promise<unknown> {
     if (signal?.aborted) return Promise.reject(signal.reason);
     if (!this.#isOpen) return Promise.reject(new PoolStoppedError(this.id, this.#state.exit));
     const { clock } = this.#context.world;
     return new Promise((resolve, reject) => {
-      const sinceMs = clock.elapsed();
-      const settled = (outcome: TaskOutcome): void => this.#meters.settled(outcome, clock.elapsed() - sinceMs);
-      const task = new Task(++this.#callCount, input, { resolve, reject, settled, onProgress, begins });
+      const submittedAtMs = clock.elapsed();
+      const onSettled = (outcome: TaskOutcome): void =>
+        this.#meters.recordOutcome(outcome, clock.elapsed() - submittedAtMs);
+      const task = new Task(++this.#lastCallId, input, {
+        resolve,
+        reject,
+        onSettled,
+        onProgress,
+        beforeStart,
+      });
       task.trace = this.#context.world.tracing?.here();
       if (signal !== undefined) task.onEnd(this.#abortListeners.on(signal, (reason) => this.#cancel(task, reason)));
       if (withinMs !== undefined) {
@@ -165,11 +179,12 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   room(): Promise<void> {
-    return this.#queue.room();
+    return this.#queue.waitForCapacity();
   }
 
   #assignTasks(): void {
-    // An inline job's time must not be charged to the keyed actor that submitted it.
+    // Postpone the assignment while the watchdog is timing a keyed actor, which would be blamed for an inline job's run
+    // time.
     if (isInWatchedDispatch()) {
       runUnattributed(() => this.clock.soon(() => this.#assignTasks()));
       return;
@@ -185,11 +200,11 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   #startTask(worker: Worker, task: Task): void {
     worker.task = task;
-    const ready = task.begins();
-    if (ready === undefined) this.#dispatch(worker, task);
+    const preparation = task.beforeStart();
+    if (preparation === undefined) this.#dispatch(worker, task);
     else
-      void ready.then(() => {
-        // The task was cancelled, or its worker has exited.
+      void preparation.then(() => {
+        // Do nothing if the task was cancelled or its worker exited in the meantime.
         if (worker.task !== task) return;
         this.#dispatch(worker, task);
         this.#assignTasks();
@@ -197,10 +212,10 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #dispatch(worker: Worker, task: Task): void {
-    const { call, input } = task;
+    const { callId, input } = task;
     task.state = 'running';
     try {
-      worker.send(transfer({ type: 'job', call, input }, markedBuffersOf(input)));
+      worker.send(transfer({ type: 'job', call: callId, input }, markedBuffersOf(input)));
     } catch (error) {
       worker.task = undefined;
       task.fail(error, 'failed');
@@ -208,22 +223,22 @@ export class JobPool implements ChildHandle, WorkerHooks {
   }
 
   #cancel(task: Task, reason: unknown): void {
-    const hadBegun = task.state === 'running';
+    const wasRunning = task.state === 'running';
     this.#queue.remove(task);
     task.fail(reason, 'given up');
     const worker = this.#workers.find((candidate) => candidate.task === task);
     if (worker === undefined) return;
-    if (!hadBegun) {
+    if (!wasRunning) {
       this.#releaseWorker(worker);
       return;
     }
-    worker.send({ type: 'abort', call: task.call });
+    worker.send({ type: 'abort', call: task.callId });
     this.#context.world.clock.after(abortGraceMs, () => {
       if (worker.task === task) worker.kill();
     });
   }
 
-  up(): void {
+  onWorkerUp(): void {
     const isStorageReady = this.#durableJobs === undefined || this.#areDurableJobsUp;
     if (this.#state.phase === 'starting' && isStorageReady && this.#workers.every(({ isUp }) => isUp)) {
       this.#state = { phase: 'running' };
@@ -232,16 +247,16 @@ export class JobPool implements ChildHandle, WorkerHooks {
     this.#assignTasks();
   }
 
-  reported(worker: Worker, report: JobReport): void {
+  onWorkerReport(worker: Worker, report: JobReport): void {
     const { task } = worker;
-    if (task?.call !== report.call) return;
+    if (task?.callId !== report.call) return;
     if (report.type === 'job.progress') {
       task.reportProgress(report.value);
       return;
     }
     worker.task = undefined;
     worker.failures = 0;
-    if (report.type === 'job.done') task.done(report.value);
+    if (report.type === 'job.done') task.succeed(report.value);
     else this.#retryOrFail(task, deserializeFailure(report.error), 'failed', this.#options.job.retriesErrors);
     this.#releaseWorker(worker);
   }
@@ -252,7 +267,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
     else worker.stop();
   }
 
-  ended(worker: Worker, reason: ExitReason, task: Task | undefined): void {
+  onWorkerExited(worker: Worker, reason: ExitReason, task: Task | undefined): void {
     if (task !== undefined) this.#onTaskInterrupted(task, reason);
     if (this.#state.phase === 'starting') this.#beginExit(reason);
     else if (this.#state.phase === 'running') this.#restartWorker(worker, reason, task !== undefined);
@@ -267,15 +282,15 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** Retries a failed attempt, unless it was the last one or the result is no longer wanted. */
   #retryOrFail(task: Task, error: Error, outcome: TaskOutcome, mayRetry = true): void {
-    const isLast = ++task.failedAttempts > this.#options.job.retries;
-    if (!mayRetry || isLast || task.state === 'over' || !this.#isOpen || !this.#hasInput(task)) {
+    const isLastAttempt = ++task.failedAttempts > this.#options.job.retries;
+    if (!mayRetry || isLastAttempt || task.state === 'settled' || !this.#isOpen || !this.#hasInput(task)) {
       task.fail(error, outcome);
       return;
     }
     this.#meters.retried();
     task.state = 'waiting';
     this.#backOff(task.failedAttempts, task, () => {
-      if (task.state !== 'over') this.#queue.putBack(task);
+      if (task.state !== 'settled') this.#queue.putBack(task);
       this.#assignTasks();
     });
   }
@@ -287,7 +302,7 @@ export class JobPool implements ChildHandle, WorkerHooks {
 
   /** Restarts a worker: at once if a job killed it, and otherwise after a backoff. */
   #restartWorker(worker: Worker, reason: ExitReason, wasKilledByJob: boolean): void {
-    this.#meters.lost(worker.id, reason);
+    this.#meters.recordWorkerExit(worker.id, reason);
     if (wasKilledByJob) {
       worker.start();
       return;
@@ -300,17 +315,18 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #backOff(failures: number, task: Task | undefined, run: () => void): void {
     const { clock, random } = this.#context.world;
     const timer = clock.after(backoffDelayMs(this.#options.backoff, failures, random.fraction()), () => {
-      this.#backoffs.delete(timer);
+      this.#backoffTimers.delete(timer);
       run();
     });
-    this.#backoffs.set(timer, task);
+    this.#backoffTimers.set(timer, task);
   }
 
   /** Lets running jobs finish, and rejects queued ones. */
   stop(): void {
-    // Durable jobs resume in another process, or after the next start.
+    // Withdraw the attempts of durable jobs first, because they will resume elsewhere or later. Stopping their actors
+    // then stops the pool.
     if (this.#durableJobs !== undefined && this.#isOpen) {
-      void this.runningDurable.release().then(() => this.#durableJobs?.stop());
+      void this.runningDurableJobs.release().then(() => this.#durableJobs?.stop());
       return;
     }
     this.#beginExit({ type: 'shutdown' });
@@ -326,20 +342,21 @@ export class JobPool implements ChildHandle, WorkerHooks {
   #beginExit(reason: ExitReason): void {
     if (!this.#isOpen) return;
     this.#state = { phase: 'ending', exit: reason };
-    // Durable jobs must not be marked as failed, because they resume in another process or after a restart.
+    // Kill the actors of durable jobs before their tasks are rejected below, so that the jobs resume later instead of
+    // failing.
     this.#durableJobs?.kill();
     const { clock } = this.#context.world;
-    const tasks = [...this.#queue.takeAll(), ...this.#backoffs.values()];
-    for (const timer of this.#backoffs.keys()) clock.cancel(timer);
-    this.#backoffs.clear();
+    const tasks = [...this.#queue.takeAll(), ...this.#backoffTimers.values()];
+    for (const timer of this.#backoffTimers.keys()) clock.cancel(timer);
+    this.#backoffTimers.clear();
     for (const task of tasks) task?.fail(new PoolStoppedError(this.id, reason), 'stopped');
     for (const worker of this.#workers) if (worker.task === undefined) worker.stop();
   }
 
   #reportExit(): void {
     const { phase, exit } = this.#state;
-    if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ isGone }) => !isGone)) return;
-    this.#state = { phase: 'over', exit };
+    if (phase !== 'ending' || this.#areDurableJobsUp || this.#workers.some(({ hasExited: isGone }) => !isGone)) return;
+    this.#state = { phase: 'exited', exit };
     this.#meters.close();
     this.#hooks.exited(exit);
   }

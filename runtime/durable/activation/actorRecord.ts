@@ -1,6 +1,9 @@
 /**
  * The in-memory form of an activated actor's record. The machine's state, the outbox, the deduplication tables and the
  * newest history steps are committed in one write, which is what makes event handling exactly-once.
+ *
+ * There are three kinds of deduplication: `senders` recognises retried batches, `origins` recognises events from other
+ * actors' outboxes, and `requests` recognises requests with an id.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership, PageChanges } from '../../../storage/actorStorage.ts';
@@ -12,33 +15,39 @@ import type { EventResult } from '../../core/messaging/keyedActors.ts';
 import type { HandledBatch, KeyedRecord, RecordSnapshot } from '../record.ts';
 import { ActorStore, recordKeyOf } from './actorStore.ts';
 import { DeduplicationTable } from './deduplication.ts';
-import { EmittedLog, emittedSuffix } from './emittedEvents.ts';
+import { EmittedEventLog, emittedSuffix } from './emittedEvents.ts';
 import { type ActorHistory, historySuffix } from './history.ts';
 import { Outbox, type OutboxOptions } from './outbox.ts';
 import { decodeOutcomes, expiredReply, isRequest } from './outcomes.ts';
-import { CrashMarks, marksSuffix } from './quarantine.ts';
+import { CrashMarks, crashMarksSuffix } from './quarantine.ts';
 import { RequestTable } from './requests/requestTable.ts';
 import { type PageStorage, StoredRequests } from './requests/storedRequests.ts';
 
 export interface RecordOptions {
-  /** `<process>/<name>`, followed by `/<token>` for a keyed actor. */
+  /** The actor's id: `<process>/<name>`, followed by `/<token>` for a keyed actor. */
   readonly id: string;
   readonly key: string;
   readonly ownership: Ownership;
   readonly onChange: () => void;
   readonly outbox: Omit<OutboxOptions, 'onChange'>;
-  /** It is undefined for a singleton, whose requests are only its resent dead letters. */
+  /**
+   * Stores the overflow of a long request table. A singleton has none, because its only requests are resent dead
+   * letters.
+   */
   readonly pages?: PageStorage;
   readonly entryBytesMax?: number | undefined;
   /** How many outbox senders stay in the deduplication table after they have confirmed that they will not retry. */
   readonly settledOriginsMax?: number | undefined;
   /** Whether the record is stored even if no event has been handled, and is committed after every batch. */
   readonly isPermanent?: boolean;
-  /** It is undefined if no history is kept. */
+  /** Opens the actor's history from its stored entry. Undefined if the definition keeps no history. */
   readonly openHistory?: ((stored: StoreValue | undefined) => ActorHistory) | undefined;
 }
 
-/** A record to commit, or undefined to delete it. `erases` asks for older versions to be erased from disk. */
+/**
+ * The content of one commit. An undefined `record` deletes the actor, and `erases` also wipes its older versions from
+ * disk.
+ */
 export interface PendingRecord<Form = KeyedRecord> {
   readonly record: Form | undefined;
   readonly erases: boolean;
@@ -47,17 +56,21 @@ export interface PendingRecord<Form = KeyedRecord> {
 
 export const outboxSuffix = '.outbox';
 export const originsSuffix = '.heard';
-/** A request without an id needs its stored reply only if it is retried across a failover, so few bytes are spent on it. */
+/**
+ * The size limit for the stored replies of one batch. It is low, because a request without an id needs its stored reply
+ * only if it is retried across a failover.
+ */
 const batchRepliesBytesMax = 4_000;
 
-/** A sender retries a batch for seconds only. The newest senders are kept longer, because clocks may differ. */
+/** How long a sender's last batch is remembered for deduplication. A sender retries for only a few seconds. */
 const senderLifetimeMs = 300_000;
-const sendersMin = 16;
+/** This many recent senders are remembered regardless of their age, because the owners' clocks may differ. */
+const retainedSendersMin = 16;
 
 export class ActorRecord {
   readonly key: string;
   readonly store: ActorStore;
-  readonly marks: CrashMarks;
+  readonly crashMarks: CrashMarks;
   readonly outbox: Outbox;
   readonly requests: StoredRequests;
   readonly history: ActorHistory | undefined;
@@ -66,13 +79,13 @@ export class ActorRecord {
   /** Whether the actor exists. Merely reading an actor leaves no record behind. */
   exists: boolean;
   /** Why this process cannot use the stored state. Such a record is never written. */
-  unreadable: string | undefined;
-  /** It increases with each state of a keyed actor. */
+  unreadableReason: string | undefined;
+  /** A counter that increases whenever a keyed actor saves a new state. */
   version: number;
   readonly #options: RecordOptions;
   /** The results of the batches in `senders` that this process has handled. */
   #results: Map<string, readonly EventResult[]> | undefined;
-  #emitted: EmittedLog | undefined;
+  #emittedLog: EmittedEventLog | undefined;
   #finalState: KeyedRecord['done'];
   #deduplicationTable: DeduplicationTable | undefined;
   #isChanged = false;
@@ -103,13 +116,13 @@ export class ActorRecord {
     if (predecessor !== undefined) this.#deduplicationTable = predecessor.#deduplicationTable;
     else if (origins !== undefined) this.#deduplicationTable = new DeduplicationTable(origins, settledOriginsMax);
     this.requests = predecessor?.requests ?? new StoredRequests(options.pages, takeEntry);
-    if (predecessor !== undefined) this.#emitted = predecessor.#emitted;
-    else if (emitted !== undefined) this.#emitted = new EmittedLog(options.ownership.clock, emitted);
+    if (predecessor !== undefined) this.#emittedLog = predecessor.#emittedLog;
+    else if (emitted !== undefined) this.#emittedLog = new EmittedEventLog(options.ownership.clock, emitted);
     this.history = options.openHistory?.(takeEntry(historySuffix));
     this.store = new ActorStore(id, entries, () => this.#markChanged(), entryBytesMax);
-    this.marks = new CrashMarks(this.store, this.stateKey, options.ownership);
-    this.exists =
-      isPermanent || this.#finalState !== undefined || [...entries.keys()].some((key) => !key.endsWith(marksSuffix));
+    this.crashMarks = new CrashMarks(this.store, this.stateKey, options.ownership);
+    const hasDataBesidesMarks = [...entries.keys()].some((key) => !key.endsWith(crashMarksSuffix));
+    this.exists = isPermanent || this.#finalState !== undefined || hasDataBesidesMarks;
   }
 
   /** The key of the machine's state in `store`. */
@@ -118,11 +131,11 @@ export class ActorRecord {
   }
 
   /** The final state of a keyed actor that has finished. */
-  get done(): KeyedRecord['done'] {
+  get finalState(): KeyedRecord['done'] {
     return this.#finalState;
   }
 
-  set done(done: KeyedRecord['done']) {
+  set finalState(done: KeyedRecord['done']) {
     this.#finalState = done;
     this.version++;
     this.#markChanged();
@@ -136,11 +149,11 @@ export class ActorRecord {
 
   get isChanged(): boolean {
     const hasNewSteps = this.exists && this.history?.isChanged === true;
-    return (this.#isChanged || this.outbox.isChanged || hasNewSteps) && this.unreadable === undefined;
+    return (this.#isChanged || this.outbox.isChanged || hasNewSteps) && this.unreadableReason === undefined;
   }
 
   /** Returns the outcomes of a batch that has already been handled. */
-  outcomesOf(sender: string, number: number): readonly EventOutcome[] | undefined {
+  findOutcomes(sender: string, number: number): readonly EventOutcome[] | undefined {
     const lastBatch = this.senders.get(sender);
     if (lastBatch !== undefined && lastBatch.number >= number) return decodeOutcomes(lastBatch);
     const outcome = isRequest(sender) ? this.requests.table?.outcomeOf(sender) : undefined;
@@ -148,7 +161,7 @@ export class ActorRecord {
   }
 
   /** Returns the results of the last batch of a sender, as far as they are still known. */
-  resultsOf(sender: string): readonly EventResult[] {
+  findResults(sender: string): readonly EventResult[] {
     const lastBatch = this.senders.get(sender);
     const cachedResults = this.#results?.get(sender);
     if (cachedResults !== undefined) return cachedResults;
@@ -156,27 +169,28 @@ export class ActorRecord {
     return lastBatch?.answer.map((_, index) => ({ reply: lastBatch.replies?.[index] })) ?? [];
   }
 
-  /** Whether a request with this id was made for another event. */
-  isReused(sender: string, fingerprint: number): boolean {
-    return (this.requests.table?.detailsOf(sender).fingerprint ?? fingerprint) !== fingerprint;
+  /** Whether this request id was already used for an event with a different fingerprint. */
+  isRequestIdReused(sender: string, fingerprint: number): boolean {
+    const storedFingerprint = this.requests.table?.detailsOf(sender).fingerprint;
+    return storedFingerprint !== undefined && storedFingerprint !== fingerprint;
   }
 
   /** @throws if the event cannot be stored */
   emit(event: AnyEventObject): void {
-    this.#emitted ??= new EmittedLog(this.#options.ownership.clock, undefined);
-    this.#emitted.add(event);
+    this.#emittedLog ??= new EmittedEventLog(this.#options.ownership.clock, undefined);
+    this.#emittedLog.add(event);
   }
 
-  /** Accepts what a successful dispatch has sent and emitted. */
+  /** Adds the events that a successful dispatch has sent and emitted to the next commit. */
   acceptDispatch(): void {
     this.outbox.acceptDispatch();
-    if (this.#emitted?.acceptDispatch() === true) this.#markChanged();
+    if (this.#emittedLog?.acceptDispatch() === true) this.#markChanged();
   }
 
   /** Discards what a failed dispatch has sent and emitted. */
   discardDispatch(): void {
     this.outbox.discardDispatch();
-    this.#emitted?.discardDispatch();
+    this.#emittedLog?.discardDispatch();
   }
 
   recordBatch(
@@ -186,8 +200,9 @@ export class ActorRecord {
     fingerprint?: number,
   ): void {
     const batch = results === undefined || isRequest(sender) ? handledBatch : withReplies(handledBatch, results);
-    if (isRequest(sender)) this.#forgetLastRequest();
-    // Deleting moves the sender to the end. Most actors have only one, and deleting that would reallocate the map.
+    if (isRequest(sender)) this.#evictLastRequest();
+    // Deleting and re-inserting moves the sender to the end of the map. Skip the deletion in the common case of a
+    // single sender, where it would only reallocate the map.
     if (this.senders.size > 1) this.senders.delete(sender);
     if (results === undefined) this.#results?.delete(sender);
     else {
@@ -195,23 +210,27 @@ export class ActorRecord {
       this.#results.set(sender, results);
     }
     this.senders.set(sender, batch);
-    if (this.#options.isPermanent || batch.answer.includes(true)) this.#isChanged = this.exists = true;
+    if (this.#options.isPermanent || batch.answer.includes(true)) {
+      this.exists = true;
+      this.#isChanged = true;
+    }
     if (!isRequest(sender)) return;
     this.requests.table ??= new RequestTable();
     this.requests.table.add(sender, decodeOutcomes(batch)[0] ?? false, { fingerprint, reply: results?.[0]?.reply });
-    // A retry gets the same outcome, even if that was a refusal.
+    // Commit even a refused request, so that its retry gets the same outcome.
     if (this.exists) this.#isChanged = true;
   }
 
   /** Returns the record of a new actor with the same key. Events that the deleted one has sent are still delivered. */
   createSuccessor(erases: boolean): ActorRecord {
-    this.history?.forget();
+    this.history?.deleteSegments();
     this.requests.clear();
     const successor = new ActorRecord({ ...this.#options, key: this.key }, undefined, this);
     // On a broker, even an absent record gets a tombstone, because `forcedDeletion.ts` may have removed it without one.
     successor.#isStored = this.#isStored || (erases && this.#options.ownership.fence !== undefined);
     successor.#isChanged = true;
-    successor.#erasesOldVersions = (erases && (this.#isStored || !this.outbox.isEmpty)) || this.#erasesOldVersions;
+    const hasDataToErase = this.#isStored || !this.outbox.isEmpty;
+    successor.#erasesOldVersions = (erases && hasDataToErase) || this.#erasesOldVersions;
     return successor;
   }
 
@@ -224,30 +243,33 @@ export class ActorRecord {
     this.#isChanged = false;
     outbox.beginCommit();
     if (history !== undefined) history.isChanged = false;
-    // A machine that has sent something would send it again if it started from scratch.
+    // An actor with outgoing events must be stored too, or it would start from scratch and send them again.
     this.exists ||= this.#finalState !== undefined || hasDueTime || (!outbox.isEmpty && this.store.has(this.stateKey));
     const wasStored = this.#isStored;
     const erases = this.#erasesOldVersions;
     this.#isStored = this.exists || !outbox.isEmpty;
-    // The outbox of a deleted actor has to be erased too, once it has drained.
+    // A deleted actor's record remains until its outbox has drained, so keep erasing old versions until then.
     this.#erasesOldVersions &&= this.#isStored && !this.exists;
-    if (this.exists) this.requests.repage();
+    if (this.exists) this.requests.updatePages();
     const pages = this.requests.takePageChanges();
-    // A poison message may be an actor's first event, and its crashes must still add up.
-    if (!this.#isStored && this.marks.hasSuspects)
+    // Store the crash marks even if the actor does not exist yet, because its very first event may be a poison message.
+    if (!this.#isStored && this.crashMarks.hasSuspects)
       return { record: this.withMarks({ key: this.key, entries: new Map(), senders: new Map() }), erases, pages };
     if (!this.#isStored) return wasStored || pages !== undefined ? { record: undefined, erases, pages } : undefined;
-    if (senders.size > sendersMin) this.#forgetOldSenders();
+    if (senders.size > retainedSendersMin) this.#evictOldSenders();
     return { record: this.snapshot(), erases, pages };
   }
 
   /** Completes a commit, and releases the outbox events that it made durable. */
-  committed(): void {
+  onCommitted(): void {
     this.outbox.onCommitted();
     void this.history?.onCommitted();
   }
 
-  /** The result shares `senders` with this record, so it must be encoded or copied before the next batch. */
+  /**
+   * Returns the record for writing. The result shares `senders` with this object, so it must be encoded or copied
+   * before the next batch.
+   */
   snapshot(): RecordSnapshot {
     const { id } = this.#options;
     const entries = this.store.encodeEntries();
@@ -261,7 +283,7 @@ export class ActorRecord {
     addEntry(originsSuffix, this.#deduplicationTable?.serialize());
     addEntry(historySuffix, this.history?.serialize());
     this.requests.serialize(addEntry);
-    addEntry(emittedSuffix, this.#emitted?.serialize());
+    addEntry(emittedSuffix, this.#emittedLog?.serialize());
     const { key, senders, version } = this;
     return { key, entries, senders, done: this.#finalState, version };
   }
@@ -269,15 +291,18 @@ export class ActorRecord {
   /** Returns an earlier snapshot with the current marks, to be committed in the middle of a batch. */
   withMarks(snapshot: RecordSnapshot): RecordSnapshot {
     this.#isStored = true;
-    const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(marksSuffix));
+    const marks = [...this.store.encodeEntries()].filter(([key]) => key.endsWith(crashMarksSuffix));
     return { ...snapshot, entries: new Map([...snapshot.entries, ...marks]) };
   }
 
-  /** The table deduplicates requests. Only the newest stays among the senders, for its time and its results. */
-  #forgetLastRequest(): void {
+  /**
+   * Removes the previous request from `senders`. The request table deduplicates requests, so `senders` needs only the
+   * newest request, for its timestamp and its results.
+   */
+  #evictLastRequest(): void {
     for (const sender of this.senders.keys()) {
       if (!isRequest(sender)) continue;
-      if (this.senders.size > 1) this.#forgetSender(sender);
+      if (this.senders.size > 1) this.#evictSender(sender);
       else {
         // Deleting from a long-lived map reallocates it in V8's old generation, which costs more than a new map.
         this.senders = new Map();
@@ -286,13 +311,13 @@ export class ActorRecord {
     }
   }
 
-  #forgetOldSenders(): void {
+  #evictOldSenders(): void {
     const oldestMs = this.#options.ownership.clock.now() - senderLifetimeMs;
     for (const [sender, { atMs }] of this.senders)
-      if (this.senders.size > sendersMin && atMs < oldestMs) this.#forgetSender(sender);
+      if (this.senders.size > retainedSendersMin && atMs < oldestMs) this.#evictSender(sender);
   }
 
-  #forgetSender(sender: string): void {
+  #evictSender(sender: string): void {
     if (this.senders.delete(sender)) this.#results?.delete(sender);
   }
 

@@ -1,6 +1,9 @@
 /**
  * A singleton on a broker. Every process appends events to the durable inbox and watches the committed state. The process
  * that holds the lease activates the actor, and feeds it the inbox one event at a time.
+ *
+ * The *origin* of an outbox event is its sender id and sequence number. A *settlement* tells the singleton that an
+ * origin will never be resent, so that it can drop the deduplication entry (activation/deduplication.ts).
  */
 import type { AnyEventObject } from 'xstate';
 import { errorText } from '../../../protocol/errors.ts';
@@ -28,7 +31,7 @@ import type { DeadLetterReason } from '../../system/deadLetters.ts';
 import { hungAfterMsDefault } from '../../watchdog/activityBoard.ts';
 import type { Observer } from '../../world/runtimeWorld.ts';
 import { DeadLetterStore } from '../activation/deadLetters.ts';
-import { EmittedCursor, emittedSuffix, missedReason } from '../activation/emittedEvents.ts';
+import { EmittedEventCursor, emittedSuffix, missedEventsReason } from '../activation/emittedEvents.ts';
 import { handlersSignatureOf } from '../evolution/eventHandlers.ts';
 import { HangWatchdog } from '../keyed/hangWatch.ts';
 import { StorageMonitor, withBroker } from '../openStorage.ts';
@@ -48,13 +51,19 @@ import {
 import { InboxResults, withFailures } from './inboxResults.ts';
 import { SingletonActor, type SingletonSettings } from './singletonActor.ts';
 
-/** This many settlements fit into the headers of an event. */
+/** The maximum number of settled origins that are reported in the headers of one inbox event. */
 const settlementsMax = 16;
-/** An append that has timed out may arrive after its sender's settlement. */
+/**
+ * This many settled senders stay in the deduplication table, because a timed-out duplicate may still reach the inbox
+ * late.
+ */
 const settledOriginsMax = 64;
 
 const headerBytes = 1_024;
-/** This is longer than a takeover from a killed process. */
+/**
+ * How long a read waits for the singleton's first committed state. It exceeds the time for a takeover from a killed
+ * process.
+ */
 const firstStateTimeoutMs = 10_000;
 
 interface OpenedStorage {
@@ -72,10 +81,10 @@ export class SharedSingleton implements ChildHandle {
   readonly #name: string;
   readonly #capacity: number;
   readonly #monitor: StorageMonitor;
-  /** It resolves with undefined if the storage could not be opened. */
+  /** Resolves with the storage once it is open, or with undefined if opening failed. */
   readonly #storageOpened = deferred<OpenedStorage | undefined>();
   readonly #firstView = deferred<MachineView>();
-  readonly #emittedCursor: EmittedCursor;
+  readonly #emittedCursor: EmittedEventCursor;
   /** The appends in progress, which `stop` waits for. */
   readonly #pendingAppends = new Set<Promise<unknown>>();
   /** The last origin of each outbox that has reached the inbox, until the actor is told that it is settled. */
@@ -91,16 +100,16 @@ export class SharedSingleton implements ChildHandle {
   #exitReason: ExitReason | undefined;
 
   constructor(settings: SingletonSettings, capacity: number) {
-    const { site, definition } = settings;
-    this.id = site.id;
+    const { context, definition } = settings;
+    this.id = context.id;
     this.#settings = settings;
-    this.#name = singletonNameOf(site.id);
+    this.#name = singletonNameOf(context.id);
     this.#capacity = capacity;
-    this.#results = InboxResults.of(site);
-    this.#emittedCursor = new EmittedCursor(site.world.clock.now());
-    this.#context = site;
-    this.#monitor = new StorageMonitor(site.world, site.id, definition.name);
-    this.#observer = site.world.observerOf(site.id);
+    this.#results = InboxResults.of(context);
+    this.#emittedCursor = new EmittedEventCursor(context.world.clock.now());
+    this.#context = context;
+    this.#monitor = new StorageMonitor(context.world, context.id, definition.name);
+    this.#observer = context.world.observerOf(context.id);
   }
 
   start(): void {
@@ -146,7 +155,7 @@ export class SharedSingleton implements ChildHandle {
       clock,
       random,
       observer: this.#monitor,
-      onAcquired: () => void this.#run(),
+      onAcquired: () => void this.#runWhileLeaseHeld(),
       onLost: () => this.#onLeaseLost(),
       onCommitted: (record) => this.#onCommitted(record),
     });
@@ -155,7 +164,10 @@ export class SharedSingleton implements ChildHandle {
     return { store, letters, eventBytesMax: broker.maxPayload - headerBytes };
   }
 
-  /** A thread or a process has a watchdog of its own, and does not block the renewal of the lease. */
+  /**
+   * Starts the hang watchdog for an inline actor. An isolated actor has its own watchdog, and cannot block the lease
+   * renewal.
+   */
   #startHangWatch({ standIn }: SingletonStore): void {
     const { isolation, hungAfterMs = hungAfterMsDefault } = this.#settings.limits;
     if (isolation !== 'inline' || standIn.settings === undefined) return;
@@ -165,12 +177,12 @@ export class SharedSingleton implements ChildHandle {
 
   view(): ChildView {
     const holderText = `runs in ${this.#storage?.store.holder ?? 'no process'}`;
-    const state = this.#isRunning ? (this.#actor?.unit?.view().state ?? 'starting') : holderText;
+    const state = this.#isRunning ? (this.#actor?.machine?.view().state ?? 'starting') : holderText;
     return { state, mailbox: 0, isolation: this.#settings.limits.isolation, pid: null };
   }
 
   /** Activates the actor whenever this process holds the lease, until the actor exits. */
-  async #run(): Promise<void> {
+  async #runWhileLeaseHeld(): Promise<void> {
     const storage = this.#storage;
     if (storage === undefined || this.#exitReason !== undefined || this.#isRunning) return;
     this.#isRunning = true;
@@ -178,7 +190,7 @@ export class SharedSingleton implements ChildHandle {
     while (reason === undefined && this.#exitReason === undefined && storage.store.isHeld) {
       this.#context.world.log.info('singleton_taken', { unit: this.id });
       this.#monitor.ownershipChanged('acquired', 'lease');
-      // The store has reported why the claim failed.
+      // The store logs a failed claim itself, and this loop retries while the lease is held.
       const claim = await storage.store.claim().catch(() => undefined);
       if (claim !== undefined && this.#exitReason === undefined) reason = await this.#activate(storage, claim);
     }
@@ -188,23 +200,23 @@ export class SharedSingleton implements ChildHandle {
   }
 
   async #activate({ store, letters }: OpenedStorage, claim: SingletonClaim): Promise<ExitReason | undefined> {
-    const site = this.#context;
+    const context = this.#context;
     const name = this.#name;
     const consumerAbort = new AbortController();
-    let committed = claim.record;
+    let committedRecord = claim.record;
     const commit = (next: SingletonRecord, failure: string | undefined): Promise<void> => {
-      const record = withFailures(next, committed, failure);
+      const record = withFailures(next, committedRecord, failure);
       return claim.commit(record).then(() => {
-        committed = record;
+        committedRecord = record;
       });
     };
     const observer: Observer = (event, _view, _taken, isEmitted) => {
       if (isEmitted === true) actor.storeEmitted(event);
     };
-    const limit = recordLimitOf(site.world, singletonBytesMax);
+    const limit = recordLimitOf(context.world, singletonBytesMax);
     const actor: SingletonActor = new SingletonActor({
       ...this.#settings,
-      site,
+      context,
       ownership: claim,
       deadLetters: letters,
       stored: toActorRecord(name, claim.record),
@@ -213,17 +225,17 @@ export class SharedSingleton implements ChildHandle {
       hangWatch: this.#hangWatch,
       write: ({ record }) =>
         commit(toSingletonRecord(name, record as KeyedRecord, limit), record?.senders[inboxSender]?.why?.[0]),
-      worldFor: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
+      createWorldOverrides: (recordStore) => ({ store: recordStore, observerOf: () => observer }),
       onEnding: () => consumerAbort.abort(),
     });
     this.#actor = actor;
-    // Only the first activation after a command may run a finished workflow again.
-    if (site.completion === 'reset') this.#context = { ...site, completion: 'keep' };
+    // `reset` reruns a finished workflow on request. It applies to this activation only, and not after later takeovers.
+    if (context.completion === 'reset') this.#context = { ...context, completion: 'keep' };
     actor.start();
     await store.consume(claim.record.handled, consumerAbort.signal, async (event) => {
       await this.#handle(actor, event);
       // An event that made the record too large has become a dead letter, and must not be delivered again.
-      if (committed.handled < event.seq) await commit({ ...committed, handled: event.seq }, 'crashed');
+      if (committedRecord.handled < event.seq) await commit({ ...committedRecord, handled: event.seq }, 'crashed');
     });
     const reason = await actor.ended;
     this.#actor = undefined;
@@ -278,21 +290,25 @@ export class SharedSingleton implements ChildHandle {
     this.#settings.hooks.exited(reason);
   }
 
-  /** Takes the events that an earlier incarnation has returned to the supervisor's mailbox. */
+  /**
+   * Appends an event from the supervisor's mailbox to the inbox. Only events that an earlier incarnation returned
+   * arrive this way.
+   */
   deliver(event: AnyEventObject): void {
     void this.entrust(event);
   }
 
+  /** Appends an event to the durable inbox, and resolves with whether it was stored. */
   entrust(event: AnyEventObject): Promise<boolean>;
   entrust(event: AnyEventObject, stored: StoredEvent): Promise<boolean | undefined>;
   /** The runtime calls `receive` for outbox events, but the second form is part of the public `ChildHandle` interface. */
   async entrust(event: AnyEventObject, stored?: StoredEvent): Promise<boolean | undefined> {
     if (stored !== undefined) return this.receive(stored);
-    return this.#report(event, await this.#enqueue(event));
+    return this.#reportOutcome(event, await this.#enqueue(event));
   }
 
   async receive({ event, origin, traceparent }: StoredEvent): Promise<boolean | undefined> {
-    const settled = this.#takeSettled();
+    const settled = this.#takeSettledOrigins();
     const id = `${formatOrigin(origin)}.${handlersSignatureOf(this.#settings.definition.machine, event.type)}`;
     const outcome = await this.#enqueue(event, id, traceparent ?? '', settled.map(formatOrigin));
     if (outcome === true) this.#receivedOrigins.set(origin.from, origin);
@@ -301,10 +317,10 @@ export class SharedSingleton implements ChildHandle {
         if (!this.#receivedOrigins.has(unsentOrigin.from)) this.#receivedOrigins.set(unsentOrigin.from, unsentOrigin);
     // The sender's outbox retries for as long as the inbox is full, unreachable or lost.
     if (outcome === 'away' || outcome === 'overflow' || outcome === 'unreadable') return undefined;
-    return this.#report(event, outcome);
+    return this.#reportOutcome(event, outcome);
   }
 
-  #takeSettled(): readonly StoredEvent['origin'][] {
+  #takeSettledOrigins(): readonly StoredEvent['origin'][] {
     const settled: StoredEvent['origin'][] = [];
     for (const origin of this.#receivedOrigins.values()) {
       if (!origin.isSettled) continue;
@@ -315,18 +331,18 @@ export class SharedSingleton implements ChildHandle {
   }
 
   /** Returns whether the event is in the inbox, and otherwise reports it to the supervisor. */
-  #report(event: AnyEventObject, outcome: EventOutcome): boolean {
+  #reportOutcome(event: AnyEventObject, outcome: EventOutcome): boolean {
     if (typeof outcome === 'string') this.#settings.hooks.undelivered?.(event, outcome);
     return outcome === true;
   }
 
   async sendAndRead(event: AnyEventObject, signal: AbortSignal): Promise<MachineView> {
-    const appending = this.#append(event).then((outcome) => {
+    const pendingSequence = this.#append(event).then((outcome) => {
       if (typeof outcome === 'number') return outcome;
-      this.#report(event, outcome);
+      this.#reportOutcome(event, outcome);
       throw new UnitStateError(this.id, `did not accept the event: ${outcome}`);
     });
-    const { view, failure } = await this.#results.resultOf(appending, signal);
+    const { view, failure } = await this.#results.waitForResult(pendingSequence, signal);
     if (failure !== undefined) throw new UnitStateError(this.id, `did not handle the event: ${failure}`);
     return view;
   }
@@ -348,9 +364,10 @@ export class SharedSingleton implements ChildHandle {
     traceparent = currentCarrier(this.#context.world.tracing),
     settled?: readonly string[],
   ): Promise<number | DeadLetterReason> {
-    // This process notices that the actor has finished elsewhere only when it gets the lease.
-    if (this.#committedView?.status === 'done' && this.#settings.site.completion === 'keep') return 'stopped';
-    // An event may be sent while the supervisor is restarting this child.
+    // Refuse events for an actor that has finished in another process. This child itself exits only once it gets the
+    // lease.
+    if (this.#committedView?.status === 'done' && this.#settings.context.completion === 'keep') return 'stopped';
+    // Wait for the storage to open, because an event may be sent while the supervisor is restarting this child.
     const storage = this.#storage ?? (await this.#storageOpened.promise);
     if (storage === undefined) return 'away';
     const data = this.#encode(event, storage.eventBytesMax);
@@ -374,7 +391,7 @@ export class SharedSingleton implements ChildHandle {
 
   /** Returns the last committed state, wherever the actor runs. Right after its very first start, there is none yet. */
   async look(): Promise<MachineView> {
-    // The consumer that watches the record may be on a replica that lags.
+    // Reread the record, because the watch that updates the view may be served by a lagging replica.
     if (this.#exitReason === undefined) await this.#storage?.store.refresh();
     if (this.#committedView !== undefined) return this.#committedView;
     return deadline(this.#context.world.clock, firstStateTimeoutMs, () => this.#firstView.promise).catch(() => {
@@ -399,12 +416,12 @@ export class SharedSingleton implements ChildHandle {
     this.storedState = state;
     this.#committedView = view;
     this.#firstView.resolve(view);
-    this.#results.committed(record, view);
+    this.#results.onCommitted(record, view);
     this.#observer?.({ type: 'stored' }, view, []);
     const { events, missed } = this.#emittedCursor.advance(store.get(`actor.${name}${emittedSuffix}`));
     if (this.#observer === undefined) return;
     if (missed > 0)
-      this.#context.world.log.warn('events_missed', { unit: this.id, count: missed, reason: missedReason });
+      this.#context.world.log.warn('events_missed', { unit: this.id, count: missed, reason: missedEventsReason });
     for (const event of events) this.#observer?.(event, view, [], true);
   }
 }
