@@ -1,3 +1,4 @@
+/** The ping side of the presence actor's failure detector. `presence.ts` sends and receives the heartbeats. */
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { duplicateMachinesMax } from '../../protocol/membership/verbs.ts';
@@ -15,7 +16,7 @@ const silenceTimeoutMs = 2.5 * heartbeatIntervalMs;
 const pingTimeoutMs = 3_000;
 /** Timeout for pinging back a caller that is waiting for the result. */
 const pingBackTimeoutMs = 2_000;
-const pingReply = verbs['presence.ping'].reply;
+const pingReplySchema = verbs['presence.ping'].reply;
 /** Maximum number of suspected members pinged in one round, so that a large cluster does not ping all at once. */
 const suspectsMax = 16;
 /**
@@ -24,9 +25,9 @@ const suspectsMax = 16;
  */
 const updatesPerRoundMax = 8;
 
-export type Names = readonly string[];
+export type MemberNames = readonly string[];
 
-const otherMemberNames = ({ facts, identity }: NodeActorWorld): Names =>
+const otherMemberNames = ({ facts, identity }: NodeActorWorld): MemberNames =>
   (facts.get(membersFact)?.all ?? [])
     .filter(({ name, role }) => role !== 'client' && name !== identity.name)
     .map(({ name }) => name);
@@ -36,9 +37,14 @@ export const readClocks = ({ clock }: Pick<NodeActorWorld, 'clock'>): ClockReadi
   elapsedMs: clock.elapsed(),
 });
 
+/**
+ * Pings the members in rounds and updates the peer table. Each round covers the next member in turn, and the suspects:
+ * members that have been silent or were reported missing. A node broadcasts a failure only if it found that failure
+ * itself.
+ */
 export class FailureDetector {
   readonly #world: NodeActorWorld;
-  readonly #sendHeartbeat: (missing?: Names) => void;
+  readonly #sendHeartbeat: (missing?: MemberNames) => void;
   readonly #pendingPings = new Set<string>();
   /** Members that other nodes have reported missing, to be pinged in the next round. */
   readonly #reportedMissing = new Set<string>();
@@ -56,7 +62,7 @@ export class FailureDetector {
   #reportedVersion = -1;
   #updatesThisRound = 0;
 
-  constructor(world: NodeActorWorld, sendHeartbeat: (missing?: Names) => void) {
+  constructor(world: NodeActorWorld, sendHeartbeat: (missing?: MemberNames) => void) {
     this.#world = world;
     this.#sendHeartbeat = sendHeartbeat;
   }
@@ -85,7 +91,7 @@ export class FailureDetector {
     this.#world.self.send({ type: 'connected.changed', connected });
   }
 
-  suspect(names: Names): void {
+  suspect(names: MemberNames): void {
     for (const name of names) {
       if (!peerTable.of(this.#world).isConnected(name)) continue;
       this.#reportedMissing.add(name);
@@ -111,7 +117,7 @@ export class FailureDetector {
   /** Pings the suspected members, and the next member in turn. */
   #pingSuspectsAndNext(clocks: ClockReadings): void {
     const peers = peerTable.of(this.#world);
-    const unresolvedNames = duplicateDetector.of(this.#world).unresolved();
+    const unresolvedNames = duplicateDetector.of(this.#world).unresolvedNames();
     const suspects = [
       ...new Set([
         ...this.#reportedMissing,
@@ -122,23 +128,23 @@ export class FailureDetector {
     this.#reportedMissing.clear();
     const nextName = peers.names[this.#nextPingIndex++ % Math.max(1, peers.names.length)];
     for (const name of suspects)
-      void this.#probe(name, unresolvedNames.includes(name) && !this.#suspectedByOthers.has(name));
+      void this.#probe(name, { shouldBroadcast: unresolvedNames.includes(name) && !this.#suspectedByOthers.has(name) });
     if (nextName === undefined || suspects.includes(nextName)) return;
     this.#suspectedByOthers.delete(nextName);
-    void this.#probe(nextName, true);
+    void this.#probe(nextName, { shouldBroadcast: true });
   }
 
   /**
    * Selects this round's share of the suspects. It differs between nodes and between rounds. Otherwise all nodes would
    * ping the same few members, and a few hung members would hide the rest.
    */
-  #selectSuspects(names: Names): Names {
+  #selectSuspects(names: MemberNames): MemberNames {
     if (names.length <= suspectsMax) return names;
     const start = (this.#nextPingIndex * suspectsMax) % names.length;
     return [...names.slice(start), ...names.slice(0, start)].slice(0, suspectsMax);
   }
 
-  async #probe(name: string, shouldBroadcast = false): Promise<void> {
+  async #probe(name: string, { shouldBroadcast }: { readonly shouldBroadcast: boolean }): Promise<void> {
     if (this.#pendingPings.has(name)) return;
     this.#pendingPings.add(name);
     const peers = peerTable.of(this.#world);
@@ -167,13 +173,13 @@ export class FailureDetector {
       this.#checkDuplicates(name, shouldBroadcast);
     };
     const onExtraReply = (reply: unknown): void => {
-      const { data } = pingReply.safeParse(reply);
+      const { data } = pingReplySchema.safeParse(reply);
       if (data === undefined) return;
       onReply(data);
-      // A second reply to the first ping may also come from a process that has just restarted.
-      if (duplicates.mayBeTwo(name)) this.#probeAgain(name, shouldBroadcast);
+      // Two replies could also come from a process and its restarted successor, so ping again to confirm the duplicate.
+      if (duplicates.isPossibleDuplicate(name)) this.#probeAgain(name, shouldBroadcast);
     };
-    const machines = duplicates.of(name).slice(0, duplicateMachinesMax);
+    const machines = duplicates.findDuplicates(name).slice(0, duplicateMachinesMax);
     const request = machines.length > 0 ? { machines } : {};
     const reply = await askVerb(this.#world.bus, name, 'presence.ping', request, {
       timeoutMs: pingTimeoutMs,
@@ -187,7 +193,7 @@ export class FailureDetector {
    * When the number of machines with a name changes, alerts the other members and tells the machines about each other.
    */
   #checkDuplicates(name: string, shouldBroadcast: boolean): void {
-    const machines = duplicateDetector.of(this.#world).of(name);
+    const machines = duplicateDetector.of(this.#world).findDuplicates(name);
     if (machines.length === (this.#reportedMachineCounts.get(name) ?? 0)) return;
     this.#reportedMachineCounts.set(name, machines.length);
     if (machines.length > 0) {
@@ -198,7 +204,7 @@ export class FailureDetector {
   }
 
   #probeAgain(name: string, shouldBroadcast: boolean): void {
-    this.#world.clock.after(0, () => void this.#probe(name, shouldBroadcast));
+    this.#world.clock.after(0, () => void this.#probe(name, { shouldBroadcast }));
   }
 
   /**

@@ -2,6 +2,9 @@
  * The channel bits of each link, which are combined with the link secret to derive keys. Measured bits need a radio and
  * a key agreement between both ends (docs/hardware.md). Nodes without a radio use the test channel, and every reply
  * states which channel was used.
+ *
+ * A link is a pair of a device and a validator. A window is one period of channel measurement, and is spent once an
+ * agreement has used it.
  */
 import { concatBytes, fromHex, toHex, u32Bytes, utf8 } from '../../protocol/bytes.ts';
 import { sha256 } from '../../protocol/crypto.ts';
@@ -52,9 +55,7 @@ export const testChannel = {
 
 // ── Measured windows and agreed bits ──
 
-/**
- * Number of agreements whose bits are retained, one per epoch and home validator. A device may request its keys again.
- */
+/** Number of key agreements whose bits are cached, so that a device can verify its keys when it fetches them again. */
 const cachedAgreementsMax = 8;
 
 class Links {
@@ -68,7 +69,7 @@ class Links {
     this.#role = role;
   }
 
-  of(mac: Uint8Array | string): LinkHistory {
+  historyFor(mac: Uint8Array | string): LinkHistory {
     const macHex = typeof mac === 'string' ? mac : toHex(mac);
     const history = this.#histories.get(macHex) ?? new LinkHistory(this.#role);
     this.#histories.set(macHex, history);
@@ -103,7 +104,8 @@ export const recordWindows = (
 ): void => {
   const config = world.facts.get(configFact);
   if (config === undefined || config === null) return;
-  for (const [mac, window] of Object.entries(measurements)) links.of(world).of(mac).add(window, config.sampleCount);
+  for (const [mac, window] of Object.entries(measurements))
+    links.of(world).historyFor(mac).add(window, config.sampleCount);
 };
 
 // ── The validator's side of a key agreement: two requests from a device ──
@@ -130,7 +132,12 @@ const buildAgreementInput = (
     validatorMac: world.identity.mac,
     planDigest: config.digest,
   };
-  return { terms, config, linkSecret: device.linkSecret, windows: links.of(world).of(deviceMac).unspent(epoch) };
+  return {
+    terms,
+    config,
+    linkSecret: device.linkSecret,
+    windows: links.of(world).historyFor(deviceMac).unspent(epoch),
+  };
 };
 
 /**
@@ -139,7 +146,7 @@ const buildAgreementInput = (
  */
 export const handleAgree = (world: NodeActorWorld, request: AgreeRequest) => {
   const answer = answerPlaces(buildAgreementInput(world, request), offerFromJson(request));
-  links.of(world).of(request.deviceMac).revealOnce(answer.windows, answer.usable);
+  links.of(world).historyFor(request.deviceMac).revealOnce(answer.windows, answer.usable);
   return agreementToJson(answer);
 };
 
@@ -164,7 +171,7 @@ const recoverAgreedBits = (history: LinkHistory, party: AgreementParty, sketch: 
 export const confirmAgreedBits = (world: NodeActorWorld, request: ConfirmRequest) => {
   const party = buildAgreementInput(world, request);
   const sketch = sketchFromJson(request);
-  const history = links.of(world).of(request.deviceMac);
+  const history = links.of(world).historyFor(request.deviceMac);
   const bits = recoverAgreedBits(history, party, sketch);
   history.spend(sketch.windows);
   history.revealOnce(sketch.windows, sketch.usable);
