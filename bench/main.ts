@@ -4,7 +4,7 @@
  */
 import { type Bench, BenchError, renderReport } from './report.ts';
 
-const benches: Readonly<Record<string, () => Promise<Bench>>> = {
+const benchLoaders: Readonly<Record<string, () => Promise<Bench>>> = {
   actors: async () => (await import('./actors/bench.ts')).actorsBench,
   bus: async () => (await import('./bus/bench.ts')).busBench,
   delivery: async () => (await import('./delivery/bench.ts')).deliveryBench,
@@ -24,26 +24,26 @@ const benches: Readonly<Record<string, () => Promise<Bench>>> = {
 };
 
 const usageExitCode = 2;
-const failed = 1;
+const failureExitCode = 1;
 
 const main = async (argv: readonly string[]): Promise<number> => {
-  const [name = '', ...rest] = argv.filter((arg) => arg !== '--json');
-  const load = Object.hasOwn(benches, name) ? benches[name] : undefined;
+  const [name = '', ...benchArgs] = argv.filter((arg) => arg !== '--json');
+  const load = Object.hasOwn(benchLoaders, name) ? benchLoaders[name] : undefined;
   if (load === undefined) {
-    process.stderr.write(`usage: npm run -s bench -- <${Object.keys(benches).join('|')}> [--json]\n`);
+    process.stderr.write(`usage: npm run -s bench -- <${Object.keys(benchLoaders).join('|')}> [--json]\n`);
     return usageExitCode;
   }
   try {
     const bench = await load();
-    const report = await bench.run(rest, (line) => process.stderr.write(`${line}\n`));
+    const report = await bench.run(benchArgs, (line) => process.stderr.write(`${line}\n`));
     process.stdout.write(argv.includes('--json') ? `${JSON.stringify(report)}\n` : renderReport(report));
     return 0;
   } catch (error) {
-    const expected = error instanceof BenchError || (error instanceof Error && 'code' in error);
+    const isExpectedError = error instanceof BenchError || (error instanceof Error && 'code' in error);
     process.stderr.write(
-      `bench ${name}: ${expected ? error.message : String(error instanceof Error ? error.stack : error)}\n`,
+      `bench ${name}: ${isExpectedError ? error.message : String(error instanceof Error ? error.stack : error)}\n`,
     );
-    return failed;
+    return failureExitCode;
   }
 };
 

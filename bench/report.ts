@@ -1,6 +1,6 @@
 /**
  * The report format of all benchmarks. A report describes the machine, and lists figures (minimum, median and maximum)
- * and bars (pass/fail limits). It is printed as text, or as one object with `--json`.
+ * and `bars` (pass/fail checks against a threshold). It is printed as text, or as one object with `--json`.
  */
 
 import { existsSync } from 'node:fs';
@@ -17,7 +17,7 @@ export interface Figure {
   readonly samples: readonly number[];
 }
 
-export interface Bar {
+export interface ThresholdCheck {
   readonly name: string;
   readonly value: number;
   readonly unit: string;
@@ -27,29 +27,29 @@ export interface Bar {
 }
 
 /** The results of one part of a benchmark. */
-export interface Part {
+export interface PartResult {
   readonly figures: Readonly<Record<string, Figure>>;
-  readonly bars: readonly Bar[];
-  /** The systems and bars that were left out, each with the reason. */
+  readonly bars: readonly ThresholdCheck[];
+  /** The systems and threshold checks that were left out, each with the reason. */
   readonly notMeasured?: Readonly<Record<string, string>>;
 }
 
-export interface BenchReport extends Part {
+export interface BenchReport extends PartResult {
   readonly name: string;
   readonly machine: Readonly<Record<string, string | number>>;
 }
 
-export interface Scale {
+export interface RunOptions {
   readonly rounds: number;
-  readonly say: (line: string) => void;
+  readonly logProgress: (line: string) => void;
 }
 
 export interface Bench {
   /**
-   * Runs the benchmark. `say` prints progress to stderr.
+   * Runs the benchmark. `logProgress` prints progress to stderr.
    * @throws BenchError if it cannot run
    */
-  run(args: readonly string[], say: (line: string) => void): Promise<BenchReport>;
+  run(args: readonly string[], logProgress: (line: string) => void): Promise<BenchReport>;
 }
 
 /** The benchmark cannot run. The message is one line that says what to do. */
@@ -76,10 +76,16 @@ export const figure = (unit: string, samples: readonly number[]): Figure => ({
   samples,
 });
 
-export const figureOf = <T>(unit: string, samples: readonly T[], read: (sample: T) => number): Figure =>
+export const figureFromSamples = <T>(unit: string, samples: readonly T[], read: (sample: T) => number): Figure =>
   figure(unit, samples.map(read));
 
-export const bar = (name: string, value: number, unit: string, op: Bar['op'], limit: number): Bar => ({
+export const checkThreshold = (
+  name: string,
+  value: number,
+  unit: string,
+  op: ThresholdCheck['op'],
+  limit: number,
+): ThresholdCheck => ({
   name,
   value,
   unit,
@@ -88,7 +94,7 @@ export const bar = (name: string, value: number, unit: string, op: Bar['op'], li
   ok: op === '>=' ? value >= limit : value <= limit,
 });
 
-export const machine = (details: Readonly<Record<string, string>> = {}): BenchReport['machine'] => ({
+export const describeMachine = (details: Readonly<Record<string, string>> = {}): BenchReport['machine'] => ({
   cpu: cpus()[0]?.model.trim() ?? 'unknown',
   cores: cpus().length,
   memoryGiB: Math.round(totalmem() / 2 ** 30),
@@ -97,54 +103,57 @@ export const machine = (details: Readonly<Record<string, string>> = {}): BenchRe
   ...details,
 });
 
-const rounded = (value: number): string =>
+const formatValue = (value: number): string =>
   Math.abs(value) >= 1_000 ? Math.round(value).toLocaleString('en-US') : value.toPrecision(3);
 
-const row = (cells: readonly string[], widths: readonly number[]): string =>
+const formatRow = (cells: readonly string[], widths: readonly number[]): string =>
   cells
     .map((cell, i) => (i === 0 ? cell.padEnd(widths[i] ?? 0) : cell.padStart(widths[i] ?? 0)))
     .join('  ')
     .trimEnd();
 
-const table = (rows: readonly (readonly string[])[]): string => {
+const formatTable = (rows: readonly (readonly string[])[]): string => {
   const widths = (rows[0] ?? []).map((_, i) => Math.max(...rows.map((cells) => cells[i]?.length ?? 0)));
-  return rows.map((cells) => row(cells, widths)).join('\n');
+  return rows.map((cells) => formatRow(cells, widths)).join('\n');
 };
 
-const limitCells = (check: Bar | undefined): readonly string[] =>
+const limitCells = (check: ThresholdCheck | undefined): readonly string[] =>
   check === undefined ? ['', ''] : [`${check.op} ${check.limit.toLocaleString('en-US')}`, check.ok ? 'ok' : 'MISSED'];
 
-/** Renders a report as a table. A bar shares the row of the figure with the same name, or else gets its own row. */
+/**
+ * Renders a report as a table. A threshold check shares the row of the figure with the same name, or else gets its own
+ * row.
+ */
 export const renderReport = ({ name, machine: machineInfo, figures, bars, notMeasured = {} }: BenchReport): string => {
-  const measured = Object.entries(figures).map(([key, { min, median: middle, max, unit }]) => [
+  const figureRows = Object.entries(figures).map(([key, { min, median: middle, max, unit }]) => [
     key,
-    rounded(min),
-    rounded(middle),
-    rounded(max),
+    formatValue(min),
+    formatValue(middle),
+    formatValue(max),
     unit,
     ...limitCells(bars.find((check) => check.name === key)),
   ]);
-  const derived = bars
+  const thresholdRows = bars
     .filter((check) => !Object.hasOwn(figures, check.name))
-    .map((check) => [check.name, '', rounded(check.value), '', check.unit, ...limitCells(check)]);
+    .map((check) => [check.name, '', formatValue(check.value), '', check.unit, ...limitCells(check)]);
   const machineDetails = Object.entries(machineInfo).map(([key, value]) => `${key} ${value}`);
   return [
     `${name} on ${machineDetails.join(', ')}`,
     '',
-    table([['', 'min', 'median', 'max', '', 'limit', ''], ...measured, ...derived]),
+    formatTable([['', 'min', 'median', 'max', '', 'limit', ''], ...figureRows, ...thresholdRows]),
     ...Object.entries(notMeasured).map(([subject, reason]) => `NOT MEASURED: ${subject}: ${reason}`),
     '',
   ].join('\n');
 };
 
 /**
- * Parses the positive integer after `option`, with `otherwise` as the default.
+ * Parses the positive integer after `option`, with `defaultCount` as the default.
  * @throws BenchError if it is invalid
  */
-export const countOf = (args: readonly string[], option: string, otherwise: number): number => {
+export const parseCountOption = (args: readonly string[], option: string, defaultCount: number): number => {
   const index = args.indexOf(option);
   if (index < 0 && args.length > 0) throw new BenchError(`expected ${option} <count>, found ${args.join(' ')}`);
-  const count = index < 0 ? otherwise : Number(args[index + 1]);
+  const count = index < 0 ? defaultCount : Number(args[index + 1]);
   if (!Number.isInteger(count) || count < 1) throw new BenchError(`${option}: expected a whole number of at least 1`);
   return count;
 };
@@ -153,7 +162,7 @@ export const countOf = (args: readonly string[], option: string, otherwise: numb
  * Returns all parts of a benchmark, or the one selected by `--part <name>`.
  * @throws BenchError if the name is unknown
  */
-export const chosenParts = <T>(parts: Readonly<Record<string, T>>, args: readonly string[]): readonly T[] => {
+export const selectParts = <T>(parts: Readonly<Record<string, T>>, args: readonly string[]): readonly T[] => {
   const index = args.indexOf('--part');
   if (index < 0) return Object.values(parts);
   const name = args[index + 1] ?? '';
@@ -162,25 +171,25 @@ export const chosenParts = <T>(parts: Readonly<Record<string, T>>, args: readonl
   return [part];
 };
 
-export const reportOf = (name: string, measured: readonly Part[]): BenchReport => ({
+export const buildReport = (name: string, partResults: readonly PartResult[]): BenchReport => ({
   name,
-  machine: machine(),
-  figures: Object.assign({}, ...measured.map(({ figures }) => figures)),
-  bars: measured.flatMap(({ bars }) => bars),
-  notMeasured: Object.assign({}, ...measured.map(({ notMeasured }) => notMeasured)),
+  machine: describeMachine(),
+  figures: Object.assign({}, ...partResults.map(({ figures }) => figures)),
+  bars: partResults.flatMap(({ bars }) => bars),
+  notMeasured: Object.assign({}, ...partResults.map(({ notMeasured }) => notMeasured)),
 });
 
 /** Creates a benchmark from parts, which `--part` can select. */
-export const benchOf = <S>(
+export const defineBench = <S>(
   name: string,
-  parts: Readonly<Record<string, (scale: S) => Promise<Part>>>,
-  scaleOf: (isQuick: boolean, say: (line: string) => void) => S,
+  parts: Readonly<Record<string, (options: S) => Promise<PartResult>>>,
+  createOptions: (isQuick: boolean, logProgress: (line: string) => void) => S,
 ): Bench => ({
-  run: async (args, say) => {
-    const scale = scaleOf(args.includes('--quick'), say);
-    const measured: Part[] = [];
-    for (const part of chosenParts(parts, args)) measured.push(await part(scale));
-    return reportOf(name, measured);
+  run: async (args, logProgress) => {
+    const options = createOptions(args.includes('--quick'), logProgress);
+    const partResults: PartResult[] = [];
+    for (const part of selectParts(parts, args)) partResults.push(await part(options));
+    return buildReport(name, partResults);
   },
 });
 
@@ -188,7 +197,7 @@ export const benchOf = <S>(
  * Locates the package.json of the comparison libraries from `bench/` or `dist/bench/`.
  * @throws BenchError if they are not installed
  */
-export const findPeers = (): string => {
+export const findComparisonManifest = (): string => {
   const candidates = ['./package.json', '../../bench/package.json'].map((path) =>
     fileURLToPath(new URL(path, import.meta.url)),
   );

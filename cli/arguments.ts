@@ -5,8 +5,8 @@
 import { UsageError } from '../cluster/errors.ts';
 import type { Context } from './context.ts';
 import type { ExitCode } from './exitCodes.ts';
-import { type ArgumentSpec, allOptionsOf, type CommandSpec, type OptionSpec } from './manifest/spec.ts';
-import { parseValue, type Value, type ValueSpec } from './manifest/values.ts';
+import { type ArgumentSpec, type CommandSpec, collectOptions, type OptionSpec } from './manifest/spec.ts';
+import { type ArgumentValue, parseValue, type ValueSpec } from './manifest/values.ts';
 import type { CommandName, DeclaredCommand } from './manifest.ts';
 
 /** The arguments and options of a command and its subcommands, by camelCase name: `--dry-run` is `args.dryRun`. */
@@ -28,7 +28,7 @@ type ListItem<Spec, Key extends string> = Spec extends Readonly<Record<Key, read
 
 type PositionalValues<Specs> = { readonly [Spec in Extract<Specs, ArgumentSpec> as Spec['name']]: DeclaredValue<Spec> };
 
-/** An option that takes no value is a flag. */
+/** The parsed options by camelCase name. An option that takes no value is a boolean flag. */
 export type OptionValues<Specs> = {
   readonly [Spec in Extract<Specs, OptionSpec> as CamelCase<Spec['name']>]: Spec extends { value: ValueSpec }
     ? DeclaredValue<Spec>
@@ -53,7 +53,7 @@ export const toCamelCase = (name: string): string =>
   name.replace(/-([a-z])/g, (_, letter: string) => letter.toUpperCase());
 
 /** Parsed values by camelCase name, for code that handles all commands alike. */
-export type UntypedArguments = Readonly<Record<string, Value | undefined>>;
+export type UntypedArguments = Readonly<Record<string, ArgumentValue | undefined>>;
 
 /** Creates a value parser whose error names the argument and says what was expected. */
 export const createValueParser = (name: string, spec: ValueSpec | undefined) => (text: string) => {
@@ -62,7 +62,7 @@ export const createValueParser = (name: string, spec: ValueSpec | undefined) => 
   return result.value;
 };
 
-const defaultValue = (option: OptionSpec): Value | undefined => {
+const defaultValue = (option: OptionSpec): ArgumentValue | undefined => {
   if (option.value === undefined) return false;
   if (option.repeatable === true) return [];
   if (option.default === undefined) return undefined;
@@ -75,7 +75,7 @@ export const withDefaults = (
   explicitValues: UntypedArguments,
 ): UntypedArguments => {
   const values = { ...explicitValues };
-  for (const option of allOptionsOf(spec)) values[toCamelCase(option.name)] ??= defaultValue(option);
+  for (const option of collectOptions(spec)) values[toCamelCase(option.name)] ??= defaultValue(option);
   for (const { name, variadic } of spec.args ?? []) {
     if (variadic === true) values[name] ??= [];
   }

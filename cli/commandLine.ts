@@ -15,26 +15,26 @@ import { runHandler } from './handlers.ts';
 import { argumentText, formatHelp, optionFlags } from './help.ts';
 import { globalOptions } from './manifest/globalOptions.ts';
 import {
-  allOptionsOf,
   type CommandSpec,
+  collectOptions,
+  findSubcommand,
   type OptionSpec,
-  subcommandNamed,
   subcommandWords,
   takesOnlySubcommands,
 } from './manifest/spec.ts';
-import type { Value } from './manifest/values.ts';
+import type { ArgumentValue } from './manifest/values.ts';
 import { type ManifestEntry, manifest } from './manifest.ts';
-import { Output, type Sink } from './output.ts';
+import { Output, type OutputSink } from './output.ts';
 
 interface ProcessEnvironment extends Pick<Context, 'env' | 'cwd' | 'stdin' | 'signal'> {
-  readonly stdout: Sink;
-  readonly stderr: Sink;
+  readonly stdout: OutputSink;
+  readonly stderr: OutputSink;
   /** The name by which the CLI was invoked, for use in suggested commands. Default: `isochron`. */
   readonly program?: string;
   /** Called before anything is written to the output. */
-  readonly onOutput?: (output: Output, endsBySignal: boolean) => void;
+  readonly onOutput?: (output: Output, runsUntilSignal: boolean) => void;
   /** Called before a command runs. From then on, the caller should abort `signal` on an interrupt. */
-  readonly onCall?: (endsBySignal: boolean) => void;
+  readonly onCommandStart?: (runsUntilSignal: boolean) => void;
 }
 
 /** Resolves with the exit code once all output has been written. */
@@ -46,11 +46,11 @@ export const runCommandLine = async (argv: readonly string[], environment: Proce
     const { globals, request } = parseCommandLine(argv);
     const output = createOutput(globals.json, globals.quiet);
     const runsCommand = !('text' in request);
-    onOutput?.(output, runsCommand && request.spec.endsBySignal === true);
+    onOutput?.(output, runsCommand && request.spec.runsUntilSignal === true);
     if (!runsCommand) output.write(request.text);
-    const code = runsCommand ? await runCall(request, globals, output, environment) : exitCodes.ok;
+    const code = runsCommand ? await executeCommand(request, globals, output, environment) : exitCodes.ok;
     // Flushing ensures that a stream error is handled before the process exits.
-    await output.written('');
+    await output.writeAndFlush('');
     return code;
   } catch (error) {
     reportError(error, createOutput(argv.includes('--json'), false), env);
@@ -64,7 +64,7 @@ export const runCaptured = async (
   { env, cwd, signal }: Pick<ProcessEnvironment, 'env' | 'cwd' | 'signal'>,
 ): Promise<CommandOutput> => {
   const text = { stdout: '', stderr: '' };
-  const createSink = (name: keyof typeof text): Sink => ({
+  const createSink = (name: keyof typeof text): OutputSink => ({
     write: (part, onWritten) => {
       text[name] += part;
       onWritten?.();
@@ -78,7 +78,7 @@ export const runCaptured = async (
 
 // ── Parse ───────────────────────────────────────────────────────────────────
 
-export interface CommandCall {
+export interface ParsedCommand {
   readonly spec: ManifestEntry;
   readonly args: UntypedArguments;
 }
@@ -88,7 +88,7 @@ type GlobalArguments = OptionValues<(typeof globalOptions)[number]>;
 interface Invocation {
   readonly globals: GlobalArguments;
   /** The command to run, or the help or version text to print. */
-  readonly request: CommandCall | { readonly text: string };
+  readonly request: ParsedCommand | { readonly text: string };
 }
 
 /**
@@ -98,7 +98,7 @@ interface Invocation {
 export const parseCommandLine = (argv: readonly string[]): Invocation => {
   checkMangledArguments(argv);
   let text = '';
-  let call: CommandCall | undefined;
+  let call: ParsedCommand | undefined;
   const program = new Command('isochron')
     .description(
       'Isochron is a fault-tolerant actor runtime and a cluster built on it.\nRun `isochron up` to start a local cluster, or `isochron help <command>` for details.',
@@ -136,7 +136,7 @@ export const parseCommandLine = (argv: readonly string[]): Invocation => {
   return { globals: globals as GlobalArguments, request: call ?? { text } };
 };
 
-const optionNames = new Set([...globalOptions, ...manifest.flatMap(allOptionsOf)].map(({ name }) => name));
+const optionNames = new Set([...globalOptions, ...manifest.flatMap(collectOptions)].map(({ name }) => name));
 
 /**
  * Detects arguments that a terminal or word processor has mangled.
@@ -178,15 +178,15 @@ const expandListAlias = (argv: readonly string[]): readonly string[] => {
     globalOptions.some((option) => 'value' in option && word === `--${option.name}`);
   const commandIndex = argv.findIndex((word, i) => !word.startsWith('-') && !takesValue(argv[i - 1]));
   if (argv[commandIndex] === 'list') return argv.with(commandIndex, 'ls');
-  const replacement = manifest.find(({ name }) => name === argv[commandIndex])?.listMeans;
+  const replacement = manifest.find(({ name }) => name === argv[commandIndex])?.listAliasArgs;
   return replacement !== undefined && argv[commandIndex + 1] === 'list'
     ? argv.toSpliced(commandIndex + 1, 1, ...replacement)
     : argv;
 };
 
-const buildCommand = (spec: ManifestEntry, onCall: (call: CommandCall) => void): Command => {
+const buildCommand = (spec: ManifestEntry, onCall: (call: ParsedCommand) => void): Command => {
   const { args = [] } = spec;
-  const options = allOptionsOf(spec);
+  const options = collectOptions(spec);
   const command = new Command(spec.name).summary(spec.summary).helpGroup(`${spec.group}:`);
   for (const argumentSpec of args) {
     const { name, value, variadic } = argumentSpec;
@@ -211,16 +211,18 @@ const buildCommand = (spec: ManifestEntry, onCall: (call: CommandCall) => void):
  */
 const resolveSubcommand = (spec: CommandSpec, word: string | undefined, values: UntypedArguments): string => {
   const { name: command, subcommands = [] } = spec;
-  const subcommand = subcommandNamed(spec, word);
+  const subcommand = findSubcommand(spec, word);
   if (subcommand === undefined) {
     const expected = `expected one of ${subcommandWords(subcommands).join(', ')}`;
     const problem = word === undefined ? `missing required subcommand: ${expected}` : `${expected}, got '${word}'`;
     throw new UsageError(`${command}: ${problem}; see: isochron ${command} --help`);
   }
-  for (const { name } of spec.ignoresUnrelatedOptions === true ? [] : allOptionsOf(spec)) {
-    const owners = subcommands.filter(({ options = [] }) => options.some((option) => option.name === name));
-    if (values[toCamelCase(name)] === undefined || owners.includes(subcommand)) continue;
-    const names = owners.map((owner) => owner.name).join(', ');
+  for (const { name } of spec.ignoresUnrelatedOptions === true ? [] : collectOptions(spec)) {
+    const acceptingSubcommands = subcommands.filter(({ options = [] }) =>
+      options.some((option) => option.name === name),
+    );
+    if (values[toCamelCase(name)] === undefined || acceptingSubcommands.includes(subcommand)) continue;
+    const names = acceptingSubcommands.map((owner) => owner.name).join(', ');
     throw new UsageError(`--${name} applies to ${command} ${names}, not to ${command} ${word}`);
   }
   return subcommand.name;
@@ -237,20 +239,23 @@ const buildOption = (spec: OptionSpec): Option => {
   if (spec.value === undefined) return option;
   const parse = createValueParser(`--${spec.name}`, spec.value);
   const isRepeatable = spec.repeatable === true;
-  option.argParser<Value>((text, previousValues) =>
+  option.argParser<ArgumentValue>((text, previousValues) =>
     isRepeatable ? [...(Array.isArray(previousValues) ? previousValues : []), String(parse(text))] : parse(text),
   );
   return option;
 };
 
 /** Returns the options that appear on the command line, by camelCase name. */
-const explicitOptionValues = (specs: readonly OptionSpec[], command: Command): Record<string, Value | undefined> => {
-  const readOption = (name: string): Value | undefined => {
+const explicitOptionValues = (
+  specs: readonly OptionSpec[],
+  command: Command,
+): Record<string, ArgumentValue | undefined> => {
+  const readOption = (name: string): ArgumentValue | undefined => {
     if (!name.startsWith('no-')) return command.getOptionValue(toCamelCase(name));
     // commander stores `--no-x` as `x`, which is true until the option is given.
     return readOption(name.slice('no-'.length)) === false ? true : undefined;
   };
-  const values: Record<string, Value | undefined> = {};
+  const values: Record<string, ArgumentValue | undefined> = {};
   for (const { name, aliases = [] } of specs)
     values[toCamelCase(name)] = [...aliases, name].map(readOption).find((value) => value !== undefined);
   return values;
@@ -263,18 +268,18 @@ const toGlobalOptions = (globals: GlobalArguments): Context['globals'] => {
   return { dir, nats, yes, login: { creds, tlsca, tlscert, tlskey, insecure, domain: jsDomain, inboxPrefix } };
 };
 
-const runCall = async (
-  { spec, args }: CommandCall,
+const executeCommand = async (
+  { spec, args }: ParsedCommand,
   globals: GlobalArguments,
   output: Output,
-  { env, cwd, stdin, signal, onCall }: ProcessEnvironment,
+  { env, cwd, stdin, signal, onCommandStart: onCall }: ProcessEnvironment,
 ): Promise<ExitCode> => {
   const [{ createClock }, { createRandom }] = await Promise.all([
     import('../runtime/clock/clock.ts'),
     import('../runtime/world/random.ts'),
   ]);
-  const endsBySignal = spec.endsBySignal === true;
-  onCall?.(endsBySignal);
+  const runsUntilSignal = spec.runsUntilSignal === true;
+  onCall?.(runsUntilSignal);
   const cleanups: (() => void | Promise<void>)[] = [];
   const context: Context = {
     clock: createClock(),
@@ -290,11 +295,11 @@ const runCall = async (
   };
   try {
     const completion = runHandler(spec.name, context, args).then((code) => code ?? exitCodes.ok);
-    if (endsBySignal) return await completion;
+    if (runsUntilSignal) return await completion;
     const code = await Promise.race([completion, waitForInterrupt(signal)]);
     return signal.aborted ? exitCodes.interrupted : code;
   } catch (error) {
-    if (signal.aborted && (!endsBySignal || error === signal.reason)) return exitCodes.interrupted;
+    if (signal.aborted && (!runsUntilSignal || error === signal.reason)) return exitCodes.interrupted;
     reportError(error, output, env);
     return exitCodeOf(error);
   } finally {

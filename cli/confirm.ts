@@ -19,7 +19,7 @@ const openPromptStream = (): NodeJS.WritableStream =>
           try {
             appendFileSync('/dev/tty', text, { flag: 'r+' });
           } catch {
-            // The process has no controlling terminal.
+            // The process has no controlling terminal, so the prompt falls back to stderr.
             process.stderr.write(text);
           }
           done();

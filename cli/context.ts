@@ -9,8 +9,8 @@ export interface Context extends Caller {
   readonly output: Output;
   readonly stdin: NodeJS.ReadableStream & { readonly isTTY?: boolean; readonly fd?: number };
   /**
-   * Aborts on the first SIGINT, SIGTERM or SIGHUP. `main` then exits with 130, unless the command sets `endsBySignal`
-   * and handles the shutdown itself. A second signal terminates the process immediately.
+   * Aborts on the first SIGINT, SIGTERM or SIGHUP. `main` then exits with 130, unless the command sets
+   * `runsUntilSignal` and handles the shutdown itself. A second signal terminates the process immediately.
    */
   readonly signal: AbortSignal;
   /** Runs another command line in this process, without a terminal, and collects its output. */

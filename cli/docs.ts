@@ -19,10 +19,10 @@ const exitMeanings: Readonly<Record<keyof typeof exitCodes, string>> = {
   interrupted: 'interrupted by a signal (`up` and `node`: 0 after a clean stop)',
 };
 
-/** Escapes `|`, which would end the cell. */
+/** Escapes `|`, which would end a Markdown table cell. */
 const escapeCell = (text: string): string => text.replaceAll('|', '\\|');
 
-/** Escapes `<name>`, which would be HTML. */
+/** Escapes `<name>`, which Markdown would treat as an HTML tag. */
 const escapeProse = (text: string): string => text.replaceAll('<', '\\<');
 
 const optionRow = (option: OptionSpec): string => {

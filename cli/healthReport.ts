@@ -31,7 +31,7 @@ export const pollUntilSettled = async <T extends Pick<HealthReport, 'settling'>>
     return !lastReport.settling || isConclusive(lastReport);
   };
   await pollUntil(clock, hasSettled, { intervalMs: pollIntervalMs, timeoutMs: settleTimeoutMs, signal });
-  // `pollUntil` always checks at least once.
+  // `lastReport` is set, because `pollUntil` always checks at least once.
   return lastReport as T;
 };
 
@@ -39,10 +39,11 @@ export const pollUntilSettled = async <T extends Pick<HealthReport, 'settling'>>
 const timeoutMs = 8_000;
 
 /**
+ * Requests the health report from a local node through its service socket.
  * @throws ClusterStoppedError if the node is not running
  * @throws ClusterUnavailableError if it does not respond
  */
-export const askNodeForReport = async (dir: string, { cluster, name }: NodeConfigJson): Promise<HealthReport> => {
+export const fetchNodeReport = async (dir: string, { cluster, name }: NodeConfigJson): Promise<HealthReport> => {
   // This is checked first, because connecting to a systemd-activated socket would start the node.
   if (!isNodeRunning(dir)) {
     const startCommand = `${serviceCommand('start', name)}, or ${commandText(['node', dir])}`;
@@ -67,7 +68,7 @@ export const askNodeForReport = async (dir: string, { cluster, name }: NodeConfi
 const localCommands: ReadonlySet<string | undefined> = new Set(['status', 'doctor']);
 
 /** Returns a function that formats a suggested command for a user on the node's own machine. */
-export const commandOnNode =
+export const nodeCommandFormatter =
   (dir: string) =>
   (words: readonly string[]): string =>
     localCommands.has(words[0])

@@ -3,9 +3,9 @@ import { Argument, Command, Help, Option } from 'commander';
 import {
   type ArgumentSpec,
   type CommandSpec,
+  findSubcommand,
   type HelpTopic,
   type OptionSpec,
-  subcommandNamed,
   takesOnlySubcommands,
 } from './manifest/spec.ts';
 import type { ValueSpec } from './manifest/values.ts';
@@ -15,7 +15,7 @@ import { manifest } from './manifest.ts';
 export const formatHelp = (command: Command, helper: Help): string => {
   const spec = manifest.find(({ name }) => name === command.name());
   if (spec === undefined) return `${withBlockLast(formatDefaultHelp(command, helper), 'Options:')}\n`;
-  const subcommand = subcommandNamed(spec, command.args[0]);
+  const subcommand = findSubcommand(spec, command.args[0]);
   const displayedCommand =
     subcommand === undefined ? commandHelp(spec) : topicHelp(`${spec.name} ${subcommand.name}`, subcommand);
   displayedCommand.parent = command.parent;
@@ -72,12 +72,12 @@ export const argumentText = ({ name, required, variadic }: ArgumentSpec): string
 
 /** Formats an option as `-d, --detach` or `--for <time>`. */
 export const optionFlags = ({ name, short, value }: OptionSpec): string =>
-  `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` <${placeholderOf(value)}>`}`;
+  `${short === undefined ? '' : `-${short}, `}--${name}${value === undefined ? '' : ` <${valuePlaceholder(value)}>`}`;
 
 export const optionSummary = ({ summary, aliases }: OptionSpec): string =>
   aliases === undefined ? summary : `${summary}; also ${aliases.map((alias) => `--${alias}`).join(', ')}`;
 
-const placeholderOf = (value: ValueSpec): string => {
+const valuePlaceholder = (value: ValueSpec): string => {
   switch (value.kind) {
     case 'text':
       return value.placeholder;

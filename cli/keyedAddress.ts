@@ -13,10 +13,11 @@ export const resolveKeyedAddress = async ({ bus, nodes }: Connection, text: stri
   const ids = await Promise.all(
     nodes.map(async ({ name }) => {
       const id = `${name}/${text}`;
+      // A process that does not respond is skipped, because any other host of the actors can serve the request.
       const tree = await askVerb(bus, name, 'supervisor.tree', {}, interactiveTimeout).catch(() => undefined);
       return findInTree(tree, id) === undefined ? [] : [id];
     }),
   );
-  // If no process hosts them, the request goes to the first process, whose error lists the known actors.
+  // If no process hosts the actors, the request goes to the first process, whose error lists the known actors.
   return parseActorAddress(ids.flat()[0] ?? `${nodes[0]?.name ?? 'host'}/${text}`);
 };

@@ -19,11 +19,11 @@ export const loginOptions = [
   },
 ] as const;
 
-/** Returns the file given with a command's own `--ca`, for which the global `--tlsca` is accepted too. */
-export const caFileOf = ({ login }: GlobalOptions, args: { readonly ca: string | undefined }): string | undefined =>
+/** Returns the CA certificate file from the command's `--ca` option, or else from the global `--tlsca`. */
+export const selectCaFile = ({ login }: GlobalOptions, args: { readonly ca: string | undefined }): string | undefined =>
   args.ca ?? login?.tlsca;
 
-/** Returns the options as they were typed, for a command that this one installs as a service. */
+/** Converts the connection options back to command-line arguments, for a command that is installed as a service. */
 export const loginArguments = ({ login = {} }: GlobalOptions): readonly string[] =>
   loginOptions.flatMap((option) => {
     const value = login[option.field];

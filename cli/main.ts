@@ -18,14 +18,14 @@ const isUnderNohup = ({ _: launcher = '' }: NodeJS.ProcessEnv): boolean => /(^|\
  * gracefully, so that closing the terminal does not leave a temporary cluster's private keys behind. SIGHUP may arrive
  * twice (from the kernel and the shell), and is ignored under `nohup`.
  */
-const installSignalHandlers = (controller: AbortController, endsBySignal: boolean): void => {
+const installSignalHandlers = (controller: AbortController, runsUntilSignal: boolean): void => {
   const stopOrExit = (): void => {
     if (controller.signal.aborted) process.exit(exitCodes.interrupted);
     controller.abort();
   };
   process.on('SIGINT', () => {
     // The terminal has just echoed `^C`, so start a new line.
-    if (!endsBySignal && process.stdin.isTTY && process.stderr.isTTY) process.stderr.write('\n');
+    if (!runsUntilSignal && process.stdin.isTTY && process.stderr.isTTY) process.stderr.write('\n');
     stopOrExit();
   });
   process.on('SIGTERM', stopOrExit);
@@ -34,13 +34,13 @@ const installSignalHandlers = (controller: AbortController, endsBySignal: boolea
 
 /**
  * When the reader of the output closes the pipe (`isochron logs | head`), the command ends with success. Any other
- * write error, such as a full disk, is a failure. Commands with `endsBySignal` keep running in both cases, because a
+ * write error, such as a full disk, is a failure. Commands with `runsUntilSignal` keep running in both cases, because a
  * cluster matters more than its output.
  */
-const handleBrokenPipe = (endsBySignal: boolean, output: Output): void => {
+const handleBrokenPipe = (runsUntilSignal: boolean, output: Output): void => {
   process.stderr.on('error', (error) => {
-    // With stderr closed, there is nowhere to report this.
-    if (systemCodeOf(error) === 'EPIPE' && !endsBySignal) process.exit(exitCodes.ok);
+    // The error is not reported, because stderr itself has failed.
+    if (systemCodeOf(error) === 'EPIPE' && !runsUntilSignal) process.exit(exitCodes.ok);
   });
   let isReported = false;
   process.stdout.on('error', (error) => {
@@ -48,7 +48,7 @@ const handleBrokenPipe = (endsBySignal: boolean, output: Output): void => {
     const text = `stdout: cannot be written: ${messageOf(error)}`;
     if (!isPipeClosed && !isReported) reportError(new IsochronError('OUTPUT_LOST', 503, text), output);
     isReported = true;
-    if (!endsBySignal) process.exit(isPipeClosed ? exitCodes.ok : exitCodes.unavailable);
+    if (!runsUntilSignal) process.exit(isPipeClosed ? exitCodes.ok : exitCodes.unavailable);
   });
 };
 
@@ -62,8 +62,8 @@ const exitCode = await runCommandLine(process.argv.slice(2), {
   stdout: process.stdout,
   stderr: process.stderr,
   signal: controller.signal,
-  onOutput: (output, endsBySignal) => handleBrokenPipe(endsBySignal, output),
-  onCall: (endsBySignal) => installSignalHandlers(controller, endsBySignal),
+  onOutput: (output, runsUntilSignal) => handleBrokenPipe(runsUntilSignal, output),
+  onCommandStart: (runsUntilSignal) => installSignalHandlers(controller, runsUntilSignal),
 });
 // Exit explicitly. With `process.exitCode`, a socket or timer that a library left open would keep the process alive.
 process.exit(exitCode);

@@ -8,7 +8,7 @@ import { withoutSecrets } from '../runtime/observability/log/redact.ts';
 import { withProgramName } from './hints.ts';
 
 /** The part of `process.stdout` that commands use. */
-export interface Sink {
+export interface OutputSink {
   write(text: string, onWritten?: () => void): unknown;
   readonly isTTY?: boolean | undefined;
   readonly columns?: number | undefined;
@@ -16,8 +16,8 @@ export interface Sink {
 }
 
 interface OutputOptions {
-  readonly stdout: Sink;
-  readonly stderr: Sink;
+  readonly stdout: OutputSink;
+  readonly stderr: OutputSink;
   readonly json: boolean;
   readonly quiet: boolean;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -35,6 +35,7 @@ const paintCodePattern = new RegExp(`(\u001b\\[(?:0|${Object.values(colourCodes)
 /** Escapes control characters but keeps the colour codes of `Paint`, none of which can hide or move text. */
 export const escapeKeepingColours = (line: string): string =>
   line
+    // `split` puts the captured colour codes at the odd indices.
     .split(paintCodePattern)
     .map((part, i) => (i % 2 === 0 ? plain(part) : part))
     .join('');
@@ -53,8 +54,8 @@ export class Output {
   readonly interactive: boolean;
   readonly paint: Paint;
   readonly #escapeLine: (line: string) => string;
-  readonly #stdout: Sink;
-  readonly #stderr: Sink;
+  readonly #stdout: OutputSink;
+  readonly #stderr: OutputSink;
   readonly #program: string;
 
   constructor({ stdout, stderr, json, quiet, env, program = 'isochron' }: OutputOptions) {
@@ -90,7 +91,7 @@ export class Output {
    * Rewrites suggested commands in a text to match how the CLI was invoked, such as `npx isochron`. This is automatic
    * for stderr, but not for results, which can contain user data such as file contents.
    */
-  hint(text: string): string {
+  rewriteCommands(text: string): string {
     return withProgramName(text, this.#program);
   }
 
@@ -116,24 +117,24 @@ export class Output {
   }
 
   /** Prints text of any length, and resolves once it has been flushed. */
-  written(text: string): Promise<void> {
+  writeAndFlush(text: string): Promise<void> {
     return new Promise((resolve) => this.#stdout.write(escapeLines(text, this.#escapeLine), resolve));
   }
 
   /** Writes an informational message to stderr, unless `--quiet` is set. */
   message(text: string): void {
-    if (!this.quiet) this.#stderr.write(`${escapeLines(this.hint(withoutSecrets(text)))}\n`);
+    if (!this.quiet) this.#stderr.write(`${escapeLines(this.rewriteCommands(withoutSecrets(text)))}\n`);
   }
 
   /** Writes a warning to stderr, even with `--quiet`. */
   warn(text: string): void {
-    const warning = this.hint(text);
+    const warning = this.rewriteCommands(text);
     this.#writeProblem(this.json ? JSON.stringify({ warning }) : `isochron: ${warning}`);
   }
 
   /** Writes a fatal error to stderr. With `--json`, it has the shape of an error reply. */
   error(code: string, text: string, details: object): void {
-    const message = this.hint(text);
+    const message = this.rewriteCommands(text);
     this.#writeProblem(this.json ? JSON.stringify({ error: { code, message, details } }) : `isochron: ${message}`);
   }
 

@@ -5,7 +5,7 @@ import { UsageError } from '../cluster/errors.ts';
 import type { Context } from './context.ts';
 
 /** Minimum passphrase length. Shorter passphrases are vulnerable to dictionary attacks. */
-const lengthMin = 8;
+const passphraseLengthMin = 8;
 
 /**
  * Prompts for an existing passphrase.
@@ -31,7 +31,8 @@ export const askNewPassphrase = async (context: Context, fileName: string): Prom
   const passphrase =
     envPassphrase || (await promptWithoutEcho(context, `New passphrase for ${fileName}, or Enter for none: `));
   if (passphrase === '') return undefined;
-  if (passphrase.length < lengthMin) throw new UsageError(`a passphrase needs at least ${lengthMin} characters`);
+  if (passphrase.length < passphraseLengthMin)
+    throw new UsageError(`a passphrase needs at least ${passphraseLengthMin} characters`);
   if (!envPassphrase && passphrase !== (await promptWithoutEcho(context, 'Repeat the passphrase: ')))
     throw new UsageError('the passphrases do not match');
   return passphrase;

@@ -9,14 +9,17 @@ import { pollUntil } from '../timing/waiting.ts';
 import type { Context } from './context.ts';
 import { isDedicatedPipe, pushBack, readAvailable } from './pipes.ts';
 
-/** How long an open pipe may stay silent. Programs often leave a child's stdin open without ever writing to it. */
+/**
+ * How long to wait for input on an open pipe. It is short, because programs often leave a child's stdin open without
+ * ever writing to it.
+ */
 const answerTimeoutMs = 500;
 /** The timeout in `producer | isochron …`, where the pipe most likely exists to carry the answer. */
 const dedicatedPipeTimeoutMs = 60_000;
 const pollIntervalMs = 10;
-/** A longer line is not an answer. */
+/** The maximum length of a line that can be a yes or no answer. */
 const answerBytesMax = 16;
-/** A limit for skipping a line, because the input may not be text. */
+/** The maximum number of bytes to discard when skipping a line, because binary input may have no line feed. */
 const lineBytesMax = 65_536;
 const lineFeed = 0x0a;
 
@@ -35,7 +38,8 @@ export const readPipedAnswer = async (context: Context): Promise<boolean | undef
 };
 
 const readFromFile = async (context: Context, fd: number): Promise<boolean | undefined> => {
-  // Only Linux reveals the current position. A read with an explicit position does not advance it.
+  // Peek at the next line: a read with an explicit position consumes nothing. Only Linux reveals the current position,
+  // so other systems peek at the start of the file.
   const infoFile = `/proc/self/fdinfo/${fd}`;
   const info = existsSync(infoFile) ? readFileSync(infoFile, 'utf8') : '';
   const position = Number(/^pos:\s*(\d+)/.exec(info)?.[1] ?? 0);
@@ -43,7 +47,8 @@ const readFromFile = async (context: Context, fd: number): Promise<boolean | und
   const length = readSync(fd, buffer, 0, buffer.length, position);
   const line = buffer.subarray(0, buffer.indexOf(lineFeed) + 1 || length);
   if (parseAnswer(line.toString()) === undefined) return undefined;
-  // On other systems, that was the first line of the file, and an earlier confirmation may have consumed it.
+  // Consume the line and parse it again. Outside Linux it may differ from the peeked line, which an earlier
+  // confirmation may have consumed.
   return parseAnswer((await readLine(context, fd, answerBytesMax, 0)).bytes.toString());
 };
 
@@ -84,11 +89,11 @@ const readFromPipe = async (context: Context, fd: number): Promise<boolean | und
   return answer;
 };
 
-/** Returns input that was not an answer to the pipe, or warns if that is impossible. */
+/** Pushes input that was not an answer back into the pipe, or warns if that is impossible. */
 const restoreInput = async (context: Context, fd: number, bytes: Buffer): Promise<void> => {
   const lostBytes = pushBack(fd, bytes, context.random);
   if (lostBytes.length === 0) return;
-  // The next reader would mistake the rest of a line for a different name or command.
+  // Discard the rest of a partly consumed line, which the next reader would mistake for a different name or command.
   if (lostBytes.at(-1) !== lineFeed) await readLine(context, fd, lineBytesMax, answerTimeoutMs);
   context.output.warn('standard input was consumed while looking for a confirmation; pass --yes to leave it unread');
 };

@@ -40,33 +40,33 @@ const trySystemCall = <T>(call: () => T): T | undefined => {
  * Otherwise, the pipe is emptied and its content is written again in the correct order.
  */
 export const pushBack = (fd: number, bytes: Buffer, random: Context['random']): Buffer => {
-  const writer = trySystemCall(() => openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK));
-  if (writer === undefined) return bytes;
+  const writeFd = trySystemCall(() => openSync(`/proc/self/fd/${fd}`, constants.O_WRONLY | constants.O_NONBLOCK));
+  if (writeFd === undefined) return bytes;
   try {
-    let heldBytes = bytes;
+    let unreadBytes = bytes;
     for (;;) {
       // Padding the write to a whole page makes a full pipe refuse it, before any more input is removed.
-      const marker = random.bytes(Math.max(markerBytesMin, atomicWriteBytes - heldBytes.length));
-      const block = Buffer.concat([marker, heldBytes]);
-      const writtenLength = trySystemCall(() => writeSync(writer, block));
-      if (writtenLength === undefined) return heldBytes;
+      const marker = random.bytes(Math.max(markerBytesMin, atomicWriteBytes - unreadBytes.length));
+      const block = Buffer.concat([marker, unreadBytes]);
+      const writtenLength = trySystemCall(() => writeSync(writeFd, block));
+      if (writtenLength === undefined) return unreadBytes;
       const isComplete = writtenLength === block.length;
-      const front = readAvailable(fd, marker.length) ?? noBytes;
-      if (isComplete && front.equals(marker)) return noBytes;
+      const frontBytes = readAvailable(fd, marker.length) ?? noBytes;
+      if (isComplete && frontBytes.equals(marker)) return noBytes;
 
-      const content = Buffer.concat([front, readAvailable(fd, pipeBytesMax) ?? noBytes]);
+      const content = Buffer.concat([frontBytes, readAvailable(fd, pipeBytesMax) ?? noBytes]);
       const blockStart = content.indexOf(block.subarray(0, writtenLength));
       // The block is missing only if another process is reading the pipe at the same time.
-      if (blockStart < 0) return Buffer.concat([heldBytes, content]);
-      heldBytes = Buffer.concat([
-        heldBytes,
+      if (blockStart < 0) return Buffer.concat([unreadBytes, content]);
+      unreadBytes = Buffer.concat([
+        unreadBytes,
         content.subarray(0, blockStart),
         content.subarray(blockStart + writtenLength),
       ]);
-      if (!isComplete) return heldBytes;
+      if (!isComplete) return unreadBytes;
     }
   } finally {
-    closeSync(writer);
+    closeSync(writeFd);
   }
 };
 

@@ -5,7 +5,10 @@ import { IsochronError } from '../protocol/errors.ts';
 import { isServerUrl, type ServerOptions } from '../runtime/durable/admin/stores.ts';
 import type { Context } from './context.ts';
 
-/** @throws FileError, UsageError */
+/**
+ * Returns a server URL with its connection options, or an absolute file path.
+ * @throws FileError, UsageError
+ */
 export const resolveStoreLocation = (
   context: Context,
   text: string,

@@ -4,7 +4,7 @@ import { commandText } from '../cluster/commandText.ts';
 import type { Connection } from '../cluster/connect.ts';
 import { errorText } from '../protocol/errors.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
-import { count } from './render/text.ts';
+import { formatCount } from './render/text.ts';
 
 export interface StuckActors {
   /** The id of the keyed actor or singleton that was queried. Every process that hosts it reports the same counts. */
@@ -19,9 +19,9 @@ export interface StuckActors {
 /** The timeout is long because a process reads all its records to answer its first query. */
 const scanTimeout = { timeoutMs: 15_000 };
 
-const durableChildrenOf = (node: TreeNode): readonly TreeNode[] => [
+const findDurableChildren = (node: TreeNode): readonly TreeNode[] => [
   ...(node.status === 'running' && (node.hasKeys || node.isSingleton) ? [node] : []),
-  ...node.children.flatMap(durableChildrenOf),
+  ...node.children.flatMap(findDurableChildren),
 ];
 
 const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: TreeNode): Promise<StuckActors> => {
@@ -37,7 +37,9 @@ const queryCounts = async ({ bus }: Pick<Connection, 'bus'>, { id, hasKeys }: Tr
   }
 };
 
-/** Queries one process for each child of each application. */
+/**
+ * Returns the counts for each keyed actor definition and singleton, querying only one of the processes that host it.
+ */
 export const countStuckActors = (
   connection: Pick<Connection, 'bus'>,
   trees: readonly TreeNode[],
@@ -45,21 +47,23 @@ export const countStuckActors = (
   // The key omits the process name, so that the processes of one application share an entry.
   const childrenByPath = new Map<string, TreeNode>();
   for (const tree of trees) {
-    for (const child of durableChildrenOf(tree))
+    for (const child of findDurableChildren(tree))
       childrenByPath.set(tree.actor + child.id.slice(child.id.indexOf('/')), child);
   }
   return Promise.all([...childrenByPath.values()].map((child) => queryCounts(connection, child)));
 };
 
-export const unreadableText = ({ id, unreadable }: StuckActors): readonly string[] => {
+export const unreadableText = ({ id, unreadable: unreadableCount }: StuckActors): readonly string[] => {
   const command = commandText(['ps', '--keyed', id, '--status', 'unreadable']);
-  return unreadable ? [`${id}: ${count(unreadable, 'unreadable actor')}; list them with: ${command}`] : [];
+  return unreadableCount
+    ? [`${id}: ${formatCount(unreadableCount, 'unreadable actor')}; list them with: ${command}`]
+    : [];
 };
 
 export const deadLettersText = ({ id, deadLetters, error }: StuckActors): readonly string[] => {
   const command = commandText(['dead-letters', id, '--kept']);
   return [
-    ...(deadLetters ? [`${id}: ${count(deadLetters, 'dead letter')}; list them with: ${command}`] : []),
+    ...(deadLetters ? [`${id}: ${formatCount(deadLetters, 'dead letter')}; list them with: ${command}`] : []),
     ...(error === undefined ? [] : [`${id}: its stuck actors could not be counted: ${error}`]),
   ];
 };

@@ -1,3 +1,7 @@
+/**
+ * Screens for live output. A screen redraws a block of lines in place, either inline or on the terminal's alternate
+ * screen. Each redraw is a frame.
+ */
 import { IsochronError } from '../protocol/errors.ts';
 import { sleepUnlessAborted } from '../timing/waiting.ts';
 import type { Context } from './context.ts';
@@ -40,38 +44,40 @@ const sizeOrDefault = (size: number | undefined, fallback: number): number =>
   size === undefined || size <= 0 ? fallback : size;
 
 class BlockScreen implements Screen {
-  readonly #out: TerminalStream;
+  readonly #stream: TerminalStream;
   readonly #isAlternateScreen: boolean;
   #drawnLines: readonly string[] = [];
-  #closed = false;
+  #isClosed = false;
 
-  constructor(out: TerminalStream, isAlternateScreen: boolean) {
-    this.#out = out;
+  constructor(stream: TerminalStream, { isAlternateScreen }: { readonly isAlternateScreen: boolean }) {
+    this.#stream = stream;
     this.#isAlternateScreen = isAlternateScreen;
-    out.write((isAlternateScreen ? enterAlternate : '') + hideCursor);
+    stream.write((isAlternateScreen ? enterAlternate : '') + hideCursor);
   }
 
   get width(): number {
-    return sizeOrDefault(this.#out.columns, columnsDefault);
+    return sizeOrDefault(this.#stream.columns, columnsDefault);
   }
 
   /** One line is reserved for the cursor, because the terminal would otherwise scroll. */
   get height(): number {
-    return Math.max(1, sizeOrDefault(this.#out.rows, rowsDefault) - 1);
+    return Math.max(1, sizeOrDefault(this.#stream.rows, rowsDefault) - 1);
   }
 
   draw(lines: readonly string[]): void {
-    if (this.#closed) return;
+    if (this.#isClosed) return;
     const visibleLines = lines.slice(0, this.height).map((line) => clip(escapeKeepingColours(line), this.width));
-    this.#out.write(this.#cursorToTop() + visibleLines.map((line) => this.#terminateLine(line)).join('') + eraseBelow);
+    this.#stream.write(
+      this.#cursorToTop() + visibleLines.map((line) => this.#terminateLine(line)).join('') + eraseBelow,
+    );
     this.#drawnLines = visibleLines;
   }
 
   print(lines: readonly string[]): void {
-    if (this.#closed || this.#isAlternateScreen) return;
+    if (this.#isClosed || this.#isAlternateScreen) return;
     const block = this.#drawnLines;
     // The block is erased first, because long lines would wrap into it.
-    this.#out.write(
+    this.#stream.write(
       `${this.#cursorToTop()}${eraseBelow}${lines.map((line) => `${escapeKeepingColours(line)}\r\n`).join('')}`,
     );
     this.#drawnLines = [];
@@ -79,9 +85,9 @@ class BlockScreen implements Screen {
   }
 
   close(): void {
-    if (this.#closed) return;
-    this.#closed = true;
-    this.#out.write(showCursor + (this.#isAlternateScreen ? leaveAlternate : ''));
+    if (this.#isClosed) return;
+    this.#isClosed = true;
+    this.#stream.write(showCursor + (this.#isAlternateScreen ? leaveAlternate : ''));
   }
 
   /**
@@ -108,10 +114,10 @@ class BlockScreen implements Screen {
 }
 
 /** Creates a screen that redraws a block within the normal output. */
-export const inlineScreen = (out: TerminalStream): Screen => new BlockScreen(out, false);
+export const inlineScreen = (stream: TerminalStream): Screen => new BlockScreen(stream, { isAlternateScreen: false });
 
 /** Creates a screen that uses the whole terminal. `close` restores the previous content. */
-export const alternateScreen = (out: TerminalStream): Screen => new BlockScreen(out, true);
+export const alternateScreen = (stream: TerminalStream): Screen => new BlockScreen(stream, { isAlternateScreen: true });
 
 // ── Watch mode ──────────────────────────────────────────────────────────────
 

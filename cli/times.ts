@@ -5,7 +5,7 @@ const secondMs = 1_000;
 const minuteMs = 60 * secondMs;
 const hourMs = 60 * minuteMs;
 const dayMs = 24 * hourMs;
-const unitsMs = { ms: 1, s: secondMs, m: minuteMs, h: hourMs, d: dayMs };
+const msPerUnit = { ms: 1, s: secondMs, m: minuteMs, h: hourMs, d: dayMs };
 
 const twoDigits = (n: number): string => String(n).padStart(2, '0');
 
@@ -15,7 +15,7 @@ const twoDigits = (n: number): string => String(n).padStart(2, '0');
 export const parseDuration = (text: string): number | undefined => {
   const [, amount, unit] = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text) ?? [];
   if (amount === undefined || unit === undefined) return undefined;
-  return Math.round(Number(amount) * unitsMs[unit as keyof typeof unitsMs]);
+  return Math.round(Number(amount) * msPerUnit[unit as keyof typeof msPerUnit]);
 };
 
 /**
@@ -27,7 +27,7 @@ export const parseTime = (text: string, nowMs: number): number | undefined => {
     /^(\d{4}-\d\d-\d\d)?(?:(?:^|[T ])(\d\d:\d\d(?::\d\d(?:\.\d+)?)?)(Z|[+-]\d\d:\d\d)?)?$/i.exec(text.trim()) ?? [];
   if (date === undefined && time === undefined) return undefined;
   const timeMs = Date.parse(`${date ?? localDate(nowMs)}T${time ?? '00:00'}${zone}`);
-  // `Date.parse` would roll 30 February over into March.
+  // The date is checked separately, because `Date.parse` would roll 30 February over into March.
   const isValidDate = date === undefined || new Date(`${date}T00:00Z`).toJSON()?.startsWith(date) === true;
   return Number.isNaN(timeMs) || !isValidDate ? undefined : timeMs;
 };
@@ -42,16 +42,16 @@ const weekdays = ['sunday', 'monday', 'tuesday', 'wednesday', 'thursday', 'frida
  * `yesterday` (at this time of day) and `yesterday 10:30`. Returns undefined for invalid text.
  */
 export const parsePastTime = (text: string, nowMs: number): number | undefined => {
-  const words = text.trim().toLowerCase();
+  const normalisedText = text.trim().toLowerCase();
   const [, amount, unit = ''] =
-    /^(\d+(?:\.\d+)?) ?(ms|[smhd]|sec|min|seconds?|minutes?|hours?|days?)(?: ago)?$/.exec(words) ?? [];
+    /^(\d+(?:\.\d+)?) ?(ms|[smhd]|sec|min|seconds?|minutes?|hours?|days?)(?: ago)?$/.exec(normalisedText) ?? [];
   if (amount !== undefined) return nowMs - (parseDuration(`${amount}${unit === 'ms' ? unit : unit.slice(0, 1)}`) ?? 0);
   const [, day, time] =
-    /^(today|yesterday|(?:sun|mon|tues|wednes|thurs|fri|satur)day)(?: (?:at )?(.+))?$/.exec(words) ?? [];
+    /^(today|yesterday|(?:sun|mon|tues|wednes|thurs|fri|satur)day)(?: (?:at )?(.+))?$/.exec(normalisedText) ?? [];
   if (day === undefined) {
     const timeMs = parseTime(text, nowMs);
     // A time of day that is still in the future refers to yesterday.
-    return timeMs !== undefined && timeMs > nowMs && /^\d\d:/.test(words) ? timeMs - dayMs : timeMs;
+    return timeMs !== undefined && timeMs > nowMs && /^\d\d:/.test(normalisedText) ? timeMs - dayMs : timeMs;
   }
   const targetDate = new Date(nowMs);
   if (day === 'today') targetDate.setHours(0, 0, 0, 0);

@@ -2,7 +2,7 @@
  * `bench -- actors` compares the runtime with raw XState and a plain function call. It also measures large actor
  * populations, restarts and the overhead of a viewer. `--part <name>` runs one part, and `--quick` shortens the run.
  */
-import { benchOf, findPeers } from '../report.ts';
+import { defineBench, findComparisonManifest } from '../report.ts';
 import { observation } from './observation.ts';
 import { population, restart, throughput } from './throughput.ts';
 
@@ -10,11 +10,15 @@ import { population, restart, throughput } from './throughput.ts';
  * Rounds are spread over several sets of processes, because performance varies between processes. A full run takes two
  * minutes.
  */
-const full = { generations: 3, rounds: 3 };
-const quick = { generations: 1, rounds: 2 };
+const fullRun = { generations: 3, rounds: 3 };
+const quickRun = { generations: 1, rounds: 2 };
 
-export const actorsBench = benchOf('actors', { throughput, population, restart, observation }, (isQuick, say) => ({
-  peers: findPeers(),
-  say,
-  ...(isQuick ? quick : full),
-}));
+export const actorsBench = defineBench(
+  'actors',
+  { throughput, population, restart, observation },
+  (isQuick, logProgress) => ({
+    comparisonManifest: findComparisonManifest(),
+    logProgress,
+    ...(isQuick ? quickRun : fullRun),
+  }),
+);

@@ -4,53 +4,52 @@ export interface Contestant {
   /** Sends messages to one actor, and resolves when it has handled them. */
   send(messages: number): void | Promise<void>;
   /** Starts actors, and returns a function that stops them one by one. */
-  spawn?(actors: number): Stop | Promise<Stop>;
+  spawn?(actors: number): StopActors | Promise<StopActors>;
   /** Crashes an actor and sends it a message. Returns the time in ms until the restarted actor has handled it. */
   restart?(): Promise<number>;
   /** Sends messages to one actor at a fixed rate for `ms`, and returns the CPU usage as a fraction of one core. */
   pace?(ms: number): Promise<number>;
 }
 
-export type Stop = () => void | Promise<void>;
+export type StopActors = () => void | Promise<void>;
 
 export interface ContestantOptions {
   /** The package.json from which the comparison libraries are resolved. */
-  readonly peers: string;
+  readonly comparisonManifest: string;
   /** Uses a bus over NATS instead of the in-memory bus. */
   readonly nats?: { readonly servers: string; readonly seed: string };
   /** The address that an inspected application reports to. */
   readonly viewer?: string;
 }
 
-export type Open = (options: ContestantOptions) => Contestant | Promise<Contestant>;
+export type OpenContestant = (options: ContestantOptions) => Contestant | Promise<Contestant>;
 
-/** Runs `act`, and resolves with the time in ms until it calls `handled`. */
-export const timed = (act: (handled: () => void) => void): Promise<number> =>
+/** Runs `action`, and resolves with the time in ms until it calls `onHandled`. */
+export const timeUntilHandled = (action: (onHandled: () => void) => void): Promise<number> =>
   new Promise((resolve) => {
     const startMs = performance.now();
-    act(() => resolve(performance.now() - startMs));
+    action(() => resolve(performance.now() - startMs));
   });
 
 /** The message rate at which the CPU overhead of a viewer is measured. */
-
 const transitionsPerSecond = 500;
 /** The tick is short enough for an even rate, but long enough to keep timer overhead low. */
 const tickMs = 4;
 
 /** Sends messages at a fixed rate for `ms`, and resolves with this process's CPU usage as a fraction of one core. */
-export const paced =
+export const createPacedSender =
   (send: () => void) =>
   (ms: number): Promise<number> =>
     new Promise((resolve) => {
       const startMs = performance.now();
-      const before = process.cpuUsage();
-      let sent = 0;
+      const cpuBefore = process.cpuUsage();
+      let sentCount = 0;
       const timer = setInterval(() => {
-        const passedMs = performance.now() - startMs;
-        for (; sent < (passedMs * transitionsPerSecond) / 1_000; sent++) send();
-        if (passedMs < ms) return;
+        const elapsedMs = performance.now() - startMs;
+        for (; sentCount < (elapsedMs * transitionsPerSecond) / 1_000; sentCount++) send();
+        if (elapsedMs < ms) return;
         clearInterval(timer);
-        const { user, system } = process.cpuUsage(before);
-        resolve((user + system) / 1_000 / passedMs);
+        const { user, system } = process.cpuUsage(cpuBefore);
+        resolve((user + system) / 1_000 / elapsedMs);
       }, tickMs);
     });

@@ -6,17 +6,17 @@ import { assign, setup } from 'xstate';
 
 export type CounterEvent = { readonly type: 'count' } | { readonly type: 'crash' };
 
-export const count: CounterEvent = { type: 'count' };
-export const crash: CounterEvent = { type: 'crash' };
+export const countEvent: CounterEvent = { type: 'count' };
+export const crashEvent: CounterEvent = { type: 'crash' };
 
-/** `handled` is called for the first message of every incarnation in this process. */
-export const first: { handled: () => void } = { handled: () => {} };
+/** A hook that is called when a newly started or restarted counter in this process handles its first message. */
+export const firstMessageHook: { onHandled: () => void } = { onHandled: () => {} };
 
 export const counterMachine = setup({
   types: { context: {} as { readonly count: number }, events: {} as CounterEvent },
   actions: {
     add: assign(({ context }) => {
-      if (context.count === 0) first.handled();
+      if (context.count === 0) firstMessageHook.onHandled();
       return { count: context.count + 1 };
     }),
     fail: () => {

@@ -6,9 +6,15 @@ import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor, supervisor } from '../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
 import type { ActorRef } from '../../runtime/system/ref.ts';
-import { type Contestant, type Open, paced, type Stop, timed } from './contestant.ts';
+import {
+  type Contestant,
+  createPacedSender,
+  type OpenContestant,
+  type StopActors,
+  timeUntilHandled,
+} from './contestant.ts';
 import { counter } from './counter.ts';
-import { count, crash, first } from './counterMachine.ts';
+import { countEvent, crashEvent, firstMessageHook } from './counterMachine.ts';
 
 /** There is no backoff and the restart budget never runs out, so only the restart itself is measured. */
 const unlimitedRestarts = { intensity: 1_000, periodMs: 1 } as const;
@@ -23,38 +29,38 @@ const tree = defineSupervisor({
 });
 
 /** `isMetered` enables metrics and the attribution of uncaught errors, which are both on by default. */
-export const openWith = async (isMetered: boolean): Promise<Contestant> => {
+export const openSupervised = async ({ isMetered }: { readonly isMetered: boolean }): Promise<Contestant> => {
   const options = { tree, metered: isMetered, attributeErrors: isMetered };
   const system = await createSystem(options);
   const counterRef = system.actor(counter);
   // This system uses a silent log, because its actor crashes deliberately. It is separate because a custom log costs
   // two clock reads per message.
-  const crashing = (await createSystem({ ...options, log })).actor(counter, 'crashing');
+  const crashingRef = (await createSystem({ ...options, log })).actor(counter, 'crashing');
   return {
     send: (messages) => {
-      for (let i = 0; i < messages; i++) void counterRef.send(count);
+      for (let i = 0; i < messages; i++) void counterRef.send(countEvent);
     },
-    spawn: async (actors): Promise<Stop> => {
+    spawn: async (actors): Promise<StopActors> => {
       const children = await Promise.all(Array.from({ length: actors }, () => system.startChild(pool)));
       return async () => void (await Promise.all(children.map(({ id }) => system.terminateChild(id))));
     },
     restart: () =>
-      timed((handled) => {
-        first.handled = handled;
-        void crashing.send(crash);
-        void crashing.send(count);
+      timeUntilHandled((onHandled) => {
+        firstMessageHook.onHandled = onHandled;
+        void crashingRef.send(crashEvent);
+        void crashingRef.send(countEvent);
       }),
   };
 };
 
 /** Disables the check for viewers, to measure the cost of that check. */
-export const openUnwatchable: Open = () => {
+export const openUnwatchable: OpenContestant = () => {
   Object.defineProperty(Instance.prototype, 'watched', { get: () => false });
-  return openWith(false);
+  return openSupervised({ isMetered: false });
 };
 
 /** Runs on a real bus with a fixed message rate, to measure the overhead of a viewer. */
-export const openWatched: Open = async ({ nats }) => {
+export const openWatched: OpenContestant = async ({ nats }) => {
   const singleActorTree = defineSupervisor({ name: 'app', strategy: 'one_for_one', children: [actor(counter)] });
   const system = await createSystem({
     tree: singleActorTree,
@@ -65,35 +71,35 @@ export const openWatched: Open = async ({ nats }) => {
   const counterRef = system.actor(counter);
   return {
     send: (messages) => {
-      for (let i = 0; i < messages; i++) void counterRef.send(count);
+      for (let i = 0; i < messages; i++) void counterRef.send(countEvent);
     },
-    pace: paced(() => void counterRef.send(count)),
+    pace: createPacedSender(() => void counterRef.send(countEvent)),
   };
 };
 
 /** Runs an actor in its own thread or process. A subscription reports when it has handled a message. */
 export const openIsolated = async (isolation: 'thread' | 'process'): Promise<Contestant> => {
-  const isolated = { name: 'app', strategy: 'one_for_one', ...unlimitedRestarts } as const;
+  const supervisorOptions = { name: 'app', strategy: 'one_for_one', ...unlimitedRestarts } as const;
   const children = [actor(counter, { isolation, backoff })];
-  const system = await createSystem({ tree: defineSupervisor({ ...isolated, children }), log });
+  const system = await createSystem({ tree: defineSupervisor({ ...supervisorOptions, children }), log });
   const counterRef: ActorRef<typeof counter.machine> = system.actor(counter);
   const incarnation = () => system.whichChildren()[0]?.incarnation;
   const status = () => system.whichChildren()[0]?.status;
-  let handled = (): void => {};
+  let onHandled = (): void => {};
   counterRef.subscribe(({ context }) => {
-    if (context.count === 1) handled();
+    if (context.count === 1) onHandled();
   });
   return {
     send: () => {},
     restart: () =>
-      timed((done) => {
-        handled = done;
-        const before = incarnation();
-        void counterRef.send(crash);
+      timeUntilHandled((done) => {
+        onHandled = done;
+        const previousIncarnation = incarnation();
+        void counterRef.send(crashEvent);
         // Wait for the crash, because a message sent earlier would be lost with the old incarnation.
         const sendAfterCrash = (): void => {
-          if (status() === 'running' && incarnation() === before) setTimeout(sendAfterCrash, 1);
-          else void counterRef.send(count);
+          if (status() === 'running' && incarnation() === previousIncarnation) setTimeout(sendAfterCrash, 1);
+          else void counterRef.send(countEvent);
         };
         sendAfterCrash();
       }),

@@ -5,38 +5,43 @@ import { verbs } from '../../protocol/verbs.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { withServer } from '../bus/server.ts';
-import { BenchError, bar, figure, median, type Part } from '../report.ts';
-import { Guest } from './rounds.ts';
-import type { Scale } from './throughput.ts';
+import { BenchError, checkThreshold, figure, median, type PartResult } from '../report.ts';
+import { Participant } from './rounds.ts';
+import type { ComparisonOptions } from './throughput.ts';
 
 /** The cluster name of every system created with `createSystem`. */
 const cluster = 'local';
-const paceMs = 1_000;
+const sampleDurationMs = 1_000;
 const warmUpMs = 3_000;
-/** The lease must outlast one measurement. */
+/** How long the viewer's subscription lasts. It must outlast one measurement. */
 const leaseMs = 2_000;
 const percent = 100;
 
 interface Sample {
-  readonly without: number;
+  readonly unwatched: number;
   readonly watched: number;
 }
 
 /** Measures CPU usage without a viewer and with one, as fractions of a core. */
-const measureSample = async (guest: Guest, viewer: Bus): Promise<Sample> => {
-  const without = await guest.ask('pace', paceMs);
+const measureSample = async (participant: Participant, viewer: Bus): Promise<Sample> => {
+  const unwatched = await participant.runTask('pace', sampleDurationMs);
   let eventCount = 0;
   const unwatch = viewer.watch('server', 'counter', () => eventCount++);
   await viewer.ask('server', 'live.watch', { actor: 'counter', ttlMs: leaseMs });
-  const watched = await guest.ask('pace', paceMs);
+  const watched = await participant.runTask('pace', sampleDurationMs);
   unwatch();
   if (eventCount === 0) throw new BenchError('the viewer received no events');
   // The lease must end before the next measurement without a viewer.
-  await new Promise((resolve) => setTimeout(resolve, leaseMs - paceMs));
-  return { without, watched };
+  await new Promise((resolve) => setTimeout(resolve, leaseMs - sampleDurationMs));
+  return { unwatched, watched };
 };
 
-const measure = ({ peers, generations, rounds, say }: Scale): Promise<readonly Sample[]> =>
+const measure = ({
+  comparisonManifest,
+  generations,
+  rounds,
+  logProgress,
+}: ComparisonOptions): Promise<readonly Sample[]> =>
   withServer({ cluster, verbs, logins: { server: 'validator', viewer: 'viewer' } }, async (servers, seeds) => {
     const busOptions = {
       cluster,
@@ -46,31 +51,36 @@ const measure = ({ peers, generations, rounds, say }: Scale): Promise<readonly S
       random: createRandom(),
     } as const;
     const viewer = await connectNats({ ...busOptions, servers, seed: seeds.viewer ?? '' });
-    const guest = await Guest.open('watched', { peers, nats: { servers, seed: seeds.server ?? '' } });
+    const participant = await Participant.open('watched', {
+      comparisonManifest,
+      nats: { servers, seed: seeds.server ?? '' },
+    });
     const samples: Sample[] = [];
     try {
-      await guest.ask('send', warmUpMs);
+      await participant.runTask('send', warmUpMs);
       for (let round = 1; round <= generations * rounds; round++) {
-        samples.push(await measureSample(guest, viewer));
-        if (round % rounds === 0) say(`observation: ${round / rounds}/${generations}`);
+        samples.push(await measureSample(participant, viewer));
+        if (round % rounds === 0) logProgress(`observation: ${round / rounds}/${generations}`);
       }
     } finally {
-      guest.close();
+      participant.close();
       await viewer.drain();
     }
     return samples;
   });
 
-export const observation = async (scale: Scale): Promise<Part> => {
+export const observation = async (scale: ComparisonOptions): Promise<PartResult> => {
   const samples = await measure(scale);
-  const addedPercent = samples.map(({ without, watched }) => percent * (watched - without));
+  const addedPercent = samples.map(({ unwatched, watched }) => percent * (watched - unwatched));
   const cpuPercent = (field: keyof Sample) => samples.map((sample) => percent * sample[field]);
   return {
     figures: {
-      'processor at 500 transitions/s, no viewer': figure('% of a core', cpuPercent('without')),
-      'processor at 500 transitions/s, one viewer': figure('% of a core', cpuPercent('watched')),
-      'processor for one viewer': figure('% of a core', addedPercent),
+      'CPU time at 500 transitions/s, no viewer': figure('% of a core', cpuPercent('unwatched')),
+      'CPU time at 500 transitions/s, one viewer': figure('% of a core', cpuPercent('watched')),
+      'CPU time for one viewer': figure('% of a core', addedPercent),
     },
-    bars: [bar('observation, one viewer at 500 transitions/s', median(addedPercent), '% of a core', '<=', 10)],
+    bars: [
+      checkThreshold('observation, one viewer at 500 transitions/s', median(addedPercent), '% of a core', '<=', 10),
+    ],
   };
 };

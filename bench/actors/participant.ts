@@ -2,11 +2,11 @@
  * A child process that runs one implementation and measures it on request. Each implementation gets its own process, so
  * that its object shapes do not deoptimise the code of another.
  */
-import type { Contestant, ContestantOptions, Open } from './contestant.ts';
+import type { Contestant, ContestantOptions, OpenContestant } from './contestant.ts';
 
 /** Binds an argument of a factory function. */
-const partial =
-  <T>(open: (option: T) => Promise<Contestant>, option: T): Open =>
+const bindOption =
+  <T>(open: (option: T) => Promise<Contestant>, option: T): OpenContestant =>
   () =>
     open(option);
 
@@ -14,18 +14,18 @@ const partial =
 const contestants = {
   plain: async () => (await import('./raw.ts')).openPlain,
   xstate: async () => (await import('./raw.ts')).openXState,
-  rawThread: async () => partial((await import('./raw.ts')).openIsolated, 'thread'),
-  rawProcess: async () => partial((await import('./raw.ts')).openIsolated, 'process'),
-  isochron: async () => partial((await import('./isochron.ts')).openWith, false),
-  isochronMeasured: async () => partial((await import('./isochron.ts')).openWith, true),
+  rawThread: async () => bindOption((await import('./raw.ts')).openIsolated, 'thread'),
+  rawProcess: async () => bindOption((await import('./raw.ts')).openIsolated, 'process'),
+  isochron: async () => bindOption((await import('./isochron.ts')).openSupervised, { isMetered: false }),
+  isochronMeasured: async () => bindOption((await import('./isochron.ts')).openSupervised, { isMetered: true }),
   isochronUnwatchable: async () => (await import('./isochron.ts')).openUnwatchable,
-  isochronThread: async () => partial((await import('./isochron.ts')).openIsolated, 'thread'),
-  isochronProcess: async () => partial((await import('./isochron.ts')).openIsolated, 'process'),
+  isochronThread: async () => bindOption((await import('./isochron.ts')).openIsolated, 'thread'),
+  isochronProcess: async () => bindOption((await import('./isochron.ts')).openIsolated, 'process'),
   watched: async () => (await import('./isochron.ts')).openWatched,
   inspected: async () => (await import('../inspect/isochron.ts')).open,
   inspectedByStately: async () => (await import('../inspect/stately.ts')).open,
-} as const satisfies Record<string, () => Promise<Open>>;
-export type Kind = keyof typeof contestants;
+} as const satisfies Record<string, () => Promise<OpenContestant>>;
+export type ContestantKind = keyof typeof contestants;
 
 /** Costs per actor. */
 export interface PopulationSample {
@@ -39,7 +39,7 @@ export interface PopulationSample {
 
 /** The tasks that a participant process can run. */
 export interface Tasks {
-  open: (kind: Kind, options: ContestantOptions) => undefined;
+  open: (kind: ContestantKind, options: ContestantOptions) => undefined;
   /** Sends messages for `ms`, and returns the messages per second. */
   send: (ms: number) => number;
   /** Starts and stops `actors` actors, `times` times. */
@@ -56,7 +56,7 @@ export interface ParticipantRequest {
 }
 export type ParticipantReply = { readonly result: unknown } | { readonly error: string };
 
-type Measures = {
+type TaskHandlers = {
   readonly [T in Task]: (...args: Parameters<Tasks[T]>) => Promise<ReturnType<Tasks[T]>>;
 };
 
@@ -74,7 +74,7 @@ const requireContestant = (): Contestant => {
 /** `gc` exists only with `--expose-gc`. */
 const collectGarbage = (): void => globalThis.gc?.();
 
-const measures: Measures = {
+const taskHandlers: TaskHandlers = {
   open: async (kind, options) => {
     const open = await contestants[kind]();
     contestant = await open(options);
@@ -87,8 +87,8 @@ const measures: Measures = {
     let messages = 0;
     let nowMs = startMs;
     for (; nowMs - startMs < ms; nowMs = performance.now()) {
-      const handled = implementation.send(batchSize);
-      if (handled !== undefined) await handled;
+      const completion = implementation.send(batchSize);
+      if (completion !== undefined) await completion;
       messages += batchSize;
     }
     return (messages * 1_000) / (nowMs - startMs);
@@ -102,15 +102,15 @@ const measures: Measures = {
     const cost = { spawnMs: 0, stopMs: 0, cpuMicros: 0 };
     let bytes = 0;
     for (let i = 0; i < times; i++) {
-      const started = await measureCost(() => spawn(actors));
+      const spawnCost = await measureCost(() => spawn(actors));
       if (i === times - 1) {
         collectGarbage();
         bytes = process.memoryUsage().heapUsed - heapBefore;
       }
-      const stopped = await measureCost(started.result);
-      cost.spawnMs += started.ms;
-      cost.stopMs += stopped.ms;
-      cost.cpuMicros += started.cpuMicros + stopped.cpuMicros;
+      const stopCost = await measureCost(spawnCost.result);
+      cost.spawnMs += spawnCost.ms;
+      cost.stopMs += stopCost.ms;
+      cost.cpuMicros += spawnCost.cpuMicros + stopCost.cpuMicros;
     }
     const totalActors = actors * times;
     return {
@@ -139,18 +139,18 @@ const measures: Measures = {
 const measureCost = async <T>(
   run: () => T | Promise<T>,
 ): Promise<{ readonly result: T; readonly ms: number; readonly cpuMicros: number }> => {
-  const before = process.cpuUsage();
+  const cpuBefore = process.cpuUsage();
   const startMs = performance.now();
   const result = await run();
   const ms = performance.now() - startMs;
-  const { user, system } = process.cpuUsage(before);
+  const { user, system } = process.cpuUsage(cpuBefore);
   return { result, ms, cpuMicros: user + system };
 };
 
 const sendReply = (reply: ParticipantReply): void => void process.send?.(reply);
 
 process.on('message', ({ task, args }: ParticipantRequest) => {
-  const measure = measures[task] as (...args: readonly unknown[]) => Promise<unknown>;
+  const measure = taskHandlers[task] as (...args: readonly unknown[]) => Promise<unknown>;
   measure(...args).then(
     (result) => sendReply({ result }),
     (error: unknown) => sendReply({ error: error instanceof Error ? (error.stack ?? error.message) : String(error) }),

@@ -3,28 +3,28 @@ import { fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import { type AnyActor, createActor } from 'xstate';
-import { type Contestant, type Open, paced, timed } from './contestant.ts';
-import { type CounterEvent, count, counterMachine, crash, first } from './counterMachine.ts';
+import { type Contestant, createPacedSender, type OpenContestant, timeUntilHandled } from './contestant.ts';
+import { type CounterEvent, countEvent, counterMachine, crashEvent, firstMessageHook } from './counterMachine.ts';
 
 /** Measures the cost of handling a message without an actor. */
-export const openPlain: Open = (): Contestant => {
+export const openPlain: OpenContestant = (): Contestant => {
   const handle = (state: { readonly count: number }, event: CounterEvent) =>
     event.type === 'count' ? { count: state.count + 1 } : state;
   let state = { count: 0 };
   return {
     send: (messages) => {
-      for (let i = 0; i < messages; i++) state = handle(state, count);
+      for (let i = 0; i < messages; i++) state = handle(state, countEvent);
     },
   };
 };
 
 /** Uses `createActor` and `actor.send` directly. A subscriber replaces the actor after an error. */
-export const openXState: Open = (): Contestant => {
+export const openXState: OpenContestant = (): Contestant => {
   const start = (): AnyActor => createActor(counterMachine).start();
   const counter = start();
   return {
     send: (messages) => {
-      for (let i = 0; i < messages; i++) counter.send(count);
+      for (let i = 0; i < messages; i++) counter.send(countEvent);
     },
     spawn: (actors) => {
       const counters = Array.from({ length: actors }, start);
@@ -33,43 +33,45 @@ export const openXState: Open = (): Contestant => {
       };
     },
     restart: createRestart(),
-    pace: paced(() => counter.send(count)),
+    pace: createPacedSender(() => counter.send(countEvent)),
   };
 };
 
 const createRestart = (): (() => Promise<number>) => {
   let actor: AnyActor | undefined;
-  supervise((next) => {
-    actor = next;
+  supervise((newActor) => {
+    actor = newActor;
   });
   return () =>
-    timed((handled) => {
-      first.handled = handled;
+    timeUntilHandled((onHandled) => {
+      firstMessageHook.onHandled = onHandled;
       const crashedActor = actor;
-      crashedActor?.send(crash);
-      const sendAfterRestart = () => (actor === crashedActor ? setImmediate(sendAfterRestart) : actor?.send(count));
+      crashedActor?.send(crashEvent);
+      const sendAfterRestart = () =>
+        actor === crashedActor ? setImmediate(sendAfterRestart) : actor?.send(countEvent);
       sendAfterRestart();
     });
 };
 
 /** A minimal supervisor, which replaces the actor when it reports an error. */
-const supervise = (use: (actor: AnyActor) => void): void => {
+const supervise = (onStarted: (actor: AnyActor) => void): void => {
   const actor = createActor(counterMachine);
-  actor.subscribe({ error: () => supervise(use) });
-  use(actor.start());
+  actor.subscribe({ error: () => supervise(onStarted) });
+  onStarted(actor.start());
 };
 
 /** The common interface of a worker thread and a child process. */
-interface Guest {
+interface IsolatedActor {
   post(event: CounterEvent): void;
   on(event: 'message' | 'exit', listener: () => void): void;
 }
 
 const script = fileURLToPath(new URL(`./rawGuest${import.meta.url.slice(-3)}`, import.meta.url));
 
-const guests: Readonly<Record<'thread' | 'process', () => Guest>> = {
+const launchers: Readonly<Record<'thread' | 'process', () => IsolatedActor>> = {
   thread: () => {
     const worker = new Worker(script);
+    // The worker crashes on purpose, and its `exit` event triggers the restart.
     worker.on('error', () => {});
     return { post: (event) => worker.postMessage(event), on: (event, listener) => void worker.on(event, listener) };
   },
@@ -81,28 +83,28 @@ const guests: Readonly<Record<'thread' | 'process', () => Guest>> = {
 
 /** Runs the statechart in a plain worker thread or child process, which is replaced whenever it exits. */
 export const openIsolated = async (isolation: 'thread' | 'process'): Promise<Contestant> => {
-  let handled = (): void => {};
-  const start = (): Guest => {
-    const guest = guests[isolation]();
-    guest.on('message', () => handled());
-    guest.on('exit', () => {
-      current = start();
+  let onHandled = (): void => {};
+  const start = (): IsolatedActor => {
+    const isolatedActor = launchers[isolation]();
+    isolatedActor.on('message', () => onHandled());
+    isolatedActor.on('exit', () => {
+      currentActor = start();
       // The message is queued in the channel until the replacement has started.
-      current.post(count);
+      currentActor.post(countEvent);
     });
-    return guest;
+    return isolatedActor;
   };
-  let current: Guest = start();
-  await timed((done) => {
-    handled = done;
-    current.post(count);
+  let currentActor: IsolatedActor = start();
+  await timeUntilHandled((done) => {
+    onHandled = done;
+    currentActor.post(countEvent);
   });
   return {
     send: () => {},
     restart: () =>
-      timed((done) => {
-        handled = done;
-        current.post(crash);
+      timeUntilHandled((done) => {
+        onHandled = done;
+        currentActor.post(crashEvent);
       }),
   };
 };

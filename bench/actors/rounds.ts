@@ -8,41 +8,42 @@ import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
 import { BenchError, median } from '../report.ts';
 import type { ContestantOptions } from './contestant.ts';
-import type { Kind, ParticipantReply, ParticipantRequest, Task, Tasks } from './participant.ts';
+import type { ContestantKind, ParticipantReply, ParticipantRequest, Task, Tasks } from './participant.ts';
 
-interface Plan<K extends Kind, S> {
+interface MeasurementPlan<K extends ContestantKind, S> {
   readonly kinds: readonly K[];
-  readonly peers: string;
+  readonly comparisonManifest: string;
   /** Number of sets of processes. */
   readonly generations: number;
   /** Number of rounds per set of processes. */
   readonly rounds: number;
   /** Runs until the optimising compiler has compiled every path. */
-  readonly warmUp: (guest: Guest, kind: K) => Promise<unknown>;
-  readonly measure: (guest: Guest, kind: K) => Promise<S>;
+  readonly warmUp: (participant: Participant, kind: K) => Promise<unknown>;
+  readonly measure: (participant: Participant, kind: K) => Promise<S>;
 }
 
-export type Samples<K extends Kind, S> = Readonly<Record<K, readonly S[]>>;
+export type Samples<K extends ContestantKind, S> = Readonly<Record<K, readonly S[]>>;
 
-export const alternate = async <K extends Kind, S>(
-  { kinds, peers, generations, rounds, warmUp, measure }: Plan<K, S>,
-  say: (generation: number) => void,
+export const measureInterleaved = async <K extends ContestantKind, S>(
+  { kinds, comparisonManifest, generations, rounds, warmUp, measure }: MeasurementPlan<K, S>,
+  logProgress: (generation: number) => void,
 ): Promise<Samples<K, S>> => {
   const samples = Object.fromEntries(kinds.map((kind) => [kind, []])) as unknown as Record<K, S[]>;
   for (let generation = 1; generation <= generations; generation++) {
-    await withGuests(kinds, peers, async (guests) => {
-      for (const [kind, guest] of guests) await warmUp(guest, kind);
+    await withParticipants(kinds, comparisonManifest, async (participants) => {
+      for (const [kind, participant] of participants) await warmUp(participant, kind);
       for (let round = 0; round < rounds; round++) {
-        for (const kind of rotated(kinds, round)) samples[kind].push(await measure(guests.get(kind) as Guest, kind));
+        for (const kind of rotate(kinds, round))
+          samples[kind].push(await measure(participants.get(kind) as Participant, kind));
       }
     });
-    say(generation);
+    logProgress(generation);
   }
   return samples;
 };
 
 /** Rotates the order of the items, so that each implementation gets a turn in every position. */
-export const rotated = <T>(items: readonly T[], offset: number): readonly T[] =>
+export const rotate = <T>(items: readonly T[], offset: number): readonly T[] =>
   items.map((_, i) => items[(i + offset) % items.length] as T);
 
 /** Returns the ratio within each round. On a busy machine, values from different rounds are not comparable. */
@@ -55,11 +56,11 @@ export const pairedRatio = (samples: readonly number[], baseline: readonly numbe
 const script = fileURLToPath(new URL(`./participant${import.meta.url.slice(-3)}`, import.meta.url));
 
 /** A handle to a participant process, which runs one implementation. */
-export class Guest {
-  readonly kind: Kind;
+export class Participant {
+  readonly kind: ContestantKind;
   readonly #process: ChildProcess;
 
-  private constructor(kind: Kind) {
+  private constructor(kind: ContestantKind) {
     this.kind = kind;
     this.#process = fork(script, { execArgv: ['--expose-gc'] });
   }
@@ -68,14 +69,14 @@ export class Guest {
    * Starts a participant process.
    * @throws BenchError if it cannot load its implementation
    */
-  static async open(kind: Kind, options: ContestantOptions): Promise<Guest> {
-    const guest = new Guest(kind);
+  static async open(kind: ContestantKind, options: ContestantOptions): Promise<Participant> {
+    const participant = new Participant(kind);
     try {
-      await guest.ask('open', kind, options);
-      return guest;
+      await participant.runTask('open', kind, options);
+      return participant;
     } catch (error) {
       // A running child process would keep the benchmark from exiting.
-      guest.close();
+      participant.close();
       throw error;
     }
   }
@@ -84,7 +85,7 @@ export class Guest {
    * Runs a task in the process.
    * @throws BenchError if the task fails or the process exits
    */
-  ask<T extends Task>(task: T, ...args: Parameters<Tasks[T]>): Promise<ReturnType<Tasks[T]>> {
+  runTask<T extends Task>(task: T, ...args: Parameters<Tasks[T]>): Promise<ReturnType<Tasks[T]>> {
     const request: ParticipantRequest = { task, args };
     return new Promise((resolve, reject) => {
       const onExit = (code: number | null): void => reject(new BenchError(`${this.kind} exited with code ${code}`));
@@ -104,16 +105,16 @@ export class Guest {
 }
 
 /** Starts one participant of each kind, and stops them after `use`, even if it throws. */
-const withGuests = async <K extends Kind>(
+const withParticipants = async <K extends ContestantKind>(
   kinds: readonly K[],
-  peers: string,
-  use: (guests: ReadonlyMap<K, Guest>) => Promise<void>,
+  comparisonManifest: string,
+  use: (participants: ReadonlyMap<K, Participant>) => Promise<void>,
 ): Promise<void> => {
-  const guests = new Map<K, Guest>();
+  const participants = new Map<K, Participant>();
   try {
-    for (const kind of kinds) guests.set(kind, await Guest.open(kind, { peers }));
-    await use(guests);
+    for (const kind of kinds) participants.set(kind, await Participant.open(kind, { comparisonManifest }));
+    await use(participants);
   } finally {
-    for (const guest of guests.values()) guest.close();
+    for (const participant of participants.values()) participant.close();
   }
 };

@@ -3,16 +3,25 @@
  * the time from a crash to the first message handled after the restart. Each result is compared with raw XState or
  * Node.js.
  */
-import { type Bar, bar, type Figure, figure, figureOf, median, type Part, quantile } from '../report.ts';
-import type { Kind, PopulationSample } from './participant.ts';
-import { alternate, pairedRatio } from './rounds.ts';
+import {
+  checkThreshold,
+  type Figure,
+  figure,
+  figureFromSamples,
+  median,
+  type PartResult,
+  quantile,
+  type ThresholdCheck,
+} from '../report.ts';
+import type { ContestantKind, PopulationSample } from './participant.ts';
+import { measureInterleaved, pairedRatio } from './rounds.ts';
 
 /** The number of measurements. `--quick` takes only enough to show that the benchmark works. */
-export interface Scale {
-  readonly peers: string;
+export interface ComparisonOptions {
+  readonly comparisonManifest: string;
   readonly generations: number;
   readonly rounds: number;
-  readonly say: (line: string) => void;
+  readonly logProgress: (line: string) => void;
 }
 
 // ── Messages ────────────────────────────────────────────────────────────────
@@ -30,35 +39,47 @@ const warmUpMs = 1_000;
 const measureMs = 150;
 
 /** Checks the overhead of supporting viewers while none is attached. */
-export const unwatchedBar = (isochron: readonly number[], unwatchable: readonly number[]): Bar =>
-  bar('observation, no viewer: time of a message', 100 * (pairedRatio(unwatchable, isochron) - 1), '%', '<=', 2);
+export const checkUnwatchedOverhead = (isochron: readonly number[], unwatchable: readonly number[]): ThresholdCheck =>
+  checkThreshold(
+    'observation, no viewer: time of a message',
+    100 * (pairedRatio(unwatchable, isochron) - 1),
+    '%',
+    '<=',
+    2,
+  );
 
-export const throughput = async ({ say, ...scale }: Scale): Promise<Part> => {
+export const throughput = async ({ logProgress, ...scale }: ComparisonOptions): Promise<PartResult> => {
   const kinds = Object.keys(messageKinds) as (keyof typeof messageKinds)[];
-  const samples = await alternate(
+  const samples = await measureInterleaved(
     {
       ...scale,
       kinds,
-      warmUp: (guest) => guest.ask('send', warmUpMs),
-      measure: (guest) => guest.ask('send', measureMs),
+      warmUp: (participant) => participant.runTask('send', warmUpMs),
+      measure: (participant) => participant.runTask('send', measureMs),
     },
-    (generation) => say(`messages: ${generation}/${scale.generations}`),
+    (generation) => logProgress(`messages: ${generation}/${scale.generations}`),
   );
   const { xstate, isochron, isochronMeasured, isochronUnwatchable } = samples;
   return {
     figures: Object.fromEntries(kinds.map((kind) => [`messages, ${messageKinds[kind]}`, figure('/s', samples[kind])])),
     bars: [
-      bar('messages, supervised / raw XState', pairedRatio(isochron, xstate), '×', '>=', 0.95),
-      bar('messages, metrics and attribution on / raw XState', pairedRatio(isochronMeasured, xstate), '×', '>=', 0.75),
-      unwatchedBar(isochron, isochronUnwatchable),
+      checkThreshold('messages, supervised / raw XState', pairedRatio(isochron, xstate), '×', '>=', 0.95),
+      checkThreshold(
+        'messages, metrics and attribution on / raw XState',
+        pairedRatio(isochronMeasured, xstate),
+        '×',
+        '>=',
+        0.75,
+      ),
+      checkUnwatchedOverhead(isochron, isochronUnwatchable),
     ],
   };
 };
 
 // ── Population ──────────────────────────────────────────────────────────────
 
-const many = 10_000;
-const few = 100;
+const largePopulation = 10_000;
+const smallPopulation = 100;
 const populationKinds = { xstate: 'raw XState', isochron: 'Isochron' } as const;
 
 type PopulationKind = keyof typeof populationKinds;
@@ -68,55 +89,87 @@ interface Population {
   readonly many: PopulationSample;
 }
 
-const micros = ({ spawnMicros, stopMicros }: PopulationSample): number => spawnMicros + stopMicros;
+const lifecycleMicros = ({ spawnMicros, stopMicros }: PopulationSample): number => spawnMicros + stopMicros;
 
-export const population = async ({ say, ...scale }: Scale): Promise<Part> => {
+export const population = async ({ logProgress, ...scale }: ComparisonOptions): Promise<PartResult> => {
   const kinds = Object.keys(populationKinds) as PopulationKind[];
   let turn = 0;
-  const samples = await alternate<PopulationKind, Population>(
+  const samples = await measureInterleaved<PopulationKind, Population>(
     {
       ...scale,
       kinds,
-      warmUp: async (guest) => {
-        await guest.ask('spawn', few, many / few);
-        await guest.ask('spawn', many, 1);
+      warmUp: async (participant) => {
+        await participant.runTask('spawn', smallPopulation, largePopulation / smallPopulation);
+        await participant.runTask('spawn', largePopulation, 1);
       },
       // The order alternates, so that neither size always pays for the other's garbage collection.
-      measure: async (guest) => {
+      measure: async (participant) => {
         const isManyFirst = turn++ % 2 === 1;
-        const before = isManyFirst ? await guest.ask('spawn', many, 1) : undefined;
-        const small = await guest.ask('spawn', few, many / few);
-        return { few: small, many: before ?? (await guest.ask('spawn', many, 1)) };
+        const earlyLargeSample = isManyFirst ? await participant.runTask('spawn', largePopulation, 1) : undefined;
+        const smallSample = await participant.runTask('spawn', smallPopulation, largePopulation / smallPopulation);
+        return { few: smallSample, many: earlyLargeSample ?? (await participant.runTask('spawn', largePopulation, 1)) };
       },
     },
-    (generation) => say(`population: ${generation}/${scale.generations}`),
+    (generation) => logProgress(`population: ${generation}/${scale.generations}`),
   );
   const figures: Record<string, Figure> = {};
   for (const kind of kinds) {
     const name = populationKinds[kind];
     const kindSamples = samples[kind];
-    figures[`start + stop of one of ${few}, ${name}`] = figureOf('µs', kindSamples, (sample) => micros(sample.few));
-    figures[`start + stop of one of ${many}, ${name}`] = figureOf('µs', kindSamples, (sample) => micros(sample.many));
-    figures[`heap of one of ${many}, ${name}`] = figureOf('B', kindSamples, (sample) => sample.many.bytes);
+    figures[`start + stop of one of ${smallPopulation}, ${name}`] = figureFromSamples('µs', kindSamples, (sample) =>
+      lifecycleMicros(sample.few),
+    );
+    figures[`start + stop of one of ${largePopulation}, ${name}`] = figureFromSamples('µs', kindSamples, (sample) =>
+      lifecycleMicros(sample.many),
+    );
+    figures[`heap of one of ${largePopulation}, ${name}`] = figureFromSamples(
+      'B',
+      kindSamples,
+      (sample) => sample.many.bytes,
+    );
   }
   const largeSamples = samples.isochron.map((sample) => sample.many);
-  figures[`start of one of ${many}, Isochron`] = figureOf('µs', largeSamples, (sample) => sample.spawnMicros);
-  figures[`stop of one of ${many}, Isochron`] = figureOf('µs', largeSamples, (sample) => sample.stopMicros);
-  figures[`processors for one of ${many}, Isochron`] = figureOf('µs', largeSamples, (sample) => sample.cpuMicros);
-  const ratioToFew = pairedRatio(
-    largeSamples.map(micros),
-    samples.isochron.map((sample) => micros(sample.few)),
+  figures[`start of one of ${largePopulation}, Isochron`] = figureFromSamples(
+    'µs',
+    largeSamples,
+    (sample) => sample.spawnMicros,
+  );
+  figures[`stop of one of ${largePopulation}, Isochron`] = figureFromSamples(
+    'µs',
+    largeSamples,
+    (sample) => sample.stopMicros,
+  );
+  figures[`CPU time for one of ${largePopulation}, Isochron`] = figureFromSamples(
+    'µs',
+    largeSamples,
+    (sample) => sample.cpuMicros,
+  );
+  const ratioToSmall = pairedRatio(
+    largeSamples.map(lifecycleMicros),
+    samples.isochron.map((sample) => lifecycleMicros(sample.few)),
   );
   const ratioToRaw = pairedRatio(
-    largeSamples.map(micros),
-    samples.xstate.map((sample) => micros(sample.many)),
+    largeSamples.map(lifecycleMicros),
+    samples.xstate.map((sample) => lifecycleMicros(sample.many)),
   );
   return {
     figures,
     bars: [
-      bar(`start + stop, one of ${many} / one of ${few}`, ratioToFew, '×', '<=', 1.5),
-      bar(`start + stop of one of ${many} / raw XState`, ratioToRaw, '×', '<=', 3),
-      bar(`heap of one of ${many}`, median(largeSamples.map((sample) => sample.bytes)), 'B', '<=', 8_000),
+      checkThreshold(
+        `start + stop, one of ${largePopulation} / one of ${smallPopulation}`,
+        ratioToSmall,
+        '×',
+        '<=',
+        1.5,
+      ),
+      checkThreshold(`start + stop of one of ${largePopulation} / raw XState`, ratioToRaw, '×', '<=', 3),
+      checkThreshold(
+        `heap of one of ${largePopulation}`,
+        median(largeSamples.map((sample) => sample.bytes)),
+        'B',
+        '<=',
+        8_000,
+      ),
     ],
   };
 };
@@ -126,36 +179,50 @@ export const population = async ({ say, ...scale }: Scale): Promise<Part> => {
 interface RestartCase {
   readonly name: string;
   /** Isochron, followed by its baseline. */
-  readonly kinds: readonly [own: Kind, raw: Kind];
+  readonly kinds: readonly [isochron: ContestantKind, baseline: ContestantKind];
   /** Number of crashes per round. */
-  readonly times: number;
+  readonly crashesPerRound: number;
   readonly warmUp: number;
   /** Maximum ratio of the median restart time to that of the baseline. */
-  readonly ratio?: number;
+  readonly ratioMax?: number;
   /** Maximum p99 restart time, in ms. */
-  readonly p99: number;
+  readonly p99MsMax: number;
 }
 
 const restartCases: readonly RestartCase[] = [
-  { name: 'inline', kinds: ['isochronMeasured', 'xstate'], times: 300, warmUp: 3_000, p99: 1 },
-  { name: 'thread', kinds: ['isochronThread', 'rawThread'], times: 5, warmUp: 5, ratio: 1.2, p99: 150 },
-  { name: 'process', kinds: ['isochronProcess', 'rawProcess'], times: 5, warmUp: 3, ratio: 1.5, p99: 400 },
+  { name: 'inline', kinds: ['isochronMeasured', 'xstate'], crashesPerRound: 300, warmUp: 3_000, p99MsMax: 1 },
+  {
+    name: 'thread',
+    kinds: ['isochronThread', 'rawThread'],
+    crashesPerRound: 5,
+    warmUp: 5,
+    ratioMax: 1.2,
+    p99MsMax: 150,
+  },
+  {
+    name: 'process',
+    kinds: ['isochronProcess', 'rawProcess'],
+    crashesPerRound: 5,
+    warmUp: 3,
+    ratioMax: 1.5,
+    p99MsMax: 400,
+  },
 ];
 
-const implementationName = (kind: Kind): string => (kind.startsWith('isochron') ? 'Isochron' : 'raw');
+const implementationName = (kind: ContestantKind): string => (kind.startsWith('isochron') ? 'Isochron' : 'raw');
 
 const measureRestarts = async (
-  { name, kinds, times, warmUp, ratio, p99 }: RestartCase,
-  { say, ...scale }: Scale,
-): Promise<Part> => {
-  const samples = await alternate(
+  { name, kinds, crashesPerRound, warmUp, ratioMax, p99MsMax }: RestartCase,
+  { logProgress, ...scale }: ComparisonOptions,
+): Promise<PartResult> => {
+  const samples = await measureInterleaved(
     {
       ...scale,
       kinds,
-      warmUp: (guest) => guest.ask('restart', warmUp),
-      measure: (guest) => guest.ask('restart', times),
+      warmUp: (participant) => participant.runTask('restart', warmUp),
+      measure: (participant) => participant.runTask('restart', crashesPerRound),
     },
-    (generation) => say(`restart, ${name}: ${generation}/${scale.generations}`),
+    (generation) => logProgress(`restart, ${name}: ${generation}/${scale.generations}`),
   );
   const figures: Record<string, Figure> = {};
   for (const kind of kinds)
@@ -167,31 +234,31 @@ const measureRestarts = async (
       );
     }
   const [isochronKind, baselineKind] = kinds;
-  const overallQuantile = (kind: Kind, fraction: number): number => quantile(samples[kind].flat(), fraction);
+  const overallQuantile = (kind: ContestantKind, fraction: number): number => quantile(samples[kind].flat(), fraction);
   const bars = [
-    bar(
+    checkThreshold(
       `restart ${name}, p99 (raw ${overallQuantile(baselineKind, 0.99).toPrecision(3)})`,
       overallQuantile(isochronKind, 0.99),
       'ms',
       '<=',
-      p99,
+      p99MsMax,
     ),
   ];
-  if (ratio !== undefined)
+  if (ratioMax !== undefined)
     bars.unshift(
-      bar(
+      checkThreshold(
         `restart ${name}, p50 / raw`,
         overallQuantile(isochronKind, 0.5) / overallQuantile(baselineKind, 0.5),
         '×',
         '<=',
-        ratio,
+        ratioMax,
       ),
     );
   return { figures, bars };
 };
 
-export const restart = async (scale: Scale): Promise<Part> => {
-  const parts: Part[] = [];
+export const restart = async (scale: ComparisonOptions): Promise<PartResult> => {
+  const parts: PartResult[] = [];
   for (const restartCase of restartCases) parts.push(await measureRestarts(restartCase, scale));
   return {
     figures: Object.assign({}, ...parts.map(({ figures }) => figures)),

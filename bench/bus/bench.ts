@@ -5,17 +5,27 @@
  */
 import { type ChildProcess, fork } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
-import { rotated } from '../actors/rounds.ts';
-import { type Bar, type Bench, BenchError, bar, countOf, figureOf, findPeers, machine, median } from '../report.ts';
+import { rotate } from '../actors/rounds.ts';
+import {
+  type Bench,
+  BenchError,
+  checkThreshold,
+  describeMachine,
+  figureFromSamples,
+  findComparisonManifest,
+  median,
+  parseCountOption,
+  type ThresholdCheck,
+} from '../report.ts';
 import type { DriverOptions } from './driver.ts';
 import { benchCluster, benchVerbs } from './isochron.ts';
-import type { Kind, ParentMessage, ParticipantMessage } from './participant.ts';
+import type { DriverKind, ParentMessage, ParticipantMessage } from './participant.ts';
 import { withServer } from './server.ts';
 
 /** Five rounds take two and a half minutes. */
 const roundsDefault = 5;
-const order: readonly Kind[] = ['isochron', 'handRolled', 'natsJs', 'moleculer'];
-const names: Readonly<Record<Kind, string>> = {
+const driverKinds: readonly DriverKind[] = ['isochron', 'handRolled', 'natsJs', 'moleculer'];
+const displayNames: Readonly<Record<DriverKind, string>> = {
   isochron: 'Isochron',
   handRolled: 'hand-rolled inbox + JSON',
   natsJs: 'nats.js',
@@ -27,7 +37,7 @@ interface Sample {
   readonly serialMicros: number;
   readonly tellPerSecond: number;
 }
-type Samples = Readonly<Record<Kind, readonly Sample[]>>;
+type Samples = Readonly<Record<DriverKind, readonly Sample[]>>;
 
 const user = 'peer';
 const password = 'peer';
@@ -40,33 +50,34 @@ const nextMessage = <T extends ParticipantMessage['type']>(
     child.on('message', (message: ParticipantMessage) => {
       if (message.type === type) resolve(message as Extract<ParticipantMessage, { type: T }>);
     });
-    ended(child).catch(reject);
+    rejectOnExit(child).catch(reject);
   });
 
-const ended = (child: ChildProcess): Promise<never> =>
+const rejectOnExit = (child: ChildProcess): Promise<never> =>
   new Promise((_, reject) =>
     child.once('exit', (code) => reject(new BenchError(`a participant exited with code ${code}`))),
   );
 
-const measure = async (kind: Kind, options: DriverOptions): Promise<Sample> => {
+const measure = async (kind: DriverKind, options: DriverOptions): Promise<Sample> => {
   const participant = fileURLToPath(
     new URL(import.meta.url.endsWith('.ts') ? './participant.ts' : './participant.js', import.meta.url),
   );
   const server = fork(participant);
   const client = fork(participant);
-  // Sending fails if the participant has already exited, which `ended` reports.
-  const tell = (child: ChildProcess, message: ParentMessage): void => void child.send(message, () => undefined);
+  // Sending fails if the participant has already exited, which `rejectOnExit` reports.
+  const sendToChild = (child: ChildProcess, message: ParentMessage): void => void child.send(message, () => undefined);
   try {
     const ready = nextMessage(server, 'ready');
-    tell(server, { type: 'start', kind, role: 'serve', options });
+    sendToChild(server, { type: 'start', kind, role: 'serve', options });
     await ready;
-    const askResult = nextMessage(client, 'asked');
-    const tellResult = Promise.race([nextMessage(server, 'told'), ended(client)]);
+    const askResult = nextMessage(client, 'requestResult');
+    const tellResult = Promise.race([nextMessage(server, 'messageResult'), rejectOnExit(client)]);
+    // A failure is thrown when the result is awaited below. Until then, it must not count as an unhandled rejection.
     tellResult.catch(() => undefined);
     server.on('message', (message: ParticipantMessage) => {
-      if (message.type === 'received') tell(client, message);
+      if (message.type === 'received') sendToChild(client, message);
     });
-    tell(client, { type: 'start', kind, role: 'drive', options });
+    sendToChild(client, { type: 'start', kind, role: 'drive', options });
     const { perSecond, serialMicros } = await askResult;
     return { askPerSecond: perSecond, serialMicros, tellPerSecond: (await tellResult).perSecond };
   } finally {
@@ -78,14 +89,18 @@ const measure = async (kind: Kind, options: DriverOptions): Promise<Sample> => {
   }
 };
 
-const measureAll = async (count: number, options: DriverOptions, say: (line: string) => void): Promise<Samples> => {
-  const samples: Record<Kind, Sample[]> = { isochron: [], handRolled: [], natsJs: [], moleculer: [] };
-  for (let round = 0; round < count; round++) {
-    for (const kind of rotated(order, round)) {
+const measureAll = async (
+  roundCount: number,
+  options: DriverOptions,
+  logProgress: (line: string) => void,
+): Promise<Samples> => {
+  const samples: Record<DriverKind, Sample[]> = { isochron: [], handRolled: [], natsJs: [], moleculer: [] };
+  for (let round = 0; round < roundCount; round++) {
+    for (const kind of rotate(driverKinds, round)) {
       const sample = await measure(kind, options);
       samples[kind].push(sample);
-      say(
-        `round ${round + 1}/${count} ${names[kind]}: ask ${Math.round(sample.askPerSecond)}/s, ` +
+      logProgress(
+        `round ${round + 1}/${roundCount} ${displayNames[kind]}: ask ${Math.round(sample.askPerSecond)}/s, ` +
           `serial ${sample.serialMicros.toFixed(1)} µs, tell ${Math.round(sample.tellPerSecond)}/s`,
       );
     }
@@ -93,22 +108,28 @@ const measureAll = async (count: number, options: DriverOptions, say: (line: str
   return samples;
 };
 
-const figures = (samples: Samples) =>
+const buildFigures = (samples: Samples) =>
   Object.fromEntries(
-    order.flatMap((kind) => [
-      [`ask, 64 in flight, ${names[kind]}`, figureOf('/s', samples[kind], (sample) => sample.askPerSecond)],
-      [`ask, serial p50, ${names[kind]}`, figureOf('µs', samples[kind], (sample) => sample.serialMicros)],
-      [`tell 128 B, ${names[kind]}`, figureOf('/s', samples[kind], (sample) => sample.tellPerSecond)],
+    driverKinds.flatMap((kind) => [
+      [
+        `ask, 64 in flight, ${displayNames[kind]}`,
+        figureFromSamples('/s', samples[kind], (sample) => sample.askPerSecond),
+      ],
+      [
+        `ask, serial p50, ${displayNames[kind]}`,
+        figureFromSamples('µs', samples[kind], (sample) => sample.serialMicros),
+      ],
+      [`tell 128 B, ${displayNames[kind]}`, figureFromSamples('/s', samples[kind], (sample) => sample.tellPerSecond)],
     ]),
   );
 
-const ratio = (samples: Samples, peer: Kind, field: keyof Sample): number =>
-  median(samples.isochron.map((sample, round) => sample[field] / (samples[peer][round]?.[field] ?? Number.NaN)));
+const medianRatio = (samples: Samples, baseline: DriverKind, field: keyof Sample): number =>
+  median(samples.isochron.map((sample, round) => sample[field] / (samples[baseline][round]?.[field] ?? Number.NaN)));
 
 export const busBench: Bench = {
-  run: async (args, say) => {
-    const count = countOf(args, '--rounds', roundsDefault);
-    const peers = findPeers();
+  run: async (args, logProgress) => {
+    const roundCount = parseCountOption(args, '--rounds', roundsDefault);
+    const comparisonManifest = findComparisonManifest();
     const serverOptions = {
       cluster: benchCluster,
       verbs: benchVerbs,
@@ -117,19 +138,24 @@ export const busBench: Bench = {
       edit: (config: string) => config.replace('users: [', `users: [ { user: ${user}, password: ${password} }`),
     } as const;
     return withServer(serverOptions, async (server, seeds) => {
-      const samples = await measureAll(count, { server, peers, seeds, user, password }, say);
-      const ratioBar = (name: string, peer: Kind, field: keyof Sample, op: Bar['op'], limit: number): Bar =>
-        bar(name, ratio(samples, peer, field), '×', op, limit);
+      const samples = await measureAll(roundCount, { server, comparisonManifest, seeds, user, password }, logProgress);
+      const checkRatio = (
+        name: string,
+        baseline: DriverKind,
+        field: keyof Sample,
+        op: ThresholdCheck['op'],
+        limit: number,
+      ): ThresholdCheck => checkThreshold(name, medianRatio(samples, baseline, field), '×', op, limit);
       return {
         name: 'bus',
-        machine: machine(),
-        figures: figures(samples),
+        machine: describeMachine(),
+        figures: buildFigures(samples),
         bars: [
-          ratioBar('ask, 64 in flight / Moleculer', 'moleculer', 'askPerSecond', '>=', 1),
-          ratioBar('ask, 64 in flight / hand-rolled', 'handRolled', 'askPerSecond', '>=', 0.8),
-          ratioBar('tell 128 B / Moleculer', 'moleculer', 'tellPerSecond', '>=', 3),
-          ratioBar('tell 128 B / hand-rolled', 'handRolled', 'tellPerSecond', '>=', 0.7),
-          ratioBar('ask, serial p50 / nats.js', 'natsJs', 'serialMicros', '<=', 1.3),
+          checkRatio('ask, 64 in flight / Moleculer', 'moleculer', 'askPerSecond', '>=', 1),
+          checkRatio('ask, 64 in flight / hand-rolled', 'handRolled', 'askPerSecond', '>=', 0.8),
+          checkRatio('tell 128 B / Moleculer', 'moleculer', 'tellPerSecond', '>=', 3),
+          checkRatio('tell 128 B / hand-rolled', 'handRolled', 'tellPerSecond', '>=', 0.7),
+          checkRatio('ask, serial p50 / nats.js', 'natsJs', 'serialMicros', '<=', 1.3),
         ],
       };
     });

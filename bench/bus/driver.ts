@@ -9,7 +9,7 @@ export interface DriverOptions {
   /** `host:port` of the nats-server. */
   readonly server: string;
   /** The package.json of the comparison libraries, which `npm ci --prefix bench` installs. */
-  readonly peers: string;
+  readonly comparisonManifest: string;
   /** The NKey seeds for Isochron's connections, by node name. */
   readonly seeds: Readonly<Record<string, string>>;
   /** An unrestricted user for the comparison libraries. */
@@ -18,16 +18,16 @@ export interface DriverOptions {
 }
 
 /** Starts the server side, which echoes requests and passes the payload of each one-way message to `onMessage`. */
-export type Serve = (options: DriverOptions, onMessage: (payload: unknown) => void) => Promise<void>;
+export type StartServer = (options: DriverOptions, onMessage: (payload: unknown) => void) => Promise<void>;
 
-export interface Driving {
+export interface BenchClient {
   ask(): Promise<unknown>;
   tell(): void;
 }
 /** Starts the client side. */
-export type Drive = (options: DriverOptions) => Promise<Driving>;
+export type StartClient = (options: DriverOptions) => Promise<BenchClient>;
 
 export interface Driver {
-  readonly serve: Serve;
-  readonly drive: Drive;
+  readonly startServer: StartServer;
+  readonly startClient: StartClient;
 }

@@ -14,41 +14,41 @@ const open = ({ server, user, password }: DriverOptions): Promise<NatsConnection
   connect({ servers: server, user, pass: password, noAsyncTraces: true });
 
 export const driver: Driver = {
-  serve: async (options, onMessage) => {
-    const nc = await open(options);
-    nc.subscribe('hand.ask', {
+  startServer: async (options, onMessage) => {
+    const connection = await open(options);
+    connection.subscribe('hand.ask', {
       callback: (_error, message) => {
         const request = JSON.parse(message.string()) as Envelope;
-        nc.publish(message.reply ?? '', JSON.stringify({ from: 'server', payload: request.payload }));
+        connection.publish(message.reply ?? '', JSON.stringify({ from: 'server', payload: request.payload }));
       },
     });
-    nc.subscribe('hand.tell', {
+    connection.subscribe('hand.tell', {
       callback: (_error, message) => onMessage((JSON.parse(message.string()) as Envelope).payload),
     });
-    await nc.flush();
+    await connection.flush();
   },
-  drive: async (options) => {
-    const nc = await open(options);
+  startClient: async (options) => {
+    const connection = await open(options);
     const inbox = `_INBOX.hand.${process.pid}.`;
-    const pending = new Map<number, (reply: unknown) => void>();
-    let next = 0;
-    nc.subscribe(`${inbox}*`, {
+    const pendingRequests = new Map<number, (reply: unknown) => void>();
+    let nextRequestId = 0;
+    connection.subscribe(`${inbox}*`, {
       callback: (_error, message) => {
-        const n = Number(message.subject.slice(inbox.length));
+        const requestId = Number(message.subject.slice(inbox.length));
         const reply = JSON.parse(message.string()) as Envelope;
-        pending.get(n)?.(reply.payload);
-        pending.delete(n);
+        pendingRequests.get(requestId)?.(reply.payload);
+        pendingRequests.delete(requestId);
       },
     });
-    await nc.flush();
+    await connection.flush();
     return {
       ask: () =>
         new Promise((resolve) => {
-          const n = next++;
-          pending.set(n, resolve);
-          nc.publish('hand.ask', JSON.stringify({ from: 'client', payload }), { reply: inbox + n });
+          const requestId = nextRequestId++;
+          pendingRequests.set(requestId, resolve);
+          connection.publish('hand.ask', JSON.stringify({ from: 'client', payload }), { reply: inbox + requestId });
         }),
-      tell: () => nc.publish('hand.tell', JSON.stringify({ from: 'client', payload })),
+      tell: () => connection.publish('hand.tell', JSON.stringify({ from: 'client', payload })),
     };
   },
 };

@@ -34,13 +34,13 @@ const natsOptions = (node: string, { server, seeds }: DriverOptions): NatsOption
 };
 
 export const driver: Driver = {
-  serve: async (driverOptions, onMessage) => {
+  startServer: async (driverOptions, onMessage) => {
     const bus = await connectNats(natsOptions('server', driverOptions));
     bus.answer('bench.echo', (request) => request.payload);
     bus.receive('bench.note', (message) => onMessage(message.payload));
     await bus.flush();
   },
-  drive: async (driverOptions) => {
+  startClient: async (driverOptions) => {
     const bus = await connectNats(natsOptions('client', driverOptions));
     return {
       ask: () => bus.ask('server', 'bench.echo', payload),

@@ -13,14 +13,16 @@ interface Context {
   readonly params: unknown;
 }
 
-const createBroker = (nodeID: string, { server, peers, user, password }: DriverOptions): Broker => {
-  const { ServiceBroker } = createRequire(peers)('moleculer') as { ServiceBroker: new (options: object) => Broker };
+const createBroker = (nodeID: string, { server, comparisonManifest, user, password }: DriverOptions): Broker => {
+  const { ServiceBroker } = createRequire(comparisonManifest)('moleculer') as {
+    ServiceBroker: new (options: object) => Broker;
+  };
   const transporter = `nats://${user}:${password}@${server}`;
   return new ServiceBroker({ nodeID, transporter, logger: false, metrics: false, tracing: false });
 };
 
 export const driver: Driver = {
-  serve: async (options, onMessage) => {
+  startServer: async (options, onMessage) => {
     const broker = createBroker('server', options);
     broker.createService({
       name: 'bench',
@@ -29,7 +31,7 @@ export const driver: Driver = {
     });
     await broker.start();
   },
-  drive: async (options) => {
+  startClient: async (options) => {
     const broker = createBroker('client', options);
     await broker.start();
     await broker.waitForServices('bench');

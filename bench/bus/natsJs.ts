@@ -9,17 +9,17 @@ const open = ({ server, user, password }: DriverOptions): Promise<NatsConnection
   connect({ servers: server, user, pass: password });
 
 export const driver: Driver = {
-  serve: async (options, onMessage) => {
-    const nc = await open(options);
-    nc.subscribe('raw.ask', { callback: (_error, message) => void message.respond(message.data) });
-    nc.subscribe('raw.tell', { callback: (_error, message) => onMessage(message.data) });
-    await nc.flush();
+  startServer: async (options, onMessage) => {
+    const connection = await open(options);
+    connection.subscribe('raw.ask', { callback: (_error, message) => void message.respond(message.data) });
+    connection.subscribe('raw.tell', { callback: (_error, message) => onMessage(message.data) });
+    await connection.flush();
   },
-  drive: async (options) => {
-    const nc = await open(options);
+  startClient: async (options) => {
+    const connection = await open(options);
     return {
-      ask: () => nc.request('raw.ask', bytes, { timeout: timeoutMs }),
-      tell: () => nc.publish('raw.tell', bytes),
+      ask: () => connection.request('raw.ask', bytes, { timeout: timeoutMs }),
+      tell: () => connection.publish('raw.tell', bytes),
     };
   },
 };

@@ -4,13 +4,22 @@
  */
 
 import { labParameters } from '../../protocol/parameters.ts';
-import { type Bench, type BenchReport, bar, countOf, figure, figureOf, machine, quantile } from '../report.ts';
+import {
+  type Bench,
+  type BenchReport,
+  checkThreshold,
+  describeMachine,
+  figure,
+  figureFromSamples,
+  parseCountOption,
+  quantile,
+} from '../report.ts';
 import { type RealCluster, startCluster } from './realCluster.ts';
 
 /** This many kills take less than three minutes. */
 const killsDefault = 14;
-const failoverWithinMs = 30_000;
-const settledWithinMs = 60_000;
+const failoverTimeoutMs = 30_000;
+const settleTimeoutMs = 60_000;
 
 interface Round {
   readonly failoverMs: number;
@@ -45,42 +54,42 @@ const pollEpochs = async (cluster: RealCluster, checker: InvariantChecker) => {
 };
 
 /** Waits until all nodes follow the highest-priority validator, so that no further election is due. */
-const waitUntilSettled = (cluster: RealCluster, checker: InvariantChecker, preferred: string) =>
-  cluster.until(
+const waitUntilSettled = (cluster: RealCluster, checker: InvariantChecker, preferredLeader: string) =>
+  cluster.waitFor(
     'a settled cluster',
     async () => {
       const replies = await pollEpochs(cluster, checker);
-      const doAllAgree = replies.every((reply) => reply?.synchronized && reply.clusterHead === preferred);
+      const doAllAgree = replies.every((reply) => reply?.synchronized && reply.clusterHead === preferredLeader);
       return doAllAgree ? replies[0] : undefined;
     },
-    settledWithinMs,
+    settleTimeoutMs,
   );
 
 const killOnce = async (cluster: RealCluster, checker: InvariantChecker, leader: string): Promise<Round> => {
   const previousTerm = (await waitUntilSettled(cluster, checker, leader))?.term ?? 0;
-  const pid = await cluster.pidOf(leader);
+  const pid = await cluster.fetchPid(leader);
   if (pid === undefined) throw new Error(`${leader} has no process`);
-  const killedMs = cluster.clock.elapsed();
+  const killedAtMs = cluster.clock.elapsed();
   process.kill(pid, 'SIGKILL');
-  const msSinceKill = () => cluster.clock.elapsed() - killedMs;
+  const msSinceKill = () => cluster.clock.elapsed() - killedAtMs;
   const survivors = cluster.nodes.filter((node) => node !== leader);
-  const failedOver = async () => {
+  const probeFailover = async () => {
     const replies = await Promise.all(survivors.map((node) => cluster.epoch(node)));
     for (const [i, reply] of replies.entries()) if (reply !== undefined) checker.observe(survivors[i] ?? '', reply);
     return replies.some((reply) => reply?.synchronized && reply.term > previousTerm) ? msSinceKill() : undefined;
   };
-  const isBack = async () => ((await cluster.epoch(leader)) === undefined ? undefined : msSinceKill());
+  const probeRestart = async () => ((await cluster.epoch(leader)) === undefined ? undefined : msSinceKill());
   const [failoverMs, restartMs] = await Promise.all([
-    cluster.until('a beacon of a higher term', failedOver, failoverWithinMs),
-    cluster.until('the killed node', isBack, failoverWithinMs),
+    cluster.waitFor('a beacon of a higher term', probeFailover, failoverTimeoutMs),
+    cluster.waitFor('the killed node', probeRestart, failoverTimeoutMs),
   ]);
   await waitUntilSettled(cluster, checker, leader);
   return { failoverMs, restartMs, leadingAgainMs: msSinceKill() };
 };
 
 export const failoverBench: Bench = {
-  run: async (args, say): Promise<BenchReport> => {
-    const kills = countOf(args, '--kills', killsDefault);
+  run: async (args, logProgress): Promise<BenchReport> => {
+    const kills = parseCountOption(args, '--kills', killsDefault);
     const cluster = await startCluster();
     const checker = new InvariantChecker();
     const rounds: Round[] = [];
@@ -89,7 +98,9 @@ export const failoverBench: Bench = {
       for (let kill = 1; kill <= kills; kill += 1) {
         const round = await killOnce(cluster, checker, leader);
         rounds.push(round);
-        say(`kill ${kill}/${kills}: ${Math.round(round.failoverMs)} ms, back after ${Math.round(round.restartMs)} ms`);
+        logProgress(
+          `kill ${kill}/${kills}: ${Math.round(round.failoverMs)} ms, back after ${Math.round(round.restartMs)} ms`,
+        );
       }
     } finally {
       await cluster.stop();
@@ -98,17 +109,17 @@ export const failoverBench: Bench = {
     const leadershipTimes = rounds.map(({ leadingAgainMs }) => leadingAgainMs);
     return {
       name: 'failover',
-      machine: machine(),
+      machine: describeMachine(),
       figures: {
         'kill to accepted beacon': figure('ms', failoverTimes),
-        'kill to node back': figureOf('ms', rounds, ({ restartMs }) => restartMs),
+        'kill to node back': figureFromSamples('ms', rounds, ({ restartMs }) => restartMs),
         'kill to leading again': figure('ms', leadershipTimes),
       },
       bars: [
-        bar('failover p50', quantile(failoverTimes, 0.5), 'ms', '<=', 2_000),
-        bar('failover p99', quantile(failoverTimes, 0.99), 'ms', '<=', 5_000),
-        bar('earliest lead again', Math.min(...leadershipTimes), 'ms', '>=', labParameters.holdDownMs),
-        bar('broken promises', checker.violations, '', '<=', 0),
+        checkThreshold('failover p50', quantile(failoverTimes, 0.5), 'ms', '<=', 2_000),
+        checkThreshold('failover p99', quantile(failoverTimes, 0.99), 'ms', '<=', 5_000),
+        checkThreshold('earliest lead again', Math.min(...leadershipTimes), 'ms', '>=', labParameters.holdDownMs),
+        checkThreshold('invariant violations', checker.violations, '', '<=', 0),
       ],
     };
   },

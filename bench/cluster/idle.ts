@@ -5,15 +5,23 @@
 import { readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { delay } from '../../timing/waiting.ts';
-import { type Bench, BenchError, type BenchReport, bar, figure, machine, quantile } from '../report.ts';
+import {
+  type Bench,
+  BenchError,
+  type BenchReport,
+  checkThreshold,
+  describeMachine,
+  figure,
+  quantile,
+} from '../report.ts';
 import { type RealCluster, startCluster } from './realCluster.ts';
 
 const measureMsDefault = 60_000;
 /** This delay lets start-up, JIT compilation and the first epochs finish. */
 const settleMs = 10_000;
 const pollIntervalMs = 250;
-const kib = 1_024;
-const mb = 1e6;
+const bytesPerKib = 1_024;
+const bytesPerMb = 1e6;
 /** `sysconf(_SC_CLK_TCK)` on Linux. */
 const ticksPerSecond = 100;
 
@@ -23,16 +31,17 @@ const readUsage = (pid: number): { readonly rssMb: number; readonly cpuS: number
     const status = readFileSync(`/proc/${pid}/status`, 'utf8');
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+    // These are the fields utime and stime of proc(5), counted from the field after the command name.
     const ticks = Number(fields[11]) + Number(fields[12]);
     const rssKib = Number(/^VmRSS:\s+(\d+)/m.exec(status)?.[1]);
-    return { rssMb: (rssKib * kib) / mb, cpuS: ticks / ticksPerSecond };
+    return { rssMb: (rssKib * bytesPerKib) / bytesPerMb, cpuS: ticks / ticksPerSecond };
   } catch (cause) {
     throw new BenchError(`cannot read /proc/${pid}: this benchmark needs Linux`, { cause });
   }
 };
 
 const fetchNodePids = async (cluster: RealCluster): Promise<readonly number[]> => {
-  const pids = await Promise.all(cluster.nodes.map((node) => cluster.pidOf(node)));
+  const pids = await Promise.all(cluster.nodes.map((node) => cluster.fetchPid(node)));
   return pids.map((pid) => pid ?? Number.NaN);
 };
 
@@ -47,7 +56,7 @@ const measureSkew = async (cluster: RealCluster): Promise<number | undefined> =>
 };
 
 export const idleBench: Bench = {
-  run: async (args, say): Promise<BenchReport> => {
+  run: async (args, logProgress): Promise<BenchReport> => {
     const measureMs = Number(args[0] ?? measureMsDefault / 1_000) * 1_000;
     const cluster = await startCluster();
     try {
@@ -55,14 +64,14 @@ export const idleBench: Bench = {
       const pids = await fetchNodePids(cluster);
       const usageBefore = pids.map(readUsage);
       const startMs = cluster.clock.elapsed();
-      say(`measuring ${cluster.nodes.length} nodes for ${measureMs / 1_000} s`);
+      logProgress(`measuring ${cluster.nodes.length} nodes for ${measureMs / 1_000} s`);
       await delay(cluster.clock, measureMs);
       const seconds = (cluster.clock.elapsed() - startMs) / 1_000;
       const usageAfter = pids.map(readUsage);
-      const cpu = usageAfter.map(({ cpuS }, i) => (100 * (cpuS - (usageBefore[i]?.cpuS ?? 0))) / seconds);
+      const cpuPercentages = usageAfter.map(({ cpuS }, i) => (100 * (cpuS - (usageBefore[i]?.cpuS ?? 0))) / seconds);
       const rss = usageAfter.map(({ rssMb }) => rssMb);
       // Skew is measured afterwards, because its requests use CPU time.
-      say('measuring skew');
+      logProgress('measuring skew');
       const skews: number[] = [];
       const endMs = cluster.clock.elapsed() + measureMs;
       while (cluster.clock.elapsed() < endMs) {
@@ -72,16 +81,16 @@ export const idleBench: Bench = {
       }
       return {
         name: 'idle',
-        machine: machine({ parallelism: String(availableParallelism()) }),
+        machine: describeMachine({ parallelism: String(availableParallelism()) }),
         figures: {
-          'memory a node': figure('MB', rss),
-          'processor a node': figure('%', cpu),
+          'memory per node': figure('MB', rss),
+          'CPU time per node': figure('%', cpuPercentages),
           'clock skew': figure('ms', skews),
         },
         bars: [
-          bar('memory of the largest node', Math.max(...rss), 'MB', '<=', 110),
-          bar('processor of the busiest node', Math.max(...cpu), '%', '<=', 2),
-          bar('skew p99', quantile(skews, 0.99), 'ms', '<=', 5),
+          checkThreshold('memory of the largest node', Math.max(...rss), 'MB', '<=', 110),
+          checkThreshold('CPU time of the busiest node', Math.max(...cpuPercentages), '%', '<=', 2),
+          checkThreshold('skew p99', quantile(skews, 0.99), 'ms', '<=', 5),
         ],
       };
     } finally {

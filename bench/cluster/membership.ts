@@ -13,14 +13,14 @@ import { signNextMembership } from '../../cluster/files/nextMembership.ts';
 import { generateClusterMaterial } from '../../protocol/material.ts';
 import { verifySnapshot } from '../../protocol/membership/verify.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { type Bench, type BenchReport, bar, figure, machine, median, quantile } from '../report.ts';
+import { type Bench, type BenchReport, checkThreshold, describeMachine, figure, median, quantile } from '../report.ts';
 import { type RealCluster, startCluster } from './realCluster.ts';
 
 const memberCount = 1_000;
-const verifications = 60;
+const verificationCount = 60;
 const validatorCount = 3;
 const deviceCount = 27;
-const pushes = 20;
+const pushCount = 20;
 const adoptionTimeoutMs = 20_000;
 
 /** Returns the duration of each verification in ms. The first third is discarded as warm-up. */
@@ -34,12 +34,12 @@ const measureVerification = async (): Promise<readonly number[]> => {
     deltaTMs: 1_000,
     random: (length) => random.bytes(length),
   });
-  const samples = Array.from({ length: verifications }, () => {
+  const samples = Array.from({ length: verificationCount }, () => {
     const startMs = performance.now();
     verifySnapshot(membership, { systemKey: system.publicKey, clusterId: 'bench' });
     return performance.now() - startMs;
   });
-  return samples.slice(verifications / 3);
+  return samples.slice(verificationCount / 3);
 };
 
 /** Reads from the logs when each node adopted the snapshot `seq`. */
@@ -55,21 +55,24 @@ const adoptionTimes = ({ dir, nodes }: RealCluster, seq: number): readonly numbe
 /** Pushes a snapshot, and returns the time in ms until each node adopted it. */
 const pushOnce = async (cluster: RealCluster): Promise<readonly number[]> => {
   const files = readClusterFiles(cluster.dir);
-  const present = readClusterMembership(files);
+  const currentMembership = readClusterMembership(files);
   const admin = readNkey(clusterPaths(cluster.dir).key('admin'));
-  const { envelope, snapshot } = signNextMembership({ files, present, admin, nowMs: cluster.clock.now() }, {});
+  const { envelope, snapshot } = signNextMembership(
+    { files, present: currentMembership, admin, nowMs: cluster.clock.now() },
+    {},
+  );
   const startMs = cluster.clock.now();
   await askVerb(cluster.bus, 'validator-1', 'membership.push', { envelope, by: 'bench' });
   const allAdoptionTimes = async () => {
     const times = adoptionTimes(cluster, snapshot.seq);
     return times.length === cluster.nodes.length ? times : undefined;
   };
-  return (await cluster.until(`snapshot ${snapshot.seq} on all nodes`, allAdoptionTimes, adoptionTimeoutMs)).map(
+  return (await cluster.waitFor(`snapshot ${snapshot.seq} on all nodes`, allAdoptionTimes, adoptionTimeoutMs)).map(
     (time) => time - startMs,
   );
 };
 
-const measurePushes = async (say: (line: string) => void): Promise<readonly number[]> => {
+const measurePushes = async (logProgress: (line: string) => void): Promise<readonly number[]> => {
   const root = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const dir = join(root, 'bench');
   execFileSync(process.execPath, [
@@ -84,9 +87,9 @@ const measurePushes = async (say: (line: string) => void): Promise<readonly numb
   const cluster = await startCluster(dir);
   try {
     const samples: number[] = [];
-    for (let push = 0; push < pushes; push++) {
+    for (let push = 0; push < pushCount; push++) {
       const times = await pushOnce(cluster);
-      say(`the last of ${times.length} nodes after ${Math.round(Math.max(...times))} ms`);
+      logProgress(`the last of ${times.length} nodes after ${Math.round(Math.max(...times))} ms`);
       samples.push(...times);
     }
     return samples;
@@ -97,19 +100,19 @@ const measurePushes = async (say: (line: string) => void): Promise<readonly numb
 };
 
 export const membershipBench: Bench = {
-  run: async (_args, say): Promise<BenchReport> => {
+  run: async (_args, logProgress): Promise<BenchReport> => {
     const verificationTimes = await measureVerification();
-    const adoptionDelays = await measurePushes(say);
+    const adoptionDelays = await measurePushes(logProgress);
     return {
       name: 'membership',
-      machine: machine({}),
+      machine: describeMachine({}),
       figures: {
         'a snapshot of 1 000 members verified': figure('ms', verificationTimes),
-        'a new one taken by 30 nodes': figure('ms', adoptionDelays),
+        'a new snapshot adopted by 30 nodes': figure('ms', adoptionDelays),
       },
       bars: [
-        bar('a snapshot of 1 000 members verified', median(verificationTimes), 'ms', '<=', 10),
-        bar('a new one taken by 30 nodes, p99', quantile(adoptionDelays, 0.99), 'ms', '<=', 2_000),
+        checkThreshold('a snapshot of 1 000 members verified', median(verificationTimes), 'ms', '<=', 10),
+        checkThreshold('a new snapshot adopted by 30 nodes, p99', quantile(adoptionDelays, 0.99), 'ms', '<=', 2_000),
       ],
     };
   },

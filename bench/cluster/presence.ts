@@ -9,7 +9,7 @@ import type { NodeMaterial } from '../../protocol/material.ts';
 import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { signMessage } from '../../protocol/wire.ts';
 import { SimulatedCluster } from '../../simulation/cluster.ts';
-import { type Bench, type BenchReport, bar, figure, machine, median } from '../report.ts';
+import { type Bench, type BenchReport, checkThreshold, describeMachine, figure, median } from '../report.ts';
 
 const validatorCount = 3;
 const deviceCount = 697;
@@ -33,10 +33,10 @@ const connectPeer = (cluster: SimulatedCluster, { mac, member, name }: NodeMater
 };
 
 /** Returns the CPU time that `work` uses, in ms. */
-export const cpuTimeMs = async (work: () => Promise<void>): Promise<number> => {
-  const before = process.cpuUsage();
+export const measureCpuMs = async (work: () => Promise<void>): Promise<number> => {
+  const cpuBefore = process.cpuUsage();
   await work();
-  const { system, user } = process.cpuUsage(before);
+  const { system, user } = process.cpuUsage(cpuBefore);
   return (system + user) / 1_000;
 };
 
@@ -45,7 +45,7 @@ const measureRound = async (cluster: SimulatedCluster): Promise<number> => {
     .filter(({ name }) => name !== measuredNode)
     .map((node) => connectPeer(cluster, node));
   await cluster.clock.settle();
-  const spentMs = await cpuTimeMs(async () => {
+  const cpuMs = await measureCpuMs(async () => {
     for (const { bus, bytes } of peers) bus.say('presence.here', bytes);
     await cluster.clock.settle();
     for (const { bus } of peers.slice(0, pingCount)) void bus.ask(measuredNode, 'presence.ping', {});
@@ -54,11 +54,11 @@ const measureRound = async (cluster: SimulatedCluster): Promise<number> => {
   const drained = Promise.all(peers.map(({ bus }) => bus.drain()));
   await cluster.clock.advance(1_000);
   await drained;
-  return (spentMs * memberCount) / peers.length;
+  return (cpuMs * memberCount) / peers.length;
 };
 
 export const presenceBench: Bench = {
-  run: async (_args, say): Promise<BenchReport> => {
+  run: async (_args, logProgress): Promise<BenchReport> => {
     const cluster = await SimulatedCluster.create({
       seed: 1,
       preset: 'field',
@@ -69,16 +69,16 @@ export const presenceBench: Bench = {
     const corePercentages: number[] = [];
     for (let roundIndex = 0; roundIndex <= rounds; roundIndex++) {
       await cluster.clock.advance(intervalMs);
-      const spentMs = await measureRound(cluster);
-      say(`${Math.round(spentMs)} ms of CPU time for the messages of ${memberCount} members`);
+      const cpuMs = await measureRound(cluster);
+      logProgress(`${Math.round(cpuMs)} ms of CPU time for the messages of ${memberCount} members`);
       // The first round is a warm-up.
-      if (roundIndex > 0) corePercentages.push((100 * spentMs) / intervalMs);
+      if (roundIndex > 0) corePercentages.push((100 * cpuMs) / intervalMs);
     }
     return {
       name: 'presence',
-      machine: machine({}),
-      figures: { 'processor for 1 000 members': figure('% of a core', corePercentages) },
-      bars: [bar('processor for 1 000 members', median(corePercentages), '% of a core', '<=', 1)],
+      machine: describeMachine({}),
+      figures: { 'CPU time for 1 000 members': figure('% of a core', corePercentages) },
+      bars: [checkThreshold('CPU time for 1 000 members', median(corePercentages), '% of a core', '<=', 1)],
     };
   },
 };

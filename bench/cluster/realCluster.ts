@@ -23,7 +23,7 @@ interface ReadyMessage {
 
 /** The polling interval is short compared with a failover, which takes about a second. */
 const pollMs = 5;
-const readyWithinMs = 60_000;
+const readyTimeoutMs = 60_000;
 
 export interface RealCluster {
   readonly clock: Clock;
@@ -35,20 +35,21 @@ export interface RealCluster {
   readonly login: { readonly server: string; readonly seed: string };
   /** The process ID of `isochron up`. */
   readonly pid: number;
+  /** Returns undefined if the node does not reply, for example because it was killed. */
   epoch(node: string): Promise<EpochReply | undefined>;
   tree(): Promise<TreeNode>;
-  pidOf(node: string): Promise<number | undefined>;
+  fetchPid(node: string): Promise<number | undefined>;
   /**
    * Polls `check` until it returns a value.
-   * @throws BenchError after `withinMs`
+   * @throws BenchError after `timeoutMs`
    */
-  until<T>(description: string, check: () => Promise<T | undefined>, withinMs: number): Promise<T>;
+  waitFor<T>(description: string, check: () => Promise<T | undefined>, timeoutMs: number): Promise<T>;
   stop(): Promise<void>;
 }
 
 /** Processes always run `dist/`, even when tests run this file from source. */
 const root = join(dirname(fileURLToPath(import.meta.url)), '..', '..');
-export const main: string = join(root, import.meta.url.endsWith('.ts') ? 'dist' : '.', 'cli', 'main.js');
+export const cliMainPath: string = join(root, import.meta.url.endsWith('.ts') ? 'dist' : '.', 'cli', 'main.js');
 
 /**
  * Starts a cluster.
@@ -60,13 +61,15 @@ export const startCluster = async (dir?: string): Promise<RealCluster> => {
   // The temporary cluster of a plain `up` also runs radios and synced folders, which would distort the figures.
   const defaultDirectory = join(stateDirectory, 'cluster');
   if (dir === undefined)
-    execFileSync(process.execPath, [main, 'init', defaultDirectory, '--validators', '2', '--devices', '1'], { env });
-  const hostProcess = spawn(process.execPath, [main, 'up', dir ?? defaultDirectory, '--json'], {
+    execFileSync(process.execPath, [cliMainPath, 'init', defaultDirectory, '--validators', '2', '--devices', '1'], {
+      env,
+    });
+  const hostProcess = spawn(process.execPath, [cliMainPath, 'up', dir ?? defaultDirectory, '--json'], {
     env,
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   const clock = createClock();
-  const ready = await waitUntilReady(clock, hostProcess, readyWithinMs);
+  const ready = await waitUntilReady(clock, hostProcess, readyTimeoutMs);
   const config = JSON.parse(readFileSync(join(ready.dir, 'isochron.json'), 'utf8')) as { cluster: string };
   const seed = readFileSync(join(ready.dir, 'keys', 'operator.nk'), 'utf8').trim();
   const bus = await connectNats({
@@ -93,10 +96,10 @@ export const startCluster = async (dir?: string): Promise<RealCluster> => {
         () => undefined,
       ),
     tree,
-    pidOf: async (node) => (await tree()).children.find(({ id }) => id === node)?.pid ?? undefined,
-    until: async (description, check, withinMs) => {
-      const result = await pollUntil(clock, check, { intervalMs: pollMs, timeoutMs: withinMs });
-      if (result === undefined) throw new BenchError(`timed out after ${withinMs} ms waiting for ${description}`);
+    fetchPid: async (node) => (await tree()).children.find(({ id }) => id === node)?.pid ?? undefined,
+    waitFor: async (description, check, timeoutMs) => {
+      const result = await pollUntil(clock, check, { intervalMs: pollMs, timeoutMs });
+      if (result === undefined) throw new BenchError(`timed out after ${timeoutMs} ms waiting for ${description}`);
       return result;
     },
     stop: async () => {
@@ -120,8 +123,8 @@ const readReadyLine = (hostProcess: ChildProcess): Promise<ReadyMessage> =>
     );
   });
 
-const waitUntilReady = async (clock: Clock, hostProcess: ChildProcess, limitMs: number): Promise<ReadyMessage> => {
-  const timer = clock.after(limitMs, () => hostProcess.kill('SIGTERM'));
+const waitUntilReady = async (clock: Clock, hostProcess: ChildProcess, timeoutMs: number): Promise<ReadyMessage> => {
+  const timer = clock.after(timeoutMs, () => hostProcess.kill('SIGTERM'));
   try {
     return await readReadyLine(hostProcess);
   } finally {

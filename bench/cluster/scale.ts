@@ -4,8 +4,8 @@
  */
 import { presenceFact } from '../../actors/facts.ts';
 import { SimulatedCluster } from '../../simulation/cluster.ts';
-import { type Bench, BenchError, countOf, type Figure, figure, machine } from '../report.ts';
-import { cpuTimeMs } from './presence.ts';
+import { type Bench, BenchError, describeMachine, type Figure, figure, parseCountOption } from '../report.ts';
+import { measureCpuMs } from './presence.ts';
 
 const memberCountsDefault = [10, 100, 1_000];
 const validatorCount = 3;
@@ -33,7 +33,7 @@ const measureCluster = async (memberCount: number): Promise<Readonly<Record<stri
   if (devices < 1) throw new BenchError(`--members must be greater than ${validatorCount}`);
   const options = { seed: 1, preset: 'field', ledger: true, validators: validatorCount, devices } as const;
   const cluster = await SimulatedCluster.create({ ...options, network });
-  const startUpCpuMs = await cpuTimeMs(async () => {
+  const startUpCpuMs = await measureCpuMs(async () => {
     cluster.startAll();
     await cluster.clock.advance(startUpMs);
   });
@@ -44,7 +44,7 @@ const measureCluster = async (memberCount: number): Promise<Readonly<Record<stri
     const counts = subject.endsWith('.presence.here') ? heartbeats : otherMessages;
     counts.set(to, (counts.get(to) ?? 0) + 1);
   });
-  const steadyCpuMs = await cpuTimeMs(() => cluster.clock.advance(windowMs));
+  const steadyCpuMs = await measureCpuMs(() => cluster.clock.advance(windowMs));
   assertHealthy(cluster);
   const messageRate = (counts: ReadonlyMap<string, number>, role: 'device' | 'validator'): Figure => {
     const nodes = cluster.material.nodes.filter((node) => node.role === role);
@@ -61,16 +61,16 @@ const measureCluster = async (memberCount: number): Promise<Readonly<Record<stri
 };
 
 export const scaleBench: Bench = {
-  run: async (args, say) => {
-    const memberCounts = args.includes('--members') ? [countOf(args, '--members', 0)] : memberCountsDefault;
+  run: async (args, logProgress) => {
+    const memberCounts = args.includes('--members') ? [parseCountOption(args, '--members', 0)] : memberCountsDefault;
     // Without a warm-up, the smallest cluster would be charged for JIT compilation.
     await measureCluster(30);
     const figures: Record<string, Figure> = {};
     for (const memberCount of memberCounts) {
-      say(`simulating ${memberCount} members`);
+      logProgress(`simulating ${memberCount} members`);
       for (const [name, result] of Object.entries(await measureCluster(memberCount)))
         figures[`${memberCount} members: ${name}`] = result;
     }
-    return { name: 'scale', machine: machine(), figures, bars: [] };
+    return { name: 'scale', machine: describeMachine(), figures, bars: [] };
   },
 };

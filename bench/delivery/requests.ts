@@ -18,16 +18,16 @@ import type { ShareRequest } from '../../protocol/delivery/verbs.ts';
 import { sealFor } from '../../protocol/identity/seal.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
-import { main, type RealCluster, startCluster } from '../cluster/realCluster.ts';
-import { bar, type Figure, figure, median, type Part, quantile, type Scale } from '../report.ts';
+import { cliMainPath, type RealCluster, startCluster } from '../cluster/realCluster.ts';
+import { checkThreshold, type Figure, figure, median, type PartResult, quantile, type RunOptions } from '../report.ts';
 
 const holderCount = 250;
 const holdersPerBackup = 5;
 /** Number of backups per round. */
-const backups = 400;
+const backupsPerRound = 400;
 const inFlight = 64;
 const pendingMax = 512;
-const limits = { timeoutMs: 30_000 };
+const requestOptions = { timeoutMs: 30_000 };
 const random = createRandom();
 const curve = openCurve();
 
@@ -40,7 +40,7 @@ interface Holder {
 const startDeliveryCluster = async (directory: string) => {
   // The validator splits the secrets itself here, because the holders' keys are unsigned.
   const settings = ['--validators', '1', '--devices', '0', '--set', 'onlySealedSecrets=false'];
-  execFileSync(process.execPath, [main, 'init', directory, ...settings]);
+  execFileSync(process.execPath, [cliMainPath, 'init', directory, ...settings]);
   const [port, grpcPort] = await findFreePorts(random);
   const file = join(directory, 'nodes', 'validator-1', 'isochron.json');
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), delivery: { port, grpcPort } }));
@@ -53,7 +53,7 @@ const startDeliveryCluster = async (directory: string) => {
   return { cluster, transports };
 };
 
-const register = async ({ bus }: RealCluster): Promise<readonly Holder[]> => {
+const registerHolders = async ({ bus }: RealCluster): Promise<readonly Holder[]> => {
   const allHolders = Array.from({ length: holderCount }, (_, index): Holder => {
     const secret = random.bytes(32);
     return { name: `client-${index}`, secret, publicKey: curve.publicKey(secret) };
@@ -64,88 +64,91 @@ const register = async ({ bus }: RealCluster): Promise<readonly Holder[]> => {
 };
 
 /** Creates new backups and returns a request builder for each share. Requests are signed just before they are sent. */
-const prepare = async ({ bus, clock, cluster, dir }: RealCluster, allHolders: readonly Holder[]) => {
+const prepareRequests = async ({ bus, clock, cluster, dir }: RealCluster, allHolders: readonly Holder[]) => {
   const { kexKey } = readDeliveryServer(dir);
-  const share = async (_: unknown, index: number): Promise<(() => ShareRequest)[]> => {
-    const first = (index * holdersPerBackup) % allHolders.length;
-    const recipients = allHolders.slice(first, first + holdersPerBackup);
-    const sealed = sealFor(kexKey, utf8('the secret'), { info: backupInfo }, (length) => random.bytes(length));
-    const request = { threshold: 2, to: recipients.map(({ name }) => name), secret: toBase64(sealed) };
-    const { backup_id } = await askVerb(bus, 'validator-1', 'delivery.create', request, limits);
+  const createBackup = async (_: unknown, index: number): Promise<(() => ShareRequest)[]> => {
+    const firstHolderIndex = (index * holdersPerBackup) % allHolders.length;
+    const recipients = allHolders.slice(firstHolderIndex, firstHolderIndex + holdersPerBackup);
+    const sealedSecret = sealFor(kexKey, utf8('the secret'), { info: backupInfo }, (length) => random.bytes(length));
+    const request = { threshold: 2, to: recipients.map(({ name }) => name), secret: toBase64(sealedSecret) };
+    const { backup_id } = await askVerb(bus, 'validator-1', 'delivery.create', request, requestOptions);
     return recipients.map(({ name, secret, publicKey }) => () => {
       const fields = { client_id: name, nonce: toBase64(random.bytes(16)), timestamp: Math.floor(clock.now()) };
-      const signed = requestBytes(cluster, 'request', fields, [backup_id, publicKey]);
-      const signature = toBase64(curve.sign(secret, signed));
+      const signedBytes = requestBytes(cluster, 'request', fields, [backup_id, publicKey]);
+      const signature = toBase64(curve.sign(secret, signedBytes));
       return { ...fields, backup_id, client_public_key: toBase64(publicKey), signature };
     });
   };
-  return (await Promise.all(Array.from({ length: backups }, share))).flat();
+  return (await Promise.all(Array.from({ length: backupsPerRound }, createBackup))).flat();
 };
 
 /** Returns the requests per second under saturating load. */
-const flood = async (
+const measurePeakRate = async (
   { clock }: RealCluster,
   transport: DeliveryTransport,
   requestBuilders: (() => ShareRequest)[],
 ): Promise<number> => {
   const count = requestBuilders.length;
-  const start = clock.elapsed();
-  const work = async (): Promise<void> => {
-    for (let next = requestBuilders.pop(); next !== undefined; next = requestBuilders.pop())
-      await transport.request(next(), limits);
+  const startMs = clock.elapsed();
+  const runCaller = async (): Promise<void> => {
+    for (let buildRequest = requestBuilders.pop(); buildRequest !== undefined; buildRequest = requestBuilders.pop())
+      await transport.request(buildRequest(), requestOptions);
   };
-  await Promise.all(Array.from({ length: inFlight }, work));
-  return (1_000 * count) / (clock.elapsed() - start);
+  await Promise.all(Array.from({ length: inFlight }, runCaller));
+  return (1_000 * count) / (clock.elapsed() - startMs);
 };
 
 /** Sends requests at a fixed rate, and returns the p99 latency in ms. */
-const pace = async (
+const measureLatency = async (
   { clock }: RealCluster,
   transport: DeliveryTransport,
   requestBuilders: readonly (() => ShareRequest)[],
   perSecond: number,
 ) => {
-  const start = clock.elapsed();
-  const times: number[] = [];
+  const startMs = clock.elapsed();
+  const latenciesMs: number[] = [];
   let pendingCount = 0;
-  const running = requestBuilders.map(async (next, index) => {
-    const due = start + (1_000 * index) / perSecond;
-    await delay(clock, Math.max(0, due - clock.elapsed()));
+  const pendingRequests = requestBuilders.map(async (buildRequest, index) => {
+    const dueMs = startMs + (1_000 * index) / perSecond;
+    await delay(clock, Math.max(0, dueMs - clock.elapsed()));
     const sentAtMs = clock.elapsed();
-    // A validator rejects more than 1,024 concurrent requests, which can accumulate if the machine stalls for a second.
+    // Limit the requests in flight, because a validator rejects more than 1,024, which can accumulate if the machine
+    // stalls for a second.
     while (pendingCount >= pendingMax) await delay(clock, 1);
     pendingCount += 1;
-    await transport.request(next(), limits).finally(() => {
+    await transport.request(buildRequest(), requestOptions).finally(() => {
       pendingCount -= 1;
     });
-    times.push(clock.elapsed() - sentAtMs);
+    latenciesMs.push(clock.elapsed() - sentAtMs);
   });
-  await Promise.all(running);
-  return quantile(times, 0.99);
+  await Promise.all(pendingRequests);
+  return quantile(latenciesMs, 0.99);
 };
 
 const minRates: Readonly<Record<string, number>> = { NATS: 2_000, REST: 2_000, gRPC: 1_000 };
 
-export const requests = async ({ rounds, say }: Scale): Promise<Part> => {
+export const requests = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const directory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const { cluster, transports } = await startDeliveryCluster(join(directory, 'lab'));
   const figures: Record<string, Figure> = {};
-  const bars: Part['bars'][number][] = [];
+  const bars: PartResult['bars'][number][] = [];
   try {
-    const allHolders = await register(cluster);
+    const allHolders = await registerHolders(cluster);
     for (const [name, transport] of Object.entries(transports)) {
       const rates: number[] = [];
       const p99: number[] = [];
       for (let round = 0; round < rounds; round++) {
-        const rate = await flood(cluster, transport, await prepare(cluster, allHolders));
+        const rate = await measurePeakRate(cluster, transport, await prepareRequests(cluster, allHolders));
         rates.push(rate);
-        p99.push(await pace(cluster, transport, await prepare(cluster, allHolders), rate / 2));
-        say(`${name}: ${Math.round(rate)} requests per second, p99 ${p99.at(-1)?.toFixed(1)} ms at half that load`);
+        p99.push(await measureLatency(cluster, transport, await prepareRequests(cluster, allHolders), rate / 2));
+        logProgress(
+          `${name}: ${Math.round(rate)} requests per second, p99 ${p99.at(-1)?.toFixed(1)} ms at half that load`,
+        );
       }
       figures[`requests over ${name}`] = figure('1/s', rates);
       figures[`p99 at half load, ${name}`] = figure('ms', p99);
-      bars.push(bar(`requests over ${name}`, median(rates), '1/s', '>=', minRates[name] ?? 0));
-      bars.push(bar(`p99 at half load, ${name}`, median(p99), 'ms', '<=', 50));
+      bars.push(checkThreshold(`requests over ${name}`, median(rates), '1/s', '>=', minRates[name] ?? 0));
+      bars.push(checkThreshold(`p99 at half load, ${name}`, median(p99), 'ms', '<=', 50));
     }
   } finally {
     await Promise.all(Object.values(transports).map((transport) => transport.close()));

@@ -5,7 +5,15 @@ import { createRequire } from 'node:module';
 import { type Curve, nodeCurve, openNativeCurve } from '../../protocol/delivery/curve.ts';
 import { sealShare } from '../../protocol/delivery/seal.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
-import { bar, type Figure, figure, findPeers, median, type Part, type Scale } from '../report.ts';
+import {
+  checkThreshold,
+  type Figure,
+  figure,
+  findComparisonManifest,
+  median,
+  type PartResult,
+  type RunOptions,
+} from '../report.ts';
 
 const clock = createClock();
 const roundMs = 1_000;
@@ -14,12 +22,12 @@ const secret = new Uint8Array(randomBytes(32));
 const context = { deliveryId: 'd'.repeat(32), clientId: 'alice', backupId: 'b'.repeat(32), share: 1, timestamp: 1 };
 
 /** Returns the runs of `work` per second of CPU time, so that other processes do not affect the result. */
-const perSecond = (work: () => void): number => {
-  const end = clock.elapsed() + roundMs;
-  const before = process.cpuUsage();
+const measureRate = (work: () => void): number => {
+  const endMs = clock.elapsed() + roundMs;
+  const cpuBefore = process.cpuUsage();
   let count = 0;
-  for (; clock.elapsed() < end; count += 10) for (let i = 0; i < 10; i++) work();
-  const { user, system } = process.cpuUsage(before);
+  for (; clock.elapsed() < endMs; count += 10) for (let i = 0; i < 10; i++) work();
+  const { user, system } = process.cpuUsage(cpuBefore);
   return count / ((user + system) / 1e6);
 };
 
@@ -30,24 +38,24 @@ const createSealer = (curve: Curve) => {
 
 type Eciesjs = { readonly encrypt: (publicKey: Uint8Array, data: Uint8Array) => Uint8Array };
 
-export const seals = async ({ rounds, say }: Scale): Promise<Part> => {
-  const native = openNativeCurve();
-  const { encrypt } = createRequire(findPeers())('eciesjs') as Eciesjs;
+export const seals = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+  const nativeCurve = openNativeCurve();
+  const { encrypt } = createRequire(findComparisonManifest())('eciesjs') as Eciesjs;
   const recipient = nodeCurve.publicKey(secret);
   const sealers: Record<string, () => void> = {
-    ...(native === undefined ? {} : { native: createSealer(native) }),
+    ...(nativeCurve === undefined ? {} : { native: createSealer(nativeCurve) }),
     node: createSealer(nodeCurve),
     eciesjs: () => void encrypt(recipient, share),
   };
   const samples: Record<string, number[]> = {};
   for (let round = 0; round < rounds; round++)
     for (const [name, work] of Object.entries(sealers)) {
-      const rate = perSecond(work);
+      const rate = measureRate(work);
       samples[name] = [...(samples[name] ?? []), rate];
-      say(`${name}: ${Math.round(rate)} seals per second`);
+      logProgress(`${name}: ${Math.round(rate)} seals per second`);
     }
   const figures: Record<string, Figure> = {};
   for (const [name, rates] of Object.entries(samples)) figures[`seals, ${name}`] = figure('1/s', rates);
-  const fastest = native === undefined ? 'node' : 'native';
-  return { figures, bars: [bar(`seals, ${fastest}`, median(samples[fastest] ?? []), '1/s', '>=', 3_000)] };
+  const fastest = nativeCurve === undefined ? 'node' : 'native';
+  return { figures, bars: [checkThreshold(`seals, ${fastest}`, median(samples[fastest] ?? []), '1/s', '>=', 3_000)] };
 };

@@ -17,14 +17,14 @@ import { type Capture, captures, repeated } from '../../test/support/hardware/ca
 import {
   type Bench,
   BenchError,
-  bar,
-  chosenParts,
+  buildReport,
+  checkThreshold,
   figure,
-  figureOf,
+  figureFromSamples,
   median,
-  type Part,
-  reportOf,
-  type Scale,
+  type PartResult,
+  type RunOptions,
+  selectParts,
 } from '../report.ts';
 
 // ── Capture parsers: CPU time to parse in-memory bytes into frames ──
@@ -36,8 +36,8 @@ const roundBytes = 32 * 2 ** 20;
 
 const chunkBytes = 65_536;
 
-async function* repeatChunks(bytes: Buffer, times: number): AsyncGenerator<Uint8Array> {
-  for (let time = 0; time < times; time++) {
+async function* repeatChunks(bytes: Buffer, repetitions: number): AsyncGenerator<Uint8Array> {
+  for (let repetition = 0; repetition < repetitions; repetition++) {
     for (let offset = 0; offset < bytes.length; offset += chunkBytes) yield bytes.subarray(offset, offset + chunkBytes);
   }
 }
@@ -47,72 +47,73 @@ const cpuSeconds = (): number => {
   return (user + system) / 1e6;
 };
 
-interface Content {
+interface ParserInput {
   readonly bytes: Buffer;
   readonly records: number;
   /** Number of times that the bytes are read. */
-  readonly times: number;
+  readonly repetitions: number;
 }
 
-const contentOf = (capture: Capture, atLeast = roundBytes): Content => {
+const buildParserInput = (capture: Capture, bytesMin = roundBytes): ParserInput => {
   const records = Math.ceil(2 ** 20 / capture.record.length);
   const bytes = repeated({ ...capture, head: new Uint8Array() }, records);
-  return { bytes, records, times: Math.ceil(atLeast / bytes.length) };
+  return { bytes, records, repetitions: Math.ceil(bytesMin / bytes.length) };
 };
 
 /** Measures the baseline, which only sums the bytes. Returns MB/s. */
-const measureBaseline = async ({ bytes, times }: Content): Promise<number> => {
-  const started = cpuSeconds();
+const measureBaseline = async ({ bytes, repetitions }: ParserInput): Promise<number> => {
+  const startCpuSeconds = cpuSeconds();
   let sum = 0;
-  for await (const chunk of repeatChunks(bytes, times))
+  for await (const chunk of repeatChunks(bytes, repetitions))
     for (let offset = 0; offset < chunk.length; offset++) sum += chunk[offset] as number;
-  const seconds = cpuSeconds() - started;
+  const seconds = cpuSeconds() - startCpuSeconds;
   if (sum === 0) throw new BenchError('there are no bytes');
-  return (bytes.length * times) / megabyte / seconds;
+  return (bytes.length * repetitions) / megabyte / seconds;
 };
 
 /** Measures the parser of a capture format. Returns MB/s. */
-const measureParser = async (capture: Capture, content = contentOf(capture)): Promise<number> => {
-  const { bytes, records, times } = content;
+const measureParser = async (capture: Capture, content = buildParserInput(capture)): Promise<number> => {
+  const { bytes, records, repetitions } = content;
   const source = await openCapture(
     (async function* () {
       if (capture.head.length > 0) yield capture.head;
-      yield* repeatChunks(bytes, times);
+      yield* repeatChunks(bytes, repetitions);
     })(),
   );
-  const started = cpuSeconds();
+  const startCpuSeconds = cpuSeconds();
   let frames = 0;
   for await (const frame of source.frames(new AbortController().signal)) frames += frame.receivers > 0 ? 1 : 0;
-  const seconds = cpuSeconds() - started;
-  if (frames !== times * records) throw new BenchError(`${capture.name}: read ${frames} of ${times * records} frames`);
-  return (bytes.length * times) / megabyte / seconds;
+  const seconds = cpuSeconds() - startCpuSeconds;
+  if (frames !== repetitions * records)
+    throw new BenchError(`${capture.name}: read ${frames} of ${repetitions * records} frames`);
+  return (bytes.length * repetitions) / megabyte / seconds;
 };
 
 /** A recording of this size must be read without keeping it in memory. */
-const longBytes = 2 ** 30;
+const longRecordingBytes = 2 ** 30;
 
-const memoryBar = 200;
+const memoryMibMax = 200;
 
 const mebibyte = 2 ** 20;
 
 /** Reads a long recording, and returns the peak memory usage of the process in MiB. */
 const measurePeakMemory = async (capture: Capture): Promise<number> => {
-  await measureParser(capture, contentOf(capture, longBytes));
+  await measureParser(capture, buildParserInput(capture, longRecordingBytes));
   return (process.resourceUsage().maxRSS * 1024) / mebibyte;
 };
 
 /** Minimum parser speed as a fraction of the baseline. An absolute limit in MB/s would depend on the machine. */
-const barRatio = 1 / 3;
+const speedRatioMin = 1 / 3;
 
-const parsersPart = async ({ rounds, say }: Scale): Promise<Part> => {
+const parsersPart = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const [nexmon] = captures;
   if (nexmon === undefined) throw new BenchError('there are no captures');
   const memory = await measurePeakMemory(nexmon);
-  say(`a recording of 1 GiB: ${Math.round(memory)} MiB of memory`);
-  const figures: Record<string, Part['figures'][string]> = { 'memory, 1 GiB read': figure('MiB', [memory]) };
-  const bars: Part['bars'][number][] = [bar('memory, 1 GiB read', memory, 'MiB', '<=', memoryBar)];
+  logProgress(`a recording of 1 GiB: ${Math.round(memory)} MiB of memory`);
+  const figures: Record<string, PartResult['figures'][string]> = { 'memory, 1 GiB read': figure('MiB', [memory]) };
+  const bars: PartResult['bars'][number][] = [checkThreshold('memory, 1 GiB read', memory, 'MiB', '<=', memoryMibMax)];
   for (const capture of captures) {
-    const content = contentOf(capture);
+    const content = buildParserInput(capture);
     // The first round is a warm-up.
     await measureParser(capture, content);
     await measureBaseline(content);
@@ -124,9 +125,13 @@ const parsersPart = async ({ rounds, say }: Scale): Promise<Part> => {
       ratios.push(speed / (await measureBaseline(content)));
     }
     figures[`${capture.name} read`] = figure('MB/s', speeds);
-    figures[`${capture.name} beside a sum of its bytes`] = figure('×', ratios);
-    bars.push(bar(`${capture.name} beside a sum of its bytes`, median(ratios), '×', '>=', barRatio));
-    say(`${capture.name}: ${Math.round(median(speeds))} MB/s, ${median(ratios).toFixed(2)} of a sum of its bytes`);
+    figures[`${capture.name} relative to a sum of its bytes`] = figure('×', ratios);
+    bars.push(
+      checkThreshold(`${capture.name} relative to a sum of its bytes`, median(ratios), '×', '>=', speedRatioMin),
+    );
+    logProgress(
+      `${capture.name}: ${Math.round(median(speeds))} MB/s, ${median(ratios).toFixed(2)} of a sum of its bytes`,
+    );
   }
   return { figures, bars };
 };
@@ -138,6 +143,9 @@ const rateHz = 20e6;
 const gigabyte = 1e9;
 
 const bytesPerSample = 4;
+
+/** The source counts the bytes of decoded samples, which are pairs of 32-bit floats. */
+const bytesPerDecodedSample = 8;
 
 /** A tenth of a second of signal is written repeatedly, because generating noise is slower than reading it. */
 const framesPerChunk = 99;
@@ -159,7 +167,7 @@ const generateSignal = async (): Promise<Buffer> => {
 };
 
 /** Writes the sample file, and returns its number of frames. */
-const write = async (path: string): Promise<number> => {
+const writeSampleFile = async (path: string): Promise<number> => {
   const chunk = await generateSignal();
   const file = createWriteStream(path);
   const chunkCount = Math.ceil(gigabyte / chunk.length);
@@ -178,39 +186,39 @@ const readSamples = async (path: string) => {
     if (csi.counts.frames % 100 === 0) rss = Math.max(rss, process.memoryUsage.rss());
   }
   await csi.close();
-  const signalSeconds = csi.counts.bytes / 8 / rateHz;
+  const signalSeconds = csi.counts.bytes / bytesPerDecodedSample / rateHz;
   return {
     frames: csi.counts.frames,
     perCore: signalSeconds / (cpuSeconds() - startCpu),
     byWallClock: (1_000 * signalSeconds) / (clock.elapsed() - startMs),
     rss: rss / megabyte,
-    gigabytes: (csi.counts.bytes * bytesPerSample) / 8 / gigabyte,
+    gigabytes: (csi.counts.bytes * bytesPerSample) / bytesPerDecodedSample / gigabyte,
   };
 };
 
-const iqPart = async ({ rounds, say }: Scale): Promise<Part> => {
+const iqPart = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   try {
     const path = join(folder, 'samples.raw');
-    const expected = await write(path);
-    const measured: Awaited<ReturnType<typeof readSamples>>[] = [];
+    const expectedFrames = await writeSampleFile(path);
+    const results: Awaited<ReturnType<typeof readSamples>>[] = [];
     for (let round = 0; round < rounds; round++) {
       const sample = await readSamples(path);
-      if (sample.frames !== expected) throw new BenchError(`found ${sample.frames} of ${expected} frames`);
-      measured.push(sample);
-      say(`iq: ${sample.gigabytes.toFixed(2)} GB, ${sample.perCore.toFixed(1)} × real time`);
+      if (sample.frames !== expectedFrames) throw new BenchError(`found ${sample.frames} of ${expectedFrames} frames`);
+      results.push(sample);
+      logProgress(`iq: ${sample.gigabytes.toFixed(2)} GB, ${sample.perCore.toFixed(1)} × real time`);
     }
-    const perCore = measured.map((sample) => sample.perCore);
-    const rss = measured.map((sample) => sample.rss);
+    const perCore = results.map((sample) => sample.perCore);
+    const rss = results.map((sample) => sample.rss);
     return {
       figures: {
-        'IQ at 20 Msps, by processor time': figure('× real time', perCore),
-        'IQ at 20 Msps, by the clock': figureOf('× real time', measured, ({ byWallClock }) => byWallClock),
+        'IQ at 20 Msps, by CPU time': figure('× real time', perCore),
+        'IQ at 20 Msps, by the clock': figureFromSamples('× real time', results, ({ byWallClock }) => byWallClock),
         'IQ, memory': figure('MB', rss),
       },
       bars: [
-        bar('IQ at 20 Msps on one core', median(perCore), '× real time', '>=', 5),
-        bar('IQ, RSS on a 1 GB stream', Math.max(...rss), 'MB', '<=', 200),
+        checkThreshold('IQ at 20 Msps on one core', median(perCore), '× real time', '>=', 5),
+        checkThreshold('IQ, RSS on a 1 GB stream', Math.max(...rss), 'MB', '<=', 200),
       ],
     };
   } finally {
@@ -220,33 +228,39 @@ const iqPart = async ({ rounds, say }: Scale): Promise<Part> => {
 
 // ── Definition ───────────────────────────────────────────────────────────────
 
-const parts: Readonly<Record<string, (scale: Scale) => Promise<Part>>> = { parsers: parsersPart, iq: iqPart };
+const parts: Readonly<Record<string, (scale: RunOptions) => Promise<PartResult>>> = {
+  parsers: parsersPart,
+  iq: iqPart,
+};
 
 const roundsDefault = 5;
 
 const main = fileURLToPath(new URL('../main.js', import.meta.url));
 
-const run = promisify(execFile);
+const execFileAsync = promisify(execFile);
 
 /** Runs a part in its own process, because memory is measured for the whole process. */
-const inOwnProcess = async (name: string, args: readonly string[]): Promise<Part> => {
-  const { stdout } = await run(process.execPath, [main, 'hardware', '--part', name, '--json', ...args]);
-  return JSON.parse(stdout) as Part;
+const runInOwnProcess = async (name: string, args: readonly string[]): Promise<PartResult> => {
+  const { stdout } = await execFileAsync(process.execPath, [main, 'hardware', '--part', name, '--json', ...args]);
+  return JSON.parse(stdout) as PartResult;
 };
 
-const measure = async (args: readonly string[], say: Scale['say']): Promise<readonly Part[]> => {
+const measure = async (
+  args: readonly string[],
+  logProgress: RunOptions['logProgress'],
+): Promise<readonly PartResult[]> => {
   if (!args.includes('--part')) {
-    const measured: Part[] = [];
+    const results: PartResult[] = [];
     for (const name of Object.keys(parts)) {
-      say(`hardware: ${name}`);
-      measured.push(await inOwnProcess(name, args));
+      logProgress(`hardware: ${name}`);
+      results.push(await runInOwnProcess(name, args));
     }
-    return measured;
+    return results;
   }
-  const scale = { rounds: args.includes('--quick') ? 1 : roundsDefault, say };
-  return Promise.all(chosenParts(parts, args).map((part) => part(scale)));
+  const scale = { rounds: args.includes('--quick') ? 1 : roundsDefault, logProgress };
+  return Promise.all(selectParts(parts, args).map((part) => part(scale)));
 };
 
 export const hardwareBench: Bench = {
-  run: async (args, say) => reportOf('hardware', await measure(args, say)),
+  run: async (args, logProgress) => buildReport('hardware', await measure(args, logProgress)),
 };

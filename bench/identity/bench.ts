@@ -34,7 +34,17 @@ import type { Store } from '../../storage/store.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
 import { startCluster } from '../cluster/realCluster.ts';
-import { BenchError, bar, benchOf, figure, figureOf, median, type Part, quantile, type Scale } from '../report.ts';
+import {
+  BenchError,
+  checkThreshold,
+  defineBench,
+  figure,
+  figureFromSamples,
+  median,
+  type PartResult,
+  quantile,
+  type RunOptions,
+} from '../report.ts';
 import { burst } from './burst.ts';
 
 // ── Key rotation for 100,000 devices on a full validator ──
@@ -43,7 +53,7 @@ const deviceCount = 100_000;
 /** An epoch is about three times as long as the time limit for a rotation. */
 const epochMs = 20_000;
 const pollIntervalMs = 5;
-const mb = 1e6;
+const bytesPerMb = 1e6;
 
 /**
  * Enrols the devices. Only the first secret comes from key agreement, because doing that for all would dominate the run
@@ -68,7 +78,7 @@ const startNode = async (clock: Clock, store: Store): Promise<System> => {
   const plan = { validators: 1, devices: 0, genesisMs, deltaTMs: epochMs, random: bytes };
   const material = await generateClusterMaterial({ cluster: 'bench', ...plan });
   const [node] = material.nodes;
-  if (node === undefined) throw new Error('no node was dealt');
+  if (node === undefined) throw new Error('no node was generated');
   const { name, role } = node;
   const identity = createNodeIdentity({
     ...node,
@@ -104,12 +114,12 @@ const hasKeys = async (system: System, actor: string): Promise<boolean> => {
 };
 
 /** Measures from the start of the next epoch until all devices have keys. */
-const measure = async (clock: Clock, system: System, actor: string): Promise<Round> => {
-  const epochNow = () => system.facts.get(clockFact)?.epoch ?? 0;
-  const before = epochNow();
-  while (epochNow() === before) await delay(clock, 1);
+const measureRotation = async (clock: Clock, system: System, actor: string): Promise<Round> => {
+  const currentEpoch = () => system.facts.get(clockFact)?.epoch ?? 0;
+  const previousEpoch = currentEpoch();
+  while (currentEpoch() === previousEpoch) await delay(clock, 1);
   const startMs = clock.elapsed();
-  const cpu = process.cpuUsage();
+  const cpuBefore = process.cpuUsage();
   const lagsMs: number[] = [];
   let rss = 0;
   do {
@@ -117,49 +127,49 @@ const measure = async (clock: Clock, system: System, actor: string): Promise<Rou
     await delay(clock, pollIntervalMs);
     lagsMs.push(Math.max(0, clock.elapsed() - polledAtMs - pollIntervalMs));
     rss = Math.max(rss, process.memoryUsage.rss());
-    if (epochNow() > before + 1) throw new BenchError(`not done within an epoch of ${epochMs / 1_000} s`);
+    if (currentEpoch() > previousEpoch + 1) throw new BenchError(`not done within an epoch of ${epochMs / 1_000} s`);
   } while (!(await hasKeys(system, actor)));
-  const { user, system: kernel } = process.cpuUsage(cpu);
+  const { user, system: kernel } = process.cpuUsage(cpuBefore);
   const seconds = (clock.elapsed() - startMs) / 1_000;
-  return { seconds, cpuSeconds: (user + kernel) / 1e6, lagsMs, rssMb: rss / mb };
+  return { seconds, cpuSeconds: (user + kernel) / 1e6, lagsMs, rssMb: rss / bytesPerMb };
 };
 
-const rotation = async ({ rounds, say }: Scale): Promise<Part> => {
+const rotation = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const clock = createClock();
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   const store = openStore(join(folder, 'data.sqlite'));
   try {
     const system = await startNode(clock, store);
     const actor = 'validator-1/keyRotation';
-    const measured: Round[] = [];
+    const measuredRounds: Round[] = [];
     // The first rotation is a warm-up.
     for (let round = 0; round <= rounds; round++) {
-      measured.push(await measure(clock, system, actor));
-      say(`rotation: ${round}/${rounds}`);
+      measuredRounds.push(await measureRotation(clock, system, actor));
+      logProgress(`rotation: ${round}/${rounds}`);
     }
     await system.stop();
-    return summarizeRotations(measured.slice(1));
+    return summarizeRotations(measuredRounds.slice(1));
   } finally {
     store.close();
     rmSync(folder, { recursive: true, force: true });
   }
 };
 
-const summarizeRotations = (rounds: readonly Round[]): Part => {
+const summarizeRotations = (rounds: readonly Round[]): PartResult => {
   const seconds = rounds.map((round) => round.seconds);
   const lags = rounds.map(({ lagsMs }) => quantile(lagsMs, 0.99));
   const rss = rounds.map(({ rssMb }) => rssMb);
   return {
     figures: {
       'keys of 100 000 devices': figure('s', seconds),
-      'processor for them': figureOf('s', rounds, ({ cpuSeconds }) => cpuSeconds),
-      'loop lag p99 meanwhile': figure('ms', lags),
+      'CPU time of a rotation': figureFromSamples('s', rounds, ({ cpuSeconds }) => cpuSeconds),
+      'loop lag p99': figure('ms', lags),
       'memory of the process': figure('MB', rss),
     },
     bars: [
-      bar('100 000 devices rotated and stored', median(seconds), 's', '<=', 6),
-      bar('loop lag p99 while they are', median(lags), 'ms', '<=', 50),
-      bar('resident memory while they are', Math.max(...rss), 'MB', '<=', 400),
+      checkThreshold('100 000 devices rotated and stored', median(seconds), 's', '<=', 6),
+      checkThreshold('loop lag p99 during a rotation', median(lags), 'ms', '<=', 50),
+      checkThreshold('resident memory during a rotation', Math.max(...rss), 'MB', '<=', 400),
     ],
   };
 };
@@ -174,15 +184,15 @@ const spkiPrefix = Buffer.from('302a300506032b6570032100', 'hex');
 const cluster = 'bench';
 
 /** Returns a valid token and the validator state needed to verify it. */
-const tokenAndView = async () => {
+const createTokenFixture = async () => {
   const random = createRandom();
   const clock = createClock();
   const plan = { cluster, validators: 2, devices: 1, genesisMs: Math.floor(clock.now()), deltaTMs: 30_000 };
   const material = await generateClusterMaterial({ ...plan, random: (length) => random.bytes(length) });
   const snapshot = verifySnapshot(material.membership, { systemKey: material.system.publicKey });
-  const group = createSigner(random.bytes(32));
+  const groupSigner = createSigner(random.bytes(32));
   const issuer = material.nodes[0];
-  if (issuer === undefined) throw new BenchError('no validator was dealt');
+  if (issuer === undefined) throw new BenchError('no validator was generated');
   const fields: MatFields = {
     type: 'mat',
     issuers: [issuer.mac],
@@ -197,7 +207,7 @@ const tokenAndView = async () => {
     clusterId: cluster,
     genesisMs: plan.genesisMs,
     members: new Members(snapshot),
-    groupKeys: [group.publicKey],
+    groupKeys: [groupSigner.publicKey],
     threshold: 1,
     nowMs: clock.now(),
     toleratedEpochs: [0, 1],
@@ -205,36 +215,36 @@ const tokenAndView = async () => {
     isRevoked: () => false,
     isStale: false,
   };
-  return { token: signMessage(fields, cluster, group.sign), view, groupKey: group.publicKey };
+  return { token: signMessage(fields, cluster, groupSigner.sign), view, groupKey: groupSigner.publicKey };
 };
 
-const perSecond = (run: () => boolean): number => {
+const measureRate = (run: () => boolean): number => {
   const clock = createClock();
   const startMs = clock.elapsed();
   for (let n = 0; n < verifications; n++) if (!run()) throw new BenchError('a valid token was refused');
   return (1_000 * verifications) / (clock.elapsed() - startMs);
 };
 
-const verification = async (rounds: number) => {
-  const { token, view, groupKey } = await tokenAndView();
+const measureVerification = async (rounds: number) => {
+  const { token, view, groupKey } = await createTokenFixture();
   const spki = Buffer.concat([spkiPrefix, groupKey]);
   const key = createPublicKey({ key: spki, format: 'der', type: 'spki' });
   const message = signedBytes('mat', cluster, token.subarray(0, -signatureBytes));
   const signature = token.subarray(-signatureBytes);
-  const raw = () => verify(null, message, key, signature);
-  const whole = () => validateMat(decodeMat(token), view) === 'ok';
-  perSecond(raw);
-  perSecond(whole);
-  const samples = { raw: [] as number[], whole: [] as number[] };
+  const verifySignature = () => verify(null, message, key, signature);
+  const verifyToken = () => validateMat(decodeMat(token), view) === 'ok';
+  measureRate(verifySignature);
+  measureRate(verifyToken);
+  const samples = { signatureRates: [] as number[], tokenRates: [] as number[] };
   for (let round = 0; round < rounds; round++) {
-    samples.raw.push(perSecond(raw));
-    samples.whole.push(perSecond(whole));
+    samples.signatureRates.push(measureRate(verifySignature));
+    samples.tokenRates.push(measureRate(verifyToken));
   }
   return samples;
 };
 
 /** Returns the durations of `mat.grant` in ms. It needs the same signatures as `mat.issue`, but no device keys. */
-const issuance = async (rounds: number): Promise<readonly number[]> => {
+const measureIssuance = async (rounds: number): Promise<readonly number[]> => {
   const clock = createClock();
   const random = createRandom();
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
@@ -243,43 +253,46 @@ const issuance = async (rounds: number): Promise<readonly number[]> => {
     const nats = { url: `nats://127.0.0.1:${port}`, websocketPort };
     const dir = join(folder, 'lab');
     await makeCluster({ dir, validators: 3, devices: 0, threshold: 2, preset: 'lab', nats }, clock, random);
-    const running = await startCluster(dir);
+    const runningCluster = await startCluster(dir);
     try {
-      const tookMs: number[] = [];
+      const durationsMs: number[] = [];
       const devicePseudonym = '00'.repeat(12);
       for (let n = 0; n < (rounds + 1) * tokensPerRound; n++) {
-        const epoch = (await running.epoch('validator-1'))?.epoch ?? 0;
+        const epoch = (await runningCluster.epoch('validator-1'))?.epoch ?? 0;
         const startMs = clock.elapsed();
-        const { mat } = (await running.bus.ask('validator-1', 'mat.grant', { devicePseudonym, epoch })) as MatReply;
+        const { mat } = (await runningCluster.bus.ask('validator-1', 'mat.grant', {
+          devicePseudonym,
+          epoch,
+        })) as MatReply;
         if (mat.issuers.length !== 2) throw new BenchError('a token was not signed by two validators');
         // The first round is a warm-up that loads code and prepares nonces.
-        if (n >= tokensPerRound) tookMs.push(clock.elapsed() - startMs);
+        if (n >= tokensPerRound) durationsMs.push(clock.elapsed() - startMs);
       }
-      return tookMs;
+      return durationsMs;
     } finally {
-      await running.stop();
+      await runningCluster.stop();
     }
   } finally {
     rmSync(folder, { recursive: true, force: true });
   }
 };
 
-const tokens = async ({ rounds, say }: Scale): Promise<Part> => {
-  const { raw, whole } = await verification(rounds);
-  say('tokens: verified');
-  const tookMs = await issuance(rounds);
-  say('tokens: issued');
-  const ratios = whole.map((rate, round) => rate / (raw[round] ?? Number.NaN));
+const tokens = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
+  const { signatureRates, tokenRates } = await measureVerification(rounds);
+  logProgress('tokens: verified');
+  const durationsMs = await measureIssuance(rounds);
+  logProgress('tokens: issued');
+  const ratios = tokenRates.map((rate, round) => rate / (signatureRates[round] ?? Number.NaN));
   return {
     figures: {
-      'MAT verify': figure('/s', whole),
-      'raw crypto.verify': figure('/s', raw),
-      'MAT issue, 2 of 3': figure('ms', tookMs),
-      'MAT issue, 2 of 3, p99': figure('ms', [quantile(tookMs, 0.99)]),
+      'MAT verify': figure('/s', tokenRates),
+      'raw crypto.verify': figure('/s', signatureRates),
+      'MAT issue, 2 of 3': figure('ms', durationsMs),
+      'MAT issue, 2 of 3, p99': figure('ms', [quantile(durationsMs, 0.99)]),
     },
     bars: [
-      bar('MAT verify / raw crypto.verify', median(ratios), '×', '>=', 0.85),
-      bar('MAT issue, 2 of 3 over NATS, p50', median(tookMs), 'ms', '<=', 60),
+      checkThreshold('MAT verify / raw crypto.verify', median(ratios), '×', '>=', 0.85),
+      checkThreshold('MAT issue, 2 of 3 over NATS, p50', median(durationsMs), 'ms', '<=', 60),
     ],
   };
 };
@@ -287,7 +300,7 @@ const tokens = async ({ rounds, say }: Scale): Promise<Part> => {
 // ── Definition ───────────────────────────────────────────────────────────────
 
 /** `rotation` comes first, because it measures the memory of the whole process. */
-export const identityBench = benchOf('identity', { rotation, tokens, burst }, (isQuick, say) => ({
+export const identityBench = defineBench('identity', { rotation, tokens, burst }, (isQuick, logProgress) => ({
   rounds: isQuick ? 1 : 5,
-  say,
+  logProgress,
 }));

@@ -13,9 +13,12 @@ import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
 import { type RealCluster, startCluster } from '../cluster/realCluster.ts';
-import { bar, figure, type Part, type Scale } from '../report.ts';
+import { checkThreshold, figure, type PartResult, type RunOptions } from '../report.ts';
 
-/** Two validators sign alone. Of three validators, two sign together, which is much slower. */
+/**
+ * With two validators, one signature is enough for a token. With three, two must sign together, which is much slower,
+ * so that setup has fewer devices.
+ */
 const setups = [
   { validators: 2, devices: 500 },
   { validators: 3, devices: 60 },
@@ -32,17 +35,21 @@ const enrolDevices = async ({ bus, nodes }: RealCluster, count: number): Promise
   const macs = Array.from({ length: count }, (_, index) => Uint8Array.of(6, 0, 0, 0, index >>> 8, index & 0xff));
   const devices = macs.map((mac) => ({ deviceMac: toHex(mac), kexKey: toHex(x25519Public(random.bytes(32))) }));
   for (const node of nodes)
-    for (let at = 0; at < count; at += enrolDevicesMax)
-      await askVerb(bus, node, 'keys.enrol', { devices: devices.slice(at, at + enrolDevicesMax) });
+    for (let offset = 0; offset < count; offset += enrolDevicesMax)
+      await askVerb(bus, node, 'keys.enrol', { devices: devices.slice(offset, offset + enrolDevicesMax) });
   return macs;
 };
 
 const collectTokenIds = async ({ bus }: RealCluster, ids: Set<string>): Promise<void> => {
-  for (let after = 0; ; ) {
-    const { last, more, tokens } = await askVerb(bus, 'validator-1', 'mat.list', { after, fresh: after === 0 });
+  for (let cursor = 0; ; ) {
+    const {
+      last: nextCursor,
+      more: hasMore,
+      tokens,
+    } = await askVerb(bus, 'validator-1', 'mat.list', { after: cursor, fresh: cursor === 0 });
     for (const { matId } of tokens) ids.add(matId);
-    if (!more) return;
-    after = last;
+    if (!hasMore) return;
+    cursor = nextCursor;
   }
 };
 
@@ -50,51 +57,51 @@ const currentEpoch = async ({ bus }: RealCluster): Promise<number> =>
   (await askVerb(bus, 'any', 'epoch.get', {})).epoch;
 
 /** Returns the number of devices served per second. */
-const runBurst = async (running: RealCluster, clients: readonly Client[], macs: readonly Uint8Array[]) => {
-  const epoch = await currentEpoch(running);
-  const startMs = running.clock.elapsed();
-  const admissions = clients.flatMap((client, turn) =>
+const runBurst = async (cluster: RealCluster, clients: readonly Client[], macs: readonly Uint8Array[]) => {
+  const epoch = await currentEpoch(cluster);
+  const startMs = cluster.clock.elapsed();
+  const admissions = clients.flatMap((client, clientIndex) =>
     macs
-      .filter((_, index) => index % clients.length === turn)
+      .filter((_, index) => index % clients.length === clientIndex)
       .map(async (deviceMac) =>
         client.issueToken(await client.deriveKeys({ deviceMac, epoch }, callOptions), callOptions),
       ),
   );
   await Promise.all(admissions);
-  return (1_000 * macs.length) / (running.clock.elapsed() - startMs);
+  return (1_000 * macs.length) / (cluster.clock.elapsed() - startMs);
 };
 
 const measure = async (dir: string, devices: number, rounds: number) => {
-  const running = await startCluster(dir);
+  const cluster = await startCluster(dir);
   const clients: Client[] = [];
   try {
     // Enrolled devices have no credentials, so the validators' applications make their requests.
-    for (const node of running.nodes) clients.push(await connectClient({ login: join(dir, 'nodes', node) }));
-    const macs = await enrolDevices(running, devices);
+    for (const node of cluster.nodes) clients.push(await connectClient({ login: join(dir, 'nodes', node) }));
+    const macs = await enrolDevices(cluster, devices);
     // The first burst is a warm-up.
-    await runBurst(running, clients, macs);
+    await runBurst(cluster, clients, macs);
     const rates: number[] = [];
     const tokenIds = new Set<string>();
     for (let round = 0; round < rounds; round++) {
-      await collectTokenIds(running, tokenIds);
-      const before = await currentEpoch(running);
-      await running.until(
+      await collectTokenIds(cluster, tokenIds);
+      const previousEpoch = await currentEpoch(cluster);
+      await cluster.waitFor(
         'the next epoch',
-        async () => (await currentEpoch(running)) > before || undefined,
+        async () => (await currentEpoch(cluster)) > previousEpoch || undefined,
         callOptions.timeoutMs,
       );
-      rates.push(await runBurst(running, clients, macs));
+      rates.push(await runBurst(cluster, clients, macs));
     }
-    await delay(running.clock, drainMs);
-    await collectTokenIds(running, tokenIds);
+    await delay(cluster.clock, drainMs);
+    await collectTokenIds(cluster, tokenIds);
     return { rates, tokensPerRequest: tokenIds.size / ((rounds + 1) * devices) };
   } finally {
     await Promise.all(clients.map((client) => client.close()));
-    await running.stop();
+    await cluster.stop();
   }
 };
 
-export const burst = async ({ rounds, say }: Scale): Promise<Part> => {
+export const burst = async ({ rounds, logProgress }: RunOptions): Promise<PartResult> => {
   const random = createRandom();
   const folder = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
   try {
@@ -105,12 +112,12 @@ export const burst = async ({ rounds, say }: Scale): Promise<Part> => {
       const dir = join(folder, `lab${validators}`);
       await makeCluster({ dir, validators, devices: 0, preset: 'lab', parameters, nats }, createClock(), random);
       results.push({ name: `${validators} validators`, ...(await measure(dir, devices, Math.min(rounds, roundsMax))) });
-      say(`burst: ${validators} validators`);
+      logProgress(`burst: ${validators} validators`);
     }
     return {
       figures: Object.fromEntries(results.map(({ name, rates }) => [`devices served, ${name}`, figure('/s', rates)])),
       bars: results.map(({ name, tokensPerRequest }) =>
-        bar(`tokens signed per request, ${name}`, tokensPerRequest, '×', '<=', 1.05),
+        checkThreshold(`tokens signed per request, ${name}`, tokensPerRequest, '×', '<=', 1.05),
       ),
     };
   } finally {

@@ -5,9 +5,9 @@
  */
 
 import { observation } from '../actors/observation.ts';
-import { alternate } from '../actors/rounds.ts';
-import { type Scale, unwatchedBar } from '../actors/throughput.ts';
-import { type Bench, chosenParts, figure, findPeers, type Part, reportOf } from '../report.ts';
+import { measureInterleaved } from '../actors/rounds.ts';
+import { type ComparisonOptions, checkUnwatchedOverhead } from '../actors/throughput.ts';
+import { type Bench, buildReport, figure, findComparisonManifest, type PartResult, selectParts } from '../report.ts';
 import { page } from './page.ts';
 import { program } from './program.ts';
 import { recorder } from './recorder.ts';
@@ -15,50 +15,55 @@ import { recorder } from './recorder.ts';
 const warmUpMs = 1_000;
 const measureMs = 150;
 
-const unwatched = async ({ peers, generations, rounds, say }: Scale): Promise<Part> => {
-  const samples = await alternate(
+const unwatched = async ({
+  comparisonManifest,
+  generations,
+  rounds,
+  logProgress,
+}: ComparisonOptions): Promise<PartResult> => {
+  const samples = await measureInterleaved(
     {
       kinds: ['isochron', 'isochronUnwatchable'] as const,
-      peers,
+      comparisonManifest,
       generations,
       rounds,
-      warmUp: (guest) => guest.ask('send', warmUpMs),
-      measure: (guest) => guest.ask('send', measureMs),
+      warmUp: (participant) => participant.runTask('send', warmUpMs),
+      measure: (participant) => participant.runTask('send', measureMs),
     },
-    (generation) => say(`unwatched: ${generation}/${generations}`),
+    (generation) => logProgress(`unwatched: ${generation}/${generations}`),
   );
   return {
     figures: {
       'messages, no viewer': figure('/s', samples.isochron),
       'messages, inspection disabled': figure('/s', samples.isochronUnwatchable),
     },
-    bars: [unwatchedBar(samples.isochron, samples.isochronUnwatchable)],
+    bars: [checkUnwatchedOverhead(samples.isochron, samples.isochronUnwatchable)],
   };
 };
 
-const parts: Readonly<Record<string, (scale: Scale) => Promise<Part>>> = {
+const parts: Readonly<Record<string, (scale: ComparisonOptions) => Promise<PartResult>>> = {
   unwatched,
   recorder,
   observation,
   program,
   page,
 };
-const full = { generations: 3, rounds: 4 };
-const quick = { generations: 1, rounds: 2 };
+const fullRun = { generations: 3, rounds: 4 };
+const quickRun = { generations: 1, rounds: 2 };
 
 export const inspectBench: Bench = {
-  run: async (args, say) => {
-    const times = args.includes('--quick') ? quick : full;
-    const scale: Scale = {
+  run: async (args, logProgress) => {
+    const repetitions = args.includes('--quick') ? quickRun : fullRun;
+    const scale: ComparisonOptions = {
       // This is lazy, because some parts do not need the comparison packages.
-      get peers() {
-        return findPeers();
+      get comparisonManifest() {
+        return findComparisonManifest();
       },
-      say,
-      ...times,
+      logProgress,
+      ...repetitions,
     };
-    const measured: Part[] = [];
-    for (const part of chosenParts(parts, args)) measured.push(await part(scale));
-    return reportOf('inspect', measured);
+    const partResults: PartResult[] = [];
+    for (const part of selectParts(parts, args)) partResults.push(await part(scale));
+    return buildReport('inspect', partResults);
   },
 };

@@ -14,11 +14,11 @@ import { createProgramHub } from '../../cluster/webUi/programs.ts';
 import { serveWebUi } from '../../cluster/webUi/server.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { openBrowser } from '../../test/support/web/browser.ts';
-import { bar, figure, type Part, quantile, type Scale } from '../report.ts';
+import { checkThreshold, figure, type PartResult, quantile, type RunOptions } from '../report.ts';
 
-const actors = 2_000;
-const everyMs = 50;
-const eventsAtOnce = 30;
+const actorCount = 2_000;
+const tickMs = 50;
+const eventsPerTick = 30;
 const settleMs = 500;
 const percent = 100;
 const bytesPerMb = 1_000_000;
@@ -35,17 +35,22 @@ const order = createMachine({
   },
 });
 
-/** Half of the events go to the actor that is on screen. */
-const startProgram = (url: string): (() => void) => {
+/**
+ * Starts the inspected application, and returns a function that stops it. Half of its events go to the actor that is on
+ * screen.
+ */
+const startApplication = (url: string): (() => void) => {
   const inspect = createInspect({ url, name: 'orders' });
-  const orders = Array.from({ length: actors }, (_, i) => createActor(order, { id: `order-${i}`, inspect }).start());
-  let sent = 0;
+  const orders = Array.from({ length: actorCount }, (_, i) =>
+    createActor(order, { id: `order-${i}`, inspect }).start(),
+  );
+  let sentCount = 0;
   const timer = setInterval(() => {
-    for (let i = 0; i < eventsAtOnce; i++) {
-      sent += 1;
-      (orders[sent % 2 === 0 ? 0 : sent % actors] as Actor<typeof order>).send({ type: 'NEXT' });
+    for (let i = 0; i < eventsPerTick; i++) {
+      sentCount += 1;
+      (orders[sentCount % 2 === 0 ? 0 : sentCount % actorCount] as Actor<typeof order>).send({ type: 'NEXT' });
     }
-  }, everyMs);
+  }, tickMs);
   return () => clearInterval(timer);
 };
 
@@ -66,7 +71,7 @@ const readHeapMb = async (page: Page): Promise<number> => {
 interface Samples {
   readonly clickMs: number[];
   /** The percentage of a core that the web UI used. */
-  readonly shares: number[];
+  readonly cpuPercentages: number[];
 }
 
 /** Clicks an element, and resolves with the time until the next frame was painted. */
@@ -82,7 +87,11 @@ const clickAndDraw = (target: Locator): Promise<number> =>
   );
 
 /** Clicks once through all views of an actor. */
-const clickThroughViews = async (page: Page, session: CDPSession, { clickMs, shares }: Samples): Promise<void> => {
+const clickThroughViews = async (
+  page: Page,
+  session: CDPSession,
+  { clickMs, cpuPercentages }: Samples,
+): Promise<void> => {
   const button = (name: string): Locator => page.getByRole('button', { name, exact: true });
   const targets = [
     page.getByRole('link', { name: 'order-0', exact: true }),
@@ -104,23 +113,23 @@ const clickThroughViews = async (page: Page, session: CDPSession, { clickMs, sha
     clickMs.push(await clickAndDraw(target));
     await page.waitForTimeout(settleMs);
   }
-  shares.push((percent * ((await readCpuMs(session)) - beforeMs)) / (performance.now() - startMs));
+  cpuPercentages.push((percent * ((await readCpuMs(session)) - beforeMs)) / (performance.now() - startMs));
 };
 
-const measureClicks = async ({ rounds, say }: Pick<Scale, 'rounds' | 'say'>) => {
+const measureClicks = async ({ rounds, logProgress }: Pick<RunOptions, 'rounds' | 'logProgress'>) => {
   const clock = createClock();
   const programs = createProgramHub({ clock });
   const { url, close } = await serveWebUi({ clock, cluster: undefined, programs, port: 0 });
-  const stop = startProgram(url);
+  const stop = startApplication(url);
   const browser = await openBrowser();
   try {
     const page = await browser.newPage();
     const session = await browser.newBrowserCDPSession();
     await page.goto(url);
-    const samples: Samples = { clickMs: [], shares: [] };
+    const samples: Samples = { clickMs: [], cpuPercentages: [] };
     for (let round = 1; round <= rounds; round++) {
       await clickThroughViews(page, session, samples);
-      say(`page: ${round}/${rounds}`);
+      logProgress(`page: ${round}/${rounds}`);
     }
     return { ...samples, heapMb: await readHeapMb(page) };
   } finally {
@@ -132,7 +141,7 @@ const measureClicks = async ({ rounds, say }: Pick<Scale, 'rounds' | 'say'>) => 
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 
-const pageKb = (): number => {
+const measureWebUiKb = (): number => {
   const folder = join(root, 'dist/visualizer/webUi');
   const files = readdirSync(folder, { recursive: true, withFileTypes: true }).filter((entry) => entry.isFile());
   const sizes = files.map(({ name, parentPath }) => {
@@ -143,27 +152,27 @@ const pageKb = (): number => {
 };
 
 /** Returns the compressed bundle size of `isochron/inspect`. */
-const inspectKb = async (): Promise<number> => {
+const measureInspectorKb = async (): Promise<number> => {
   const build = await rolldown({ input: join(root, 'dist/client/inspect.js'), platform: 'browser' });
   const { output } = await build.generate({ minify: true });
   await build.close();
   return gzipSync(output[0].code).length / bytesPerKb;
 };
 
-export const page = async (scale: Pick<Scale, 'rounds' | 'say'>): Promise<Part> => {
-  const { clickMs, heapMb, shares } = await measureClicks(scale);
-  const webUiKb = pageKb();
-  const inspect = await inspectKb();
+export const page = async (scale: Pick<RunOptions, 'rounds' | 'logProgress'>): Promise<PartResult> => {
+  const { clickMs, heapMb, cpuPercentages } = await measureClicks(scale);
+  const webUiKb = measureWebUiKb();
+  const inspect = await measureInspectorKb();
   return {
     figures: {
       'click to paint, 2,000 actors and 600 events/s': figure('ms', clickMs),
-      'web UI CPU use': figure('% of a core', shares),
+      'web UI CPU use': figure('% of a core', cpuPercentages),
     },
     bars: [
-      bar('click to paint, 95th percentile', quantile(clickMs, 0.95), 'ms', '<=', 100),
-      bar('web UI heap', heapMb, 'MB', '<=', 250),
-      bar('web UI files, compressed', webUiKb, 'kB', '<=', 900),
-      bar('isochron/inspect in a web page, compressed', inspect, 'kB', '<=', 8),
+      checkThreshold('click to paint, 95th percentile', quantile(clickMs, 0.95), 'ms', '<=', 100),
+      checkThreshold('web UI heap', heapMb, 'MB', '<=', 250),
+      checkThreshold('web UI files, compressed', webUiKb, 'kB', '<=', 900),
+      checkThreshold('isochron/inspect in a web page, compressed', inspect, 'kB', '<=', 8),
     ],
   };
 };

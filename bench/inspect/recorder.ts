@@ -1,4 +1,7 @@
-/** The CPU cost of the flight recorder, measured against an identical actor whose recorder is disabled. */
+/**
+ * Measures the CPU cost of the flight recorder, which retains an actor's recent transitions. The baseline is the same
+ * actor with recording disabled.
+ */
 import { assign, createMachine } from 'xstate';
 import { defineActor } from '../../runtime/actor.ts';
 import { StepCopier } from '../../runtime/observability/inspect/flightRecorder.ts';
@@ -6,9 +9,9 @@ import { Child } from '../../runtime/supervisor/child.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../runtime/supervisor/tree.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
-import { ratios, rotated } from '../actors/rounds.ts';
-import type { Scale } from '../actors/throughput.ts';
-import { BenchError, bar, figure, median, type Part } from '../report.ts';
+import { ratios, rotate } from '../actors/rounds.ts';
+import type { ComparisonOptions } from '../actors/throughput.ts';
+import { BenchError, checkThreshold, figure, median, type PartResult } from '../report.ts';
 
 const eventsPerSample = 20_000;
 const copiesPerSample = 2_000;
@@ -16,7 +19,7 @@ const samplesPerRound = 4;
 /** The recorder copies at most this many steps per second for one actor. */
 const copiesPerSecond = 10;
 
-/** About the size of the context of a node's actors. */
+/** A context of about the same size as that of a node's built-in actors. */
 const context = {
   flips: 0,
   leader: { name: 'validator-2', term: 514 },
@@ -36,10 +39,10 @@ const machine = createMachine({
 });
 const toggle = defineActor({ name: 'toggle', machine });
 
-const cpuMicrosOf = async (run: () => Promise<void> | void): Promise<number> => {
-  const before = process.cpuUsage();
+const measureCpuMicros = async (run: () => Promise<void> | void): Promise<number> => {
+  const cpuBefore = process.cpuUsage();
   await run();
-  const { user, system } = process.cpuUsage(before);
+  const { user, system } = process.cpuUsage(cpuBefore);
   return user + system;
 };
 
@@ -56,13 +59,14 @@ const measureEvents = async (samples: number): Promise<Record<'on' | 'off', numb
   try {
     await sendAll();
     for (let sample = 0; sample < samples; sample++) {
-      for (const mode of rotated(['on', 'off'] as const, sample)) {
+      for (const mode of rotate(['on', 'off'] as const, sample)) {
         Child.prototype.record = mode === 'on' ? record : () => {};
-        micros[mode].push((await cpuMicrosOf(sendAll)) / eventsPerSample);
+        micros[mode].push((await measureCpuMicros(sendAll)) / eventsPerSample);
       }
     }
-    const { context: last } = await ref.snapshot();
-    if (last.flips !== (eventsPerSample * (2 * samples + 1)) / 2) throw new BenchError('the actor missed events');
+    const { context: finalContext } = await ref.snapshot();
+    if (finalContext.flips !== (eventsPerSample * (2 * samples + 1)) / 2)
+      throw new BenchError('the actor missed events');
   } finally {
     Child.prototype.record = record;
     await system.stop();
@@ -74,28 +78,28 @@ const measureEvents = async (samples: number): Promise<Record<'on' | 'off', numb
 const measureCopy = async (): Promise<number> => {
   const copier = new StepCopier();
   const view = { status: 'active', value: 'on', context, tags: new Set<string>(), error: undefined } as const;
-  const micros = await cpuMicrosOf(() => {
+  const micros = await measureCpuMicros(() => {
     for (let second = 1; second <= copiesPerSample; second++) copier.copy(second * 1_000, 'on', flip, view);
   });
   return micros / copiesPerSample;
 };
 
-export const recorder = async ({ generations, rounds }: Scale): Promise<Part> => {
-  const { on, off } = await measureEvents(generations * rounds * samplesPerRound);
+export const recorder = async ({ generations, rounds }: ComparisonOptions): Promise<PartResult> => {
+  const { on: withRecorder, off: withoutRecorder } = await measureEvents(generations * rounds * samplesPerRound);
   const copyMicros: number[] = [];
   for (let round = 0; round < generations * rounds; round++) copyMicros.push(await measureCopy());
-  const overhead = ratios(on, off);
+  const overhead = ratios(withRecorder, withoutRecorder);
   const copyPercent = (100 * copiesPerSecond * median(copyMicros)) / 1_000_000;
   return {
     figures: {
-      'state change with the flight recorder': figure('µs', on),
-      'state change without it': figure('µs', off),
+      'state change with the flight recorder': figure('µs', withRecorder),
+      'state change without it': figure('µs', withoutRecorder),
       'CPU time with / without the flight recorder': figure('×', overhead),
       'copy of one event and context': figure('µs', copyMicros),
     },
     bars: [
-      bar('flight recorder, CPU time per state change', median(overhead), '×', '<=', 1.1),
-      bar('flight recorder, copying at the rate limit', copyPercent, '% of a core', '<=', 0.1),
+      checkThreshold('flight recorder, CPU time per state change', median(overhead), '×', '<=', 1.1),
+      checkThreshold('flight recorder, copying at the rate limit', copyPercent, '% of a core', '<=', 0.1),
     ],
   };
 };

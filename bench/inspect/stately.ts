@@ -2,15 +2,15 @@
 import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { createActor, type InspectionEvent, type Observer } from 'xstate';
-import type { Open } from '../actors/contestant.ts';
+import type { OpenContestant } from '../actors/contestant.ts';
 import { inspectedCounter } from './counter.ts';
 
 interface Stately {
   createWebSocketInspector(options: { readonly url: string }): { readonly inspect: Observer<InspectionEvent> };
 }
 
-export const open: Open = async ({ peers, viewer = '' }) => {
-  const file = createRequire(peers).resolve('@statelyai/inspect');
+export const open: OpenContestant = async ({ comparisonManifest, viewer = '' }) => {
+  const file = createRequire(comparisonManifest).resolve('@statelyai/inspect');
   const { createWebSocketInspector } = (await import(pathToFileURL(file).href)) as Stately;
   const { inspect } = createWebSocketInspector({ url: viewer });
   return inspectedCounter((machine) => createActor(machine, { inspect }));

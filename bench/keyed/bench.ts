@@ -1,13 +1,13 @@
 /** `bench -- keyed` measures keyed actors and durable jobs. Each part is described in its own file. */
-import { benchOf } from '../report.ts';
+import { defineBench } from '../report.ts';
 import { listing } from './listing.ts';
 import { overload } from './overload.ts';
-import type { Plan, Size } from './plan.ts';
+import type { Plan, WorkloadSize } from './plan.ts';
 import { realistic } from './realistic.ts';
 import { rivals } from './rivals.ts';
 import { scale } from './scale.ts';
 
-const full: Size = {
+const fullSize: WorkloadSize = {
   rounds: 3,
   warmUpMs: 1_000,
   measureMs: 3_000,
@@ -20,7 +20,7 @@ const full: Size = {
 };
 
 /** A quick run shows that everything works. It is too short for figures worth quoting. */
-const quick: Size = {
+const quickSize: WorkloadSize = {
   rounds: 1,
   warmUpMs: 100,
   measureMs: 300,
@@ -41,7 +41,7 @@ const parts = {
   listing,
 };
 
-export const keyedBench = benchOf<Plan>('keyed', parts, (isQuick, say) => ({
-  size: isQuick ? quick : full,
-  say,
+export const keyedBench = defineBench<Plan>('keyed', parts, (isQuick, logProgress) => ({
+  size: isQuick ? quickSize : fullSize,
+  logProgress,
 }));

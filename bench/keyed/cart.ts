@@ -26,8 +26,8 @@ export type CartEvent =
   | { readonly type: 'remind'; readonly atMs: number };
 
 /** Blocks the event loop, as a handler that computes something would. */
-const work = (forMs: number): void => {
-  const endMs = performance.now() + forMs;
+const busyWait = (durationMs: number): void => {
+  const endMs = performance.now() + durationMs;
   while (performance.now() < endMs);
 };
 
@@ -45,7 +45,7 @@ export const cartMachine = setup({
     },
     add: {
       actions: assign(({ context, event }) => {
-        if (event.workMs !== undefined) work(event.workMs);
+        if (event.workMs !== undefined) busyWait(event.workMs);
         return { added: context.added + 1 };
       }),
     },
@@ -68,7 +68,7 @@ export const startCart = (snapshot?: StoredCart | null) =>
   createActor(cartMachine, snapshot ? { snapshot } : {}).start();
 
 /** The interface through which the workloads drive a system. */
-export interface Carts {
+export interface CartClient {
   /** Resolves when the system has acknowledged the event, and rejects otherwise. */
   send(key: string, event: CartEvent): Promise<unknown>;
   /** Reads the stored context. */

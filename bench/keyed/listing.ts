@@ -16,8 +16,8 @@ import { createRandom } from '../../runtime/world/random.ts';
 import type { StoredItem } from '../../storage/actorStorage.ts';
 import { encodeEntry } from '../../storage/entries.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
-import { bar, figure, median, type Part } from '../report.ts';
-import { drive } from './load.ts';
+import { checkThreshold, figure, median, type PartResult } from '../report.ts';
+import { runClosedLoop } from './load.ts';
 import type { Plan } from './plan.ts';
 import { startNats, withDirectory } from './testbed.ts';
 
@@ -34,16 +34,16 @@ const meter = defineActor({
   durable: { version: 1, index: ['kWh'] },
 });
 
-const keyOf = (i: number): string => `meter-${String(i).padStart(6, '0')}`;
+const meterKey = (i: number): string => `meter-${String(i).padStart(6, '0')}`;
 /** One meter in a hundred has a higher reading. */
-const kWhOf = (i: number): number => (i % 100 === 0 ? 2 : 1);
+const meterReading = (i: number): number => (i % 100 === 0 ? 2 : 1);
 
 const createRecord = (i: number): StoredItem => {
-  const key = keyOf(i);
-  const entryKey = `actor.meter/${keyOf(i)}`;
+  const key = meterKey(i);
+  const entryKey = `actor.meter/${meterKey(i)}`;
   const state = {
     value: i % 2 === 0 ? 'on' : 'off',
-    context: { kWh: kWhOf(i) },
+    context: { kWh: meterReading(i) },
     history: {},
     delayed: [],
     invoked: [],
@@ -54,14 +54,14 @@ const createRecord = (i: number): StoredItem => {
 
 /** Returns the median duration of `count` sequential calls. */
 const medianDurationMs = async (count: number, run: (i: number) => unknown): Promise<number> =>
-  (await drive(run, { callers: 1, count })).medianMs;
+  (await runClosedLoop(run, { callers: 1, count })).medianMs;
 
-const readByHand = async (kv: KV): Promise<readonly string[]> => {
+const scanBucket = async (kv: KV): Promise<readonly string[]> => {
   const readings: [string, number][] = [];
   for await (const entry of await kv.history({ key: '>' }))
     if (entry.operation === 'PUT') readings.push([entry.key, entry.json<{ kWh: number }>().kWh]);
-  const matching = readings.filter(([, kWh]) => kWh === 2).map(([key]) => key);
-  return matching.sort().slice(0, pageSize);
+  const matchingKeys = readings.filter(([, kWh]) => kWh === 2).map(([key]) => key);
+  return matchingKeys.sort().slice(0, pageSize);
 };
 
 /** Measures page latency in a freshly started system. */
@@ -73,9 +73,9 @@ const measurePages = async (url: string, rounds: number) => {
     const system = await createSystem({ tree, name: 'office', nats: { servers: url } });
     const limit = pageSize;
     samples.first.push(await medianDurationMs(1, () => system.keys(meter, { limit })));
-    samples.next.push(await medianDurationMs(10, (i) => system.keys(meter, { limit, after: keyOf(i * limit) })));
+    samples.next.push(await medianDurationMs(10, (i) => system.keys(meter, { limit, after: meterKey(i * limit) })));
     samples.state.push(
-      await medianDurationMs(10, (i) => system.keys(meter, { limit, state: 'on', after: keyOf(i * limit) })),
+      await medianDurationMs(10, (i) => system.keys(meter, { limit, state: 'on', after: meterKey(i * limit) })),
     );
     samples.field.push(await medianDurationMs(10, () => system.keys(meter, { limit, where: { kWh: 2 } })));
     await system.stop();
@@ -83,23 +83,26 @@ const measurePages = async (url: string, rounds: number) => {
   return samples;
 };
 
-const measure = async (url: string, { size: { listedKeys: count, rounds }, say }: Plan): Promise<Part> => {
+const measure = async (
+  url: string,
+  { size: { listedKeys: count, rounds }, logProgress }: Plan,
+): Promise<PartResult> => {
   const items = async function* () {
     for (let i = 0; i < count; i++) yield createRecord(i);
   };
-  const beganMs = performance.now();
+  const startMs = performance.now();
   const restoreTarget = { place: url, replaces: true, clock: createClock(), random: createRandom() };
   await restoreItems(items, restoreTarget);
-  const importRate = count / ((performance.now() - beganMs) / 1_000);
-  say(`${count} actors are stored`);
+  const importRate = count / ((performance.now() - startMs) / 1_000);
+  logProgress(`${count} actors are stored`);
   const samples = await measurePages(url, rounds);
-  say('listing finished');
+  logProgress('listing finished');
 
   const connection = await connectJetStream({ servers: url, node: 'hand' });
   const kv = await new Kvm(jetstream(connection)).create('meters', { history: 1 });
-  const put = (i: number) => kv.put(keyOf(i), JSON.stringify({ kWh: kWhOf(i) }));
-  const { perSecond: baselineImportRate } = await drive(put, { callers: concurrency, count });
-  const readMs = await medianDurationMs(3, () => readByHand(kv));
+  const put = (i: number) => kv.put(meterKey(i), JSON.stringify({ kWh: meterReading(i) }));
+  const { perSecond: baselineImportRate } = await runClosedLoop(put, { callers: concurrency, count });
+  const readMs = await medianDurationMs(3, () => scanBucket(kv));
   await connection.close();
   return {
     figures: {
@@ -112,13 +115,13 @@ const measure = async (url: string, { size: { listedKeys: count, rounds }, say }
       'imported by hand': figure('/s', [baselineImportRate]),
     },
     bars: [
-      bar('the first page', median(samples.first), 'ms', '<=', 1_000),
-      bar('a page by a field', median(samples.field), 'ms', '<=', 1_000),
+      checkThreshold('the first page', median(samples.first), 'ms', '<=', 1_000),
+      checkThreshold('a page by a field', median(samples.field), 'ms', '<=', 1_000),
     ],
   };
 };
 
-export const listing = (plan: Plan): Promise<Part> =>
+export const listing = (plan: Plan): Promise<PartResult> =>
   withDirectory(async (directory) => {
     const server = await startNats(directory, { fsync: false });
     return measure(server.url, plan).finally(() => server.stop());

@@ -4,10 +4,10 @@
  * The `capacity` part does the same with a short queue instead of the default limit.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BenchError, bar, type Part, quantile } from '../report.ts';
-import { callers, drive, KeyRange, steady } from './load.ts';
-import type { Plan, Results, Size } from './plan.ts';
-import { cart, cartsOf, openShop, type Storage } from './systems/isochron.ts';
+import { BenchError, checkThreshold, type PartResult, quantile } from '../report.ts';
+import { callers, KeyRange, measureSteadyState, runClosedLoop } from './load.ts';
+import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
+import { cart, createCartClient, openShop, type Storage } from './systems/isochron.ts';
 import { retry } from './testbed.ts';
 import { runOnStorages } from './trials.ts';
 import { warmKeys } from './workloads.ts';
@@ -19,44 +19,47 @@ const goodputMin = 0.8;
  * the actors.
  */
 const workMs = 0.5;
-/** About a second of work, as docs/retries.md recommends for a service. */
+/** A queue capacity of about one second of work, as docs/retries.md recommends for a service. */
 export const serviceCapacity = 2_000;
-/** The generator shares its event loop with the caller's runtime. If that loop stalls, this bar shows it. */
+/**
+ * The minimum offered load, as a multiple of the peak. The generator shares its event loop with the runtime, so it
+ * misses this threshold if that loop stalls.
+ */
 const offeredMin = 0.9 * overloadFactor;
 /** Only every nth latency is recorded, so that the samples do not inflate the memory figure. */
 const sampleEvery = 17;
 
 /** Calls `send` at a fixed rate, and returns the number of calls. */
-const offer = async (send: (i: number) => void, perSecond: number, forMs: number): Promise<number> => {
+const runOpenLoop = async (send: (i: number) => void, perSecond: number, durationMs: number): Promise<number> => {
   const perMs = perSecond / 1_000;
   const startMs = performance.now();
-  let sent = 0;
-  for (let elapsedMs = 0; elapsedMs < forMs; elapsedMs = performance.now() - startMs) {
-    while (sent < elapsedMs * perMs) send(sent++);
+  let sentCount = 0;
+  for (let elapsedMs = 0; elapsedMs < durationMs; elapsedMs = performance.now() - startMs) {
+    while (sentCount < elapsedMs * perMs) send(sentCount++);
     await sleep(1);
   }
-  return sent;
+  return sentCount;
 };
 
 export const overloadTrial = async (
   directory: string,
   storage: Storage,
-  size: Size,
+  size: WorkloadSize,
   capacity?: number,
-): Promise<Results> => {
+): Promise<TrialResults> => {
   const { system, usage } = await openShop(directory, storage, capacity);
-  const range = new KeyRange(cartsOf(system), 'cart', warmKeys);
+  const range = new KeyRange(createCartClient(system), 'cart', warmKeys);
   // Unlike `send`, a request distinguishes a rejected event from one whose outcome is unknown.
   const request = async (i: number) => {
-    const { outcome } = await system.actor(cart, range.keyOf(i)).request({ type: 'add', workMs });
+    const { outcome } = await system.actor(cart, range.keyAt(i)).request({ type: 'add', workMs });
     if (outcome === 'handled' || outcome === 'unknown') range.record(i, outcome);
     return outcome === 'handled' || outcome === 'unknown' ? outcome : 'rejected';
   };
   const requestOrFail = async (i: number): Promise<void> => {
     if ((await request(i)) !== 'handled') throw new BenchError('an event failed while the peak was being measured');
   };
-  await drive(requestOrFail, { callers, count: warmKeys });
-  const { perSecond: peak } = await steady(requestOrFail, callers, size);
+  await runClosedLoop(requestOrFail, { callers, count: warmKeys });
+  const { perSecond: peakRate } = await measureSteadyState(requestOrFail, callers, size);
 
   const counts = { handled: 0, rejected: 0, unknown: 0 };
   const latencies = { handled: [] as number[], rejected: [] as number[], unknown: [] as number[] };
@@ -67,15 +70,15 @@ export const overloadTrial = async (
     if (i % sampleEvery === 0) latencies[outcome].push(performance.now() - sentMs);
   };
   const startMs = performance.now();
-  const offered = await offer(send, overloadFactor * peak, size.overloadMs);
+  const offeredCount = await runOpenLoop(send, overloadFactor * peakRate, size.overloadMs);
   const endMs = performance.now();
   const seconds = (endMs - startMs) / 1_000;
   const goodput = counts.handled / seconds;
   const hostRssMb = storage === 'NATS' ? (await usage())[0]?.rssMb : undefined;
-  const settled = (): number => counts.handled + counts.rejected + counts.unknown;
-  // A full queue takes longer to drain than `retry` waits, so it only has to make progress.
-  for (let last = settled(); last < offered; last = settled())
-    await retry('more requests to settle', () => settled() > last);
+  const countSettled = (): number => counts.handled + counts.rejected + counts.unknown;
+  // A full queue takes longer to drain than the timeout of `retry`, so the timeout restarts whenever a request settles.
+  for (let previousCount = countSettled(); previousCount < offeredCount; previousCount = countSettled())
+    await retry('more requests to settle', () => countSettled() > previousCount);
   const drainMs = performance.now() - endMs;
   await range.check();
 
@@ -83,11 +86,11 @@ export const overloadTrial = async (
     .filter(([, samples]) => samples.length > 0)
     .map(([outcome, samples]) => [`time until ${outcome} p99`, [quantile(samples, 0.99), 'ms']]);
   return {
-    peak: [peak, '/s'],
-    'offered load / peak': [offered / seconds / peak, '×'],
-    'goodput / peak': [goodput / peak, '×'],
-    'rejected events': [(100 * counts.rejected) / offered, '%'],
-    'unknown outcomes': [(100 * counts.unknown) / offered, '%'],
+    peak: [peakRate, '/s'],
+    'offered load / peak': [offeredCount / seconds / peakRate, '×'],
+    'goodput / peak': [goodput / peakRate, '×'],
+    'rejected events': [(100 * counts.rejected) / offeredCount, '%'],
+    'unknown outcomes': [(100 * counts.unknown) / offeredCount, '%'],
     ...Object.fromEntries(p99s),
     'time to drain': [drainMs, 'ms'],
     'peak RSS of the caller': [(process.resourceUsage().maxRSS * 1_024) / 1e6, 'MB'],
@@ -95,12 +98,13 @@ export const overloadTrial = async (
   };
 };
 
-export const overload = async (name: 'overload' | 'capacity', plan: Plan): Promise<Part> => {
+export const overload = async (name: 'overload' | 'capacity', plan: Plan): Promise<PartResult> => {
   const { storages, ...part } = await runOnStorages(name, plan);
-  const atLeast = (label: string, limit: number) => bar(label, part.figures[label]!.median, '×', '>=', limit);
+  const checkMinimum = (label: string, limit: number) =>
+    checkThreshold(label, part.figures[label]!.median, '×', '>=', limit);
   const bars = storages.flatMap((storage) => [
-    atLeast(`${storage}: offered load / peak`, offeredMin),
-    atLeast(`${storage}: goodput / peak`, goodputMin),
+    checkMinimum(`${storage}: offered load / peak`, offeredMin),
+    checkMinimum(`${storage}: goodput / peak`, goodputMin),
   ]);
   return { ...part, bars };
 };

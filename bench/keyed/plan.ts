@@ -1,6 +1,6 @@
 /** The types that the parts of `bench -- keyed` share with their trial processes. */
 
-export interface Size {
+export interface WorkloadSize {
   readonly rounds: number;
   readonly warmUpMs: number;
   readonly measureMs: number;
@@ -18,9 +18,9 @@ export interface Size {
 }
 
 export interface Plan {
-  readonly size: Size;
-  readonly say: (line: string) => void;
+  readonly size: WorkloadSize;
+  readonly logProgress: (line: string) => void;
 }
 
 /** The measurements of one trial, by name. */
-export type Results = Readonly<Record<string, readonly [value: number, unit: string]>>;
+export type TrialResults = Readonly<Record<string, readonly [value: number, unit: string]>>;

@@ -1,7 +1,7 @@
 /**
- * The `realistic` part measures what the small cart hides: large contexts, workflows, history, a full table of request ids,
- * a store with many actors, and replication. The caller and the actors share one process. On NATS, the stream writes
- * include the checkpoints that follow each measurement.
+ * The `realistic` part measures costs that the small shopping cart of the other parts hides: large contexts, workflows,
+ * history, a full table of request ids, a store with many actors, and replication. The caller and the actors share one
+ * process. On NATS, the stream writes include the checkpoints that follow each measurement.
  */
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -10,11 +10,11 @@ import { createMachine, fromPromise } from 'xstate';
 import { defineActor } from '../../runtime/core/definition/define.ts';
 import { type KeyedOptions, keyed } from '../../runtime/durable/keyed/keyed.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
-import { BenchError, type Part } from '../report.ts';
+import { BenchError, type PartResult } from '../report.ts';
 import { cartMachine } from './cart.ts';
-import { drive, KeyRange } from './load.ts';
-import type { Plan, Results, Size } from './plan.ts';
-import { cartsOf, defineCart, type Location, locate, startSystem } from './systems/isochron.ts';
+import { KeyRange, runClosedLoop } from './load.ts';
+import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
+import { createCartClient, defineCart, prepareStorage, type StorageLocation, startSystem } from './systems/isochron.ts';
 import { startNatsCluster } from './testbed.ts';
 import { runOnStorages } from './trials.ts';
 
@@ -26,9 +26,9 @@ const rememberedIds = 1_000;
 /** This many order lines take about a kilobyte in CBOR. */
 const linesPerKb = 24;
 
-interface Setting {
-  readonly location: Location;
-  readonly size: Size;
+interface TrialSetup {
+  readonly location: StorageLocation;
+  readonly size: WorkloadSize;
   /** Waits for the pending checkpoints, and returns the number of messages ever stored. It exists only on NATS. */
   readonly countWrites: (() => Promise<number>) | undefined;
 }
@@ -36,38 +36,38 @@ interface Setting {
 const measure = async (
   label: string,
   call: (i: number) => unknown,
-  { size, countWrites }: Setting,
+  { size, countWrites }: TrialSetup,
   callerCount = callers,
-): Promise<Results> => {
-  await drive(call, { callers: callerCount, forMs: size.warmUpMs });
+): Promise<TrialResults> => {
+  await runClosedLoop(call, { callers: callerCount, durationMs: size.warmUpMs });
   const writesBefore = (await countWrites?.()) ?? 0;
-  const { count, perSecond } = await drive(call, { callers: callerCount, forMs: size.measureMs });
-  const speed: Results = { [label]: [perSecond, '/s'] };
+  const { count, perSecond } = await runClosedLoop(call, { callers: callerCount, durationMs: size.measureMs });
+  const speed: TrialResults = { [label]: [perSecond, '/s'] };
   if (countWrites === undefined) return speed;
   return { ...speed, [`${label}, stream writes`]: [((await countWrites()) - writesBefore) / count, 'per call'] };
 };
 
 const measureContext = async (
-  setting: Setting,
+  setup: TrialSetup,
   kb: number,
   options: Pick<KeyedOptions, 'historyMs'> = {},
-): Promise<Results> => {
+): Promise<TrialResults> => {
   const definition = defineCart(`cart-${kb}`);
-  const system = await startSystem(setting.location, [keyed(definition, options)]);
-  const carts = cartsOf(system, definition);
+  const system = await startSystem(setup.location, [keyed(definition, options)]);
+  const carts = createCartClient(system, definition);
   const range = new KeyRange(carts, 'cart', keyCount);
-  await drive((i) => carts.send(range.keyOf(i), { type: 'fill', lines: kb * linesPerKb }), {
+  await runClosedLoop((i) => carts.send(range.keyAt(i), { type: 'fill', lines: kb * linesPerKb }), {
     callers,
     count: keyCount,
   });
   const label = `context of ${kb} KB${options.historyMs === undefined ? '' : ' with history'}`;
-  const results = await measure(label, range.add, setting);
+  const results = await measure(label, range.add, setup);
   await range.check();
   await system.stop();
   return results;
 };
 
-const measureWorkflows = async (setting: Setting): Promise<Results> => {
+const measureWorkflows = async (setup: TrialSetup): Promise<TrialResults> => {
   let stepCount = 0;
   let workflowCount = 0;
   const step = (target: string) => ({ invoke: { src: fromPromise(async () => ++stepCount), onDone: target } });
@@ -82,47 +82,47 @@ const measureWorkflows = async (setting: Setting): Promise<Results> => {
     },
   });
   const definition = defineActor({ name: 'checkout', machine, durable: { version: 1 } });
-  const system = await startSystem(setting.location, [keyed(definition)]);
+  const system = await startSystem(setup.location, [keyed(definition)]);
   const runWorkflow = () =>
     system.actor(definition, `order-${workflowCount++}`).request({ type: 'order' }, { until: 'shipped' });
-  const results = await measure('three-step workflows', runWorkflow, setting);
+  const results = await measure('three-step workflows', runWorkflow, setup);
   if (stepCount !== 3 * workflowCount) throw new BenchError(`${workflowCount} workflows ran ${stepCount} steps`);
   await system.stop();
   return results;
 };
 
-const measureFullIdTable = async (setting: Setting): Promise<Results> => {
+const measureFullIdTable = async (setup: TrialSetup): Promise<TrialResults> => {
   const definition = defineActor({
     name: 'receipts',
     machine: cartMachine,
     durable: { version: 1 },
     replies: { add: ({ context }) => ({ added: context.added, shipping: context.shipping }) },
   });
-  const system = await startSystem(setting.location, [keyed(definition)]);
+  const system = await startSystem(setup.location, [keyed(definition)]);
   const request = async (): Promise<void> => {
     const { outcome } = await system.actor(definition, 'cart').request({ type: 'add' }, { id: randomUUID() });
     if (outcome !== 'handled') throw new BenchError(`a request had the outcome ${outcome}`);
   };
-  await drive(request, { callers, count: rememberedIds });
-  const results = await measure('sequential requests with 1,000 remembered IDs', request, setting, 1);
+  await runClosedLoop(request, { callers, count: rememberedIds });
+  const results = await measure('sequential requests with 1,000 remembered IDs', request, setup, 1);
   await system.stop();
   return results;
 };
 
-const measureFullStore = async (setting: Setting): Promise<Results> => {
-  const [storedKeys] = setting.size.keyCounts;
+const measureFullStore = async (setup: TrialSetup): Promise<TrialResults> => {
+  const [storedKeys] = setup.size.keyCounts;
   const definition = defineCart('stored');
-  const start = () => startSystem(setting.location, [keyed(definition, { idleMs: 500, keepMs: dayMs })]);
+  const start = () => startSystem(setup.location, [keyed(definition, { idleMs: 500, keepMs: dayMs })]);
   let system = await start();
   const range = new KeyRange(
     {
-      send: (key, event) => cartsOf(system, definition).send(key, event),
-      read: (key) => cartsOf(system, definition).read(key),
+      send: (key, event) => createCartClient(system, definition).send(key, event),
+      read: (key) => createCartClient(system, definition).read(key),
     },
     'cart',
     storedKeys,
   );
-  await drive(range.add, { callers, count: storedKeys });
+  await runClosedLoop(range.add, { callers, count: storedKeys });
   await system.stop();
   const startedMs = performance.now();
   system = await start();
@@ -130,13 +130,13 @@ const measureFullStore = async (setting: Setting): Promise<Results> => {
   const firstReplyMs = performance.now() - startedMs;
   const label = `${storedKeys.toLocaleString('en-US')} stored actors`;
   let nextKey = 0;
-  const results = await measure(`${label}, events`, () => range.add(nextKey++), setting);
+  const results = await measure(`${label}, events`, () => range.add(nextKey++), setup);
   await range.check();
   await system.stop();
   return { [`${label}, start until the first reply`]: [firstReplyMs, 'ms'], ...results };
 };
 
-const openWriteCounter = async (servers: string, replicas: number, { checkpointWaitMs }: Size) => {
+const openWriteCounter = async (servers: string, replicas: number, { checkpointWaitMs }: WorkloadSize) => {
   const manager = await jetstreamManager(await connectJetStream({ servers, node: 'counter' }));
   return async (): Promise<number> => {
     await sleep(checkpointWaitMs);
@@ -149,26 +149,26 @@ const openWriteCounter = async (servers: string, replicas: number, { checkpointW
   };
 };
 
-export const realisticTrial = async (directory: string, storage: string, size: Size): Promise<Results> => {
+export const realisticTrial = async (directory: string, storage: string, size: WorkloadSize): Promise<TrialResults> => {
   const replicas = storage === replicatedStorage ? 3 : 1;
   const location =
     storage === 'SQLite' || storage === 'NATS'
-      ? await locate(directory, storage)
+      ? await prepareStorage(directory, storage)
       : { name: 'caller', nats: { servers: await startNatsCluster(directory, replicas) } };
   const countWrites = 'nats' in location ? await openWriteCounter(location.nats.servers, replicas, size) : undefined;
-  const setting = { location, size, countWrites };
+  const setup = { location, size, countWrites };
   return {
-    ...(await measureContext(setting, 1)),
-    ...(await measureContext(setting, 10)),
-    ...(await measureContext(setting, 100)),
-    ...(await measureContext(setting, 20, { historyMs: dayMs })),
-    ...(await measureWorkflows(setting)),
-    ...(await measureFullIdTable(setting)),
-    ...(await measureFullStore(setting)),
+    ...(await measureContext(setup, 1)),
+    ...(await measureContext(setup, 10)),
+    ...(await measureContext(setup, 100)),
+    ...(await measureContext(setup, 20, { historyMs: dayMs })),
+    ...(await measureWorkflows(setup)),
+    ...(await measureFullIdTable(setup)),
+    ...(await measureFullStore(setup)),
   };
 };
 
-export const realistic = async (plan: Plan): Promise<Part> => {
+export const realistic = async (plan: Plan): Promise<PartResult> => {
   const { figures, notMeasured = {} } = await runOnStorages('realistic', plan, ['NATS', replicatedStorage]);
   return { figures, notMeasured, bars: [] };
 };

@@ -3,10 +3,10 @@
  * of processes. Every event goes to a passivated actor. Memory is that of the largest process that runs actors, once
  * all of them are passivated.
  */
-import { bar, type Part } from '../report.ts';
-import { callers, drive, KeyRange } from './load.ts';
-import type { Plan, Results, Size } from './plan.ts';
-import { cartsOf, openShop, type Storage, sleepyCart, type Usage } from './systems/isochron.ts';
+import { checkThreshold, type PartResult } from '../report.ts';
+import { callers, KeyRange, runClosedLoop } from './load.ts';
+import type { Plan, TrialResults, WorkloadSize } from './plan.ts';
+import { createCartClient, openShop, passivatingCart, type Storage, type Usage } from './systems/isochron.ts';
 import { retry } from './testbed.ts';
 import { runOnStorages } from './trials.ts';
 
@@ -16,12 +16,12 @@ const processesMax = 3;
 /** The growth that still counts as flat, because single runs vary by about a third. */
 const growthMax = 1.5;
 
-const labelOf = (keys: number, processes: number): string =>
+const formatLabel = (keys: number, processes: number): string =>
   `${keys.toLocaleString('en-US')} keys, ${processes} ${processes === 1 ? 'process' : 'processes'}`;
 
-export const scaleTrial = async (directory: string, storage: Storage, size: Size): Promise<Results> => {
+export const scaleTrial = async (directory: string, storage: Storage, size: WorkloadSize): Promise<TrialResults> => {
   const shop = await openShop(directory, storage);
-  const range = new KeyRange(cartsOf(shop.system, sleepyCart), 'cart', size.keyCounts[1]);
+  const range = new KeyRange(createCartClient(shop.system, passivatingCart), 'cart', size.keyCounts[1]);
   const waitUntilPassivated = async (): Promise<readonly Usage[]> => {
     let usage: readonly Usage[] = [];
     const isIdle = async (): Promise<boolean> => {
@@ -31,22 +31,23 @@ export const scaleTrial = async (directory: string, storage: Storage, size: Size
     await retry('all actors to be passivated', isIdle, 500);
     return usage;
   };
-  const results: Record<string, Results[string]> = {};
+  const results: Record<string, TrialResults[string]> = {};
   let storedKeys = 0;
   let step = 0;
   for (const keys of size.keyCounts) {
-    const fillSpeed = await drive((i) => range.add(storedKeys + i), { callers, count: keys - storedKeys });
+    const fillSpeed = await runClosedLoop((i) => range.add(storedKeys + i), { callers, count: keys - storedKeys });
     results[`filling to ${keys.toLocaleString('en-US')} keys`] = [fillSpeed.perSecond, '/s'];
     storedKeys = keys;
-    const scatter = () => drive(() => range.add((step++ * stride) % keys), { callers, count: size.scatteredEvents });
+    const sendScatteredEvents = () =>
+      runClosedLoop(() => range.add((step++ * stride) % keys), { callers, count: size.scatteredEvents });
     for (let processes = 1; processes <= (storage === 'NATS' ? processesMax : 1); processes++) {
       if (storage === 'NATS') await shop.resize(processes);
       // The first pass warms up a new process, and gives it time to take over its share of the keys.
-      await scatter();
+      await sendScatteredEvents();
       await waitUntilPassivated();
-      const { perSecond } = await scatter();
+      const { perSecond } = await sendScatteredEvents();
       const usage = await waitUntilPassivated();
-      const label = labelOf(keys, processes);
+      const label = formatLabel(keys, processes);
       results[`${label}, time per event`] = [1e6 / perSecond, 'µs'];
       results[`${label}, heap`] = [Math.max(...usage.map(({ heapMb }) => heapMb)), 'MB'];
       results[`${label}, RSS`] = [Math.max(...usage.map(({ rssMb }) => rssMb)), 'MB'];
@@ -57,24 +58,26 @@ export const scaleTrial = async (directory: string, storage: Storage, size: Size
   return results;
 };
 
-export const scale = async (plan: Plan): Promise<Part> => {
+export const scale = async (plan: Plan): Promise<PartResult> => {
   const { storages, ...part } = await runOnStorages('scale', plan);
-  const [few, many] = plan.size.keyCounts;
+  const [smallKeyCount, largeKeyCount] = plan.size.keyCounts;
   const bars = storages.flatMap((storage) => {
-    const growth = (measurement: string, larger: string, smaller: string) => {
+    const checkGrowth = (measurement: string, largerLabel: string, smallerLabel: string) => {
       const valueAt = (label: string) => part.figures[`${storage}: ${label}, ${measurement}`]!.median;
-      return bar(
-        `${storage}: ${measurement}, ${larger} / ${smaller}`,
-        valueAt(larger) / valueAt(smaller),
+      return checkThreshold(
+        `${storage}: ${measurement}, ${largerLabel} / ${smallerLabel}`,
+        valueAt(largerLabel) / valueAt(smallerLabel),
         '×',
         '<=',
         growthMax,
       );
     };
     return [
-      growth('time per event', labelOf(many, 1), labelOf(few, 1)),
-      growth('heap', labelOf(many, 1), labelOf(few, 1)),
-      ...(storage === 'NATS' ? [growth('time per event', labelOf(many, processesMax), labelOf(many, 1))] : []),
+      checkGrowth('time per event', formatLabel(largeKeyCount, 1), formatLabel(smallKeyCount, 1)),
+      checkGrowth('heap', formatLabel(largeKeyCount, 1), formatLabel(smallKeyCount, 1)),
+      ...(storage === 'NATS'
+        ? [checkGrowth('time per event', formatLabel(largeKeyCount, processesMax), formatLabel(largeKeyCount, 1))]
+        : []),
     ];
   });
   return { ...part, bars };

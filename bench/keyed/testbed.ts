@@ -6,7 +6,6 @@ import { Agent, request } from 'node:http';
 import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { extname, join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { jetstreamManager } from '@nats-io/jetstream';
 import { startNatsServer } from '../../cluster/host/natsServer.ts';
@@ -15,15 +14,16 @@ import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
 import { createClock } from '../../runtime/clock/clock.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
-import { BenchError, findPeers } from '../report.ts';
+import { pollUntil } from '../../timing/waiting.ts';
+import { BenchError, findComparisonManifest } from '../report.ts';
 
-const retryLimitMs = 60_000;
+const retryTimeoutMs = 60_000;
 const requestTimeoutMs = 30_000;
 const errorOutputMax = 2_000;
 /** Idle connections are closed before the servers close them, so that no request is sent on a closing connection. */
 const idleConnectionMs = 3_000;
 /** The first nats-server release whose `sync_interval: always` syncs before it acknowledges. */
-const fsyncSince = '2.10.23';
+const fsyncVersionMin = '2.10.23';
 
 /** Provides a temporary directory for the duration of `use`. */
 export const withDirectory = async <T>(use: (directory: string) => Promise<T>): Promise<T> => {
@@ -31,7 +31,7 @@ export const withDirectory = async <T>(use: (directory: string) => Promise<T>): 
   try {
     return await use(directory);
   } finally {
-    // A killed server may still be writing for a moment.
+    // The removal is retried, because a killed server may still be writing for a moment.
     rmSync(directory, { recursive: true, force: true, maxRetries: 10 });
   }
 };
@@ -43,12 +43,12 @@ export const modulePath = (name: string): string =>
 export const pickPorts = (count: number): Promise<readonly number[]> => findFreePorts(createRandom(), count);
 
 /** Loads a package that `npm ci --prefix bench` installs. The caller declares the part of its API that it uses. */
-export const loadPeer = <T>(name: string): T => createRequire(findPeers())(name) as T;
+export const loadComparisonPackage = <T>(name: string): T => createRequire(findComparisonManifest())(name) as T;
 
 /** Returns the reason why a package cannot be used, or undefined if it is installed. */
-export const missingPeer = (name: string): string | undefined => {
+export const whyPackageUnavailable = (name: string): string | undefined => {
   try {
-    createRequire(findPeers()).resolve(name);
+    createRequire(findComparisonManifest()).resolve(name);
     return undefined;
   } catch (error) {
     if (!(error instanceof BenchError) && (error as NodeJS.ErrnoException).code !== 'MODULE_NOT_FOUND') throw error;
@@ -57,11 +57,11 @@ export const missingPeer = (name: string): string | undefined => {
 };
 
 /** Returns the reason why the nats-server cannot sync every write, or undefined if it can. */
-export const missingFsync = (): string | undefined => {
+export const whyFsyncUnavailable = (): string | undefined => {
   const { stdout } = spawnSync(findNatsServer(), ['--version'], { encoding: 'utf8' });
   const version = /\d+\.\d+\.\d+/.exec(stdout)?.[0] ?? '0.0.0';
-  if (version.localeCompare(fsyncSince, 'en', { numeric: true }) >= 0) return undefined;
-  return `nats-server ${version} cannot sync every write; set NATS_SERVER_BIN to version ${fsyncSince} or later`;
+  if (version.localeCompare(fsyncVersionMin, 'en', { numeric: true }) >= 0) return undefined;
+  return `nats-server ${version} cannot sync every write; set NATS_SERVER_BIN to version ${fsyncVersionMin} or later`;
 };
 
 /** The arguments with which `unshare` runs a command in a network namespace that has only a loopback interface. */
@@ -76,7 +76,7 @@ export const startNats = (directory: string, { fsync }: { readonly fsync: boolea
 };
 
 /** Makes the trial fail if a child process exits with an error, and kills the child when the trial exits. */
-export const watch = (name: string, child: ChildProcess): ChildProcess => {
+export const monitorChild = (name: string, child: ChildProcess): ChildProcess => {
   let output = '';
   for (const stream of [child.stdout, child.stderr])
     stream?.on('data', (chunk) => (output = `${output}${chunk}`.slice(-errorOutputMax)));
@@ -89,7 +89,7 @@ export const watch = (name: string, child: ChildProcess): ChildProcess => {
 };
 
 export const startProcess = (directory: string, command: string, args: readonly string[]): ChildProcess =>
-  watch(command, spawn(command, args, { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] }));
+  monitorChild(command, spawn(command, args, { cwd: directory, stdio: ['ignore', 'pipe', 'pipe'] }));
 
 /** Starts a cluster whose servers sync every write. Returns the URL of one, once all of them can hold a stream. */
 export const startNatsCluster = async (directory: string, size: number): Promise<string> => {
@@ -130,17 +130,17 @@ export const kill = async (child: ChildProcess): Promise<void> => {
  * Repeats `attempt` until it neither throws nor returns false.
  * @throws BenchError after a minute, with the last error
  */
-export const retry = async (description: string, attempt: () => unknown, everyMs = 20): Promise<void> => {
-  const endMs = performance.now() + retryLimitMs;
+export const retry = async (description: string, attempt: () => unknown, intervalMs = 20): Promise<void> => {
   let lastError = '';
-  while (performance.now() < endMs) {
+  const hasSucceeded = async (): Promise<boolean> => {
     try {
-      if ((await attempt()) !== false) return;
+      return (await attempt()) !== false;
     } catch (error) {
       lastError = `: ${error}`;
+      return false;
     }
-    await sleep(everyMs);
-  }
+  };
+  if (await pollUntil(createClock(), hasSucceeded, { intervalMs, timeoutMs: retryTimeoutMs })) return;
   throw new BenchError(`timed out after a minute waiting for ${description}${lastError}`);
 };
 
@@ -151,7 +151,7 @@ export const httpClient = (port: number) => {
     new Promise((resolve, reject) => {
       const headers = { 'content-type': 'application/json' };
       const options = { agent, host: '127.0.0.1', port, path, method: 'POST', headers, timeout: requestTimeoutMs };
-      const outgoing = request(options, (reply) => {
+      const httpRequest = request(options, (reply) => {
         const chunks: Buffer[] = [];
         reply.on('data', (chunk: Buffer) => chunks.push(chunk)).once('error', reject);
         reply.once('end', () => {
@@ -161,7 +161,7 @@ export const httpClient = (port: number) => {
           else reject(new BenchError(`POST ${path} returned status ${status}: ${text}`));
         });
       });
-      outgoing.once('timeout', () => outgoing.destroy(new BenchError(`POST ${path} timed out`)));
-      outgoing.once('error', reject).end(JSON.stringify(body));
+      httpRequest.once('timeout', () => httpRequest.destroy(new BenchError(`POST ${path} timed out`)));
+      httpRequest.once('error', reject).end(JSON.stringify(body));
     });
 };

@@ -1,6 +1,8 @@
-/** The child process of one trial. It is the caller of the system, and sends its results to the parent. */
+/**
+ * The child process of one trial. It generates the load for the system under test, and sends the results to its parent.
+ */
 import { overloadTrial, serviceCapacity } from './overload.ts';
-import type { Results, Size } from './plan.ts';
+import type { TrialResults, WorkloadSize } from './plan.ts';
 import { realisticTrial } from './realistic.ts';
 import { contestants } from './rivals.ts';
 import { scaleTrial } from './scale.ts';
@@ -9,13 +11,13 @@ import type { Trial } from './trials.ts';
 
 const { part, system, directory, size } = JSON.parse(process.argv[2] ?? '') as Trial & {
   readonly directory: string;
-  readonly size: Size;
+  readonly size: WorkloadSize;
 };
 
 // Exiting in an orderly way runs the handlers that kill this trial's servers.
 for (const event of ['disconnect', 'SIGINT', 'SIGTERM']) process.once(event, () => process.exit(1));
 
-const run = (): Promise<Results> => {
+const run = (): Promise<TrialResults> => {
   if (part === 'rivals') return contestants[system]!.run(directory, size);
   if (part === 'realistic') return realisticTrial(directory, system, size);
   if (part === 'scale') return scaleTrial(directory, system as Storage, size);

@@ -1,9 +1,9 @@
 /** Runs trials. Each one gets a fresh process (trial.ts) and data directory, so that no system inherits another's heap. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { BenchError, type Figure, figure, type Part } from '../report.ts';
-import type { Plan, Results } from './plan.ts';
-import { missingFsync, modulePath, offlineArgs, withDirectory } from './testbed.ts';
+import { BenchError, type Figure, figure, type PartResult } from '../report.ts';
+import type { Plan, TrialResults } from './plan.ts';
+import { modulePath, offlineArgs, whyFsyncUnavailable, withDirectory } from './testbed.ts';
 
 export interface Trial {
   readonly part: 'rivals' | 'realistic' | 'scale' | 'overload' | 'capacity';
@@ -12,7 +12,7 @@ export interface Trial {
   readonly isOffline?: boolean;
 }
 
-const runTrial = ({ part, system, isOffline }: Trial, { size }: Plan): Promise<Results> =>
+const runTrial = ({ part, system, isOffline }: Trial, { size }: Plan): Promise<TrialResults> =>
   withDirectory(async (directory) => {
     const child = fork(modulePath('trial'), [JSON.stringify({ part, system, directory, size })], {
       execPath: isOffline ? 'unshare' : process.execPath,
@@ -21,8 +21,8 @@ const runTrial = ({ part, system, isOffline }: Trial, { size }: Plan): Promise<R
       // Standard output is reserved for the report.
       stdio: ['ignore', process.stderr, process.stderr, 'ipc'],
     });
-    let results: Results | undefined;
-    child.once('message', (message) => (results = message as Results));
+    let results: TrialResults | undefined;
+    child.once('message', (message) => (results = message as TrialResults));
     const [code, signal] = await once(child, 'close');
     if (results === undefined) throw new BenchError(`the ${part} trial of ${system} failed with ${code ?? signal}`);
     return results;
@@ -38,9 +38,9 @@ export const runTrials = async (
   for (let round = 1; round <= rounds; round++) {
     for (const trial of trials) {
       const { part, system } = trial;
-      plan.say(`${part}, round ${round}/${rounds}: ${system}`);
+      plan.logProgress(`${part}, round ${round}/${rounds}: ${system}`);
       for (const [measurement, [value, unit]] of Object.entries(await runTrial(trial, plan))) {
-        plan.say(`  ${measurement}: ${Number(value.toPrecision(3))} ${unit}`);
+        plan.logProgress(`  ${measurement}: ${Number(value.toPrecision(3))} ${unit}`);
         const name = `${system}: ${measurement}`;
         figures[name] = figure(unit, [...(figures[name]?.samples ?? []), value]);
       }
@@ -54,10 +54,10 @@ export const runOnStorages = async (
   part: Trial['part'],
   plan: Plan,
   natsStorages: readonly string[] = ['NATS'],
-): Promise<Omit<Part, 'bars'> & { storages: readonly string[] }> => {
-  const missing = missingFsync();
-  const storages = missing === undefined ? ['SQLite', ...natsStorages] : ['SQLite'];
+): Promise<Omit<PartResult, 'bars'> & { storages: readonly string[] }> => {
+  const skipReason = whyFsyncUnavailable();
+  const storages = skipReason === undefined ? ['SQLite', ...natsStorages] : ['SQLite'];
   const trials = storages.map((system) => ({ part, system }));
   const figures = await runTrials(trials, 1, plan);
-  return { storages, figures, notMeasured: missing === undefined ? {} : { [`${part} on NATS`]: missing } };
+  return { storages, figures, notMeasured: skipReason === undefined ? {} : { [`${part} on NATS`]: skipReason } };
 };

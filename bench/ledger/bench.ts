@@ -16,12 +16,12 @@ import {
   type Bench,
   BenchError,
   type BenchReport,
-  bar,
-  countOf,
+  checkThreshold,
+  describeMachine,
   figure,
-  findPeers,
-  machine,
+  findComparisonManifest,
   median,
+  parseCountOption,
   quantile,
 } from '../report.ts';
 import type { ParticipantReply, Task, Tasks, Timing } from './participant.ts';
@@ -33,7 +33,7 @@ const blocksDefault = 100_000;
 const hypercoreBlocksMax = 20_000;
 const rounds = 3;
 /** No round starts after this time, so that the benchmark also finishes on a busy machine. */
-const lastRoundMs = 60_000;
+const roundsDeadlineMs = 60_000;
 const announcedBlocks = 300;
 
 const startServer = async (directory: string) => {
@@ -58,7 +58,7 @@ class Participant {
    * Runs a task in the process.
    * @throws BenchError if the task fails or the process exits
    */
-  ask<T extends Task>(task: T, options: Parameters<Tasks[T]>[0]): Promise<Awaited<ReturnType<Tasks[T]>>> {
+  runTask<T extends Task>(task: T, options: Parameters<Tasks[T]>[0]): Promise<Awaited<ReturnType<Tasks[T]>>> {
     return new Promise((resolve, reject) => {
       const onExit = (code: number | null): void =>
         reject(new BenchError(`the process for ${task} exited with code ${code}`));
@@ -68,7 +68,7 @@ class Participant {
         if ('error' in reply) reject(new BenchError(`${task}: ${reply.error}`));
         else resolve(reply.result as Awaited<ReturnType<Tasks[T]>>);
       });
-      this.#process.send({ task, order: options });
+      this.#process.send({ task, options });
     });
   }
 
@@ -79,13 +79,13 @@ class Participant {
 }
 
 export const ledgerBench: Bench = {
-  run: async (args, say) => {
-    const blocks = countOf(args, '--blocks', blocksDefault);
-    const peers = findPeers();
+  run: async (args, logProgress) => {
+    const blocks = parseCountOption(args, '--blocks', blocksDefault);
+    const comparisonManifest = findComparisonManifest();
     const directory = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
     const { server, seeds } = await startServer(directory);
-    const options = { cluster, suppliers, server: `127.0.0.1:${server.port}`, seeds, peers, blocks };
-    const coreOptions = { peers, blocks: Math.min(blocks, hypercoreBlocksMax) };
+    const options = { cluster, suppliers, server: `127.0.0.1:${server.port}`, seeds, comparisonManifest, blocks };
+    const coreOptions = { comparisonManifest, blocks: Math.min(blocks, hypercoreBlocksMax) };
     const participants: Participant[] = [];
     const startParticipant = (): Participant => {
       participants.push(new Participant());
@@ -98,47 +98,50 @@ export const ledgerBench: Bench = {
     try {
       const supplier = startParticipant();
       const coreSupplier = startParticipant();
-      await supplier.ask('supply', { ...options, directory: join(directory, 'supplier') });
-      const core = await coreSupplier.ask('supplyHypercore', { ...coreOptions, directory: join(directory, 'core') });
+      await supplier.runTask('supply', { ...options, directory: join(directory, 'supplier') });
+      const core = await coreSupplier.runTask('supplyHypercore', {
+        ...coreOptions,
+        directory: join(directory, 'core'),
+      });
       /** Syncs the whole chain into an empty directory, in a new process. */
-      const sync = async (isProfiled: boolean) => {
+      const sync = async ({ isProfiled }: { readonly isProfiled: boolean }) => {
         const client = startParticipant();
         const clientDirectory = join(directory, `client-${participants.length}`);
-        const syncResult = await client.ask('sync', { ...options, directory: clientDirectory, isProfiled });
-        return { ...syncResult, client, end: () => end(client, clientDirectory) };
+        const syncResult = await client.runTask('sync', { ...options, directory: clientDirectory, isProfiled });
+        return { ...syncResult, client, end: () => disposeClient(client, clientDirectory) };
       };
-      const end = (client: Participant, clientDirectory: string): void => {
+      const disposeClient = (client: Participant, clientDirectory: string): void => {
         client.close();
         rmSync(clientDirectory, { recursive: true, force: true });
       };
-      const profiled = await sync(true);
-      profiled.end();
-      while (isochron.length === 0 || (isochron.length < rounds && performance.now() - startedMs < lastRoundMs)) {
-        const syncResult = await sync(false);
+      const profiledSync = await sync({ isProfiled: true });
+      profiledSync.end();
+      while (isochron.length === 0 || (isochron.length < rounds && performance.now() - startedMs < roundsDeadlineMs)) {
+        const syncResult = await sync({ isProfiled: false });
         syncResult.end();
         isochron.push(perBlock(syncResult, blocks));
         memory.push(syncResult.memoryMb);
         const client = startParticipant();
         const clientDirectory = join(directory, `copy-${participants.length}`);
-        const hypercoreTiming = await client.ask('syncHypercore', {
+        const hypercoreTiming = await client.runTask('syncHypercore', {
           ...coreOptions,
           ...core,
           directory: clientDirectory,
         });
         hypercore.push(perBlock(hypercoreTiming, coreOptions.blocks));
-        end(client, clientDirectory);
+        disposeClient(client, clientDirectory);
         const lastRate = (timings: readonly Timing[]): number => Math.round(1 / (timings.at(-1)?.seconds ?? 0));
-        say(`round ${isochron.length}/${rounds}: ${lastRate(isochron)}/s, hypercore ${lastRate(hypercore)}/s`);
+        logProgress(`round ${isochron.length}/${rounds}: ${lastRate(isochron)}/s, hypercore ${lastRate(hypercore)}/s`);
       }
-      const { client } = await sync(false);
-      const applied = client.ask('follow', announcedBlocks);
-      await supplier.ask('announce', announcedBlocks);
-      return report(blocks, {
+      const { client } = await sync({ isProfiled: false });
+      const applyDelays = client.runTask('follow', announcedBlocks);
+      await supplier.runTask('announce', announcedBlocks);
+      return buildLedgerReport(blocks, {
         isochron,
         hypercore,
         memory,
-        delays: await applied,
-        peerSelectionShare: profiled.peerSelectionShare,
+        delays: await applyDelays,
+        peerSelectionShare: profiledSync.peerSelectionShare,
       });
     } finally {
       for (const participant of participants) participant.close();
@@ -162,31 +165,31 @@ interface Measurements {
   readonly peerSelectionShare: number;
 }
 
-const report = (
+const buildLedgerReport = (
   blocks: number,
   { isochron, hypercore, memory, delays, peerSelectionShare }: Measurements,
 ): BenchReport => {
   const rate = (timings: readonly Timing[]) => timings.map(({ seconds }) => 1 / seconds);
-  const cpu = (timings: readonly Timing[]) => timings.map(({ cpuSeconds }) => 1e6 * cpuSeconds);
+  const cpuMicros = (timings: readonly Timing[]) => timings.map(({ cpuSeconds }) => 1e6 * cpuSeconds);
   const speedup = median(isochron.map(({ seconds }, i) => (hypercore[i]?.seconds ?? Number.NaN) / seconds));
   return {
     name: 'ledger',
-    machine: machine({ blocks: String(blocks) }),
+    machine: describeMachine({ blocks: String(blocks) }),
     figures: {
       'blocks of 1 KiB on disk': figure('/s', rate(isochron)),
       'blocks of 1 KiB on disk, hypercore': figure('/s', rate(hypercore)),
-      'processor time of a block': figure('µs', cpu(isochron)),
-      'processor time of a block, hypercore': figure('µs', cpu(hypercore)),
+      'CPU time of a block': figure('µs', cpuMicros(isochron)),
+      'CPU time of a block, hypercore': figure('µs', cpuMicros(hypercore)),
       'from announcement to disk': figure('ms', delays),
       'memory of the process': figure('MB', memory),
     },
     bars: [
-      bar('blocks on disk', median(rate(isochron)), '/s', '>=', 80_000),
-      bar('blocks on disk / hypercore', speedup, '×', '>=', 11),
-      bar('choosing, assigning and scoring peers', 100 * peerSelectionShare, '% of the time', '<=', 5),
-      bar('from announcement to disk, p50', quantile(delays, 0.5), 'ms', '<=', 5),
-      bar('from announcement to disk, p99', quantile(delays, 0.99), 'ms', '<=', 25),
-      bar('memory', Math.max(...memory), 'MB', '<=', 400),
+      checkThreshold('blocks on disk', median(rate(isochron)), '/s', '>=', 80_000),
+      checkThreshold('blocks on disk / hypercore', speedup, '×', '>=', 11),
+      checkThreshold('choosing, assigning and scoring peers', 100 * peerSelectionShare, '% of the time', '<=', 5),
+      checkThreshold('from announcement to disk, p50', quantile(delays, 0.5), 'ms', '<=', 5),
+      checkThreshold('from announcement to disk, p99', quantile(delays, 0.99), 'ms', '<=', 25),
+      checkThreshold('memory', Math.max(...memory), 'MB', '<=', 400),
     ],
   };
 };

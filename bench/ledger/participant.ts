@@ -22,7 +22,7 @@ import { openStore } from '../../storage/sqlite/store.ts';
 export interface ChainOptions {
   readonly directory: string;
   /** The package.json from which the comparison libraries are resolved. */
-  readonly peers: string;
+  readonly comparisonManifest: string;
   readonly blocks: number;
 }
 
@@ -65,13 +65,13 @@ const connect = (node: string, { cluster, server, seeds }: ConnectionOptions): P
 
 const createLink = (bus: Bus, suppliers: readonly string[]): PeerLink => ({
   discover: () => suppliers,
-  ask: (peer, question, options) => askVerb(bus, peer, 'ledger.fetch', question, { ...options, format: 'cbor' }),
+  ask: (peer, request, options) => askVerb(bus, peer, 'ledger.fetch', request, { ...options, format: 'cbor' }),
 });
 
 // ── Isochron ──────────────────────────────────────────────────────────────────
 
 const chainName = 'bench';
-const pauseMs = 10;
+const announcementGapMsMin = 10;
 const bytesPerMb = 1_000_000;
 const kilobyte = 1_024;
 
@@ -101,7 +101,7 @@ const supply = async (options: ChainOptions & ConnectionOptions): Promise<void> 
   chain = servedChain;
 };
 
-export interface Synced extends Timing {
+export interface SyncResult extends Timing {
   /** Fraction of the CPU time spent on peer selection. */
   readonly peerSelectionShare: number;
   readonly memoryMb: number;
@@ -115,13 +115,15 @@ export interface Timing {
 
 const measure = async (work: () => Promise<void>): Promise<Timing> => {
   const startedMs = performance.now();
-  const before = process.cpuUsage();
+  const cpuBefore = process.cpuUsage();
   await work();
-  const { user, system } = process.cpuUsage(before);
+  const { user, system } = process.cpuUsage(cpuBefore);
   return { seconds: (performance.now() - startedMs) / 1_000, cpuSeconds: (user + system) / 1e6 };
 };
 
-const sync = async (options: ChainOptions & ConnectionOptions & { readonly isProfiled: boolean }): Promise<Synced> => {
+const sync = async (
+  options: ChainOptions & ConnectionOptions & { readonly isProfiled: boolean },
+): Promise<SyncResult> => {
   mkdirSync(options.directory, { recursive: true });
   bus = await connect('client', options);
   const { validators } = new TestChain({ chain: chainName, hasState: false });
@@ -153,7 +155,9 @@ const announce = async (count: number): Promise<void> => {
   for (let i = 0; i < count; i++) {
     const { block, proof } = requireChain().extend(1, createPayload).announcement();
     bus?.tell('client', newBlockTopic, { atMs: nowMs(), block, proof }, { format: 'cbor' });
-    await new Promise((resolve) => setTimeout(resolve, pauseMs + 2 * pauseMs * Math.random()));
+    await new Promise((resolve) =>
+      setTimeout(resolve, announcementGapMsMin + 2 * announcementGapMsMin * Math.random()),
+    );
   }
 };
 
@@ -170,9 +174,9 @@ const follow = async (count: number): Promise<readonly number[]> => {
       if (delays.length >= count) resolve(delays);
     };
     bus?.receive(newBlockTopic, ({ payload }) => {
-      const announced = payload as BlockAnnouncement & { readonly atMs: number };
-      pendingBlocks.push({ height: ++height, atMs: announced.atMs });
-      syncManager.noteNewBlock({ ...announced, from: 'supplier-1' });
+      const announcement = payload as BlockAnnouncement & { readonly atMs: number };
+      pendingBlocks.push({ height: ++height, atMs: announcement.atMs });
+      syncManager.noteNewBlock({ ...announcement, from: 'supplier-1' });
     });
   });
 };
@@ -197,7 +201,7 @@ const profilePeerSelection = async (work: () => Promise<void>): Promise<number> 
   await work();
   const { profile } = await session.post('Profiler.stop');
   session.disconnect();
-  const byId = new Map(
+  const framesById = new Map(
     profile.nodes.map(({ id, callFrame }) => [
       id,
       {
@@ -209,7 +213,7 @@ const profilePeerSelection = async (work: () => Promise<void>): Promise<number> 
   let sampleCount = 0;
   let selectionSamples = 0;
   for (const id of profile.samples ?? []) {
-    const frame = byId.get(id);
+    const frame = framesById.get(id);
     if (frame === undefined || frame.isIdle) continue;
     sampleCount++;
     if (frame.isPeerSelection) selectionSamples++;
@@ -233,26 +237,27 @@ type Hypercore = new (directory: string, key?: Buffer) => Core;
 
 const hypercoreBatchSize = 1_000;
 
-const openCore = async ({ peers, directory }: ChainOptions, key?: Buffer): Promise<Core> => {
-  const coreClass = createRequire(peers)('hypercore') as Hypercore;
+const openCore = async ({ comparisonManifest, directory }: ChainOptions, key?: Buffer): Promise<Core> => {
+  const coreClass = createRequire(comparisonManifest)('hypercore') as Hypercore;
   const core = new coreClass(directory, key);
   await core.ready();
   return core;
 };
 
-const connectCore = (core: Core, socket: Socket, isInitiator: boolean): void => {
+const connectCore = (core: Core, socket: Socket, { isInitiator }: { readonly isInitiator: boolean }): void => {
   socket.setNoDelay(true);
+  // The receiving process is killed after each round, which resets the connection.
   socket.on('error', () => undefined);
   socket.pipe(core.replicate(isInitiator)).pipe(socket);
 };
 
 const supplyHypercore = async (options: ChainOptions): Promise<{ readonly key: string; readonly port: number }> => {
   const core = await openCore(options);
-  for (let next = 0; next < options.blocks; next += hypercoreBatchSize) {
-    const count = Math.min(hypercoreBatchSize, options.blocks - next);
-    await core.append(Array.from({ length: count }, (_, i) => createPayload(next + i + 1)));
+  for (let offset = 0; offset < options.blocks; offset += hypercoreBatchSize) {
+    const count = Math.min(hypercoreBatchSize, options.blocks - offset);
+    await core.append(Array.from({ length: count }, (_, i) => createPayload(offset + i + 1)));
   }
-  const server = createServer((socket) => connectCore(core, socket, false));
+  const server = createServer((socket) => connectCore(core, socket, { isInitiator: false }));
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   return { key: core.key.toString('hex'), port: (server.address() as AddressInfo).port };
 };
@@ -262,12 +267,12 @@ const syncHypercore = async (
 ): Promise<Timing> => {
   const core = await openCore(options, Buffer.from(options.key, 'hex'));
   const timing = await measure(async () => {
-    connectCore(core, connectTcp(options.port, '127.0.0.1'), true);
+    connectCore(core, connectTcp(options.port, '127.0.0.1'), { isInitiator: true });
     while (core.length < options.blocks) await core.update({ wait: true });
     await core.download({ start: 0, end: options.blocks }).done();
   });
-  const last = await (core as unknown as { get(index: number): Promise<Uint8Array> }).get(options.blocks - 1);
-  if (last.length !== blockBytes) throw new Error('the last block was not replicated');
+  const lastBlock = await (core as unknown as { get(index: number): Promise<Uint8Array> }).get(options.blocks - 1);
+  if (lastBlock.length !== blockBytes) throw new Error('the last block was not replicated');
   return timing;
 };
 
@@ -278,10 +283,10 @@ export type Tasks = typeof tasks;
 export type Task = keyof Tasks;
 export type ParticipantReply = { readonly result: unknown } | { readonly error: string };
 
-process.on('message', async ({ task, order }: { readonly task: Task; readonly order: never }) => {
+process.on('message', async ({ task, options }: { readonly task: Task; readonly options: never }) => {
   const sendReply = (reply: ParticipantReply): void => void process.send?.(reply);
   try {
-    sendReply({ result: await tasks[task](order) });
+    sendReply({ result: await tasks[task](options) });
   } catch (error) {
     sendReply({ error: error instanceof Error ? (error.stack ?? error.message) : String(error) });
   }

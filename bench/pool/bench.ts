@@ -13,18 +13,18 @@ import { jobs } from '../../runtime/jobs/jobs.ts';
 import { WorkerDiedError } from '../../runtime/jobs/task.ts';
 import { defineSupervisor } from '../../runtime/supervisor/defineSupervisor.ts';
 import { createSystem } from '../../runtime/system/createSystem.ts';
-import { bar, benchOf, figure, findPeers, median, type Part } from '../report.ts';
+import { checkThreshold, defineBench, figure, findComparisonManifest, median, type PartResult } from '../report.ts';
 import { hashJob, trackedJob } from './isochronJob.ts';
-import { roundsOfOneMs } from './work.ts';
+import { calibrateRoundsPerMs } from './work.ts';
 
 const threads = 4;
 /** The hang timeout is long, so that a worker that is starved on a busy machine is not considered hung. */
 const hungAfterMs = 60_000;
 
-interface Scale {
-  readonly say: (line: string) => void;
-  readonly paceMs: number;
-  readonly killsMs: number;
+interface PoolOptions {
+  readonly logProgress: (line: string) => void;
+  readonly throughputDurationMs: number;
+  readonly killDurationMs: number;
 }
 
 // ── Throughput ──
@@ -41,13 +41,13 @@ interface Contestant {
   close(): Promise<unknown>;
 }
 
-const pace = async ({ paceMs, say }: Scale): Promise<Part> => {
-  const roundsPerMs = roundsOfOneMs();
-  const peers = findPeers();
-  const contestants = [await isochron(), piscina(peers)];
+const measureThroughput = async ({ throughputDurationMs, logProgress }: PoolOptions): Promise<PartResult> => {
+  const roundsPerMs = calibrateRoundsPerMs();
+  const comparisonManifest = findComparisonManifest();
+  const contestants = [await openIsochron(), openPiscina(comparisonManifest)];
   const samples = contestants.map(() => [] as number[]);
   for (const contestant of contestants) await jobsPerSecond(contestant, warmUpJobs, 1);
-  const endMs = performance.now() + paceMs;
+  const endMs = performance.now() + throughputDurationMs;
   for (let round = 1; round === 1 || performance.now() < endMs; round++) {
     // The order rotates, because each implementation pays for collecting the garbage of the one before it.
     for (let turn = 0; turn < contestants.length; turn++) {
@@ -55,7 +55,7 @@ const pace = async ({ paceMs, say }: Scale): Promise<Part> => {
       const contestant = contestants[index];
       if (contestant !== undefined) samples[index]?.push(await jobsPerSecond(contestant, jobsPerRound, roundsPerMs));
     }
-    if (round % 25 === 0) say(`jobs of 1 ms: ${round} rounds`);
+    if (round % 25 === 0) logProgress(`jobs of 1 ms: ${round} rounds`);
   }
   for (const contestant of contestants) await contestant.close();
   const [isochronRates = [], piscinaRates = []] = samples;
@@ -64,17 +64,17 @@ const pace = async ({ paceMs, say }: Scale): Promise<Part> => {
     figures: Object.fromEntries(
       contestants.map(({ name }, index) => [`jobs of 1 ms, ${name}`, figure('/s', samples[index] ?? [])]),
     ),
-    bars: [bar('pace beside piscina', median(ratios), '', '>=', throughputRatioMin)],
+    bars: [checkThreshold('throughput / piscina', median(ratios), '', '>=', throughputRatioMin)],
   };
 };
 
 const jobsPerSecond = async ({ run }: Contestant, count: number, rounds: number): Promise<number> => {
-  const beganMs = performance.now();
+  const startMs = performance.now();
   await Promise.all(Array.from({ length: count }, () => run(rounds)));
-  return (count / (performance.now() - beganMs)) * 1_000;
+  return (count / (performance.now() - startMs)) * 1_000;
 };
 
-const isochron = async (): Promise<Contestant> => {
+const openIsochron = async (): Promise<Contestant> => {
   const children = [jobs(hashJob, { workers: threads, hungAfterMs, queue: { capacity: warmUpJobs } })];
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
   const pool = system.pool(hashJob);
@@ -88,8 +88,8 @@ interface Piscina {
   close(): Promise<void>;
 }
 
-const piscina = (peers: string): Contestant => {
-  const { Piscina } = createRequire(peers)('piscina') as { Piscina: new (options: object) => Piscina };
+const openPiscina = (comparisonManifest: string): Contestant => {
+  const { Piscina } = createRequire(comparisonManifest)('piscina') as { Piscina: new (options: object) => Piscina };
   const pool = new Piscina({ filename: compiledPath('./work.ts'), minThreads: threads, maxThreads: threads });
   return { name: 'piscina', run: (rounds) => pool.run(rounds), close: () => pool.close() };
 };
@@ -102,8 +102,8 @@ const killEveryMs = 1_000;
  * Checks whether jobs are lost or run twice while a worker is killed every second. Each job records its start in a
  * file.
  */
-const kills = async ({ killsMs }: Scale): Promise<Part> => {
-  const rounds = roundsOfOneMs();
+const measureWorkerKills = async ({ killDurationMs }: PoolOptions): Promise<PartResult> => {
+  const rounds = calibrateRoundsPerMs();
   const folder = mkdtempSync(join(tmpdir(), 'isochron-pool-'));
   const file = join(folder, 'began');
   writeFileSync(file, '');
@@ -111,15 +111,15 @@ const kills = async ({ killsMs }: Scale): Promise<Part> => {
   const system = await createSystem({ tree: defineSupervisor({ name: 'bench', strategy: 'one_for_one', children }) });
   const pool = system.pool(trackedJob);
   const pendingOutcomes: Promise<'answered' | 'died'>[] = [];
-  const endMs = performance.now() + killsMs;
-  let killMs = performance.now() + killEveryMs;
+  const endMs = performance.now() + killDurationMs;
+  let nextKillAtMs = performance.now() + killEveryMs;
   let killCount = 0;
   for (let id = 0; performance.now() < endMs; id++) {
-    const isKiller = performance.now() >= killMs;
-    if (isKiller) killMs += killEveryMs;
-    if (isKiller) killCount++;
+    const killsWorker = performance.now() >= nextKillAtMs;
+    if (killsWorker) nextKillAtMs += killEveryMs;
+    if (killsWorker) killCount++;
     await pool.room();
-    const result = pool.run({ id, rounds, file, ...(isKiller && { kills: true }) });
+    const result = pool.run({ id, rounds, file, ...(killsWorker && { kills: true }) });
     pendingOutcomes.push(awaitOutcome(id, result));
   }
   const outcomes = await Promise.all(pendingOutcomes);
@@ -133,9 +133,9 @@ const kills = async ({ killsMs }: Scale): Promise<Part> => {
       'workers killed': figure('', [killCount]),
     },
     bars: [
-      bar('jobs without an answer that killed no worker', diedCount - killCount, 'jobs', '<=', 0),
-      bar('jobs that never began', outcomes.length - new Set(startedIds).size, 'jobs', '<=', 0),
-      bar('jobs that began twice', startedIds.length - new Set(startedIds).size, 'jobs', '<=', 0),
+      checkThreshold('jobs without an answer that killed no worker', diedCount - killCount, 'jobs', '<=', 0),
+      checkThreshold('jobs that never began', outcomes.length - new Set(startedIds).size, 'jobs', '<=', 0),
+      checkThreshold('jobs that began twice', startedIds.length - new Set(startedIds).size, 'jobs', '<=', 0),
     ],
   };
 };
@@ -153,7 +153,11 @@ const awaitOutcome = async (id: number, result: Promise<number>): Promise<'answe
 
 // ── Definition ──────────────────────────────────────────────────────────────
 
-export const poolBench = benchOf('pool', { pace, kills }, (isQuick, say) => ({
-  say,
-  ...(isQuick ? { paceMs: 5_000, killsMs: 5_000 } : { paceMs: 60_000, killsMs: 20_000 }),
-}));
+export const poolBench = defineBench(
+  'pool',
+  { pace: measureThroughput, kills: measureWorkerKills },
+  (isQuick, logProgress) => ({
+    logProgress,
+    ...(isQuick ? { paceMs: 5_000, killsMs: 5_000 } : { paceMs: 60_000, killsMs: 20_000 }),
+  }),
+);

@@ -11,16 +11,16 @@ export const compute = (rounds: number): string => {
 };
 
 const trials = 20;
-const roundsOfTrial = 2_000;
+const roundsPerTrial = 2_000;
 
 /** Returns the number of rounds that take one millisecond on this machine, based on the fastest of several trials. */
-export const roundsOfOneMs = (): number => {
-  const times = Array.from({ length: trials }, () => {
-    const beganMs = performance.now();
-    compute(roundsOfTrial);
-    return performance.now() - beganMs;
+export const calibrateRoundsPerMs = (): number => {
+  const durationsMs = Array.from({ length: trials }, () => {
+    const startMs = performance.now();
+    compute(roundsPerTrial);
+    return performance.now() - startMs;
   });
-  return Math.max(1, Math.round(roundsOfTrial / Math.min(...times)));
+  return Math.max(1, Math.round(roundsPerTrial / Math.min(...durationsMs)));
 };
 
 export default compute;

@@ -5,17 +5,17 @@ import { utf8 } from '../../protocol/bytes.ts';
 import { hashOf } from '../../replication/messages/content.ts';
 import type { ScannedFile } from '../../replication/replica/comparing.ts';
 import { delay } from '../../timing/waiting.ts';
-import { bar, figure, findPeers, median, type Part } from '../report.ts';
-import { clock, type Load, openRegion, openTestbed, type Testbed } from './regions.ts';
+import { checkThreshold, figure, findComparisonManifest, median, type PartResult } from '../report.ts';
+import { clock, type LoadOptions, openBenchReplica, openTestbed, type Testbed } from './regions.ts';
 
 const totalChanges = 20_000;
 const batchSize = 1_000;
 
-const documentOf = (i: number) => ({ name: `document ${i}`, count: i });
+const createDocument = (i: number) => ({ name: `document ${i}`, count: i });
 
 /** Builds a small JSON file such as an application would write. */
-export const foundOf = (i: number): ScannedFile => {
-  const data = utf8(JSON.stringify(documentOf(i)));
+export const createScannedFile = (i: number): ScannedFile => {
+  const data = utf8(JSON.stringify(createDocument(i)));
   const file = {
     kind: 'file',
     size: data.length,
@@ -27,54 +27,54 @@ export const foundOf = (i: number): ScannedFile => {
   return { file: { path: `documents/${i}`, ...file }, stamp: String(i) };
 };
 
-const measureIsochron = async (testbed: Testbed, share: string, count: number): Promise<number> => {
-  const eu = await openRegion(testbed, 'eu', share);
-  const us = await openRegion(testbed, 'us', share);
+const measureIsochron = async (testbed: Testbed, syncGroup: string, count: number): Promise<number> => {
+  const eu = await openBenchReplica(testbed, 'eu', syncGroup);
+  const us = await openBenchReplica(testbed, 'us', syncGroup);
   const startMs = clock.elapsed();
   for (let offset = 0; offset < count; offset += batchSize) {
-    await eu.site.replica.write(Array.from({ length: batchSize }, (_, i) => foundOf(offset + i)));
+    await eu.context.replica.write(Array.from({ length: batchSize }, (_, i) => createScannedFile(offset + i)));
     eu.notifyQueued();
   }
   // Polling is infrequent because `counts` scans every row.
-  while (us.site.replica.records.counts().files < count) await delay(clock, 50);
-  const tookMs = clock.elapsed() - startMs;
+  while (us.context.replica.records.counts().files < count) await delay(clock, 50);
+  const durationMs = clock.elapsed() - startMs;
   await eu.stop();
   await us.stop();
-  return (count / tookMs) * 1_000;
+  return (count / durationMs) * 1_000;
 };
 
 interface Pouch {
   bulkDocs(documents: readonly object[]): Promise<unknown>;
-  readonly replicate: { to(other: Pouch, options: object): Promise<{ readonly docs_written: number }> };
+  readonly replicate: { to(target: Pouch, options: object): Promise<{ readonly docs_written: number }> };
   close(): Promise<void>;
 }
 
-const measurePouchDb = async ({ root }: Testbed, share: string, count: number): Promise<number> => {
-  const PouchDB = createRequire(findPeers())('pouchdb') as new (path: string) => Pouch;
-  const eu = new PouchDB(join(root, `${share}-eu`));
-  const us = new PouchDB(join(root, `${share}-us`));
+const measurePouchDb = async ({ root }: Testbed, syncGroup: string, count: number): Promise<number> => {
+  const PouchDB = createRequire(findComparisonManifest())('pouchdb') as new (path: string) => Pouch;
+  const eu = new PouchDB(join(root, `${syncGroup}-eu`));
+  const us = new PouchDB(join(root, `${syncGroup}-us`));
   const startMs = clock.elapsed();
   for (let offset = 0; offset < count; offset += batchSize)
     await eu.bulkDocs(
-      Array.from({ length: batchSize }, (_, i) => ({ _id: `documents-${offset + i}`, ...documentOf(offset + i) })),
+      Array.from({ length: batchSize }, (_, i) => ({ _id: `documents-${offset + i}`, ...createDocument(offset + i) })),
     );
   const { docs_written } = await eu.replicate.to(us, { batch_size: batchSize });
-  const tookMs = clock.elapsed() - startMs;
+  const durationMs = clock.elapsed() - startMs;
   if (docs_written !== count) throw new Error(`PouchDB wrote ${docs_written} of ${count}`);
   await eu.close();
   await us.close();
-  return (count / tookMs) * 1_000;
+  return (count / durationMs) * 1_000;
 };
 
-export const changes = async ({ rounds, say, share }: Load): Promise<Part> => {
-  const count = Math.round((totalChanges * share) / batchSize) * batchSize;
+export const changes = async ({ rounds, logProgress, loadFraction }: LoadOptions): Promise<PartResult> => {
+  const count = Math.round((totalChanges * loadFraction) / batchSize) * batchSize;
   const testbed = await openTestbed();
   const rates: Record<'isochron' | 'PouchDB', number[]> = { isochron: [], PouchDB: [] };
   try {
     for (let round = 0; round < rounds; round++) {
       rates.isochron.push(await measureIsochron(testbed, `round-${round}`, count));
       rates.PouchDB.push(await measurePouchDb(testbed, `pouch-${round}`, count));
-      say(
+      logProgress(
         `isochron ${Math.round(rates.isochron.at(-1) ?? 0)}, PouchDB ${Math.round(rates.PouchDB.at(-1) ?? 0)} changes a second`,
       );
     }
@@ -86,6 +86,8 @@ export const changes = async ({ rounds, say, share }: Load): Promise<Part> => {
       'small changes, isochron over NATS': figure('1/s', rates.isochron),
       'small changes, PouchDB in one process': figure('1/s', rates.PouchDB),
     },
-    bars: [bar('small changes, times PouchDB', median(rates.isochron) / median(rates.PouchDB), '×', '>=', 3)],
+    bars: [
+      checkThreshold('small changes, times PouchDB', median(rates.isochron) / median(rates.PouchDB), '×', '>=', 3),
+    ],
   };
 };

@@ -18,38 +18,41 @@ import { dirname, join } from 'node:path';
 import { callReplica } from '../../replication/process/controlApi.ts';
 import { createRandom } from '../../runtime/world/random.ts';
 import { delay } from '../../timing/waiting.ts';
-import { main } from '../cluster/realCluster.ts';
-import { bar, figure, median, type Part } from '../report.ts';
-import { clock, type Load, openTestbed, type Pair, until } from './regions.ts';
-import { hasSyncthing, syncthingPair } from './syncthing.ts';
+import { cliMainPath } from '../cluster/realCluster.ts';
+import { checkThreshold, figure, median, type PartResult } from '../report.ts';
+import { clock, type FolderPair, type LoadOptions, openTestbed, waitFor } from './regions.ts';
+import { hasSyncthing, startSyncthingPair } from './syncthing.ts';
 
-const smallFiles = 10_000;
+const smallFileCount = 10_000;
 const smallBytes = 1_000;
 const largeBytes = 2_000_000_000;
 const partBytes = 1_000_000;
-const change = 'CHANGED';
-const mb = 1e6;
+const changedText = 'CHANGED';
+const bytesPerMb = 1e6;
 const random = createRandom();
 
-const isochronPair = async (): Promise<Pair> => {
+const startIsochronPair = async (): Promise<FolderPair> => {
   const testbed = await openTestbed();
   const folders = ['eu', 'us'].map((region) => join(testbed.root, region)) as [string, string];
   const children = folders.map((folder) => {
     mkdirSync(folder);
     const name = folder.slice(testbed.root.length + 1);
-    const args = [main, 'replicate', folder, '--region', name, '--nats', testbed.url];
+    const args = [cliMainPath, 'replicate', folder, '--region', name, '--nats', testbed.url];
     return spawn(process.execPath, args, { stdio: 'ignore' });
   });
   writeFileSync(join(folders[0], 'first'), '');
-  await until('both replicas', () => exists(join(folders[1], 'first')));
+  await waitFor('both replicas', () => exists(join(folders[1], 'first')));
   return {
     folders,
-    written: async () => undefined,
-    settled: async () => {
+    notifyWritten: async () => undefined,
+    waitUntilSettled: async () => {
       for (const folder of folders)
-        await until('the upload', async () => (await callReplica(folder, { ask: 'status' }, { clock })).unstored === 0);
+        await waitFor(
+          'the upload',
+          async () => (await callReplica(folder, { ask: 'status' }, { clock })).unstored === 0,
+        );
     },
-    bytes: testbed.bytes,
+    transferredBytes: testbed.transferredBytes,
     stop: async () => {
       const exits = children.map((child) => new Promise((resolve) => child.once('exit', resolve)));
       for (const child of children) child.kill('SIGTERM');
@@ -61,21 +64,21 @@ const isochronPair = async (): Promise<Pair> => {
 
 const exists = (path: string): boolean => statSync(path, { throwIfNoEntry: false }) !== undefined;
 
-const timeSync = async (pair: Pair, write: () => void, hasArrived: () => boolean): Promise<number> => {
+const timeSync = async (pair: FolderPair, write: () => void, hasArrived: () => boolean): Promise<number> => {
   const startMs = clock.elapsed();
   write();
-  await pair.written();
-  await until('the files', hasArrived);
+  await pair.notifyWritten();
+  await waitFor('the files', hasArrived);
   return (clock.elapsed() - startMs) / 1_000;
 };
 
-const writeSmall = (folder: string, count: number): void => {
+const writeSmallFiles = (folder: string, count: number): void => {
   mkdirSync(folder);
   for (let i = 0; i < count; i++) writeFileSync(join(folder, `${i}.txt`), random.bytes(smallBytes));
 };
 
 /** Writes a large file in which every block is unique. */
-const writeLarge = (path: string, bytes: number): void => {
+const writeLargeFile = (path: string, bytes: number): void => {
   const file = openSync(path, 'w');
   const part = random.bytes(partBytes);
   for (let offset = 0; offset < bytes; offset += partBytes) {
@@ -87,66 +90,71 @@ const writeLarge = (path: string, bytes: number): void => {
 
 const changeAt = (path: string, offset: number): void => {
   const file = openSync(path, 'r+');
-  writeSync(file, change, offset);
+  writeSync(file, changedText, offset);
   closeSync(file);
 };
 
 const isChanged = (path: string, offset: number): boolean => {
-  // Syncthing removes the old file before it installs the new one.
+  // The file can be missing for a moment, because Syncthing removes the old version before it installs the new one.
   if (!exists(path)) return false;
   const file = openSync(path, 'r');
-  const content = Buffer.alloc(change.length);
+  const content = Buffer.alloc(changedText.length);
   readSync(file, content, 0, content.length, offset);
   closeSync(file);
-  return content.toString() === change;
+  return content.toString() === changedText;
 };
 
-interface Times {
+interface SyncMeasurements {
   readonly small: number;
   readonly large: number;
   readonly change: number;
   readonly changeMb: number;
 }
 
-const measure = async (pair: Pair, share: number): Promise<Times> => {
+const measure = async (pair: FolderPair, loadFraction: number): Promise<SyncMeasurements> => {
   const [sourceFolder, targetFolder] = pair.folders;
-  const count = smallFiles * share;
-  const bytes = largeBytes * share;
-  const from = join(sourceFolder, 'large');
-  const to = join(targetFolder, 'large');
-  const arrived = (): number =>
+  const count = smallFileCount * loadFraction;
+  const bytes = largeBytes * loadFraction;
+  const sourceFile = join(sourceFolder, 'large');
+  const targetFile = join(targetFolder, 'large');
+  const countArrivedFiles = (): number =>
     exists(join(targetFolder, 'small')) ? readdirSync(join(targetFolder, 'small')).length : 0;
   try {
-    const small = await timeSync(
+    const smallFilesSeconds = await timeSync(
       pair,
-      () => writeSmall(join(sourceFolder, 'small'), count),
-      () => arrived() === count,
+      () => writeSmallFiles(join(sourceFolder, 'small'), count),
+      () => countArrivedFiles() === count,
     );
     // The file is prepared outside the folder, because on some disks writing it takes longer than sending it.
-    const draft = join(dirname(sourceFolder), 'draft');
-    writeLarge(draft, bytes);
-    const large = await timeSync(
+    const stagedFile = join(dirname(sourceFolder), 'draft');
+    writeLargeFile(stagedFile, bytes);
+    const largeFileSeconds = await timeSync(
       pair,
-      () => renameSync(draft, from),
-      () => exists(to) && statSync(to).size === bytes,
+      () => renameSync(stagedFile, sourceFile),
+      () => exists(targetFile) && statSync(targetFile).size === bytes,
     );
-    await pair.settled?.();
+    await pair.waitUntilSettled?.();
     // Wait for the status traffic that follows a transfer, so that it is not counted for the next one.
     await delay(clock, 5_000);
-    const before = await pair.bytes();
-    const changed = await timeSync(
+    const bytesBefore = await pair.transferredBytes();
+    const changeSeconds = await timeSync(
       pair,
-      () => changeAt(from, bytes / 2),
-      () => isChanged(to, bytes / 2),
+      () => changeAt(sourceFile, bytes / 2),
+      () => isChanged(targetFile, bytes / 2),
     );
-    await pair.settled?.();
-    return { small, large, change: changed, changeMb: ((await pair.bytes()) - before) / mb };
+    await pair.waitUntilSettled?.();
+    return {
+      small: smallFilesSeconds,
+      large: largeFileSeconds,
+      change: changeSeconds,
+      changeMb: ((await pair.transferredBytes()) - bytesBefore) / bytesPerMb,
+    };
   } finally {
     await pair.stop();
   }
 };
 
-const names: Readonly<Record<keyof Times, readonly [name: string, unit: string]>> = {
+const figureLabels: Readonly<Record<keyof SyncMeasurements, readonly [name: string, unit: string]>> = {
   small: ['10,000 small files', 's'],
   large: ['a file of 2 GB', 's'],
   change: ['7 bytes changed in it', 's'],
@@ -154,35 +162,37 @@ const names: Readonly<Record<keyof Times, readonly [name: string, unit: string]>
 };
 
 /** Runs only one round, because the load is large enough to even out noise and takes minutes. */
-export const folders = async ({ say, share }: Load): Promise<Part> => {
-  const isochron = [await measure(await isochronPair(), share)];
-  say(`isochron ${JSON.stringify(isochron[0])}`);
-  const syncthing: Times[] = [];
+export const folders = async ({ logProgress, loadFraction }: LoadOptions): Promise<PartResult> => {
+  const isochron = [await measure(await startIsochronPair(), loadFraction)];
+  logProgress(`isochron ${JSON.stringify(isochron[0])}`);
+  const syncthing: SyncMeasurements[] = [];
   if (hasSyncthing()) {
     const root = mkdtempSync(join(tmpdir(), 'isochron-bench-'));
-    syncthing.push(await measure(await syncthingPair(root), share));
+    syncthing.push(await measure(await startSyncthingPair(root), loadFraction));
     rmSync(root, { recursive: true, force: true });
-    say(`syncthing ${JSON.stringify(syncthing[0])}`);
-  } else say('syncthing is not on the PATH, so only isochron is measured; install the syncthing package to compare');
-  const column = (times: readonly Times[], key: keyof Times): readonly number[] => times.map((sample) => sample[key]);
-  const ratio = (key: keyof Times): number => median(column(syncthing, key)) / median(column(isochron, key));
-  const figuresOf = (program: string, times: readonly Times[]) =>
-    Object.entries(names).map(([key, [name, unit]]) => [
+    logProgress(`syncthing ${JSON.stringify(syncthing[0])}`);
+  } else
+    logProgress('syncthing is not on the PATH, so only isochron is measured; install the syncthing package to compare');
+  const column = (times: readonly SyncMeasurements[], key: keyof SyncMeasurements): readonly number[] =>
+    times.map((sample) => sample[key]);
+  const ratio = (key: keyof SyncMeasurements): number => median(column(syncthing, key)) / median(column(isochron, key));
+  const buildFigures = (program: string, times: readonly SyncMeasurements[]) =>
+    Object.entries(figureLabels).map(([key, [name, unit]]) => [
       `${name}, ${program}`,
-      figure(unit, column(times, key as keyof Times)),
+      figure(unit, column(times, key as keyof SyncMeasurements)),
     ]);
   return {
     figures: Object.fromEntries([
-      ...figuresOf('isochron', isochron),
-      ...(syncthing.length === 0 ? [] : figuresOf('syncthing', syncthing)),
+      ...buildFigures('isochron', isochron),
+      ...(syncthing.length === 0 ? [] : buildFigures('syncthing', syncthing)),
     ]),
     bars:
       syncthing.length === 0
         ? []
         : [
-            bar('small files, times the speed of Syncthing', ratio('small'), '×', '>=', 4),
-            bar('large file, times the speed of Syncthing', ratio('large'), '×', '>=', 1),
-            bar('a change in it, times the bytes of Syncthing', 1 / ratio('changeMb'), '×', '<=', 2),
+            checkThreshold('small files, times the speed of Syncthing', ratio('small'), '×', '>=', 4),
+            checkThreshold('large file, times the speed of Syncthing', ratio('large'), '×', '>=', 1),
+            checkThreshold('a change in it, times the bytes of Syncthing', 1 / ratio('changeMb'), '×', '<=', 2),
           ],
   };
 };

@@ -17,12 +17,12 @@ import { createRandom } from '../../runtime/world/random.ts';
 import { connectJetStream } from '../../storage/jetstream/connection.ts';
 import { createMemoryStore } from '../../storage/memory/store.ts';
 import { NodeTables } from '../../storage/sqlite/tables.ts';
-import { delay } from '../../timing/waiting.ts';
-import { BenchError, type Scale } from '../report.ts';
+import { delay, pollUntil } from '../../timing/waiting.ts';
+import { BenchError, type RunOptions } from '../report.ts';
 
-export interface Load extends Scale {
+export interface LoadOptions extends RunOptions {
   /** Fraction of the full load. */
-  readonly share: number;
+  readonly loadFraction: number;
 }
 
 export const clock = createClock();
@@ -32,7 +32,7 @@ export interface Testbed {
   readonly root: string;
   readonly url: string;
   /** Returns the total number of bytes that the server has received and sent. */
-  bytes(): Promise<number>;
+  transferredBytes(): Promise<number>;
   close(): void;
 }
 
@@ -47,54 +47,51 @@ export const openTestbed = async (): Promise<Testbed> => {
     child.kill('SIGKILL');
     rmSync(root, { recursive: true, force: true, maxRetries: 5 });
   };
-  const bytes = async (): Promise<number> => {
+  const transferredBytes = async (): Promise<number> => {
     const reply = await fetch(`http://127.0.0.1:${monitorPort}/varz`);
     const stats = (await reply.json()) as { readonly in_bytes: number; readonly out_bytes: number };
     return stats.in_bytes + stats.out_bytes;
   };
-  return { root, url: `nats://127.0.0.1:${port}`, bytes, close };
+  return { root, url: `nats://127.0.0.1:${port}`, transferredBytes, close };
 };
 
 /** Two folders that are kept in sync. */
-export interface Pair {
-  readonly folders: readonly [one: string, other: string];
+export interface FolderPair {
+  readonly folders: readonly [source: string, target: string];
   /** Must be called after writing to the first folder. */
-  written(): Promise<void>;
+  notifyWritten(): Promise<void>;
   /** Resolves when all background transfers have finished. */
-  settled?(): Promise<void>;
+  waitUntilSettled?(): Promise<void>;
   /** Returns the total number of bytes transferred in both directions. */
-  bytes(): Promise<number>;
+  transferredBytes(): Promise<number>;
   stop(): Promise<void>;
 }
 
-const limitMs = 600_000;
+const waitTimeoutMs = 600_000;
 
 /**
  * Polls until the condition holds.
  * @throws BenchError after ten minutes
  */
-export const until = async (description: string, condition: () => boolean | Promise<boolean>): Promise<void> => {
-  const endMs = clock.elapsed() + limitMs;
-  while (!(await condition())) {
-    if (clock.elapsed() > endMs) throw new BenchError(`timed out after ten minutes waiting for ${description}`);
-    await delay(clock, 50);
-  }
+export const waitFor = async (description: string, condition: () => boolean | Promise<boolean>): Promise<void> => {
+  if (!(await pollUntil(clock, condition, { intervalMs: 50, timeoutMs: waitTimeoutMs })))
+    throw new BenchError(`timed out after ten minutes waiting for ${description}`);
 };
 
 /** Connects to the server, retrying until it is listening. */
-const connectTo = async (servers: string, node: string) => {
-  for (let tries = 0; ; tries++) {
+const connectWithRetries = async (servers: string, node: string) => {
+  for (let attempt = 0; ; attempt++) {
     try {
       return await connectJetStream({ servers, node });
     } catch (error) {
-      if (tries > 100) throw error;
+      if (attempt > 100) throw error;
       await delay(clock, 50);
     }
   }
 };
 
-export interface BenchRegion {
-  readonly site: ReplicaContext;
+export interface BenchReplica {
+  readonly context: ReplicaContext;
   readonly folder: string;
   /** Notifies the replica that changes have been queued. */
   notifyQueued(): void;
@@ -102,18 +99,31 @@ export interface BenchRegion {
 }
 
 /** Opens a disk-backed replica that stores records but no files. */
-export const openRegion = async ({ root, url }: Testbed, region: string, share: string): Promise<BenchRegion> => {
-  const folder = join(root, share, region);
+export const openBenchReplica = async (
+  { root, url }: Testbed,
+  replicaName: string,
+  syncGroup: string,
+): Promise<BenchReplica> => {
+  const folder = join(root, syncGroup, replicaName);
   mkdirSync(folder, { recursive: true });
   const tables = new NodeTables((name) => join(folder, `${name}.sqlite`), clock);
-  const coordinator = natsCoordinator({ replicas: 1, open: () => connectTo(url, region) }, share, { clock, random });
-  const replica = openReplica(region, tables.open, clock, false);
-  const site = createReplicaContext({ replica, coordinator, strategy: 'lww', share });
-  const bus = new MemoryHub({ clock }).connect({ cluster: share, node: region, role: 'validator', clock, random });
-  const world = createWorld({ name: region, clock, random, bus, store: createMemoryStore() });
-  const system = await createSystem({ tree: replicationTree(site, () => undefined), world });
+  const coordinator = natsCoordinator({ replicas: 1, open: () => connectWithRetries(url, replicaName) }, syncGroup, {
+    clock,
+    random,
+  });
+  const replica = openReplica(replicaName, tables.open, clock, false);
+  const context = createReplicaContext({ replica, coordinator, strategy: 'lww', share: syncGroup });
+  const bus = new MemoryHub({ clock }).connect({
+    cluster: syncGroup,
+    node: replicaName,
+    role: 'validator',
+    clock,
+    random,
+  });
+  const world = createWorld({ name: replicaName, clock, random, bus, store: createMemoryStore() });
+  const system = await createSystem({ tree: replicationTree(context, () => undefined), world });
   return {
-    site,
+    context,
     folder,
     notifyQueued: () => void system.actor('replication').send({ type: 'changes.queued' }),
     stop: async () => {

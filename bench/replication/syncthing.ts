@@ -4,7 +4,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { createRandom } from '../../runtime/world/random.ts';
-import { type Pair, until } from './regions.ts';
+import { type FolderPair, waitFor } from './regions.ts';
 
 const apiKey = 'bench';
 
@@ -12,10 +12,10 @@ interface Device {
   readonly home: string;
   readonly id: string;
   readonly port: number;
-  readonly gui: number;
+  readonly apiPort: number;
 }
 
-const run = (...args: readonly string[]): string => {
+const runSyncthing = (...args: readonly string[]): string => {
   const { status, stdout, stderr } = spawnSync('syncthing', args, { encoding: 'utf8' });
   if (status !== 0) throw new Error(`syncthing ${args[0]}: ${stderr}`);
   return stdout.trim();
@@ -37,13 +37,13 @@ const settings = {
   reconnectionIntervalS: 1,
 };
 
-const renderConfig = ({ gui, port }: Device, devices: readonly Device[], folder: string): string =>
+const renderConfig = ({ apiPort, port }: Device, devices: readonly Device[], folder: string): string =>
   `<configuration version="36">
   <folder id="bench" path="${folder}" type="sendreceive" rescanIntervalS="3600" fsWatcherEnabled="false">
     ${devices.map(({ id }) => `<device id="${id}"/>`).join('')}
   </folder>
   ${devices.map((peer) => `<device id="${peer.id}"><address>tcp://127.0.0.1:${peer.port}</address></device>`).join('')}
-  <gui enabled="true" tls="false"><address>127.0.0.1:${gui}</address><apikey>${apiKey}</apikey></gui>
+  <gui enabled="true" tls="false"><address>127.0.0.1:${apiPort}</address><apikey>${apiKey}</apikey></gui>
   <options>
     <listenAddress>tcp://127.0.0.1:${port}</listenAddress>
     ${Object.entries(settings)
@@ -52,8 +52,8 @@ const renderConfig = ({ gui, port }: Device, devices: readonly Device[], folder:
   </options>
 </configuration>`;
 
-const callApi = async <T>({ gui }: Device, path: string, method = 'GET'): Promise<T | undefined> => {
-  const reply = await fetch(`http://127.0.0.1:${gui}/rest/${path}`, { method, headers: { 'X-API-Key': apiKey } });
+const callApi = async <T>({ apiPort }: Device, path: string, method = 'GET'): Promise<T | undefined> => {
+  const reply = await fetch(`http://127.0.0.1:${apiPort}/rest/${path}`, { method, headers: { 'X-API-Key': apiKey } });
   const text = await reply.text();
   if (!reply.ok) throw new Error(`syncthing: ${path}: ${text}`);
   return text === '' ? undefined : (JSON.parse(text) as T);
@@ -65,19 +65,19 @@ interface Connections {
 }
 
 /** Starts two devices that keep two folders in sync. */
-export const syncthingPair = async (root: string): Promise<Pair> => {
+export const startSyncthingPair = async (root: string): Promise<FolderPair> => {
   const ports = await findFreePorts(createRandom(), 4);
   const devices = [0, 1].map((index): Device => {
     const home = join(root, `home-${index}`);
-    run('generate', `--home=${home}`, '--no-default-folder', '--skip-port-probing');
+    runSyncthing('generate', `--home=${home}`, '--no-default-folder', '--skip-port-probing');
     return {
       home,
-      id: run('--device-id', `--home=${home}`),
+      id: runSyncthing('--device-id', `--home=${home}`),
       port: ports[2 * index] ?? 0,
-      gui: ports[2 * index + 1] ?? 0,
+      apiPort: ports[2 * index + 1] ?? 0,
     };
   });
-  const folders = ['one', 'other'].map((name) => join(root, name)) as [string, string];
+  const folders = ['source', 'target'].map((name) => join(root, name)) as [string, string];
   const children = devices.map((device, index) => {
     const folder = folders[index] ?? '';
     mkdirSync(join(folder, '.stfolder'), { recursive: true });
@@ -85,18 +85,19 @@ export const syncthingPair = async (root: string): Promise<Pair> => {
     const args = [`--home=${device.home}`, '--no-browser', '--no-restart', '--no-upgrade'];
     return spawn('syncthing', args, { stdio: 'ignore', env: { ...process.env, STNOUPGRADE: '1' } });
   });
-  const [first] = devices as [Device];
+  const [sourceDevice] = devices as [Device];
   const isConnected = async (): Promise<boolean> => {
-    const status = await callApi<Connections>(first, 'system/connections').catch(() => undefined);
+    // The API refuses connections until Syncthing has started, so an error means "not connected yet".
+    const status = await callApi<Connections>(sourceDevice, 'system/connections').catch(() => undefined);
     return Object.values(status?.connections ?? {}).some(({ connected }) => connected);
   };
-  await until('Syncthing to connect', isConnected);
+  await waitFor('Syncthing to connect', isConnected);
   return {
     folders,
     // Trigger a scan, because Syncthing's own file watcher waits ten seconds.
-    written: async () => void (await callApi(first, 'db/scan?folder=bench', 'POST')),
-    bytes: async () => {
-      const status = await callApi<Connections>(first, 'system/connections');
+    notifyWritten: async () => void (await callApi(sourceDevice, 'db/scan?folder=bench', 'POST')),
+    transferredBytes: async () => {
+      const status = await callApi<Connections>(sourceDevice, 'system/connections');
       return (status?.total.inBytesTotal ?? 0) + (status?.total.outBytesTotal ?? 0);
     },
     stop: async () => {

@@ -5,7 +5,7 @@
 
 import { runScenario } from '../../simulation/run.ts';
 import { parseScenario, type ScenarioInput } from '../../simulation/scenario.ts';
-import { type Bench, bar, figure, machine, median } from '../report.ts';
+import { type Bench, checkThreshold, describeMachine, figure, median } from '../report.ts';
 
 interface Workload {
   readonly name: string;
@@ -35,30 +35,30 @@ const buildScenario = ({ cluster, minutes, name }: Workload) =>
 
 /** Returns the virtual duration of a run divided by its CPU time. */
 const measureSpeed = async (workload: Workload): Promise<number> => {
-  const before = process.cpuUsage();
+  const cpuBefore = process.cpuUsage();
   const { virtualMs, violations } = await runScenario(buildScenario(workload));
   if (violations.length > 0) throw new Error(`${workload.name}: ${violations[0]?.promise}`);
-  const { user, system } = process.cpuUsage(before);
+  const { user, system } = process.cpuUsage(cpuBefore);
   return virtualMs / ((user + system) / 1_000);
 };
 
 export const simBench: Bench = {
-  run: async (args, say) => {
+  run: async (args, logProgress) => {
     const rounds = args.includes('--quick') ? 1 : roundsDefault;
     const speeds = new Map<Workload, number[]>(workloads.map((workload) => [workload, []]));
     for (let round = 0; round < rounds; round++) {
       for (const workload of workloads) speeds.get(workload)?.push(await measureSpeed(workload));
-      say(`sim: ${round + 1}/${rounds}`);
+      logProgress(`sim: ${round + 1}/${rounds}`);
     }
-    const results = workloads.map((workload) => ({ kind: workload, speeds: speeds.get(workload) ?? [] }));
+    const results = workloads.map((workload) => ({ workload, speeds: speeds.get(workload) ?? [] }));
     return {
       name: 'sim',
-      machine: machine(),
+      machine: describeMachine(),
       figures: Object.fromEntries(
-        results.map(({ kind: workload, speeds }) => [workload.name, figure('× real time', speeds)]),
+        results.map(({ workload, speeds }) => [workload.name, figure('× real time', speeds)]),
       ),
-      bars: results.map(({ kind: workload, speeds }) =>
-        bar(workload.name, median(speeds), '× real time', '>=', workload.minSpeed),
+      bars: results.map(({ workload, speeds }) =>
+        checkThreshold(workload.name, median(speeds), '× real time', '>=', workload.minSpeed),
       ),
     };
   },

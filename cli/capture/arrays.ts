@@ -1,6 +1,6 @@
 /**
  * Implements `capture --npz` and `--mat`, which write all frames as one array of frames × receivers × transmitters ×
- * tones.
+ * tones. A tone is an OFDM subcarrier. Complex values are stored as interleaved real and imaginary parts.
  */
 import { closeSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { FileError } from '../../cluster/errors.ts';
@@ -13,7 +13,7 @@ import { encodeNpz } from '../../hardware/saved/numpy.ts';
 import { numericDetailNames, textDetailNames } from '../../hardware/saved/savedFrames.ts';
 import { subcarrierSpacingHz, toneNames } from './csv.ts';
 
-interface Row {
+interface BufferedFrame {
   readonly frame: Omit<CsiFrame, 'csi'>;
   /** The index in the output array of each of the frame's tones. */
   readonly toneIndices: Int32Array;
@@ -27,15 +27,15 @@ interface Row {
  * variable.
  */
 const fileBytesMax = { npz: 2 ** 32 - 1, mat: 2 ** 31 - 1 } as const;
-const numberBytes = { complex64: 8, float64: 8, int16: 2 } as const;
+const bytesPerNumber = { complex64: 8, float64: 8, int16: 2 } as const;
 /** Returns an upper bound on the size of one element. Strings are largest in an `.npz`, at four bytes per character. */
 const elementBytes = (array: ArrayToWrite): number =>
-  array.type === 'text' ? 4 * longestLineLength(array) : numberBytes[array.type];
+  array.type === 'text' ? 4 * longestLineLength(array) : bytesPerNumber[array.type];
 /** An upper bound on the size of the header that precedes each array. */
 const headerBytesMax = 1_024;
 
 export class FrameArrays {
-  readonly #rows: Row[] = [];
+  readonly #rows: BufferedFrame[] = [];
   /** Maps each tone name to its subcarrier number, its offset from the carrier and its index in the output array. */
   readonly #tones = new Map<string, { readonly tone: number; readonly hz: number; readonly index: number }>();
   /** Caches the tone indices by the frames' shared `tones` array and the channel bandwidth. */
@@ -54,7 +54,7 @@ export class FrameArrays {
     const measuredMask = measuredTones(frame);
     const values = new Float32Array(csi);
     for (let i = 0; i < values.length; i++)
-      if (measuredMask[(i >> 1) % measuredMask.length] === 0) values[i] = Number.NaN;
+      if (measuredMask[Math.floor(i / 2) % measuredMask.length] === 0) values[i] = Number.NaN;
     this.#rows.push({
       frame: metadata,
       toneIndices: this.#toneIndicesOf(frame),
@@ -84,15 +84,15 @@ export class FrameArrays {
   }
 
   /** Returns the values of a range of frames, with NaN where a frame lacks an antenna or tone. */
-  #values(from: number, to: number): Float32Array {
+  #csiValues(from: number, to: number): Float32Array {
     const [receivers, transmitters, tones] = this.#shape;
     const valuesPerFrame = receivers * transmitters * tones;
     const values = new Float32Array(2 * valuesPerFrame * (to - from)).fill(Number.NaN);
     for (const [rowIndex, { frame, toneIndices, csi }] of this.#rows.slice(from, to).entries()) {
       for (let i = 0; i < csi.length / 2; i++) {
-        const pair = Math.floor(i / toneIndices.length);
-        const receiver = Math.floor(pair / frame.transmitters);
-        const transmitter = pair % frame.transmitters;
+        const antennaPair = Math.floor(i / toneIndices.length);
+        const receiver = Math.floor(antennaPair / frame.transmitters);
+        const transmitter = antennaPair % frame.transmitters;
         const offset = (receiver * transmitters + transmitter) * tones + (toneIndices[i % toneIndices.length] ?? 0);
         values[2 * (rowIndex * valuesPerFrame + offset)] = csi[2 * i] ?? Number.NaN;
         values[2 * (rowIndex * valuesPerFrame + offset) + 1] = csi[2 * i + 1] ?? Number.NaN;
@@ -104,8 +104,8 @@ export class FrameArrays {
   /** Returns one array for each per-frame field, omitting fields that no frame has. */
   #perFrameArrays(): ArrayToWrite[] {
     const sizes = [this.#rows.length];
-    const numberArrays = (name: string, readField: (row: Row) => unknown): ArrayToWrite[] => {
-      const readNumber = (row: Row): number => {
+    const numberArrays = (name: string, readField: (row: BufferedFrame) => unknown): ArrayToWrite[] => {
+      const readNumber = (row: BufferedFrame): number => {
         const fieldValue = readField(row);
         return typeof fieldValue === 'number' ? fieldValue : Number.NaN;
       };
@@ -113,7 +113,7 @@ export class FrameArrays {
       const part = (from: number, to: number) => Float64Array.from(this.#rows.slice(from, to), readNumber);
       return [{ name, sizes, type: 'float64', part }];
     };
-    const textArrays = (name: string, readField: (row: Row) => unknown): ArrayToWrite[] => {
+    const textArrays = (name: string, readField: (row: BufferedFrame) => unknown): ArrayToWrite[] => {
       if (this.#rows.every((row) => readField(row) === undefined)) return [];
       const part = (from: number, to: number) => this.#rows.slice(from, to).map((row) => String(readField(row) ?? ''));
       return [{ name, sizes, type: 'text', part }];
@@ -133,12 +133,15 @@ export class FrameArrays {
     ];
   }
 
-  /** @throws FileError if the array is too large, or the system error if the file cannot be written */
+  /**
+   * Writes all buffered frames to a NumPy or MATLAB file.
+   * @throws FileError if the array is too large, or the system error if the file cannot be written
+   */
   write(path: string, kind: 'npz' | 'mat'): void {
     const sizes = [this.#rows.length, ...this.#shape];
     const tones = [...this.#tones.values()];
     const arrays: readonly ArrayToWrite[] = [
-      { name: 'csi', sizes, type: 'complex64', part: (from, to) => this.#values(from, to) },
+      { name: 'csi', sizes, type: 'complex64', part: (from, to) => this.#csiValues(from, to) },
       {
         name: 'tones',
         sizes: [tones.length],
@@ -160,16 +163,16 @@ export class FrameArrays {
         '',
         `expected up to ${kind === 'npz' ? 4 : 2} GB, got an array of ${sizes.join(' × ')}; select fewer frames with --only, --sender or --frames`,
       );
-    const file = openSync(path, 'w');
+    const fd = openSync(path, 'w');
     try {
       // `writeFileSync` is used because `writeSync` may write only part of its input.
-      for (const part of kind === 'npz' ? encodeNpz(arrays) : encodeMat(arrays)) writeFileSync(file, part);
+      for (const part of kind === 'npz' ? encodeNpz(arrays) : encodeMat(arrays)) writeFileSync(fd, part);
     } catch (error) {
       // The incomplete file is removed, because it could be mistaken for a complete one.
       rmSync(path, { force: true });
       throw error;
     } finally {
-      closeSync(file);
+      closeSync(fd);
     }
   }
 }

@@ -1,7 +1,10 @@
-/** Implements `capture --csv`, which writes one row per frame and one column per tone and antenna pair. */
+/**
+ * Implements `capture --csv`, which writes one row per frame and one column per tone (OFDM subcarrier) and antenna
+ * pair.
+ */
 import { measuredTones } from '../../hardware/csi/measured.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
-import { rounded } from './formats.ts';
+import { roundEstimate } from './formats.ts';
 
 interface Column {
   readonly name: string;
@@ -27,7 +30,7 @@ const formulaPattern = /^\s*[=+\-@＝＋－＠]|^[\t\r\n]/;
 
 /** Formats one CSV cell (RFC 4180). Text that looks like a formula gets a leading apostrophe, so that it stays text. */
 export const csvCell = (value: number | string = ''): string => {
-  if (typeof value === 'number') return Number.isNaN(value) ? '' : String(rounded(value));
+  if (typeof value === 'number') return Number.isNaN(value) ? '' : String(roundEstimate(value));
   // Formulas after a separator are escaped too, because Excel splits at semicolons in some locales, even inside quotes.
   const text = (formulaPattern.test(value) ? `'${value}` : value).replace(/[;\t\r\n](?=[\s"]*[=+\-@＝＋－＠])/g, "$&'");
   return /[",;\s]/.test(text) ? `"${text.replaceAll('"', '""')}"` : text;
@@ -36,7 +39,10 @@ export const csvCell = (value: number | string = ''): string => {
 const csvRow = (cells: readonly (number | string | undefined)[]): string =>
   `${cells.map((cell) => csvCell(cell)).join(',')}\n`;
 
-/** The suffix for columns of 802.11ax frames, whose tones are four times denser than those of other frames. */
+/**
+ * The column suffix for 802.11ax frames. Their tones are four times denser, so the same tone number means a different
+ * frequency than in other frames.
+ */
 const denseSuffix = '_ax';
 /** The highest tone number per MHz of bandwidth before 802.11ax: 64 tones on each side of the carrier per 20 MHz. */
 const tonesPerMhzMax = 64 / 20;
@@ -54,18 +60,22 @@ export const toneNames = (frame: CsiFrame): readonly string[] => {
   });
 };
 
+const legacySpacingHz = 312_500;
+const denseSpacingHz = legacySpacingHz / 4;
+const iqFftSize = 64;
+
 /** Returns the subcarrier spacing in Hz. For I/Q samples, it depends on the sample rate. */
 export const subcarrierSpacingHz = (frame: CsiFrame): number => {
-  if (frame.format === 'iq') return ((frame.bandwidthMhz ?? 0) * 1e6) / 64;
-  return hasDenseTones(frame) ? 78_125 : 312_500;
+  if (frame.format === 'iq') return ((frame.bandwidthMhz ?? 0) * 1e6) / iqFftSize;
+  return hasDenseTones(frame) ? denseSpacingHz : legacySpacingHz;
 };
 
 /** Returns the column names for a frame, such as `rx1_tx1_-26`. */
 const toneColumnNames = (frame: CsiFrame): readonly string[] => {
   const { receivers, transmitters } = frame;
   const names = toneNames(frame);
-  return Array.from({ length: receivers * transmitters }, (_, pair) => {
-    const antennas = `rx${Math.floor(pair / transmitters) + 1}_tx${(pair % transmitters) + 1}`;
+  return Array.from({ length: receivers * transmitters }, (_, antennaPair) => {
+    const antennas = `rx${Math.floor(antennaPair / transmitters) + 1}_tx${(antennaPair % transmitters) + 1}`;
     return names.map((name) => `${antennas}_${name}`);
   }).flat();
 };
@@ -81,7 +91,7 @@ const mapComplex = ({ csi }: CsiFrame, convert: (real: number, imaginary: number
 
 const phase = (real: number, imaginary: number): number => Math.atan2(imaginary, real);
 
-export interface CsvContent {
+export interface CsvOptions {
   /** Writes real and imaginary parts instead of amplitudes. */
   readonly withCsi: boolean;
   /** Writes phases instead of amplitudes. */
@@ -98,12 +108,12 @@ export class CsvRows {
   /** Caches the column names by the frames' shared `tones` array and their antenna counts. */
   readonly #columnNameCache = new WeakMap<Int16Array, Map<string, readonly string[]>>();
   /** Maps each tone column's name to its index among the tone columns. */
-  #columns = new Map<string, number>();
+  #toneColumnIndices = new Map<string, number>();
   #hasHeader = false;
   /** The number of header rows written. There is more than one if a stream changed its antennas or tones. */
   headerRows = 0;
 
-  constructor({ withCsi, withPhases, withFiles }: CsvContent) {
+  constructor({ withCsi, withPhases, withFiles }: CsvOptions) {
     this.#metadataColumns = withFiles ? [...defaultColumns, fileColumn] : defaultColumns;
     this.#withCsi = withCsi;
     this.#withPhases = withPhases;
@@ -112,11 +122,11 @@ export class CsvRows {
   /** Adds the columns that an upcoming frame needs. */
   addColumnsFor(frame: CsiFrame): void {
     const columnNames = this.#columnNamesOf(frame);
-    if (columnNames.every((columnName) => this.#columns.has(columnName))) return;
-    const sortedNames = [...new Set([...this.#columns.keys(), ...columnNames])].sort(
+    if (columnNames.every((columnName) => this.#toneColumnIndices.has(columnName))) return;
+    const sortedNames = [...new Set([...this.#toneColumnIndices.keys(), ...columnNames])].sort(
       (a, b) => antennaPairSortKey(a) - antennaPairSortKey(b),
     );
-    this.#columns = new Map(sortedNames.map((columnName, column) => [columnName, column]));
+    this.#toneColumnIndices = new Map(sortedNames.map((columnName, column) => [columnName, column]));
     this.#hasHeader = false;
   }
 
@@ -126,11 +136,11 @@ export class CsvRows {
     const titles = this.#hasHeader ? '' : this.#headerRow();
     const cellsPerTone = this.#withCsi ? 2 : 1;
     const frameValues = this.#withCsi ? frame.csi : mapComplex(frame, this.#withPhases ? phase : Math.hypot);
-    const values = new Array<number | undefined>(cellsPerTone * this.#columns.size).fill(undefined);
+    const values = new Array<number | undefined>(cellsPerTone * this.#toneColumnIndices.size).fill(undefined);
     const measuredMask = measuredTones(frame);
     for (const [i, columnName] of this.#columnNamesOf(frame).entries()) {
       if (measuredMask[i % measuredMask.length] === 0) continue;
-      const column = cellsPerTone * (this.#columns.get(columnName) ?? 0);
+      const column = cellsPerTone * (this.#toneColumnIndices.get(columnName) ?? 0);
       for (let part = 0; part < cellsPerTone; part++) values[column + part] = frameValues[cellsPerTone * i + part];
     }
     return `${titles}${csvRow([...this.#metadataColumns.map(({ read }) => read(frame)), ...values])}`;
@@ -148,7 +158,8 @@ export class CsvRows {
   #headerRow(): string {
     this.#hasHeader = true;
     this.headerRows++;
-    const fullNames = [...this.#columns.keys()];
+    const fullNames = [...this.#toneColumnIndices.keys()];
+    // The suffix is dropped if every column has it, because it then distinguishes nothing.
     const columnNames = fullNames.every((columnName) => columnName.endsWith(denseSuffix))
       ? fullNames.map((columnName) => columnName.slice(0, -denseSuffix.length))
       : fullNames;

@@ -1,4 +1,7 @@
-/** Implements `capture --out`, which writes averaged windows as a CBOR sequence. */
+/**
+ * Implements `capture --out`, which writes a CBOR sequence of windows. A window holds the amplitudes averaged over
+ * several consecutive frames from one sender.
+ */
 import { closeSync, openSync, readSync, statSync, writeSync } from 'node:fs';
 import { Encoder } from 'cbor-x';
 import { refuseOverwriteError } from '../../cluster/files/read.ts';
@@ -39,7 +42,7 @@ export class FeaturesFile {
   });
   readonly #fd: number;
   #isOpen = true;
-  windows = 0;
+  windowCount = 0;
 
   /** @throws FileError if the file has other content, or the system error if it cannot be written */
   constructor(file: string, origin: { readonly source: string; readonly format: string }) {
@@ -55,14 +58,14 @@ export class FeaturesFile {
       timeUs: last.timeUs ?? null,
       receivers: last.receivers,
       transmitters: last.transmitters,
-      // Nexmon sends one frame for each pair of core and stream.
+      // Nexmon firmware sends a separate frame for each radio core and spatial stream, so the window records both.
       ...(last.details.core === undefined ? {} : { core: last.details.core, stream: last.details.stream }),
       snrDb: snr.value,
       tones: [...last.tones],
       usable,
       amplitudes: values,
     });
-    this.windows++;
+    this.windowCount++;
   }
 
   close(): void {

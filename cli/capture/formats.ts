@@ -1,13 +1,15 @@
+/** Builds the JSON documents that `capture --json` prints: one for each frame, and a final summary. */
 import { measuredCsi } from '../../hardware/csi/measured.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
-import { type CaptureStats, entropyOf } from './table.ts';
+import { type CaptureStats, captureEntropyBits } from './table.ts';
 import type { SenderStats } from './tally.ts';
 
 /** Rounds to six significant digits, which is enough for estimates. Integers stay exact. */
-export const rounded = (value: number): number => (Number.isInteger(value) ? value : Number(value.toPrecision(6)));
+export const roundEstimate = (value: number): number =>
+  Number.isInteger(value) ? value : Number(value.toPrecision(6));
 
-const orNull = (value: number | string | undefined | null): number | string | null =>
-  typeof value === 'number' ? rounded(value) : (value ?? null);
+const toJsonValue = (value: number | string | undefined | null): number | string | null =>
+  typeof value === 'number' ? roundEstimate(value) : (value ?? null);
 
 /** @param withCsi whether to include the channel values, in device units, with 0 where nothing was measured */
 export const frameDocument = (number: number, frame: CsiFrame, withCsi: boolean) => ({
@@ -15,13 +17,13 @@ export const frameDocument = (number: number, frame: CsiFrame, withCsi: boolean)
     number,
     format: frame.format,
     timeUs: frame.timeUs ?? null,
-    sender: orNull(frame.sender),
-    rssiDbm: orNull(frame.rssiDbm),
-    noiseDbm: orNull(frame.noiseDbm),
-    snrDb: orNull(frame.snrDb),
-    cfoHz: orNull(frame.cfoHz),
-    channel: orNull(frame.channel),
-    bandwidthMhz: orNull(frame.bandwidthMhz),
+    sender: toJsonValue(frame.sender),
+    rssiDbm: toJsonValue(frame.rssiDbm),
+    noiseDbm: toJsonValue(frame.noiseDbm),
+    snrDb: toJsonValue(frame.snrDb),
+    cfoHz: toJsonValue(frame.cfoHz),
+    channel: toJsonValue(frame.channel),
+    bandwidthMhz: toJsonValue(frame.bandwidthMhz),
     receivers: frame.receivers,
     transmitters: frame.transmitters,
     details: frame.details,
@@ -33,12 +35,12 @@ export const frameDocument = (number: number, frame: CsiFrame, withCsi: boolean)
 const senderDocument = ({ name, frames, snr, rssi, last, dominantShape }: SenderStats) => ({
   sender: name === '-' ? null : name,
   frames,
-  snrDb: orNull(snr.value),
-  rssiDbm: orNull(rssi.value),
+  snrDb: toJsonValue(snr.value),
+  rssiDbm: toJsonValue(rssi.value),
   receivers: last.receivers,
   transmitters: last.transmitters,
   tones: last.tones.length,
-  entropyBits: orNull(dominantShape?.history.entropyBits),
+  entropyBits: toJsonValue(dominantShape?.history.entropyBits),
 });
 
 export const captureSummaryDocument = ({ source, format, counts, tally, elapsedMs }: CaptureStats) => ({
@@ -50,8 +52,8 @@ export const captureSummaryDocument = ({ source, format, counts, tally, elapsedM
     damaged: counts.damaged,
     bytes: counts.bytes,
     elapsedMs: Math.round(elapsedMs),
-    snrDb: orNull(tally.snr.value),
-    entropyBits: orNull(entropyOf(tally)),
+    snrDb: toJsonValue(tally.snr.value),
+    entropyBits: toJsonValue(captureEntropyBits(tally)),
     senders: [...tally.senders.values()].map(senderDocument),
   },
 });

@@ -40,6 +40,7 @@ const pngSignature = Buffer.from('89504e470d0a1a0a', 'hex');
 
 /** Encodes a PNG chunk: its length, name, content and checksum. */
 const pngChunk = (name: string, content: Buffer): Buffer => {
+  // The length, the name and the checksum take four bytes each.
   const bytes = Buffer.alloc(12 + content.length);
   bytes.writeUInt32BE(content.length, 0);
   bytes.write(name, 4, 'latin1');
@@ -48,7 +49,7 @@ const pngChunk = (name: string, content: Buffer): Buffer => {
   return bytes;
 };
 
-/** The last palette entry is transparent. */
+/** The palette index for missing values, which are drawn as transparent pixels. */
 const transparentIndex = 255;
 
 /**
@@ -71,6 +72,7 @@ export const renderHeatmap = (
         : Math.round(Math.min(1, Math.max(0, value)) * (transparentIndex - 1));
       pixels[row * (width + 1) + column + 1] = colour;
     }
+  // The IHDR chunk holds the width, the height and five one-byte settings.
   const header = Buffer.alloc(13);
   header.writeUInt32BE(width, 0);
   header.writeUInt32BE(height, 4);

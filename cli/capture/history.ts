@@ -1,14 +1,17 @@
-/** Records the amplitudes and phases of one antenna pair over time, downsampled to what an image can show. */
+/**
+ * Records the amplitudes and phases of one antenna pair over time, downsampled to what an image can show. Consecutive
+ * frames are summed into time steps, separately for each tone (OFDM subcarrier).
+ */
 
 /**
  * Maximum number of time steps, which exceeds the width of any image. Beyond it, adjacent steps are merged in pairs.
  */
 const stepsMax = 2_048;
 
-/** The number of columns for which a frame is repeated until the next one arrives. */
+/** Gaps of up to this many image columns are filled by repeating the previous column. */
 const repeatColumnsMax = 3;
 
-interface Step {
+interface TimeStep {
   /** Seconds since the first frame. */
   readonly seconds: number;
   /** The index of the first frame in this step. */
@@ -21,14 +24,15 @@ interface Step {
   readonly counts: Float32Array;
 }
 
-const mergeSteps = (a: Step, b: Step): Step => {
+/** Adds the sums of `source` to `target`, and returns `target`. */
+const mergeSteps = (target: TimeStep, source: TimeStep): TimeStep => {
   for (const name of ['amplitudes', 'cosines', 'sines', 'counts'] as const)
-    for (const [i, value] of b[name].entries()) a[name][i] = (a[name][i] ?? 0) + value;
-  a.frames += b.frames;
-  return a;
+    for (const [i, value] of source[name].entries()) target[name][i] = (target[name][i] ?? 0) + value;
+  target.frames += source.frames;
+  return target;
 };
 
-const createStep = (seconds: number, firstFrame: number, toneCount: number): Step => ({
+const createStep = (seconds: number, firstFrame: number, toneCount: number): TimeStep => ({
   seconds,
   firstFrame,
   frames: 0,
@@ -47,7 +51,7 @@ export interface Raster {
 
 export class CaptureHistory {
   readonly #toneCount: number;
-  #steps: Step[] = [];
+  #steps: TimeStep[] = [];
   #framesPerStep = 1;
   frames = 0;
   lastSeconds = 0;
@@ -65,7 +69,7 @@ export class CaptureHistory {
     this.lastSeconds = Math.max(this.lastSeconds, seconds);
     let step = this.#steps.at(-1);
     if (step === undefined || step.frames >= this.#framesPerStep) {
-      if (this.#steps.length >= stepsMax) this.#halve();
+      if (this.#steps.length >= stepsMax) this.#halveResolution();
       step = createStep(seconds, this.frames - 1, this.#toneCount);
       this.#steps.push(step);
     }
@@ -75,15 +79,15 @@ export class CaptureHistory {
       if (Number.isNaN(value)) continue;
       const real = complexValues[2 * i] ?? 0;
       const imaginary = complexValues[2 * i + 1] ?? 0;
-      const length = Math.hypot(real, imaginary) || 1;
+      const magnitude = Math.hypot(real, imaginary) || 1;
       step.amplitudes[i] = (step.amplitudes[i] ?? 0) + value;
-      step.cosines[i] = (step.cosines[i] ?? 0) + real / length;
-      step.sines[i] = (step.sines[i] ?? 0) + imaginary / length;
+      step.cosines[i] = (step.cosines[i] ?? 0) + real / magnitude;
+      step.sines[i] = (step.sines[i] ?? 0) + imaginary / magnitude;
       step.counts[i] = (step.counts[i] ?? 0) + 1;
     }
   }
 
-  #halve(): void {
+  #halveResolution(): void {
     this.#framesPerStep *= 2;
     this.#steps = this.#steps.flatMap((step, i, steps) => {
       const next = steps[i + 1];
@@ -92,27 +96,27 @@ export class CaptureHistory {
   }
 
   /** The end of the time axis, in seconds, or in frames if the device clock does not advance. */
-  get end(): number {
+  get timeAxisEnd(): number {
     return this.lastSeconds > 0 ? this.lastSeconds : this.frames;
   }
 
   /**
    * Resamples the steps into at most `columnsMax` columns of equal duration. Gaps in the capture leave columns empty.
    */
-  raster(columnsMax: number): Raster {
+  rasterise(columnsMax: number): Raster {
     const columns = Math.min(columnsMax, this.#steps.length);
-    const sums: (Step | undefined)[] = new Array(columns).fill(undefined);
-    const columnIndex = ({ seconds, firstFrame }: Step): number =>
-      Math.min(columns - 1, Math.floor(((this.lastSeconds > 0 ? seconds : firstFrame) / this.end) * columns));
+    const sums: (TimeStep | undefined)[] = new Array(columns).fill(undefined);
+    const columnIndex = ({ seconds, firstFrame }: TimeStep): number =>
+      Math.min(columns - 1, Math.floor(((this.lastSeconds > 0 ? seconds : firstFrame) / this.timeAxisEnd) * columns));
     for (const step of this.#steps) {
       const column = columnIndex(step);
       sums[column] = mergeSteps(sums[column] ?? createStep(0, 0, this.#toneCount), step);
     }
-    return { columns, ...this.#means(this.#fillGaps(sums)) };
+    return { columns, ...this.#averageColumns(this.#fillGaps(sums)) };
   }
 
   /** Fills short gaps by repeating the previous column, because frames arrive irregularly. */
-  #fillGaps(sums: readonly (Step | undefined)[]): readonly (Step | undefined)[] {
+  #fillGaps(sums: readonly (TimeStep | undefined)[]): readonly (TimeStep | undefined)[] {
     let lastFilledColumn = 0;
     return sums.map((sum, column) => {
       if (sum !== undefined) lastFilledColumn = column;
@@ -120,7 +124,7 @@ export class CaptureHistory {
     });
   }
 
-  #means(sums: readonly (Step | undefined)[]): Omit<Raster, 'columns'> {
+  #averageColumns(sums: readonly (TimeStep | undefined)[]): Omit<Raster, 'columns'> {
     const amplitudes = new Float32Array(sums.length * this.#toneCount).fill(Number.NaN);
     const phases = amplitudes.slice();
     for (const [column, step] of sums.entries())

@@ -17,19 +17,20 @@ import { parseDuration, parseTime } from '../times.ts';
  * Returns true for a source that is not a file path, such as `sim:`, or `-?type=ci8&rate=20e6` for raw samples on
  * stdin.
  */
-const isAddress = (source: string): boolean => /^(sim:|rtl_tcp:|-\?)/.test(source);
+const isSourceUrl = (source: string): boolean => /^(sim:|rtl_tcp:|-\?)/.test(source);
 
-export interface Input {
+export interface CaptureInput {
   readonly input: string | ByteStream;
   /** Whether the input can be read twice. */
   readonly isFile: boolean;
 }
 
 /** @throws FileError if the file does not exist, or the system error if it is not readable */
-export const resolveInput = ({ cwd, stdin }: Context, source: string): Input => {
+export const resolveInput = ({ cwd, stdin }: Context, source: string): CaptureInput => {
   if (source === '-') return { input: stdin as ByteStream, isFile: false };
-  if (isAddress(source)) return { input: source, isFile: false };
+  if (isSourceUrl(source)) return { input: source, isFile: false };
   const path = resolve(cwd, source);
+  // A path may end in reader options, such as `?rate=20e6`, which are not part of the file name.
   const file = existsSync(path) ? path : path.replace(/\?[^?]*$/, '');
   const stats = statSync(file, { throwIfNoEntry: false });
   if (stats === undefined) throw new FileError(file, '', 'expected a capture, but the file does not exist');
@@ -107,11 +108,11 @@ class FilesSource implements CsiSource {
  * @throws SourceError if a source is missing or its format is unknown
  */
 export const openInputs = async (
-  inputs: readonly Input[],
+  inputs: readonly CaptureInput[],
   { clock }: Pick<Context, 'clock'>,
   signal: AbortSignal,
 ): Promise<CsiSource> => {
-  const open = (input: Input['input']): Promise<CsiSource> => openCsi(input, { clock }, signal);
+  const open = (input: CaptureInput['input']): Promise<CsiSource> => openCsi(input, { clock }, signal);
   const [first] = inputs;
   if (first === undefined) throw new UsageError('missing argument <source>');
   if (inputs.length === 1) return open(first.input);
@@ -132,7 +133,10 @@ const findField = (frame: CsiFrame, name: string): unknown => {
   return matchingName === undefined ? undefined : fields[matchingName];
 };
 
-/** @param seconds the time since the first frame, or undefined for a frame without a timestamp */
+/**
+ * Tests a frame against one condition of `--only`.
+ * @param seconds the time since the first frame, or undefined for a frame without a timestamp
+ */
 type FramePredicate = (frame: CsiFrame, seconds: number | undefined) => boolean;
 
 /**
@@ -162,7 +166,7 @@ export class FrameFilter {
   /** The fields seen in frames so far, listed in the error message for an unknown field. */
   readonly knownFields = new Set<string>();
 
-  /** @throws UsageError */
+  /** Parses the comma-separated conditions. ¶ @throws UsageError if a condition is malformed */
   constructor(text: string, nowMs: number) {
     this.#predicates = text.split(',').map((condition) => {
       const [name = '', value = ''] = condition.split('=', 2).map((part) => part.trim());
@@ -186,7 +190,7 @@ export class FrameFilter {
   accepts(frame: CsiFrame): boolean {
     const seconds = this.#elapsed.at(frame);
     // Every predicate is evaluated, so that each one records which fields exist.
-    return this.#predicates.filter((test) => !test(frame, seconds)).length === 0;
+    return this.#predicates.filter((predicate) => !predicate(frame, seconds)).length === 0;
   }
 }
 
@@ -195,17 +199,18 @@ export class FrameFilter {
  * @throws UsageError
  */
 export const createFrameTransform = (args: Arguments<'capture'>): ((frame: CsiFrame) => CsiFrame) => {
-  const { scaled: isScaled, phase: flattensPhase } = args;
-  let isFirst = true;
-  return (original) => {
-    let frame = original;
+  const { scaled: isScaled, phase: removesPhaseSlope } = args;
+  let isFirstFrame = true;
+  return (originalFrame) => {
+    let frame = originalFrame;
     if (isScaled) {
       const scale = csiScaleOf(frame);
-      if (scale === undefined && isFirst) throw new UsageError('--scaled: this capture does not record per-frame RSSI');
-      isFirst = false;
+      if (scale === undefined && isFirstFrame)
+        throw new UsageError('--scaled: this capture does not record per-frame RSSI');
+      isFirstFrame = false;
       // A later frame without an RSSI cannot be scaled, so its values become NaN.
       frame = csiFrame({ ...frame, csi: frame.csi.map((value) => value * (scale ?? Number.NaN)) });
     }
-    return flattensPhase ? csiFrame({ ...frame, csi: sanitisePhases(frame) }) : frame;
+    return removesPhaseSlope ? csiFrame({ ...frame, csi: sanitisePhases(frame) }) : frame;
   };
 };

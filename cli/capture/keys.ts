@@ -1,6 +1,9 @@
 /**
  * Implements `capture device.csv validator.pcap --keys`, which tests whether recordings from both ends of a link would
  * have produced keys. It runs the cluster's key agreement protocol (docs/hardware.md) on time-aligned windows.
+ *
+ * A tone is an OFDM subcarrier, and a window is a group of consecutive frames that are averaged into one measurement.
+ * Fresh bits are the entropy of a window that cannot be predicted from earlier windows.
  */
 import { amplitudesOf, frameShapeOf } from '../../hardware/csi/amplitudes.ts';
 import { ElapsedTimeTracker, unixUsOf } from '../../hardware/csi/frameTime.ts';
@@ -95,7 +98,7 @@ const usableTones = ({ frames, tones }: ChannelRecording): readonly number[] => 
 const { sampleCount } = fieldParameters;
 /** The maximum clock offset between two recordings. */
 const shiftSecondsMax = 5;
-/** The resolution of the search for that offset. */
+/** The step size of the search for the clock offset. */
 const shiftStepSeconds = 0.05;
 /** How many seconds of the recordings are compared. A longer span would be slower but no more accurate. */
 const comparedSeconds = 60;
@@ -117,6 +120,7 @@ const amplitudeDeviations = (recording: ChannelRecording, startSeconds: number):
   );
 };
 
+/** Returns the normalised cross-correlation of two series when `b` is shifted by `shift` time steps. */
 const correlation = (
   a: ReadonlyMap<number, Float64Array>,
   b: ReadonlyMap<number, Float64Array>,
@@ -152,17 +156,17 @@ const estimateLag = (a: ChannelRecording, b: ChannelRecording, startA: number, s
 // ── Windows and key agreement ───────────────────────────────────────────────
 
 /** The minimum window spacing in seconds. Closer windows would measure the same channel twice. */
-const spacingMin = 0.5;
+const spacingSecondsMin = 0.5;
 
 const splitIntoWindows = (
   recording: ChannelRecording,
   role: 'device' | 'validator',
   startSeconds: number,
-  spacing: number,
+  spacingSeconds: number,
 ) => {
   const framesByWindow = new Map<number, ReceivedFrame[]>();
   for (const frame of recording.frames) {
-    const window = Math.floor((frame.seconds - startSeconds) / spacing);
+    const window = Math.floor((frame.seconds - startSeconds) / spacingSeconds);
     const windowFrames = framesByWindow.get(window) ?? [];
     if (windowFrames.length < sampleCount) windowFrames.push(frame);
     framesByWindow.set(window, windowFrames);
@@ -173,8 +177,8 @@ const splitIntoWindows = (
     if (window < 0 || first === undefined || windowFrames.length < sampleCount) return [];
     const usable = first.usable.map((_, index) => (windowFrames.every((frame) => frame.usable[index] === 1) ? 1 : 0));
     const values = windowFrames.map((frame) => frame.values);
-    const measured = { epoch: 0, window, receivers, transmitters, usable, frames: values, snrDb: undefined };
-    return [{ measured, vector: linkVectorOf(measured, role, 1) }];
+    const measurement = { epoch: 0, window, receivers, transmitters, usable, frames: values, snrDb: undefined };
+    return [{ measured: measurement, vector: linkVectorOf(measurement, role, 1) }];
   });
 };
 
@@ -202,17 +206,20 @@ const comparisonStarts = (a: ChannelRecording, b: ChannelRecording) => {
 const pairWindows = (device: ChannelRecording, validator: ChannelRecording) => {
   const { startA, startB } = comparisonStarts(device, validator);
   const shiftSeconds = estimateLag(device, validator, startA, startB);
-  const spacing = Math.max(spacingMin, estimateWindowSpacing(device), estimateWindowSpacing(validator));
-  const validatorWindows = splitIntoWindows(validator, 'validator', startB + shiftSeconds, spacing);
+  const spacingSeconds = Math.max(spacingSecondsMin, estimateWindowSpacing(device), estimateWindowSpacing(validator));
+  const validatorWindows = splitIntoWindows(validator, 'validator', startB + shiftSeconds, spacingSeconds);
   const validatorWindowsByNumber = new Map(validatorWindows.map((window) => [window.vector.window, window]));
-  const pairs = splitIntoWindows(device, 'device', startA, spacing).flatMap((deviceWindow) => {
+  const pairs = splitIntoWindows(device, 'device', startA, spacingSeconds).flatMap((deviceWindow) => {
     const validatorWindow = validatorWindowsByNumber.get(deviceWindow.vector.window);
     return validatorWindow === undefined ? [] : [{ device: deviceWindow, validator: validatorWindow }];
   });
   return { pairs, shiftSeconds };
 };
 
-/** In a cluster, these values are secret or random. Constants are fine here, because one process plays both ends. */
+/**
+ * In a cluster, these key agreement parameters are secret or random. Constants are safe here, because the resulting key
+ * is never used.
+ */
 const fixedAgreementParams: Pick<AgreementParty, 'terms' | 'linkSecret'> = {
   terms: {
     domain: 'recordings',
@@ -262,7 +269,7 @@ const windowsPerAgreement = 4;
 /** Returns the bit count of each successful agreement, and the number of failures by reason. */
 const runAgreements = (pairs: ReturnType<typeof pairWindows>['pairs'], config: AgreementParty['config']) => {
   const bits: number[] = [];
-  const refused: Record<string, number> = {};
+  const failureCounts: Record<string, number> = {};
   for (let start = 0; start + windowsPerAgreement <= pairs.length; start += windowsPerAgreement) {
     const batch = pairs.slice(start, start + windowsPerAgreement);
     const result = runAgreement(
@@ -271,9 +278,9 @@ const runAgreements = (pairs: ReturnType<typeof pairWindows>['pairs'], config: A
       batch.map(({ validator }) => validator.vector),
     );
     if (typeof result === 'number') bits.push(result);
-    else refused[result] = (refused[result] ?? 0) + 1;
+    else failureCounts[result] = (failureCounts[result] ?? 0) + 1;
   }
-  return { bits, refused };
+  return { bits, refused: failureCounts };
 };
 
 export interface KeyAgreementStats {
@@ -302,7 +309,7 @@ const estimateEntropyBits = (
   config: AgreementParty['config'],
 ) => {
   const history = new LinkHistory(role);
-  for (const { measured } of windows) history.add(measured, sampleCount);
+  for (const { measured: measurement } of windows) history.add(measurement, sampleCount);
   const valueCount = Math.min(...windows.map(({ vector }) => vector.usable.length));
   const usable = Uint8Array.from({ length: valueCount }, (_, i) =>
     windows.every(({ vector }) => vector.usable[i] === 1) ? 1 : 0,
@@ -317,15 +324,15 @@ export const evaluateKeyAgreement = (first: ChannelRecording, second: ChannelRec
   const { pairs, shiftSeconds } = pairWindows(restrictToTones(first, tones), restrictToTones(second, tones));
   const { quantizationAlpha, subcarrierCount } = fieldParameters;
   const config = { subcarrierSeed: new Uint8Array(8), subcarrierCount, quantizationAlpha };
-  const { bits, refused } = runAgreements(pairs, config);
+  const { bits, refused: failureCounts } = runAgreements(pairs, config);
   const estimateFreshBits = (role: 'device' | 'validator'): number =>
     estimateEntropyBits(
       pairs.map((pair) => pair[role]),
       role,
       config,
     );
-  const isEstimated = pairs.length >= estimateWindowsMin && tones.length > 1;
-  const freshBits = isEstimated ? Math.min(estimateFreshBits('device'), estimateFreshBits('validator')) : null;
+  const canEstimateEntropy = pairs.length >= estimateWindowsMin && tones.length > 1;
+  const freshBits = canEstimateEntropy ? Math.min(estimateFreshBits('device'), estimateFreshBits('validator')) : null;
   const agreements = Math.floor(pairs.length / windowsPerAgreement);
   return {
     windows: pairs.length,
@@ -334,24 +341,36 @@ export const evaluateKeyAgreement = (first: ChannelRecording, second: ChannelRec
     agreements,
     agreed: bits.length,
     commonBits: bits.length === 0 ? 0 : Math.round(bits.reduce((sum, bitCount) => sum + bitCount, 0) / bits.length),
-    refused,
+    refused: failureCounts,
     freshBits,
     isEnough: 2 * bits.length > agreements && (freshBits ?? 0) >= freshBitsMin,
   };
 };
 
-export const keyLines = (stats: KeyAgreementStats): readonly string[] => {
-  const { agreements, agreed, commonBits, freshBits, isEnough, refused, shiftSeconds, tones, windows } = stats;
-  const reasons = Object.entries(refused).map(([code, times]) => `${times} × ${code}`);
+export const formatKeyAgreement = (stats: KeyAgreementStats): readonly string[] => {
+  const {
+    agreements,
+    agreed,
+    commonBits,
+    freshBits,
+    isEnough,
+    refused: failureCounts,
+    shiftSeconds,
+    tones,
+    windows,
+  } = stats;
+  const reasons = Object.entries(failureCounts).map(([code, failureCount]) => `${failureCount} × ${code}`);
   const direction = shiftSeconds > 0 ? 'late' : 'early';
   const clockNote = shiftSeconds === 0 ? '' : `; the second clock is ${Math.abs(shiftSeconds)} s ${direction}`;
   if (agreements === 0)
     return [
       `too little overlap: ${windows} simultaneous windows of ${sampleCount} frames, but ${windowsPerAgreement} are needed`,
     ];
+  const bitsNote = agreed === 0 ? '' : `, on ${commonBits} bits`;
+  const failureNote = reasons.length === 0 ? '' : ` (${reasons.join(', ')})`;
   return [
     `both ends measured ${windows} windows at the same time, with ${tones} tones in common${clockNote}`,
-    `the two ends agree in ${agreed} of ${agreements} attempts${agreed === 0 ? '' : `, on ${commonBits} bits`}${reasons.length === 0 ? '' : ` (${reasons.join(', ')})`}`,
+    `the two ends agree in ${agreed} of ${agreements} attempts${bitsNote}${failureNote}`,
     `fresh bits per window: ${freshBits === null ? `unknown (needs at least ${estimateWindowsMin} windows)` : freshBits.toFixed(1)}`,
     isEnough
       ? 'this link can produce keys'

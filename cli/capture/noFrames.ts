@@ -10,7 +10,7 @@ import {
 } from '../../hardware/csi/formats/nexmon.ts';
 import type { CsiSource } from '../../hardware/ports.ts';
 import { macWithColons } from '../../protocol/bytes.ts';
-import { count } from '../render/text.ts';
+import { formatCount } from '../render/text.ts';
 import type { FrameFilter } from './input.ts';
 
 interface CaptureRequest {
@@ -53,7 +53,7 @@ const explainFilteredOut = ({ filter, sender, source, otherSenders }: CaptureReq
   if (filter !== undefined && filter.unknownFields.size > 0)
     return `--only: no frame has '${[...filter.unknownFields].join("', '")}'; the available fields are ${[...filter.knownFields, 'sender', 'channel', 'bandwidthMhz'].join(', ')}`;
   if (sender === undefined || (filter !== undefined && otherSenders.size === 0))
-    return `none of ${count(counts.frames, 'frame')} matches --only`;
+    return `none of ${formatCount(counts.frames, 'frame')} matches --only`;
   const senders = [...otherSenders].map(macWithColons).join(', ');
   return senders === ''
     ? `no frame from ${macWithColons(sender)}: captures in this format (${format}) do not record the sender`

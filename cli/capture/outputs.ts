@@ -5,17 +5,17 @@ import { UsageError } from '../../cluster/errors.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
-import { count } from '../render/text.ts';
+import { formatCount } from '../render/text.ts';
 import { FrameArrays } from './arrays.ts';
 import type { CsvRows } from './csv.ts';
 import { FeaturesFile, guardAgainstOverwrite } from './featuresFile.ts';
 import { frameDocument } from './formats.ts';
-import { Picture } from './picture.ts';
+import { SvgPlot } from './picture.ts';
 import type { FrameTally } from './tally.ts';
 
 /**
- * The first ZIP header of an `.npz` written by `capture`. NumPy writes a different header, so this identifies our
- * files.
+ * The first ZIP header of an `.npz` written by `capture`. NumPy writes a different header, so only a file with this one
+ * is safe to overwrite.
  */
 const npzHeader = `\x14\0\b\b\0\0\0\0!${'\0'.repeat(13)}\x07\0\0\0csi.npy`;
 
@@ -32,14 +32,14 @@ interface OutputFile {
 
 /**
  * Returns the output files that the command line requests.
- * @param words the positional arguments. They include the image file name, because `--plot` is a boolean flag.
+ * @param positionalArgs the positional arguments. They include the image file name, because `--plot` is a boolean flag.
  */
 export const filesToWrite = (
   args: Arguments<'capture'>,
-  words: readonly string[],
+  positionalArgs: readonly string[],
   cwd: string,
 ): readonly OutputFile[] => {
-  const pictureFile = words.find((word) => /\.svg$/i.test(word));
+  const pictureFile = positionalArgs.find((argument) => /\.svg$/i.test(argument));
   if (pictureFile !== undefined && !args.plot)
     throw new UsageError(`${pictureFile} is an image; add --plot to write it`);
   const names = { npz: args.npz, mat: args.mat, svg: pictureFile };
@@ -49,7 +49,7 @@ export const filesToWrite = (
     const option = kind === 'svg' ? '--plot' : `--${kind}`;
     if (name === '-') throw new UsageError(`${option}: expected a file, because standard output is used for the table`);
     const path = resolve(cwd, name);
-    if (words.some((word) => word !== pictureFile && resolve(cwd, word) === path))
+    if (positionalArgs.some((argument) => argument !== pictureFile && resolve(cwd, argument) === path))
       throw new UsageError(`${option}: ${name} is the capture itself; choose a different output file`);
     guardAgainstOverwrite(path, fileMarkers[kind], option);
     return [{ kind, name, path }];
@@ -62,7 +62,7 @@ const formatHeading = (source: string): string => {
   return otherNames.length === 0 ? first : `${first} and ${otherNames.length} more`;
 };
 
-export class Outputs {
+export class CaptureOutputs {
   readonly #context: Context;
   readonly #withCsi: boolean;
   readonly #csv: CsvRows | undefined;
@@ -70,7 +70,7 @@ export class Outputs {
   readonly #featuresName: string | undefined;
   readonly #files: readonly OutputFile[];
   readonly #arrays: FrameArrays | undefined;
-  readonly #picture: Picture | undefined;
+  readonly #picture: SvgPlot | undefined;
   readonly #source: string;
 
   /** @throws the system error if `--out` cannot be written */
@@ -95,10 +95,13 @@ export class Outputs {
         ? undefined
         : new FeaturesFile(resolve(context.cwd, this.#featuresName), { source, format });
     this.#arrays = files.some(({ kind }) => kind !== 'svg') ? new FrameArrays(args.scaled) : undefined;
-    this.#picture = files.some(({ kind }) => kind === 'svg') ? new Picture() : undefined;
+    this.#picture = files.some(({ kind }) => kind === 'svg') ? new SvgPlot() : undefined;
   }
 
-  /** @param completedWindow the window that this frame completed, if any */
+  /**
+   * Passes a frame to every output.
+   * @param completedWindow the window that this frame completed, if any
+   */
   add(frame: CsiFrame, frameNumber: number, completedWindow: ReturnType<FrameTally['add']>): void {
     const { output } = this.#context;
     if (completedWindow !== undefined) this.#features?.add(completedWindow.sender, completedWindow.window);
@@ -118,17 +121,17 @@ export class Outputs {
   }
 
   /** Writes and reports the output files, unless there were no frames. */
-  finish(frames: number): void {
+  finish(frameCount: number): void {
     const { output } = this.#context;
     if (this.#features !== undefined)
-      output.message(`${this.#featuresName}: ${count(this.#features.windows, 'window')}`);
+      output.message(`${this.#featuresName}: ${formatCount(this.#features.windowCount, 'window')}`);
     if (this.#csv !== undefined && this.#csv.headerRows > 1)
       output.message(`the antennas or tones changed, so the CSV has ${this.#csv.headerRows} header rows`);
-    if (frames === 0) return;
+    if (frameCount === 0) return;
     for (const { kind, name, path } of this.#files) {
       if (kind === 'svg') writeFileSync(path, this.#picture?.svg(formatHeading(this.#source)) ?? '');
       else this.#arrays?.write(path, kind);
-      output.message(`${name}: ${count(frames, 'frame')}`);
+      output.message(`${name}: ${formatCount(frameCount, 'frame')}`);
     }
   }
 }

@@ -1,11 +1,14 @@
-/** Implements `capture --plot walk.svg`, which draws amplitude and phase over time and tones for each antenna pair. */
+/**
+ * Implements `capture --plot walk.svg`, which draws amplitude and phase over time and tones for each antenna pair. A
+ * tone is an OFDM subcarrier. Each antenna pair gets a panel with two heatmaps.
+ */
 import { amplitudesOf } from '../../hardware/csi/amplitudes.ts';
 import { ElapsedTimeTracker } from '../../hardware/csi/frameTime.ts';
 import { measuredTones } from '../../hardware/csi/measured.ts';
 import { sanitisePhases } from '../../hardware/csi/phase.ts';
 import type { CsiFrame } from '../../hardware/ports.ts';
 import { macWithColons } from '../../protocol/bytes.ts';
-import { count } from '../render/text.ts';
+import { formatCount } from '../render/text.ts';
 import { amplitudeColours, phaseColours, type RgbColour, renderHeatmap } from './heatmap.ts';
 import { CaptureHistory } from './history.ts';
 
@@ -32,7 +35,7 @@ const panelTitle = ({ details }: CsiFrame, receiver: number, transmitter: number
     ? `RX antenna ${receiver + 1}, TX antenna ${transmitter + 1}`
     : `core ${details.core}, stream ${details.stream}`;
 
-export class Picture {
+export class SvgPlot {
   readonly #senders = new Map<string, TrackedSender>();
 
   add(frame: CsiFrame): void {
@@ -64,8 +67,8 @@ export class Picture {
     const existingPanel = senderState.panels.get(key);
     if (existingPanel !== undefined || senderState.panels.size >= panelsMax) return existingPanel;
     const { tones } = frame;
-    const hasMoreFields = new Set(tones).size < tones.length;
-    const measuredToneCount = hasMoreFields
+    const hasRepeatedTones = new Set(tones).size < tones.length;
+    const measuredToneCount = hasRepeatedTones
       ? measuredTones(frame).reduce((sum, isMeasured) => sum + isMeasured, 0)
       : undefined;
     const panel = { title, tones: [...tones], measuredToneCount, history: new CaptureHistory(tones.length) };
@@ -82,7 +85,7 @@ export class Picture {
     if (busiestEntry === undefined) return undefined;
     const [sender, senderState] = busiestEntry;
     const panels = [...senderState.panels.values()].sort((a, b) => b.history.frames - a.history.frames);
-    // Rare packet types are omitted.
+    // Panels with less than a tenth of the busiest panel's frames come from rare packet types, and are omitted.
     const framesMax = panels[0]?.history.frames ?? 0;
     const visiblePanels = panels
       .filter(({ history }) => history.frames >= framesMax / 10)
@@ -91,7 +94,7 @@ export class Picture {
     const endSeconds = Math.max(...visiblePanels.map(({ history }) => history.lastSeconds));
     for (const { history } of visiblePanels) history.lastSeconds = endSeconds;
     const senderSuffix = sender === '' ? '' : ` from ${macWithColons(sender)}`;
-    return renderSvg(`${source}: ${count(senderState.frames, 'frame')}${senderSuffix}`, visiblePanels);
+    return renderSvg(`${source}: ${formatCount(senderState.frames, 'frame')}${senderSuffix}`, visiblePanels);
   }
 }
 
@@ -103,7 +106,7 @@ const marginLeft = 48;
 const mapGap = 64;
 const marginTop = 74;
 const panelHeight = mapHeight + 56;
-const width = marginLeft + 2 * mapWidth + mapGap + 16;
+const svgWidth = marginLeft + 2 * mapWidth + mapGap + 16;
 
 const escapeXml = (text: string): string =>
   text.replace(/[&<>"]/g, (character) => `&#${character.charCodeAt(0)};`).replace(/(?![\t\n])\p{Cc}/gu, '?');
@@ -112,24 +115,30 @@ const svgText = (x: number, y: number, content: string, attributes = ''): string
   `<text x="${x}" y="${y}"${attributes}>${escapeXml(content)}</text>`;
 
 /** Returns round numbers that divide a range into at most five parts. */
-const ticks = (from: number, to: number): readonly number[] => {
+const axisTicks = (from: number, to: number): readonly number[] => {
   const roughStep = (to - from) / 5 || 1;
-  const unit = 10 ** Math.floor(Math.log10(roughStep));
-  const step = [1, 2, 5, 10].map((factor) => factor * unit).find((candidate) => candidate >= roughStep) ?? roughStep;
+  const powerOfTen = 10 ** Math.floor(Math.log10(roughStep));
+  const step =
+    [1, 2, 5, 10].map((factor) => factor * powerOfTen).find((candidate) => candidate >= roughStep) ?? roughStep;
   const values: number[] = [];
   for (let value = Math.ceil(from / step) * step; value <= to + step / 1e6; value += step)
     values.push(Number(value.toPrecision(6)));
   return values;
 };
 
-const renderAxes = (x: number, y: number, tones: readonly number[], { end, lastSeconds }: CaptureHistory): string => {
+const renderAxes = (
+  x: number,
+  y: number,
+  tones: readonly number[],
+  { timeAxisEnd: end, lastSeconds }: CaptureHistory,
+): string => {
   const lowestTone = tones[0] ?? 0;
   const highestTone = tones.at(-1) ?? 0;
-  const timeTicks = ticks(0, end).map((time) => {
+  const timeTicks = axisTicks(0, end).map((time) => {
     const tickX = Math.round(x + (time / end) * mapWidth);
     return `<path d="M${tickX} ${y + mapHeight}v4"/>${svgText(tickX, y + mapHeight + 16, `${time}`, ' text-anchor="middle"')}`;
   });
-  const toneTicks = ticks(lowestTone, highestTone).map((tone) => {
+  const toneTicks = axisTicks(lowestTone, highestTone).map((tone) => {
     const tickY = Math.round(y + ((highestTone - tone) / (highestTone - lowestTone || 1)) * mapHeight);
     return `<path d="M${x} ${tickY}h-4"/>${svgText(x - 7, tickY + 4, `${tone}`, ' text-anchor="end"')}`;
   });
@@ -155,8 +164,8 @@ const colourScaleMax = (values: Float32Array): number => {
 };
 
 const renderPanel = ({ title, tones, measuredToneCount, history }: Panel, y: number): string => {
-  const { columns, amplitudes, phases } = history.raster(2 * mapWidth);
-  // An ESP32 measures some tones twice, and the repeats are not marked as usable.
+  const { columns, amplitudes, phases } = history.rasterise(2 * mapWidth);
+  // An ESP32 reports some tones twice, and the repeated entries have no usable values, so they are skipped.
   const isMeasured = (toneIndex: number): boolean => {
     for (let column = 0; column < columns; column++)
       if (!Number.isNaN(amplitudes[column * tones.length + toneIndex] ?? Number.NaN)) return true;
@@ -167,8 +176,8 @@ const renderPanel = ({ title, tones, measuredToneCount, history }: Panel, y: num
   );
   const lowestTone = Math.min(...indexOfTone.keys());
   const highestTone = Math.max(...indexOfTone.keys());
-  // An Intel 5300 measures every second or fourth tone.
-  const isGrouped = indexOfTone.size < (highestTone - lowestTone) / 1.5;
+  // An Intel 5300 measures only every second or fourth tone, so the rows in between repeat a neighbouring tone.
+  const hasSparseTones = indexOfTone.size < (highestTone - lowestTone) / 1.5;
   if (!Number.isFinite(lowestTone)) return svgText(marginLeft, y - 8, `${title}: nothing was received`);
   const renderMap = (
     x: number,
@@ -179,7 +188,8 @@ const renderPanel = ({ title, tones, measuredToneCount, history }: Panel, y: num
     const url = renderHeatmap(columns, highestTone - lowestTone + 1, colours, (column, row) => {
       const tone = highestTone - row;
       const toneIndex =
-        indexOfTone.get(tone) ?? (isGrouped ? (indexOfTone.get(tone - 1) ?? indexOfTone.get(tone - 2)) : undefined);
+        indexOfTone.get(tone) ??
+        (hasSparseTones ? (indexOfTone.get(tone - 1) ?? indexOfTone.get(tone - 2)) : undefined);
       return toneIndex === undefined ? Number.NaN : normalise(values[column * tones.length + toneIndex] ?? Number.NaN);
     });
     return svgImage(x, y, mapWidth, mapHeight, url) + renderAxes(x, y, [lowestTone, highestTone], history);
@@ -223,7 +233,7 @@ const renderLegend = (
 };
 
 /** In a browser's dark mode, the image has light text on a dark background. Everywhere else it is dark on white. */
-const style = `svg{color:#222;background:#fff}
+const styleSheet = `svg{color:#222;background:#fff}
 @media screen and (prefers-color-scheme:dark){svg{color:#ddd;background:#1b1b1d}}
 text{font:12px system-ui,sans-serif;fill:currentColor}.title{font-weight:600}
 path{stroke:currentColor;fill:none}image{image-rendering:pixelated}`;
@@ -231,8 +241,8 @@ path{stroke:currentColor;fill:none}image{image-rendering:pixelated}`;
 const renderSvg = (heading: string, panels: readonly Panel[]): string => {
   const height = marginTop + panels.length * panelHeight;
   return `${[
-    `<svg xmlns="http://www.w3.org/2000/svg" data-by="isochron" viewBox="0 0 ${width} ${height}" width="${width}" height="${height}" role="img">`,
-    `<title>${escapeXml(heading)}</title><style>${style}</style>`,
+    `<svg xmlns="http://www.w3.org/2000/svg" data-by="isochron" viewBox="0 0 ${svgWidth} ${height}" width="${svgWidth}" height="${height}" role="img">`,
+    `<title>${escapeXml(heading)}</title><style>${styleSheet}</style>`,
     svgText(marginLeft, 22, heading, ' class="title"'),
     renderLegend(marginLeft, amplitudeColours, 'amplitude over time and tones', '0', 'max'),
     renderLegend(marginLeft + mapWidth + mapGap, phaseColours, 'phase, without its slope', '−π', 'π'),

@@ -1,9 +1,10 @@
+/** Renders the text summary of `capture`: a table of senders, the damaged records and the estimated entropy. */
 import type { CaptureCounts } from '../../hardware/ports.ts';
 import { countDamaged } from '../../hardware/ports.ts';
 import { freshBitsMin } from '../../protocol/radio/entropy.ts';
 import type { Paint } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
-import { count, plain } from '../render/text.ts';
+import { formatCount, plain } from '../render/text.ts';
 import type { FrameTally, SenderStats } from './tally.ts';
 import { plotLines } from './textPlot.ts';
 
@@ -20,7 +21,7 @@ export interface CaptureStats {
 }
 
 /** Returns the entropy of a capture, measured for the sender with the most frames. */
-export const entropyOf = ({ busiestSender }: FrameTally): number | null =>
+export const captureEntropyBits = ({ busiestSender }: FrameTally): number | null =>
   busiestSender?.dominantShape?.history.entropyBits ?? null;
 
 /** The maximum number of table rows. Senders with the most frames come first. */
@@ -28,14 +29,14 @@ const senderRowsMax = 10;
 
 const formatDecimal = (value: number | null): string => (value === null ? '-' : value.toFixed(1));
 
-const columns = (perSecond: (frames: number) => string): readonly TableColumn<SenderStats>[] => [
+const columns = (formatRate: (frames: number) => string): readonly TableColumn<SenderStats>[] => [
   { title: 'SENDER', text: ({ name }) => plain(name) },
   { title: 'FRAMES', text: ({ frames }) => String(frames), align: 'right' },
-  { title: 'FRAMES/S', text: ({ frames }) => perSecond(frames), align: 'right' },
+  { title: 'FRAMES/S', text: ({ frames }) => formatRate(frames), align: 'right' },
   { title: 'SNR DB', text: ({ snr }) => formatDecimal(snr.value), align: 'right' },
-  { title: 'RSSI DBM', text: ({ rssi }) => formatDecimal(rssi.value), align: 'right', optional: 2 },
-  { title: 'ANTENNAS', text: ({ last }) => `${last.receivers}×${last.transmitters}`, align: 'right', optional: 3 },
-  { title: 'TONES', text: ({ last }) => String(last.tones.length), align: 'right', optional: 1 },
+  { title: 'RSSI DBM', text: ({ rssi }) => formatDecimal(rssi.value), align: 'right', dropPriority: 2 },
+  { title: 'ANTENNAS', text: ({ last }) => `${last.receivers}×${last.transmitters}`, align: 'right', dropPriority: 3 },
+  { title: 'TONES', text: ({ last }) => String(last.tones.length), align: 'right', dropPriority: 1 },
   {
     title: 'ENTROPY BITS',
     text: ({ dominantShape }) => formatDecimal(dominantShape?.history.entropyBits ?? null),
@@ -45,12 +46,12 @@ const columns = (perSecond: (frames: number) => string): readonly TableColumn<Se
 
 /** Formats damage counts such as `3 damaged: 2 × truncated, 1 × no packet`. */
 const damageText = ({ counts }: CaptureStats): string => {
-  const reasons = Object.entries(counts.damaged).map(([reason, times]) => `${times} × ${plain(reason)}`);
+  const reasons = Object.entries(counts.damaged).map(([reason, occurrences]) => `${occurrences} × ${plain(reason)}`);
   return reasons.length === 0 ? 'none damaged' : `${countDamaged(counts)} damaged: ${reasons.join(', ')}`;
 };
 
 /** Captures longer than this are timed with the wall clock, because most device clocks wrap after 2³² µs. */
-const clockMsMax = 2 ** 31 / 1_000;
+const deviceClockSpanMsMax = 2 ** 31 / 1_000;
 
 /**
  * Returns the duration from frame timestamps, falling back to the wall clock. It is undefined for a file without
@@ -58,11 +59,11 @@ const clockMsMax = 2 ** 31 / 1_000;
  */
 export const durationSeconds = (
   { tally, elapsedMs, isFile }: CaptureStats,
-  firstUs: number | undefined,
+  firstFrameUs: number | undefined,
 ): number | undefined => {
-  const lastUs = tally.busiestSender?.last.timeUs;
-  const frameSeconds = firstUs === undefined || lastUs === undefined ? 0 : (lastUs - firstUs) / 1e6;
-  if (frameSeconds > 0 && elapsedMs < clockMsMax) return frameSeconds;
+  const lastFrameUs = tally.busiestSender?.last.timeUs;
+  const frameSeconds = firstFrameUs === undefined || lastFrameUs === undefined ? 0 : (lastFrameUs - firstFrameUs) / 1e6;
+  if (frameSeconds > 0 && elapsedMs < deviceClockSpanMsMax) return frameSeconds;
   return isFile || elapsedMs === 0 ? undefined : elapsedMs / 1_000;
 };
 
@@ -81,16 +82,16 @@ export const captureLines = (
 ): readonly string[] => {
   const { source, format, counts, tally } = stats;
   const senders = [...tally.senders.values()].sort((a, b) => b.frames - a.frames);
-  const perSecond = (frames: number): string => (seconds === undefined ? '-' : (frames / seconds).toFixed(1));
-  const rate = seconds === undefined || tally.frames === 0 ? '' : `, ${perSecond(tally.frames)} per second`;
-  const heading = `${paint('bold', plain(source))}  ${format}  ${count(tally.frames, 'frame')}${rate}`;
+  const formatRate = (frames: number): string => (seconds === undefined ? '-' : (frames / seconds).toFixed(1));
+  const rate = seconds === undefined || tally.frames === 0 ? '' : `, ${formatRate(tally.frames)} per second`;
+  const heading = `${paint('bold', plain(source))}  ${format}  ${formatCount(tally.frames, 'frame')}${rate}`;
   const hasDamage = countDamaged(counts) > 0;
-  const damageLine = `${paint(hasDamage ? 'yellow' : 'green', damageText(stats))}; ${count(counts.others, 'other record')}`;
+  const damageLine = `${paint(hasDamage ? 'yellow' : 'green', damageText(stats))}; ${formatCount(counts.others, 'other record')}`;
   if (tally.frames === 0) return [heading, damageLine];
-  const entropy = entropyOf(tally);
+  const entropy = captureEntropyBits(tally);
   return [
     heading,
-    ...tableLines(columns(perSecond), senders.slice(0, senderRowsMax), { paint, width }),
+    ...tableLines(columns(formatRate), senders.slice(0, senderRowsMax), { paint, width }),
     ...(senders.length > senderRowsMax ? [`${senders.length - senderRowsMax} more senders`] : []),
     damageLine,
     entropy === null

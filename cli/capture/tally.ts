@@ -1,4 +1,8 @@
-/** Accumulates the statistics of a capture for each sender, and averages its frames into windows. */
+/**
+ * Accumulates the statistics of a capture for each sender. A frame's shape is its set of antennas and tones (OFDM
+ * subcarriers). Consecutive frames of one shape are averaged into a window, and the entropy is estimated from the
+ * windows of the sender's dominant (most frequent) shape.
+ */
 
 import {
   amplitudesOf,
@@ -16,13 +20,13 @@ import type { CsiFrame } from '../../hardware/ports.ts';
 const sendersMax = 256;
 
 /** The number of frames averaged into one window, equal to `sampleCount` in the presets. */
-const windowFrames = 6;
+const framesPerWindow = 6;
 
 /** The maximum number of shapes tracked per sender. Nexmon has at most 32 core and stream combinations. */
 const shapesMax = 32;
 
 /** Frames of one sender with the same antennas and tones, which can be averaged. */
-interface Shape {
+interface ShapeGroup {
   frames: number;
   /** Frames of the current, incomplete window. */
   pendingFrames: CsiFrame[];
@@ -32,16 +36,16 @@ export interface SenderStats {
   /** The MAC in hex, `-` if the format has none, or `*` for all senders beyond the limit. */
   readonly name: string;
   frames: number;
-  /** Means over the frames that report the value. */
-  readonly snr: Mean;
-  readonly rssi: Mean;
+  /** The mean SNR and RSSI, over the frames that report them. */
+  readonly snr: RunningMean;
+  readonly rssi: RunningMean;
   last: CsiFrame;
-  readonly shapes: Map<string, Shape>;
+  readonly shapes: Map<string, ShapeGroup>;
   /** The shape selected for the entropy estimate and the plot, with its history and last frame. */
-  dominantShape: { readonly shape: Shape; readonly history: ChannelHistory; last: CsiFrame } | undefined;
+  dominantShape: { readonly shape: ShapeGroup; readonly history: ChannelHistory; last: CsiFrame } | undefined;
 }
 
-export class Mean {
+export class RunningMean {
   #sum = 0;
   #count = 0;
 
@@ -57,10 +61,10 @@ export class Mean {
 }
 
 /**
- * Adds a window to the history of the selected shape. Another shape is selected only once it has twice as many frames,
- * because switching discards the history.
+ * Adds a window to the history if it has the dominant shape. Another shape becomes dominant only once it has twice as
+ * many frames, because switching discards the history.
  */
-const recordWindow = (sender: SenderStats, shape: Shape, last: CsiFrame, window: ChannelWindow): void => {
+const recordWindow = (sender: SenderStats, shape: ShapeGroup, last: CsiFrame, window: ChannelWindow): void => {
   const { dominantShape } = sender;
   if (dominantShape === undefined || shape.frames > 2 * dominantShape.shape.frames)
     sender.dominantShape = { shape, history: new ChannelHistory(), last };
@@ -71,7 +75,7 @@ const recordWindow = (sender: SenderStats, shape: Shape, last: CsiFrame, window:
 
 export class FrameTally {
   readonly senders = new Map<string, SenderStats>();
-  readonly snr = new Mean();
+  readonly snr = new RunningMean();
   frames = 0;
 
   /** Adds a frame, and returns the window that it completes, if any. */
@@ -86,7 +90,7 @@ export class FrameTally {
     const shape = this.#ensureShape(sender, frame);
     shape.frames++;
     shape.pendingFrames.push(frame);
-    if (shape.pendingFrames.length < windowFrames) return undefined;
+    if (shape.pendingFrames.length < framesPerWindow) return undefined;
     const window = averageAmplitudes(shape.pendingFrames.map(amplitudesOf));
     shape.pendingFrames = [];
     recordWindow(sender, shape, frame, window);
@@ -99,7 +103,7 @@ export class FrameTally {
   }
 
   /** Returns the frame's shape, creating it if necessary. Shapes beyond `shapesMax` are not stored. */
-  #ensureShape({ shapes }: SenderStats, frame: CsiFrame): Shape {
+  #ensureShape({ shapes }: SenderStats, frame: CsiFrame): ShapeGroup {
     const key = frameShapeOf(frame);
     const existingShape = shapes.get(key);
     if (existingShape !== undefined) return existingShape;
@@ -116,8 +120,8 @@ export class FrameTally {
     const sender: SenderStats = {
       name,
       frames: 0,
-      snr: new Mean(),
-      rssi: new Mean(),
+      snr: new RunningMean(),
+      rssi: new RunningMean(),
       last: frame,
       shapes: new Map(),
       dominantShape: undefined,

@@ -18,10 +18,10 @@ interface PlotColumn {
 
 /** Groups the tones in ascending order into at most `width` columns, each with its largest value. */
 const groupTones = (tones: Int16Array, values: ArrayLike<number>, width: number): readonly PlotColumn[] => {
-  const sorted = [...tones].map((tone, i) => ({ tone, value: values[i] ?? 0 })).sort((a, b) => a.tone - b.tone);
-  const perColumn = Math.max(1, Math.ceil(sorted.length / width));
-  return Array.from({ length: Math.ceil(sorted.length / perColumn) }, (_, column) => {
-    const group = sorted.slice(column * perColumn, (column + 1) * perColumn);
+  const sortedTones = [...tones].map((tone, i) => ({ tone, value: values[i] ?? 0 })).sort((a, b) => a.tone - b.tone);
+  const tonesPerColumn = Math.max(1, Math.ceil(sortedTones.length / width));
+  return Array.from({ length: Math.ceil(sortedTones.length / tonesPerColumn) }, (_, column) => {
+    const group = sortedTones.slice(column * tonesPerColumn, (column + 1) * tonesPerColumn);
     return { tone: group[0]?.tone ?? 0, value: Math.max(...group.map(({ value }) => value)) };
   });
 };
@@ -37,14 +37,15 @@ const axisLabel = (row: number, rows: number, valueMax: number): string => {
 
 /** Renders the horizontal axis with the first tone, the carrier and the last tone. */
 const renderToneAxis = (columns: readonly PlotColumn[]): string => {
-  const first = String(columns[0]?.tone ?? '');
-  const last = String(columns.at(-1)?.tone ?? '');
-  const centre = columns.findIndex(({ tone }) => tone >= 0);
-  const line = ' '.repeat(Math.max(columns.length, first.length + last.length + 1)).split('');
+  const firstLabel = String(columns[0]?.tone ?? '');
+  const lastLabel = String(columns.at(-1)?.tone ?? '');
+  const carrierColumn = columns.findIndex(({ tone }) => tone >= 0);
+  const line = ' '.repeat(Math.max(columns.length, firstLabel.length + lastLabel.length + 1)).split('');
   const write = (column: number, text: string): void => void line.splice(column, text.length, ...text);
-  if (centre > first.length && centre < columns.length - last.length - 1) write(centre, '0');
-  write(0, first);
-  write(line.length - last.length, last);
+  if (carrierColumn > firstLabel.length && carrierColumn < columns.length - lastLabel.length - 1)
+    write(carrierColumn, '0');
+  write(0, firstLabel);
+  write(line.length - lastLabel.length, lastLabel);
   return `${' '.repeat(axisColumns)}${line.join('')}`;
 };
 
@@ -64,13 +65,15 @@ export const plotLines = (
   { values }: ChannelWindow,
   width: number,
 ): readonly string[] => {
-  const pairs = receivers * transmitters;
-  const plotCount = Math.min(pairs, plotsMax);
-  const rows = pairs === 1 ? singlePlotRows : stackedPlotRows;
+  const antennaPairCount = receivers * transmitters;
+  const plotCount = Math.min(antennaPairCount, plotsMax);
+  const rows = antennaPairCount === 1 ? singlePlotRows : stackedPlotRows;
   const plots = Array.from({ length: plotCount }, (_, pair) => {
     const from = pair * tones.length;
     const title = `amplitude by tone, RX antenna ${Math.floor(pair / transmitters) + 1}, TX antenna ${(pair % transmitters) + 1}`;
     return [title, ...plot(tones, values.subarray(from, from + tones.length), rows, width)];
   }).flat();
-  return pairs > plotCount ? [...plots, `${pairs - plotCount} more antenna pairs are not drawn`] : plots;
+  return antennaPairCount > plotCount
+    ? [...plots, `${antennaPairCount - plotCount} more antenna pairs are not drawn`]
+    : plots;
 };

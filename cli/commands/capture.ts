@@ -7,10 +7,10 @@ import { every, sleepUnlessAborted } from '../../timing/waiting.ts';
 import type { Arguments } from '../arguments.ts';
 import { CsvRows } from '../capture/csv.ts';
 import { captureSummaryDocument } from '../capture/formats.ts';
-import { createFrameTransform, FrameFilter, type Input, openInputs, resolveInput } from '../capture/input.ts';
-import { type ChannelRecording, evaluateKeyAgreement, keyLines, readRecording } from '../capture/keys.ts';
+import { type CaptureInput, createFrameTransform, FrameFilter, openInputs, resolveInput } from '../capture/input.ts';
+import { type ChannelRecording, evaluateKeyAgreement, formatKeyAgreement, readRecording } from '../capture/keys.ts';
 import { explainNoFrames } from '../capture/noFrames.ts';
-import { filesToWrite, Outputs } from '../capture/outputs.ts';
+import { CaptureOutputs, filesToWrite } from '../capture/outputs.ts';
 import { type CaptureStats, captureLines, durationSeconds, plotOrNotice } from '../capture/table.ts';
 import { FrameTally } from '../capture/tally.ts';
 import type { Context } from '../context.ts';
@@ -22,7 +22,7 @@ const drawIntervalMs = 250;
 /** While a long file is read, the command yields to the event loop this often, to redraw and to handle signals. */
 const yieldIntervalMs = 50;
 /** Plot width without a terminal. It fits into an email or a bug report. */
-const columnsDefault = 80;
+const plotWidthDefault = 80;
 /** Maximum number of other senders to list when the requested sender was not received. */
 const otherSendersMax = 5;
 
@@ -41,26 +41,26 @@ const checkOptions = (args: Arguments<'capture'>, isJson: boolean): void => {
 export const run = async (context: Context, args: Arguments<'capture'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output, signal } = context;
   checkOptions(args, output.json);
-  const words = [args.source, ...args.more];
-  const files = filesToWrite(args, words, cwd);
-  const names = words.filter((word) => !files.some(({ kind, name }) => kind === 'svg' && name === word));
+  const positionalArgs = [args.source, ...args.more];
+  const files = filesToWrite(args, positionalArgs, cwd);
+  const names = positionalArgs.filter((word) => !files.some(({ kind, name }) => kind === 'svg' && name === word));
   const inputs = names.map((word) => resolveInput(context, word));
   const isFile = inputs.every((input) => input.isFile);
   const readAbort = new AbortController();
   signal.addEventListener('abort', () => readAbort.abort(), { once: true });
-  const forMs = args.for;
+  const durationMs = args.for;
   const durationLimit = new Timeout(clock);
-  if (forMs !== undefined) durationLimit.start(forMs, () => readAbort.abort());
+  if (durationMs !== undefined) durationLimit.start(durationMs, () => readAbort.abort());
   const createFilter = (): FrameFilter | undefined => {
     const { only } = args;
     return only === undefined ? undefined : new FrameFilter(only, clock.now());
   };
   try {
-    if (args.keys) return await showKeys(context, names, inputs, readAbort.signal);
+    if (args.keys) return await showKeyAgreement(context, names, inputs, readAbort.signal);
     const csv = args.csv
       ? new CsvRows({ withCsi: args.csi, withPhases: args.phase, withFiles: names.length > 1 })
       : undefined;
-    if (csv !== undefined && isFile && forMs === undefined)
+    if (csv !== undefined && isFile && durationMs === undefined)
       await readColumns(
         csv,
         await openInputs(inputs, context, readAbort.signal),
@@ -70,9 +70,9 @@ export const run = async (context: Context, args: Arguments<'capture'>): Promise
       );
     const source = await openInputs(inputs, context, readAbort.signal);
     const name = names.join(', ');
-    const outputs = new Outputs(context, args, { files, csv, source: name, format: source.format });
+    const outputs = new CaptureOutputs(context, args, { files, csv, source: name, format: source.format });
     const setup = { name, source, isFile, readAbort, outputs, filter: createFilter(), showsTable: csv === undefined };
-    const capture = new Capture(context, args, setup);
+    const capture = new CaptureSession(context, args, setup);
     // The results are shown even if the command is interrupted.
     context.onExit(() => capture.end());
     return await capture.run();
@@ -86,10 +86,10 @@ export const run = async (context: Context, args: Arguments<'capture'>): Promise
 };
 
 /** Reports whether recordings from both ends of a link would have produced keys. */
-const showKeys = async (
+const showKeyAgreement = async (
   context: Context,
   names: readonly string[],
-  inputs: readonly Input[],
+  inputs: readonly CaptureInput[],
   signal: AbortSignal,
 ): Promise<ExitCode> => {
   if (inputs.length !== 2 || inputs.some(({ isFile }) => !isFile))
@@ -102,7 +102,7 @@ const showKeys = async (
   }
   const [first, second] = recordings as [ChannelRecording, ChannelRecording];
   const stats = evaluateKeyAgreement(first, second);
-  context.output.result({ keys: stats }, () => keyLines(stats).join('\n'));
+  context.output.result({ keys: stats }, () => formatKeyAgreement(stats).join('\n'));
   return stats.isEnough ? exitCodes.ok : exitCodes.failure;
 };
 
@@ -118,7 +118,7 @@ const readColumns = async (
   let framesRemaining = args.frames ?? Number.POSITIVE_INFINITY;
   try {
     for await (const frame of source.frames(signal)) {
-      // Frames from I/Q samples always have the same columns.
+      // Frames from I/Q samples all have the same columns, so the rest of the file need not be read.
       if (frame.format === 'iq') return;
       if ((sender !== undefined && frame.sender !== sender) || filter?.accepts(frame) === false) continue;
       csv.addColumnsFor(frame);
@@ -135,13 +135,13 @@ interface CaptureSetup {
   readonly source: CsiSource;
   readonly isFile: boolean;
   readonly readAbort: AbortController;
-  readonly outputs: Outputs;
+  readonly outputs: CaptureOutputs;
   readonly filter: FrameFilter | undefined;
   /** Whether stdout shows the summary table rather than `--csv` rows. */
   readonly showsTable: boolean;
 }
 
-class Capture {
+class CaptureSession {
   readonly #context: Context;
   readonly #args: Arguments<'capture'>;
   readonly #setup: CaptureSetup;
@@ -153,7 +153,7 @@ class Capture {
   readonly #transform: (frame: CsiFrame) => CsiFrame;
   /** A sample of the other senders, for the error message if the requested one is missing. */
   readonly #otherSenders = new Set<string>();
-  #firstUs: number | undefined;
+  #firstFrameUs: number | undefined;
   #yieldedAtMs: number;
   #hasFailed = false;
   #endPromise: Promise<void> | undefined;
@@ -174,7 +174,7 @@ class Capture {
     const { signal } = this.#setup.readAbort;
     if (this.#screen !== undefined) every(this.#context.clock, drawIntervalMs, () => this.#draw(), signal);
     try {
-      await this.#read(signal);
+      await this.#readFrames(signal);
     } finally {
       await this.end();
     }
@@ -196,11 +196,11 @@ class Capture {
     readAbort.abort();
     await source.close();
     outputs.closeFeatures();
-    this.#show();
+    this.#showSummary();
     outputs.finish(this.#tally.frames);
   }
 
-  async #read(signal: AbortSignal): Promise<void> {
+  async #readFrames(signal: AbortSignal): Promise<void> {
     const framesMax = this.#args.frames ?? Number.POSITIVE_INFINITY;
     try {
       for await (const frame of this.#setup.source.frames(signal)) {
@@ -221,7 +221,7 @@ class Capture {
     const { clock } = this.#context;
     const nowMs = clock.elapsed();
     const isSimulated = this.#setup.name.startsWith('sim:');
-    const aheadMs = isSimulated ? (timeUs - (this.#firstUs ?? timeUs)) / 1_000 - (nowMs - this.#startMs) : 0;
+    const aheadMs = isSimulated ? (timeUs - (this.#firstFrameUs ?? timeUs)) / 1_000 - (nowMs - this.#startMs) : 0;
     if (aheadMs <= 0 && nowMs - this.#yieldedAtMs < yieldIntervalMs) return;
     await sleepUnlessAborted(clock, Math.max(0, aheadMs), signal);
     this.#yieldedAtMs = clock.elapsed();
@@ -236,7 +236,7 @@ class Capture {
   }
 
   #addFrame(frame: CsiFrame): void {
-    this.#firstUs ??= frame.timeUs;
+    this.#firstFrameUs ??= frame.timeUs;
     const completedWindow = this.#tally.add(frame);
     this.#setup.outputs.add(this.#transform(frame), this.#tally.frames, completedWindow);
   }
@@ -248,34 +248,35 @@ class Capture {
     return { source: name, format, counts, tally: this.#tally, elapsedMs, isFile };
   }
 
-  #lines(): readonly string[] {
+  #summaryLines(): readonly string[] {
     const { output } = this.#context;
     const stats = this.#stats;
     const { paint, width } = output;
-    const table = captureLines(stats, { paint, width, seconds: durationSeconds(stats, this.#firstUs) });
+    const table = captureLines(stats, { paint, width, seconds: durationSeconds(stats, this.#firstFrameUs) });
     return this.#args.plot && !this.#setup.outputs.hasPicture
-      ? [...table, '', ...plotOrNotice(stats, width ?? columnsDefault)]
+      ? [...table, '', ...plotOrNotice(stats, width ?? plotWidthDefault)]
       : table;
   }
 
   #draw(): void {
-    if (this.#endPromise === undefined) this.#screen?.draw(this.#lines());
+    if (this.#endPromise === undefined) this.#screen?.draw(this.#summaryLines());
   }
 
-  #show(): void {
+  #showSummary(): void {
     const { output } = this.#context;
-    // If nothing could be read, the error message is enough.
+    // If reading failed before the first frame, no summary is printed, because the error message says everything.
     if (this.#hasFailed && this.#tally.frames === 0) {
       this.#screen?.close();
       return;
     }
     for (const remark of this.#setup.source.remarks ?? []) output.message(remark);
     if (!this.#setup.showsTable) {
-      output.message(this.#lines().join('\n'));
+      output.message(this.#summaryLines().join('\n'));
       return;
     }
-    this.#screen?.draw(this.#lines());
+    this.#screen?.draw(this.#summaryLines());
     this.#screen?.close();
-    if (this.#screen === undefined) output.result(captureSummaryDocument(this.#stats), () => this.#lines().join('\n'));
+    if (this.#screen === undefined)
+      output.result(captureSummaryDocument(this.#stats), () => this.#summaryLines().join('\n'));
   }
 }

@@ -9,23 +9,23 @@ import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { globalOptions } from '../manifest/globalOptions.ts';
-import { allOptionsOf, type OptionSpec } from '../manifest/spec.ts';
+import { collectOptions, type OptionSpec } from '../manifest/spec.ts';
 import type { CompletionKind, ValueSpec } from '../manifest/values.ts';
 import { manifest } from '../manifest.ts';
 
-const program = 'isochron';
+const programName = 'isochron';
 
 export const run = async ({ output }: Context, args: Arguments<'completion'>): Promise<undefined> => {
   const { shell } = args;
   // Guard against sourcing the script twice, which would fail in bash because it declares read-only constants.
   if (shell === 'bash') output.write('if ! declare -F __isochron_complete >/dev/null; then\n');
-  script(shell, program, cliInvocation());
+  script(shell, programName, cliInvocation());
   if (shell === 'bash') output.write('fi\n');
 };
 
 /** If `isochron` is not on the PATH, the script calls Node.js directly, because npx is too slow for completion. */
 const cliInvocation = (): string =>
-  cliProgramName() === program ? program : [process.execPath, cliMainFile].map(shellQuote).join(' ');
+  cliProgramName() === programName ? programName : [process.execPath, cliMainFile].map(shellQuote).join(' ');
 
 // ── Completion requests from the shell ──────────────────────────────────────
 
@@ -34,7 +34,7 @@ export const complete = async (context: Context, args: Arguments<'complete'>): P
   for (const option of globalOptions) addOption(root, option, context);
   for (const spec of manifest.filter(({ hidden }) => hidden !== true)) {
     const command = root.command(spec.name, spec.summary);
-    for (const option of [...allOptionsOf(spec), ...globalOptions]) addOption(command, option, context);
+    for (const option of [...collectOptions(spec), ...globalOptions]) addOption(command, option, context);
     for (const { name, value, variadic } of spec.args ?? [])
       command.argument(name, (complete) => offerCompletions(value, context, complete), variadic === true);
   }
@@ -51,14 +51,14 @@ const offerCompletions = (value: ValueSpec | undefined, context: Context, comple
   if (value?.kind === 'choice') for (const choice of value.choices) complete(choice, '');
   if (value?.kind === 'text') for (const word of value.words ?? []) complete(word, '');
   if (value?.kind === 'text' && value.completes !== undefined) {
-    for (const candidate of candidates(value.completes, context)) complete(candidate, '');
+    for (const candidate of listCandidates(value.completes, context)) complete(candidate, '');
   }
 };
 
 /**
  * Returns the completion candidates. Errors are ignored, because printing them would disturb the user's command line.
  */
-const candidates = (kind: CompletionKind, context: Context): readonly string[] => {
+const listCandidates = (kind: CompletionKind, context: Context): readonly string[] => {
   try {
     switch (kind) {
       case 'cluster':

@@ -4,10 +4,10 @@ import { callerName } from '../../cluster/connect.ts';
 import type { VerbReply } from '../../protocol/verbs.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import { confirmRisk } from '../confirm.ts';
-import { connectServer } from '../delivery/connection.ts';
-import { create, maintainDealings, startUpgrade } from '../delivery/dealing.ts';
+import { connectDeliveryService } from '../delivery/connection.ts';
+import { create, maintainLocalShares, startUpgrade } from '../delivery/dealing.ts';
 import { log, nameBackup } from '../delivery/log.ts';
-import { formatBackupId, onlyArgument } from '../delivery/operands.ts';
+import { formatBackupId, requireSingleOperand } from '../delivery/operands.ts';
 import { register } from '../delivery/register.ts';
 import { contributeParts, removeHolder, startReshare, verifyHolders } from '../delivery/resharing.ts';
 import {
@@ -29,15 +29,15 @@ export const run: Handler<'delivery'> = async (context, args) => actions[args.ac
 // ── Retry and profile ───────────────────────────────────────────────────────
 
 const retry: Handler<'delivery'> = async (context, args) => {
-  const id = onlyArgument(args, 'a delivery id').toLowerCase();
-  const { ask } = await connectServer(context);
+  const id = requireSingleOperand(args, 'a delivery id').toLowerCase();
+  const { ask } = await connectDeliveryService(context);
   const record = await ask('delivery.retry', () => ({ delivery_id: id, by: callerName() }));
   context.output.confirmation(record, () => `${record.client_id} can request the share again`);
   return exitCodes.ok;
 };
 
-const profile: Handler<'delivery'> = async (context) => {
-  const { ask } = await connectServer(context);
+const showProfile: Handler<'delivery'> = async (context) => {
+  const { ask } = await connectDeliveryService(context);
   let validator = '';
   const reply = await ask('delivery.profile', (name) => {
     validator = name;
@@ -66,28 +66,28 @@ const latencyColumns: readonly TableColumn<RequestLatency>[] = [
 
 // ── Repair and restore ──────────────────────────────────────────────────────
 
-/** Checking every stored share can take a while. */
+/** Repair and restore read every stored share, so they get a long timeout. */
 const repairTimeout = { timeoutMs: 55_000 };
 
 const repair: Handler<'delivery'> = async (context, args) => {
-  const { ask } = await connectServer(context);
+  const { ask } = await connectDeliveryService(context);
   const request = { check: args.check, by: callerName() };
   const reply = await ask('delivery.repair', () => request, repairTimeout);
   const lines = reply.found.map(
-    ({ problem, count, mended }) => `${count} × ${plain(problem)}${mended ? ': repaired' : ''}`,
+    ({ problem, count, mended: isRepaired }) => `${count} × ${plain(problem)}${isRepaired ? ': repaired' : ''}`,
   );
   context.output.result(reply, () => (lines.length === 0 ? 'no problems found' : lines.join('\n')));
-  return reply.found.every(({ mended }) => mended) ? exitCodes.ok : exitCodes.failure;
+  return reply.found.every(({ mended: isRepaired }) => isRepaired) ? exitCodes.ok : exitCodes.failure;
 };
 
 const restore: Handler<'delivery'> = async (context, args) => {
   const { output } = context;
-  const backup = args.operands.length === 0 ? undefined : onlyArgument(args, 'a backup name');
+  const backup = args.operands.length === 0 ? undefined : requireSingleOperand(args, 'a backup name');
   if (backup !== undefined) {
     const question = `Replace all deliveries with those in ${backup}?`;
     if (!(await confirmRisk(context, 'delivery restore replaces all deliveries', question))) return exitCodes.failure;
   }
-  const { ask } = await connectServer(context);
+  const { ask } = await connectDeliveryService(context);
   const request = { ...(backup === undefined ? {} : { backup }), by: callerName() };
   const reply = await ask('delivery.restore', () => request, repairTimeout);
   output.result(reply, () => {
@@ -109,17 +109,17 @@ const restore: Handler<'delivery'> = async (context, args) => {
 };
 
 /** Wraps a subcommand so that the locally stored shares are re-encrypted or deleted after it has run. */
-const withResealing =
+const withShareMaintenance =
   (action: Handler<'delivery'>): Handler<'delivery'> =>
   async (context, args) => {
     const code = await action(context, args);
-    await maintainDealings(context, args);
+    await maintainLocalShares(context, args);
     return code;
   };
 
 const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'delivery'>>> = {
   key: generateOrPrintKey,
-  register: withResealing(register),
+  register: withShareMaintenance(register),
   create,
   request: requestShare,
   confirm: confirmShare,
@@ -131,7 +131,7 @@ const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'deliver
   verify: verifyHolders,
   remove: removeHolder,
 
-  status: withResealing(status),
+  status: withShareMaintenance(status),
   holders: showHolders,
   log,
   name: nameBackup,
@@ -139,5 +139,5 @@ const actions: Readonly<Record<Arguments<'delivery'>['action'], Handler<'deliver
   repair,
   restore,
   upgrade: startUpgrade,
-  profile,
+  profile: showProfile,
 };

@@ -11,52 +11,56 @@ import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 
-type Reception = Partial<HardwareStatus> & CaptureStats;
+type RadioStats = Partial<HardwareStatus> & CaptureStats;
 type CaptureStats = Omit<HardwareCapture, 'durationMs'>;
-type Row =
-  | { readonly node: string; readonly reception: Reception }
+type RadioRow =
+  | { readonly node: string; readonly reception: RadioStats }
   | { readonly node: string; readonly error: { readonly code: string; readonly message: string } };
 
 const formatDecimal = (value: number | null): string => (value === null ? '-' : value.toFixed(1));
 
-const receptionText = (text: (reception: Reception) => string) => (row: Row) =>
+const statsCell = (text: (reception: RadioStats) => string) => (row: RadioRow) =>
   'reception' in row ? text(row.reception) : '-';
 
 /**
  * Describes a node's radio problem. `UNKNOWN_VERB` means that the node has no radio, so no actor handles the request.
  */
-const problemText = (row: Row): string => {
+const problemText = (row: RadioRow): string => {
   if ('reception' in row) return row.reception.reason ?? row.reception.trouble ?? '-';
   return row.error.code === 'UNKNOWN_VERB' ? 'no radio (hardware.source)' : row.error.message;
 };
 
 const sourceText = (source = '-'): string => (source.startsWith('sim:') ? `${source} (simulated)` : source);
 
-const samplerColumns: readonly TableColumn<Row>[] = [
-  { title: 'SOURCE', text: receptionText(({ source }) => plain(sourceText(source))), minWidth: 6 },
-  { title: 'STATE', text: receptionText(({ state }) => plain(state?.split('.').at(-1) ?? '-')), optional: 1 },
+const samplerColumns: readonly TableColumn<RadioRow>[] = [
+  { title: 'SOURCE', text: statsCell(({ source }) => plain(sourceText(source))), minWidth: 6 },
+  { title: 'STATE', text: statsCell(({ state }) => plain(state?.split('.').at(-1) ?? '-')), dropPriority: 1 },
 ];
 
-/** With `--listen`, the sampler's source and state are omitted. */
-const columns = (isListening: boolean): readonly TableColumn<Row>[] => [
+/** Returns the table columns. `--listen` omits the source and state, because its reply does not contain them. */
+const columns = (isListening: boolean): readonly TableColumn<RadioRow>[] => [
   { title: 'NODE', text: ({ node }) => node },
   ...(isListening ? [] : samplerColumns),
-  { title: 'FRAMES', text: receptionText(({ frames }) => String(frames)), align: 'right' },
-  { title: 'FRAMES/S', text: receptionText(({ rateHz }) => rateHz.toFixed(1)), align: 'right', optional: 3 },
-  { title: 'DROPPED', text: receptionText(({ dropped }) => String(dropped)), align: 'right', optional: 4 },
-  { title: 'SNR DB', text: receptionText(({ snrDb }) => formatDecimal(snrDb)), align: 'right', optional: 2 },
+  { title: 'FRAMES', text: statsCell(({ frames }) => String(frames)), align: 'right' },
+  { title: 'FRAMES/S', text: statsCell(({ rateHz }) => rateHz.toFixed(1)), align: 'right', dropPriority: 3 },
+  { title: 'DROPPED', text: statsCell(({ dropped }) => String(dropped)), align: 'right', dropPriority: 4 },
+  { title: 'SNR DB', text: statsCell(({ snrDb }) => formatDecimal(snrDb)), align: 'right', dropPriority: 2 },
   {
     title: 'ENTROPY BITS',
-    text: receptionText(({ entropyBits }) => formatDecimal(entropyBits)),
+    text: statsCell(({ entropyBits }) => formatDecimal(entropyBits)),
     align: 'right',
-    optional: 5,
+    dropPriority: 5,
   },
   { title: 'PROBLEM', text: (row) => plain(problemText(row)), minWidth: 26 },
 ];
 
-const queryRadio = async ({ bus }: OperatorConnection, node: string, listenMs: number | undefined): Promise<Row> => {
+const queryRadio = async (
+  { bus }: OperatorConnection,
+  node: string,
+  listenMs: number | undefined,
+): Promise<RadioRow> => {
   const timeoutMs = gatherTimeoutMsDefault + (listenMs ?? 0);
-  const { value: reception, trouble: error } = await settleRequest<Reception>(
+  const { value: reception, trouble: error } = await settleRequest<RadioStats>(
     listenMs === undefined
       ? askVerb(bus, node, 'hardware.status', {}, { timeoutMs })
       : askVerb(bus, node, 'hardware.capture', { durationMs: listenMs }, { timeoutMs }),

@@ -35,7 +35,7 @@ const selectedValidators = (connection: OperatorConnection, args: Arguments<'led
 
 // ── Status ──────────────────────────────────────────────────────────────────
 
-interface Row {
+interface ValidatorRow {
   readonly node: string;
   readonly status: LedgerStatus | undefined;
   /** The reason why the validator did not respond. */
@@ -44,7 +44,10 @@ interface Row {
   readonly behind: number;
 }
 
-const fetchStatusRows = async ({ bus }: OperatorConnection, validators: readonly string[]): Promise<readonly Row[]> => {
+const fetchStatusRows = async (
+  { bus }: OperatorConnection,
+  validators: readonly string[],
+): Promise<readonly ValidatorRow[]> => {
   const replies = await Promise.all(
     validators.map(async (node) => {
       try {
@@ -71,24 +74,24 @@ const stateLabels: Readonly<Record<LedgerStatus['state'], string>> = {
 const needsRecovery = (status: LedgerStatus | undefined): boolean =>
   status?.votes === true && status.nextSet?.needsRecovery === true;
 
-const stateText = ({ status, error, behind }: Row): string => {
+const stateText = ({ status, error, behind: blocksBehind }: ValidatorRow): string => {
   if (status === undefined) return error?.code === 'UNKNOWN_VERB' ? 'no ledger yet' : `not responding (${error?.code})`;
   if (status.reason !== null && status.state !== 'inStep') return `${stateLabels[status.state]} (${status.reason})`;
-  return status.state === 'inStep' && behind > 0 ? 'behind' : stateLabels[status.state];
+  return status.state === 'inStep' && blocksBehind > 0 ? 'behind' : stateLabels[status.state];
 };
 
-const stateColour = ({ status, behind }: Row): Colour => {
+const stateColour = ({ status, behind: blocksBehind }: ValidatorRow): Colour => {
   if (status === undefined) return 'red';
-  return status.state === 'inStep' && behind === 0 ? 'green' : 'yellow';
+  return status.state === 'inStep' && blocksBehind === 0 ? 'green' : 'yellow';
 };
 
-const votesText = ({ status }: Row): string => {
+const votesText = ({ status }: ValidatorRow): string => {
   if (status === undefined) return '-';
   return status.votes ? 'yes' : 'no';
 };
 
 /** Formats sync progress, such as `██████░░░░░░ 50 % 812/s 3.2s left faster`. */
-const progressText = ({ status }: Row): string => {
+const progressText = ({ status }: ValidatorRow): string => {
   if (status?.state !== 'syncing') return '-';
   const { syncPercentage, downloadRate, estimatedCompletionMs, trend } = status.progress;
   const remainingText = estimatedCompletionMs === null ? '' : ` ${formatDuration(estimatedCompletionMs)} left`;
@@ -96,13 +99,17 @@ const progressText = ({ status }: Row): string => {
   return `${bar} ${Math.floor(syncPercentage)} % ${Math.round(downloadRate)}/s${remainingText} ${trend}`;
 };
 
-const columns: readonly TableColumn<Row>[] = [
+const columns: readonly TableColumn<ValidatorRow>[] = [
   { title: 'NODE', text: ({ node }) => node, minWidth: 12 },
   { title: 'STATE', text: stateText, colour: stateColour },
   { title: 'HEIGHT', text: ({ status }) => String(status?.height ?? '-'), align: 'right' },
-  { title: 'BEHIND', text: ({ status, behind }) => (status === undefined ? '-' : String(behind)), align: 'right' },
+  {
+    title: 'BEHIND',
+    text: ({ status, behind: blocksBehind }) => (status === undefined ? '-' : String(blocksBehind)),
+    align: 'right',
+  },
   { title: 'VOTES', text: votesText },
-  { title: 'BLOCK', text: ({ status }) => status?.hash?.slice(0, 12) ?? '-', optional: 1 },
+  { title: 'BLOCK', text: ({ status }) => status?.hash?.slice(0, 12) ?? '-', dropPriority: 1 },
   { title: 'PROGRESS', text: progressText },
 ];
 
@@ -111,14 +118,14 @@ const status: Handler<'ledger'> = async (context, args) => {
   const connection = await connectOperator(context);
   const validators = selectedValidators(connection, args);
   const recoveryHint = `Too few of the ledger's validator keys remain for a quorum. Run: ${commandFor(context, connection.dir, ['ledger', 'recover'])}`;
-  const toLines = (rows: readonly Row[]) => [
+  const toLines = (rows: readonly ValidatorRow[]) => [
     ...tableLines(columns, rows, output),
     ...(rows.some((row) => needsRecovery(row.status)) ? [recoveryHint] : []),
   ];
-  const toJson = (rows: readonly Row[]) => ({
+  const toJson = (rows: readonly ValidatorRow[]) => ({
     cluster: connection.cluster,
-    nodes: rows.map(({ node, behind, error, status: ledgerStatus }) =>
-      ledgerStatus === undefined ? { node, error: error?.code } : { node, behind, ...ledgerStatus },
+    nodes: rows.map(({ node, behind: blocksBehind, error, status: ledgerStatus }) =>
+      ledgerStatus === undefined ? { node, error: error?.code } : { node, behind: blocksBehind, ...ledgerStatus },
     ),
   });
   const poll = () => fetchStatusRows(connection, validators);
@@ -154,7 +161,7 @@ const blockLines = (block: BlockSummary, paint: Paint): readonly string[] => {
   );
 };
 
-const show: Handler<'ledger'> = async (context, args) => {
+const showBlock: Handler<'ledger'> = async (context, args) => {
   const height = parseHeight(args.operand?.trim());
   const connection = await connectOperator(context);
   const validator = await findReadyValidator(connection);
@@ -167,34 +174,37 @@ const show: Handler<'ledger'> = async (context, args) => {
 
 /** Starts or stops sync on validators. The exit code is that of the first request that failed. */
 const controlSync =
-  (verb: 'ledger.start' | 'ledger.stop'): Handler<'ledger'> =>
+  (method: 'ledger.start' | 'ledger.stop'): Handler<'ledger'> =>
   async (context, args) => {
     const connection = await connectOperator(context);
-    const by = callerName();
-    const { to, strategy } = args;
-    const syncOptions = { ...(to === undefined ? {} : { to }), ...(strategy === undefined ? {} : { strategy }) };
-    let code: ExitCode = exitCodes.ok;
+    const caller = callerName();
+    const { to: targetHeight, strategy } = args;
+    const syncOptions = {
+      ...(targetHeight === undefined ? {} : { to: targetHeight }),
+      ...(strategy === undefined ? {} : { strategy }),
+    };
+    let exitCode: ExitCode = exitCodes.ok;
     for (const node of selectedValidators(connection, args)) {
       try {
-        const request = verb === 'ledger.start' ? { ...syncOptions, by } : { by };
-        await askVerb(connection.bus, node, verb, request, interactiveTimeout);
+        const request = method === 'ledger.start' ? { ...syncOptions, by: caller } : { by: caller };
+        await askVerb(connection.bus, node, method, request, interactiveTimeout);
         context.output.result({ node, done: true }, () =>
-          verb === 'ledger.start'
+          method === 'ledger.start'
             ? `${node} is checking for missing blocks`
             : `${node} has stopped fetching blocks and voting`,
         );
       } catch (error) {
         if (!(error instanceof IsochronError)) throw error;
         context.output.warn(`${node}: ${error.message}`);
-        code = code === exitCodes.ok ? exitCodeOf(error) : code;
+        exitCode = exitCode === exitCodes.ok ? exitCodeOf(error) : exitCode;
       }
     }
-    return code;
+    return exitCode;
   };
 
 const actions: Readonly<Record<Arguments<'ledger'>['action'], Handler<'ledger'>>> = {
   status,
-  show,
+  show: showBlock,
   recover: async (context, args) => (await import('./ledgerRecover.ts')).recoverLedger(context, args),
   start: controlSync('ledger.start'),
   stop: controlSync('ledger.stop'),

@@ -25,7 +25,10 @@ import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { applyDeputyOption } from './membership/membership.ts';
 import { checkedSigningTime, loadAdministrator } from './membership/signedChange.ts';
 
-/** How long to wait for the validators, and then for the block. It allows for a restart and an election. */
+/**
+ * How long to wait for the validators to respond, and then for the next block to be committed. It allows for a restart
+ * and an election.
+ */
 const timeoutMs = 60_000;
 const pollIntervalMs = 1_000;
 
@@ -39,25 +42,26 @@ const authorise = async (
   admin: Administrator,
   plan: RecoveryPlan,
 ): Promise<Envelope | undefined> => {
-  const { files, present } = membership;
-  const { chain, set, voters, afterHeight } = plan;
-  const remainingKeyCount = voters.filter(({ key }) => set.indexOf(key) >= 0).length;
-  const names = validatorNamesOf(present.snapshot).join(', ');
+  const { files, present: currentMembership } = membership;
+  const { chain, set: validatorSet, voters, afterHeight } = plan;
+  const remainingKeyCount = voters.filter(({ key }) => validatorSet.indexOf(key) >= 0).length;
+  const names = validatorNamesOf(currentMembership.snapshot).join(', ');
   context.output.message(
-    `The ledger has ${remainingKeyCount} of its ${set.validators.length} validator keys left. It will continue after block ${afterHeight} with ${names}.`,
+    `The ledger has ${remainingKeyCount} of its ${validatorSet.validators.length} validator keys left. It will continue after block ${afterHeight} with ${names}.`,
   );
-  const isSystemKeyNeeded = needsSystemKey(set, voters);
+  const isSystemKeyNeeded = needsSystemKey(validatorSet, voters);
   if (isSystemKeyNeeded)
     context.output.warn(
       `the former validators could have committed blocks after block ${afterHeight}, which would be abandoned; this recovery therefore also needs the system key`,
     );
   const cosigners = isSystemKeyNeeded ? [nkeySigner(loadSystemKey(files).seed)] : [];
-  const isIssuer = admin.publicKey === present.snapshot.issuerPeerId;
+  const isIssuer = admin.publicKey === currentMembership.snapshot.issuerPeerId;
   const adminProof =
-    (isIssuer ? undefined : admin.proof) ?? extractAdminProof(clusterPaths(files.dir).membership, present.envelope);
+    (isIssuer ? undefined : admin.proof) ??
+    extractAdminProof(clusterPaths(files.dir).membership, currentMembership.envelope);
   const fields = { ...plan, adminProof, issuedAtMs: checkedSigningTime(context, membership) };
   const envelope = signRecovery(fields, [nkeySigner(admin.seed), ...cosigners]);
-  verifyRecovery(encodeRecovery(envelope), set, { chain, systemKey: files.config.systemKey });
+  verifyRecovery(encodeRecovery(envelope), validatorSet, { chain, systemKey: files.config.systemKey });
   return (await confirm(context, 'Recover the ledger?')) ? envelope : undefined;
 };
 
@@ -65,20 +69,24 @@ const authorise = async (
  * Sends the authorisation to every validator, and returns the first failure. A failure is not final, because a
  * validator also refuses an authorisation once the recovery has succeeded.
  */
-const distribute = async (bus: Bus, { present }: Membership, envelope: Envelope): Promise<string | undefined> => {
+const distributeAuthorisation = async (
+  bus: Bus,
+  { present: currentMembership }: Membership,
+  envelope: Envelope,
+): Promise<string | undefined> => {
   const send = (name: string) =>
     askVerb(bus, name, 'ledger.recover', { envelope, by: callerName() }).then(
       () => undefined,
       (error: unknown) => `${name}: ${errorText(error)}`,
     );
-  const failures = await Promise.all(validatorNamesOf(present.snapshot).map(send));
+  const failures = await Promise.all(validatorNamesOf(currentMembership.snapshot).map(send));
   return failures.find((failure) => failure !== undefined);
 };
 
 export const recoverLedger = async (context: Context, args: Arguments<'ledger'>): Promise<ExitCode> => {
   const { clock, output } = context;
   const membership = await openMembership(await applyDeputyOption(context, args));
-  const { connection, present } = membership;
+  const { connection, present: currentMembership } = membership;
   if (connection === undefined) throw new RecoveryError('the cluster is not running; start its validators first');
   const admin = loadAdministrator(context, args, membership);
   await ensurePermission(context, membership, 'ledger.recover');
@@ -88,12 +96,12 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
   let deadlineMs = clock.elapsed() + timeoutMs;
   let lastReason = '';
   while (clock.elapsed() < deadlineMs) {
-    const step = await nextRecoveryStep(connection.bus, present.snapshot);
+    const step = await nextRecoveryStep(connection.bus, currentMembership.snapshot);
     if (step.type === 'done') {
       const { height } = step;
-      const recovered = authorisationsBySet.size > 0;
-      output.result({ cluster: connection.cluster, recovered, height }, () =>
-        recovered
+      const wasRecovered = authorisationsBySet.size > 0;
+      output.result({ cluster: connection.cluster, recovered: wasRecovered, height }, () =>
+        wasRecovered
           ? `The ledger has recovered. Every validator has block ${height}.`
           : 'The ledger does not need recovery.',
       );
@@ -101,15 +109,15 @@ export const recoverLedger = async (context: Context, args: Arguments<'ledger'>)
     }
     let reason = step.type === 'wait' ? step.reason : 'the validators have not committed the next block yet';
     if (step.type === 'authorise') {
-      const { number } = step.plan.set;
-      const envelope = authorisationsBySet.get(number) ?? (await authorise(context, membership, admin, step.plan));
+      const { number: setNumber } = step.plan.set;
+      const envelope = authorisationsBySet.get(setNumber) ?? (await authorise(context, membership, admin, step.plan));
       if (envelope === undefined) {
         output.message('cancelled; the ledger still needs recovery');
         return exitCodes.failure;
       }
-      if (!authorisationsBySet.has(number)) deadlineMs = clock.elapsed() + timeoutMs;
-      authorisationsBySet.set(number, envelope);
-      reason = (await distribute(connection.bus, membership, envelope)) ?? reason;
+      if (!authorisationsBySet.has(setNumber)) deadlineMs = clock.elapsed() + timeoutMs;
+      authorisationsBySet.set(setNumber, envelope);
+      reason = (await distributeAuthorisation(connection.bus, membership, envelope)) ?? reason;
     }
     if (reason !== lastReason) output.message(`waiting: ${reason}`);
     lastReason = reason;

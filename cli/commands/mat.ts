@@ -1,4 +1,7 @@
-/** `isochron mat grant|list|verify|revoke|redeal` lets operators manage admission tokens. */
+/**
+ * `isochron mat grant|list|verify|revoke|redeal` lets operators manage admission tokens. A token (MAT) is issued to a
+ * pseudonym, which identifies a device for one epoch.
+ */
 
 import { askVerb } from '../../bus/requester.ts';
 import { callerName, connectOperator, type OperatorConnection } from '../../cluster/connect.ts';
@@ -18,7 +21,7 @@ import { timeText } from '../times.ts';
 import { applyDeputyOption } from './membership/membership.ts';
 
 /** Threshold signing involves several validators, so it takes longer than an ordinary request. */
-const timeout = { timeoutMs: 10_000 };
+const signingTimeout = { timeoutMs: 10_000 };
 
 /**
  * Returns the argument without whitespace, which copying a token can introduce.
@@ -63,12 +66,12 @@ const requestToken = async (
   const validator = await findReadyValidator(connection);
   let lastError: unknown;
   const tryGrant = async () => {
-    const { clusterHead, epoch } = await askVerb(bus, validator, 'epoch.get', {});
+    const { clusterHead: leader, epoch } = await askVerb(bus, validator, 'epoch.get', {});
     // Devices derive their keys with the leader, so the leader is the first to know a pseudonym.
-    const issuer = 'device' in grantee ? (clusterHead ?? validator) : validator;
+    const issuer = 'device' in grantee ? (leader ?? validator) : validator;
     const request = { ...grantee, epoch: args.epoch ?? epoch, by: callerName() };
     try {
-      return await askVerb(bus, issuer, 'mat.grant', request, timeout);
+      return await askVerb(bus, issuer, 'mat.grant', request, signingTimeout);
     } catch (error) {
       const hasNoKeys = error instanceof IsochronError && error.code === 'KEYS_NOT_FOUND';
       if (!hasNoKeys) throw error;
@@ -108,7 +111,7 @@ const columns: readonly TableColumn<ListedToken>[] = [
   { title: 'PSEUDONYM', text: ({ devicePseudonym }) => devicePseudonym },
   { title: 'EPOCH', text: ({ epoch }) => String(epoch), align: 'right' },
   { title: 'ISSUERS', text: ({ issuers }) => plain(issuers.join(',')) },
-  { title: 'EXPIRES', text: ({ issuedAtMs, ttlMs }) => timeText(issuedAtMs + ttlMs), optional: 1 },
+  { title: 'EXPIRES', text: ({ issuedAtMs, ttlMs }) => timeText(issuedAtMs + ttlMs), dropPriority: 1 },
   {
     title: 'STATE',
     text: ({ revoked }) => (revoked ? 'revoked' : 'valid'),
@@ -120,13 +123,13 @@ const list: Handler<'mat'> = async (context, args) => {
   if (args.operand !== undefined) throw new UsageError('mat list takes no arguments');
   const { bus, cluster, validator } = await connectValidator(context);
   const tokens: ListedToken[] = [];
-  for (let after = 0, more = true; more; ) {
-    const reply = await askVerb(bus, validator, 'mat.list', { after, fresh: after === 0 }, timeout);
+  for (let cursor = 0, hasMore = true; hasMore; ) {
+    const reply = await askVerb(bus, validator, 'mat.list', { after: cursor, fresh: cursor === 0 }, signingTimeout);
     tokens.push(...reply.tokens);
     if (reply.unreachable !== undefined)
       context.output.message(`the list may be incomplete, because ${reply.unreachable.join(', ')} did not reply`);
-    after = reply.last;
-    more = reply.more;
+    cursor = reply.last;
+    hasMore = reply.more;
   }
   const { output } = context;
   output.result({ cluster, tokens }, () =>
@@ -141,16 +144,21 @@ const revoke: Handler<'mat'> = async (context, args) => {
   const isDevice = nodes.some(({ name, role }) => name === subject && role === 'device');
   const target: Omit<VerbRequest<'mat.revoke'>, 'by'> = isDevice ? { device: subject } : parseRevocationTarget(subject);
   const request = { ...target, by: callerName() };
-  const { revoked, already, matIds, cutoffs } = await askVerb(bus, validator, 'mat.revoke', request, timeout);
+  const {
+    revoked,
+    already: wasAlreadyRevoked,
+    matIds,
+    cutoffs: cutoffCount,
+  } = await askVerb(bus, validator, 'mat.revoke', request, signingTimeout);
   // Validators on 0.1 and 0.2 omit `already`, and use `revoked: false` to mean that the token was already
   // revoked.
-  const notRevokedText = already === false ? unknownTokenText : 'was already revoked';
+  const notRevokedText = wasAlreadyRevoked === false ? unknownTokenText : 'was already revoked';
   const state = revoked ? 'is revoked' : notRevokedText;
   const listedIds = target.matId === undefined ? (matIds ?? []) : [target.matId];
-  context.output.result({ ...target, revoked, matIds, cutoffs }, () =>
+  context.output.result({ ...target, revoked, matIds, cutoffs: cutoffCount }, () =>
     listedIds.length > 0
       ? listedIds.map((matId) => `${matId} ${state}`).join('\n')
-      : noListedTokensText(subject, cutoffs),
+      : noListedTokensText(subject, cutoffCount),
   );
   return exitCodes.ok;
 };
@@ -158,9 +166,12 @@ const revoke: Handler<'mat'> = async (context, args) => {
 const unknownTokenText =
   'is not a currently valid token (it may have expired); its id was added to the revocation list anyway';
 
-/** A cutoff also revokes the tokens whose records were lost, for example because their issuer has restarted. */
-const noListedTokensText = (subject: string, cutoffs = 0): string =>
-  cutoffs > 0
+/**
+ * Describes a revocation that listed no token ids. It may still have set a cutoff, which revokes every token issued so
+ * far, including tokens whose records were lost when their issuer restarted.
+ */
+const noListedTokensText = (subject: string, cutoffCount = 0): string =>
+  cutoffCount > 0
     ? `all tokens issued to ${subject} so far are revoked; the validators have no IDs to list`
     : `${subject} has no valid token`;
 
@@ -181,6 +192,7 @@ const parseRevocationTarget = (text: string): Omit<VerbRequest<'mat.revoke'>, 'b
   return { matId: toHex(mat.matId) };
 };
 
+/** Returns no bytes for invalid base64, which the caller then rejects like any other malformed token. */
 const tryDecodeBase64 = (text: string): Uint8Array => {
   try {
     return fromBase64(text);

@@ -1,4 +1,7 @@
-/** `isochron pilots -o <file>` writes the samples that a radio transmits in its planned slots. */
+/**
+ * `isochron pilots -o <file>` writes pilots (known training signals for channel measurement) as I/Q samples in SigMF
+ * format. The cluster's pilot plan assigns the time slots in which a radio transmits them.
+ */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { askVerb } from '../../bus/requester.ts';
@@ -11,26 +14,28 @@ import type { PilotPlan } from '../../protocol/messages.ts';
 import { featureConfigFromJson } from '../../protocol/time/featureConfig.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
-import { count } from '../render/text.ts';
+import { formatCount } from '../render/text.ts';
 
 export const run = async (context: Context, args: Arguments<'pilots'>): Promise<undefined> => {
   const basePath = resolve(context.cwd, args.out).replace(/\.sigmf(-meta|-data)?$/, '');
   const metaFile = `${basePath}.sigmf-meta`;
   const dataFile = `${basePath}.sigmf-data`;
   guardAgainstOverwrite(metaFile, dataFile);
-  const plan = withSlot(await fetchPilotPlan(context), args.slot);
+  const plan = restrictToSlot(await fetchPilotPlan(context), args.slot);
   const rateHz = args.rate;
   const datatype = args.type;
-  const { data, meta, samples, starts } = pilotFile({ plan, rateHz, datatype });
+  const { data, meta, samples: sampleCount, starts: pilotStarts } = pilotFile({ plan, rateHz, datatype });
   // The metadata file is written last, so a recording that has one is complete.
   writeFileSync(dataFile, data);
   writeFileSync(metaFile, meta);
   const { frameDurationMs } = plan;
-  context.output.result({ file: metaFile, datatype, rateHz, samples, starts, frameDurationMs }, () =>
-    [
-      `${dataFile}: ${count(starts.length, 'pilot')} in ${samples} samples, ${datatype} at ${rateHz / 1e6} Msps`,
-      `Transmit it in a loop, starting at an epoch boundary. It is one frame of ${frameDurationMs} ms.`,
-    ].join('\n'),
+  context.output.result(
+    { file: metaFile, datatype, rateHz, samples: sampleCount, starts: pilotStarts, frameDurationMs },
+    () =>
+      [
+        `${dataFile}: ${formatCount(pilotStarts.length, 'pilot')} in ${sampleCount} samples, ${datatype} at ${rateHz / 1e6} Msps`,
+        `Transmit it in a loop, starting at an epoch boundary. It is one frame of ${frameDurationMs} ms.`,
+      ].join('\n'),
   );
 };
 
@@ -42,13 +47,13 @@ const fetchPilotPlan = async (context: Context): Promise<PilotPlan> => {
 };
 
 /** @throws UsageError when the plan has no pilot in this slot */
-const withSlot = (plan: PilotPlan, slot: number | undefined): PilotPlan => {
+const restrictToSlot = (plan: PilotPlan, slot: number | undefined): PilotPlan => {
   if (slot === undefined) return plan;
   if (plan.pilotSlots.includes(slot)) return { ...plan, pilotSlots: [slot] };
   throw new UsageError(`--slot: expected a planned slot, ${plan.pilotSlots.join(' or ')}, got ${slot}`);
 };
 
-/** Prevents `--out` from overwriting a recording by mistake. @throws FileError */
+/** Prevents `--out` from overwriting a recording by mistake. ¶ @throws FileError */
 const guardAgainstOverwrite = (metaFile: string, dataFile: string): void => {
   const existingFile = [metaFile, dataFile].find((file) => existsSync(file));
   if (existingFile === undefined || (existsSync(metaFile) && readFileSync(metaFile, 'utf8').includes(pilotRecorder)))

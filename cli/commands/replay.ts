@@ -21,22 +21,22 @@ export const run = async (context: Context, args: Arguments<'replay'>): Promise<
   const path = args.file;
   const file = resolve(context.cwd, path);
   try {
-    if (args.verify) return await verify(context, file, args.actors);
-    if (context.output.interactive && context.stdin.isTTY === true) return await browse(context, file);
-    return await print(context, file);
+    if (args.verify) return await verifyTrace(context, file, args.actors);
+    if (context.output.interactive && context.stdin.isTTY === true) return await browseTrace(context, file);
+    return await printTrace(context, file);
   } catch (error) {
     if (error instanceof IsochronError || !(error instanceof Error && 'syscall' in error)) throw error;
     throw unreadableFileError(path, error);
   }
 };
 
-const browse = async (context: Context, file: string): Promise<ExitCode> => {
+const browseTrace = async (context: Context, file: string): Promise<ExitCode> => {
   const trace = await openTrace(file);
-  if (trace.records.length === 0) throw trace.truncated ?? new Error('the trace has no entries');
+  if (trace.records.length === 0) throw trace.truncationError ?? new Error('the trace has no entries');
   return runFullScreen(context, createReplayScreen(context, trace));
 };
 
-const print = async ({ output, signal }: Context, file: string): Promise<undefined> => {
+const printTrace = async ({ output, signal }: Context, file: string): Promise<undefined> => {
   const reader = await TraceReader.open(file);
   for await (const { record, text } of reader.records()) {
     if (signal.aborted) break;
@@ -46,20 +46,22 @@ const print = async ({ output, signal }: Context, file: string): Promise<undefin
   }
 };
 
-const verify = async ({ cwd, output, onExit }: Context, file: string, actors?: string): Promise<ExitCode> => {
+const verifyTrace = async ({ cwd, output, onExit }: Context, file: string, actors?: string): Promise<ExitCode> => {
   const reader = await TraceReader.open(file);
   // The whole file is read first, because a damaged or truncated trace proves nothing.
   for await (const _ of reader.records());
-  const { scenario, traceHash: expected, isochron } = reader.header;
+  const { scenario, traceHash: expectedHash, isochron: recordedVersion } = reader.header;
   const pool = new SimulationPool(1, await resolveActorsModule(cwd, actors));
   onExit(() => pool.close());
   const { result } = await pool.run({ type: 'run', scenario, shrink: false });
   const { traceHash } = result;
-  const isSame = traceHash === expected;
-  output.result({ same: isSame, traceHash, expected, isochron: version, tracedBy: isochron }, (paint) =>
-    isSame
-      ? `${paint('green', 'identical')}: ${result.entries} entries, ${traceHash}`
-      : `${paint('red', 'different')}: isochron ${version} produced ${traceHash}, but the file has ${expected} from ${plain(isochron)}`,
+  const isSame = traceHash === expectedHash;
+  output.result(
+    { same: isSame, traceHash, expected: expectedHash, isochron: version, tracedBy: recordedVersion },
+    (paint) =>
+      isSame
+        ? `${paint('green', 'identical')}: ${result.entries} entries, ${traceHash}`
+        : `${paint('red', 'different')}: isochron ${version} produced ${traceHash}, but the file has ${expectedHash} from ${plain(recordedVersion)}`,
   );
   return isSame ? exitCodes.ok : exitCodes.failure;
 };
@@ -71,9 +73,9 @@ const playIntervalMs = 200;
 
 const createReplayScreen =
   ({ clock, output }: Context, trace: LoadedTrace) =>
-  (screen: Screen, end: AbortController): FullScreen => {
-    const { header, records, truncated } = trace;
-    const { length } = records;
+  (screen: Screen, quitController: AbortController): FullScreen => {
+    const { header, records, truncationError: truncated } = trace;
+    const recordCount = records.length;
     let index = 0;
     let isPlaying = false;
     /** The time typed after `g`, or undefined if the prompt is not open. */
@@ -83,16 +85,29 @@ const createReplayScreen =
       const { width, height } = screen;
       const states = statesAt(trace, index);
       const visibleEntries = entriesThatFit(states.nodes.length, { width, height });
-      const from = Math.max(0, Math.min(index - Math.floor(visibleEntries / 2), length - visibleEntries));
-      const visibleRecords = records.slice(from, from + visibleEntries);
+      const firstVisibleIndex = Math.max(
+        0,
+        Math.min(index - Math.floor(visibleEntries / 2), recordCount - visibleEntries),
+      );
+      const visibleRecords = records.slice(firstVisibleIndex, firstVisibleIndex + visibleEntries);
       const prompt =
         promptInput === undefined ? note : `go to: ${promptInput}█   (such as 2m30s or 1:02:30, then Enter)`;
       const truncationError = truncated?.message;
-      const viewState = { header, index, length, states, visibleRecords, from, isPlaying, prompt, truncationError };
+      const viewState = {
+        header,
+        index,
+        recordCount,
+        states,
+        visibleRecords,
+        firstVisibleIndex,
+        isPlaying,
+        prompt,
+        truncationError,
+      };
       screen.draw(replayLines(viewState, { width, height }, output.paint));
     };
     const goToIndex = (targetIndex: number): void => {
-      index = Math.max(0, Math.min(length - 1, targetIndex));
+      index = Math.max(0, Math.min(recordCount - 1, targetIndex));
     };
     const goToTime = (text: string): void => {
       const atMs = parseSimulationTime(text);
@@ -107,18 +122,18 @@ const createReplayScreen =
     const openPrompt = (): void => {
       promptInput = '';
     };
-    const next = () => goToIndex(index + 1);
-    const back = () => goToIndex(index - 1);
-    const quit = () => end.abort();
+    const stepForward = () => goToIndex(index + 1);
+    const stepBack = () => goToIndex(index - 1);
+    const quit = () => quitController.abort();
     const commands: Readonly<Record<string, () => void>> = {
       q: quit,
       Q: quit,
-      n: next,
-      next,
-      p: back,
-      back,
+      n: stepForward,
+      next: stepForward,
+      p: stepBack,
+      back: stepBack,
       start: () => goToIndex(0),
-      end: () => goToIndex(length - 1),
+      end: () => goToIndex(recordCount - 1),
       f: createSearch('fault', 1),
       F: createSearch('fault', -1),
       v: createSearch('violation', 1),
@@ -143,12 +158,12 @@ const createReplayScreen =
       draw();
     };
     const run = async (): Promise<void> => {
-      while (!end.signal.aborted) {
+      while (!quitController.signal.aborted) {
         // The screen is redrawn even while paused, because the terminal may have been resized.
         draw();
-        await sleepUnlessAborted(clock, playIntervalMs, end.signal);
+        await sleepUnlessAborted(clock, playIntervalMs, quitController.signal);
         if (isPlaying) goToIndex(index + 1);
-        isPlaying &&= index < length - 1;
+        isPlaying &&= index < recordCount - 1;
       }
     };
     return { onKey, run };

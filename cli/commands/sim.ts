@@ -37,14 +37,14 @@ export const run = async (
 ): Promise<ExitCode | undefined> => {
   if (args.list) return listScenarios(context);
   const actorsUrl = await resolveActorsModule(context.cwd, args.actors);
-  return new Simulations(context, args, (threads) => createPool(threads, actorsUrl)).run();
+  return new SimulationBatch(context, args, (threads) => createPool(threads, actorsUrl)).run();
 };
 
 const listScenarios = ({ output }: Context): undefined => {
-  const scenarios = namedScenarios.map(({ name, shows }) => ({ name, shows }));
+  const scenarios = namedScenarios.map(({ name, shows: description }) => ({ name, shows: description }));
   const columns = [
     { title: 'NAME', text: ({ name }: { readonly name: string }) => name },
-    { title: 'DESCRIPTION', text: ({ shows }: { readonly shows: string }) => shows },
+    { title: 'DESCRIPTION', text: ({ shows: description }: { readonly shows: string }) => description },
   ];
   output.result({ scenarios }, () => wrappedTableLines(columns, scenarios, output).join('\n'));
 };
@@ -53,20 +53,20 @@ const listScenarios = ({ output }: Context): undefined => {
 const defaultTraceFile = ({ result }: CompletedRun): string =>
   join(mkdtempSync(join(tmpdir(), 'isochron-sim-')), `${result.scenario.seed}.trace`);
 
-class Simulations {
+class SimulationBatch {
   readonly #context: Context;
   readonly #args: Arguments<'sim'>;
   readonly #chosenRuns: ChosenRuns;
   readonly #pool: ScenarioRunner;
-  readonly #jobs: number;
+  readonly #workerCount: number;
   readonly #tally = new RunTally();
   readonly #progress: SimulationProgress;
   readonly #startMs: number;
   readonly #redrawAbort = new AbortController();
   #screen: Screen | undefined;
   /** Finished runs that are buffered until all lower seeds have finished, because results are printed in seed order. */
-  readonly #finishedEarly = new Map<number, CompletedRun>();
-  #firstFailed: CompletedRun | undefined;
+  readonly #unprintedRuns = new Map<number, CompletedRun>();
+  #firstFailedRun: CompletedRun | undefined;
   #startedCount = 0;
   #shownCount = 0;
   #hasEnded = false;
@@ -76,8 +76,8 @@ class Simulations {
     this.#context = context;
     this.#args = args;
     this.#chosenRuns = chooseRuns(args, context);
-    this.#jobs = Math.min(args.jobs ?? availableParallelism(), this.#chosenRuns.runs);
-    this.#pool = createPool(this.#jobs);
+    this.#workerCount = Math.min(args.jobs ?? availableParallelism(), this.#chosenRuns.runs);
+    this.#pool = createPool(this.#workerCount);
     this.#progress = new SimulationProgress(this.#chosenRuns.runs, this.#tally);
     this.#startMs = context.clock.elapsed();
   }
@@ -90,10 +90,10 @@ class Simulations {
       this.#draw();
       every(clock, drawIntervalMs, () => this.#draw(), this.#redrawAbort.signal);
     }
-    await Promise.all(Array.from({ length: this.#jobs }, () => this.#runWorker()));
+    await Promise.all(Array.from({ length: this.#workerCount }, () => this.#runWorker()));
     await this.#writeFiles();
     await this.#end();
-    return this.#tally.failed === 0 ? exitCodes.ok : exitCodes.failure;
+    return this.#tally.failedRuns === 0 ? exitCodes.ok : exitCodes.failure;
   }
 
   /** Runs one seed after another until none is left. */
@@ -104,33 +104,39 @@ class Simulations {
       const scenario = scenarioForSeed(seed);
       this.#progress.begin(seed, scenario.durationMs);
       const job = { type: 'run', scenario, shrink: !this.#args.noShrink } as const;
-      const { result, shortest } = await this.#pool.run(job, (progress) => this.#progress.update(seed, progress));
-      this.#finish(seed, { result, ...(shortest && { shortest }) });
+      const { result, shortest: shrunkScenario } = await this.#pool.run(job, (progress) =>
+        this.#progress.update(seed, progress),
+      );
+      this.#recordOutcome(seed, { result, ...(shrunkScenario && { shortest: shrunkScenario }) });
       this.#showInOrder();
     }
   }
 
-  #finish(seed: number, { result, shortest }: SimulationOutcome): void {
+  #recordOutcome(seed: number, { result, shortest: shrunkScenario }: SimulationOutcome): void {
     this.#progress.end(seed);
     this.#tally.add(result);
-    this.#finishedEarly.set(seed, { result, shortest, reproductionArgs: this.#chosenRuns.reproductionArgs(seed) });
+    this.#unprintedRuns.set(seed, {
+      result,
+      shortest: shrunkScenario,
+      reproductionArgs: this.#chosenRuns.reproductionArgs(seed),
+    });
   }
 
   #showInOrder(): void {
     for (;;) {
       const seed = this.#chosenRuns.firstSeed + this.#shownCount;
-      const completedRun = this.#finishedEarly.get(seed);
+      const completedRun = this.#unprintedRuns.get(seed);
       if (completedRun === undefined) return;
-      this.#finishedEarly.delete(seed);
+      this.#unprintedRuns.delete(seed);
       this.#shownCount += 1;
-      this.#show(completedRun);
+      this.#printRun(completedRun);
     }
   }
 
-  #show(completedRun: CompletedRun): void {
+  #printRun(completedRun: CompletedRun): void {
     const { output } = this.#context;
     const hasFailed = completedRun.result.violations.length > 0;
-    if (hasFailed) this.#firstFailed ??= completedRun;
+    if (hasFailed) this.#firstFailedRun ??= completedRun;
     if (output.json) output.result(runToJson(completedRun), () => '');
     else if (hasFailed && this.#screen === undefined)
       output.result(undefined, (paint) => failureLines(completedRun, paint).join('\n'));
@@ -143,20 +149,23 @@ class Simulations {
    */
   async #writeFiles(): Promise<void> {
     const { cwd } = this.#context;
-    const failedRun = this.#firstFailed;
-    const out = this.#args.out;
-    const file = this.#args.trace ?? (failedRun && defaultTraceFile(failedRun));
+    const failedRun = this.#firstFailedRun;
+    const scenarioFile = this.#args.out;
+    const traceFile = this.#args.trace ?? (failedRun && defaultTraceFile(failedRun));
     const scenario = failedRun?.shortest ?? failedRun?.result.scenario;
-    if (out !== undefined && scenario !== undefined) {
-      writeFileSync(resolve(cwd, out), `${scenarioJson(scenario)}\n`);
+    if (scenarioFile !== undefined && scenario !== undefined) {
+      writeFileSync(resolve(cwd, scenarioFile), `${scenarioJson(scenario)}\n`);
       const { actors } = this.#args;
-      this.#printNote(`${out}: ${commandText(['sim', '--scenario', out, ...(actors ? ['--actors', actors] : [])])}`);
+      this.#printNote(
+        `${scenarioFile}: ${commandText(['sim', '--scenario', scenarioFile, ...(actors ? ['--actors', actors] : [])])}`,
+      );
     }
-    if (out !== undefined && scenario === undefined) this.#printNote(`all invariants held, so ${out} was not written`);
-    if (file === undefined) return;
+    if (scenarioFile !== undefined && scenario === undefined)
+      this.#printNote(`all invariants held, so ${scenarioFile} was not written`);
+    if (traceFile === undefined) return;
     const tracedScenario = scenario ?? this.#chosenRuns.scenarioForSeed(this.#chosenRuns.firstSeed);
-    await this.#pool.run({ type: 'trace', scenario: tracedScenario, file: resolve(cwd, file), isochron: version });
-    this.#printNote(`${file}: ${commandText(['replay', file])}`);
+    await this.#pool.run({ type: 'trace', scenario: tracedScenario, file: resolve(cwd, traceFile), isochron: version });
+    this.#printNote(`${traceFile}: ${commandText(['replay', traceFile])}`);
   }
 
   #printNote(text: string): void {
@@ -174,9 +183,10 @@ class Simulations {
     if (this.#hasEnded) return;
     this.#hasEnded = true;
     this.#redrawAbort.abort();
-    for (const [seed, outcome] of this.#progress.failed) this.#finish(seed, outcome);
-    for (const [seed, completedRun] of [...this.#finishedEarly].sort(([a], [b]) => a - b))
-      if (this.#finishedEarly.delete(seed)) this.#show(completedRun);
+    // An interruption can leave failed runs that were still being shrunk, and they belong in the summary too.
+    for (const [seed, outcome] of this.#progress.shrinkingRuns) this.#recordOutcome(seed, outcome);
+    for (const [seed, completedRun] of [...this.#unprintedRuns].sort(([a], [b]) => a - b))
+      if (this.#unprintedRuns.delete(seed)) this.#printRun(completedRun);
     const { clock, output } = this.#context;
     this.#screen?.draw([]);
     this.#screen?.close();

@@ -11,14 +11,15 @@ import { Members, type Snapshot } from '../../protocol/membership/types.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 
-export interface ServerConnection extends Pick<OperatorConnection, 'bus' | 'cluster' | 'dir' | 'login'> {
+export interface DeliveryConnection extends Pick<OperatorConnection, 'bus' | 'cluster' | 'dir' | 'login'> {
   readonly server: DeliveryServer;
   /** The names of all validators. */
   readonly names: readonly string[];
+  /** Sends a request to the validator that runs the delivery service, with retries. */
   readonly ask: DeliveryRouter['ask'];
 }
 
-export const connectServer = async (context: Context): Promise<ServerConnection> => {
+export const connectDeliveryService = async (context: Context): Promise<DeliveryConnection> => {
   const { bus, cluster, dir, login } = await connectOperator(context);
   const server = readDeliveryServer(dir);
   const names = server.all.map(({ name }) => name);
@@ -37,17 +38,18 @@ export const connectServer = async (context: Context): Promise<ServerConnection>
 export const loadAdministratorKey = (
   { clock, cwd }: Context,
   args: Arguments<'delivery'>,
-  { dir }: Pick<ServerConnection, 'dir'>,
+  { dir }: Pick<DeliveryConnection, 'dir'>,
 ): Administrator | undefined => {
-  const { key, membership } = clusterPaths(dir);
+  const { key: keyPath, membership: membershipFile } = clusterPaths(dir);
   const keyFile = args.adminKey;
-  if (keyFile === undefined && !existsSync(key('admin'))) return undefined;
-  const { envelope, snapshot } = readMembership(membership, readClusterFiles(dir).config);
+  if (keyFile === undefined && !existsSync(keyPath('admin'))) return undefined;
+  const { envelope, snapshot } = readMembership(membershipFile, readClusterFiles(dir).config);
   const { peerId, validToNs } = snapshot.adminProof;
-  const loadedAdmin = readAdministrator(keyFile === undefined ? key('admin') : resolve(cwd, keyFile));
-  // The proof lets others verify later who signed.
+  const loadedAdmin = readAdministrator(keyFile === undefined ? keyPath('admin') : resolve(cwd, keyFile));
+  // The proof is the system key's authorisation of this administrator. It is attached so that others can verify the
+  // signature later.
   const proof =
-    loadedAdmin.proof ?? (peerId === loadedAdmin.publicKey ? extractAdminProof(membership, envelope) : undefined);
+    loadedAdmin.proof ?? (peerId === loadedAdmin.publicKey ? extractAdminProof(membershipFile, envelope) : undefined);
   const admin = proof === undefined ? loadedAdmin : { ...loadedAdmin, proof };
   if (keyFile !== undefined) return admin;
   const isAuthorised = peerId === admin.publicKey && Number(validToNs / 1_000_000n) > clock.now();
@@ -63,12 +65,12 @@ interface DeliveryServer {
   readonly kexKey: Uint8Array;
   /** The member keys (`U…`) of all validators. */
   readonly validators: readonly string[];
-  /** All validators, starting with this one. One of them runs the delivery service. */
+  /** All validators, lowest rank first. One of them runs the delivery service. */
   readonly all: readonly Pick<DeliveryServer, 'name' | 'kexKey'>[];
 }
 
 /** Returns the validator with the lowest rank. Ranks are never reused, so a later member cannot displace it. */
-export const deliveryServerOf = (snapshot: Pick<Snapshot, 'members'>): DeliveryServer => {
+export const selectDeliveryServer = (snapshot: Pick<Snapshot, 'members'>): DeliveryServer => {
   const { validators } = new Members(snapshot);
   const server = validators.at(-1);
   if (server === undefined) throw new ClusterUnavailableError('this cluster has no validator to store shares');
@@ -79,5 +81,5 @@ export const deliveryServerOf = (snapshot: Pick<Snapshot, 'members'>): DeliveryS
 /** @throws FileError */
 export const readDeliveryServer = (dir: string): DeliveryServer => {
   const { config } = readClusterFiles(dir);
-  return deliveryServerOf(readMembership(clusterPaths(dir).membership, config).snapshot);
+  return selectDeliveryServer(readMembership(clusterPaths(dir).membership, config).snapshot);
 };

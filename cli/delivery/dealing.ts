@@ -20,17 +20,19 @@ import type { Arguments, Handler } from '../arguments.ts';
 import { confirmRisk } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
-import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
-import { onlyArgument, parseRecipients } from './operands.ts';
+import { connectDeliveryService, type DeliveryConnection, loadAdministratorKey } from './connection.ts';
+import { parseRecipients, requireSingleOperand } from './operands.ts';
 
-/** Each part of a large secret may have to be written to several disks. */
+/**
+ * The request timeout is long, because each part of a large secret may have to be written to several validators' disks.
+ */
 const timeout = { timeoutMs: 30_000 };
 
 /**
  * Asks the user to confirm unsigned holder keys. A malicious validator could have substituted its own key to receive
  * the share.
  */
-const confirmUnsigned = (context: Context, keys: readonly HolderKey[]): Promise<boolean> => {
+const confirmUnsignedKeys = (context: Context, keys: readonly HolderKey[]): Promise<boolean> => {
   const holders = keys.map(({ clientId, publicKey }) => `${clientId} (${fingerprintOf(publicKey)})`).join(', ');
   return confirmRisk(
     context,
@@ -40,7 +42,7 @@ const confirmUnsigned = (context: Context, keys: readonly HolderKey[]): Promise<
 };
 
 /** Creates a dealer that signs as the administrator if that key is available, and as the operator otherwise. */
-export const createDealer = (context: Context, args: Arguments<'delivery'>, connection: ServerConnection): Dealer => {
+export const createDealer = (context: Context, args: Arguments<'delivery'>, connection: DeliveryConnection): Dealer => {
   const { ask, dir, login } = connection;
   const { clock, random } = context;
   const { cluster, systemKey } = readClusterFiles(dir).config;
@@ -54,9 +56,9 @@ export const createDealer = (context: Context, args: Arguments<'delivery'>, conn
     random,
     by: callerName(),
     known: [snapshot.adminProof],
-    ask: (verb, message) => ask(verb, () => message, timeout),
+    ask: (method, message) => ask(method, () => message, timeout),
     onlySigned: snapshot.settings?.parameters.onlySealedSecrets === true,
-    believes: (keys) => confirmUnsigned(context, keys),
+    believes: (keys) => confirmUnsignedKeys(context, keys),
     signer: nkeySigner(seed),
     adminProof: proof,
     dealings: new Dealings(dir, decodeNkeySeed(seed), random),
@@ -79,28 +81,30 @@ const readSecret = (file: string): Uint8Array => {
 };
 
 export const create: Handler<'delivery'> = async (context, args) => {
-  const file = resolve(context.cwd, onlyArgument(args, 'the file that contains the secret'));
+  const file = resolve(context.cwd, requireSingleOperand(args, 'the file that contains the secret'));
   const recipients = parseRecipients(args);
   const { threshold } = args;
   if (recipients.length === 0 || threshold === undefined)
     throw new UsageError('delivery create needs --threshold <number> and --to <client>,<client>,…');
   const secret = readSecret(file);
-  const connection = await connectServer(context);
+  const connection = await connectDeliveryService(context);
   const { backupId, holders } = await createDealer(context, args, connection).share(secret, threshold, recipients);
-  const unapproved = holders.filter(({ standing }) => standing === 'unsigned').map(({ clientId }) => clientId);
+  const unsignedHolders = holders
+    .filter(({ standing: signatureStatus }) => signatureStatus === 'unsigned')
+    .map(({ clientId }) => clientId);
   const { output } = context;
   const document = {
     backup_id: backupId,
     deliveries: holders.map(({ clientId, deliveryId }) => ({ client_id: clientId, delivery_id: deliveryId })),
-    ...(unapproved.length === 0 ? {} : { unapproved }),
+    ...(unsignedHolders.length === 0 ? {} : { unapproved: unsignedHolders }),
   };
   output.result(document, () => backupId);
   output.message(
     `any ${threshold} of ${recipients.length} shares can recover the secret; each holder downloads theirs with: isochron delivery request ${backupId} --as <key> --server <url> -o <file>`,
   );
-  const formatHoldersWithStatus = (standing: string): string =>
+  const formatHoldersWithStatus = (signatureStatus: string): string =>
     holders
-      .filter((holder) => holder.standing === standing)
+      .filter((holder) => holder.standing === signatureStatus)
       .map(({ clientId, publicKey }) => `${clientId} (${fingerprintOf(publicKey)})`)
       .join(', ');
   if (formatHoldersWithStatus('unsigned') !== '')
@@ -120,11 +124,11 @@ export const create: Handler<'delivery'> = async (context, args) => {
  * Re-encrypts or deletes the locally stored shares (dealings). It runs after commands that may have changed a key or
  * confirmed deliveries.
  */
-export const maintainDealings = async (context: Context, args: Arguments<'delivery'>): Promise<void> => {
+export const maintainLocalShares = async (context: Context, args: Arguments<'delivery'>): Promise<void> => {
   const { output } = context;
   try {
     if (!existsSync(join(findCluster(context).dir, 'keys', 'dealings'))) return;
-    const names = await createDealer(context, args, await connectServer(context)).tend();
+    const names = await createDealer(context, args, await connectDeliveryService(context)).tend();
     if (names.length > 0) output.message(`re-encrypted the shares for the new key of ${names.join(', ')}`);
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
@@ -138,7 +142,7 @@ export const startUpgrade: Handler<'delivery'> = async (context) => {
   const risk = 'delivery upgrade deletes the backups on all validators';
   const question = 'Encrypt all shares for their holders, and delete the backups that contain unencrypted shares?';
   if (!(await confirmRisk(context, risk, question))) return exitCodes.failure;
-  const { ask } = await connectServer(context);
+  const { ask } = await connectDeliveryService(context);
   const reply = await ask('delivery.upgrade', () => ({ by: callerName() }), { timeoutMs: 55_000 });
   output.result(
     reply,

@@ -69,7 +69,10 @@ export const isPipe = (file: string): boolean => {
 const alreadyExistsError = (file: string): FileError =>
   new FileError(file, '', 'it already exists; nothing was overwritten');
 
-/** @throws FileError */
+/**
+ * Checks that a new regular file can be created at this path without overwriting anything.
+ * @throws FileError
+ */
 export const assertNotExists = (file: string): void => {
   if (isPipe(file)) throw new FileError(file, '', 'expected the name of a new regular file, not a pipe or a device');
   if (existsSync(file)) throw alreadyExistsError(file);

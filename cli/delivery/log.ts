@@ -1,4 +1,7 @@
-/** `isochron delivery log` shows the audit log of shared secrets, and `delivery name` labels a backup. */
+/**
+ * `isochron delivery log` shows the audit log of shared secrets, and `delivery name` labels a backup. Here, a backup is
+ * one secret that was split into shares.
+ */
 
 import { existsSync, readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -17,7 +20,7 @@ import { exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { dateTimeText, parseSince } from '../times.ts';
-import { connectServer } from './connection.ts';
+import { connectDeliveryService } from './connection.ts';
 import { parseBackupId, parseClientName } from './operands.ts';
 
 type LogQuery = VerbRequest<'delivery.log'>;
@@ -46,7 +49,7 @@ export const log: Handler<'delivery'> = async (context, args) => {
 /** Reads the log from the running cluster, or from the local validator databases if the cluster is stopped. */
 const readNewestLog = async (context: Context, query: LogQuery): Promise<readonly DeliveryEvent[]> => {
   try {
-    const { ask } = await connectServer(context);
+    const { ask } = await connectDeliveryService(context);
     const events: DeliveryEvent[] = [];
     for (let after = query.after; ; after = events.at(-1)) {
       const page = await ask('delivery.log', () => ({ ...query, ...(after === undefined ? {} : { after }) }));
@@ -57,7 +60,8 @@ const readNewestLog = async (context: Context, query: LogQuery): Promise<readonl
     const logs = error instanceof ClusterUnavailableError ? readStoredLogs(context, query) : [];
     if (logs.length === 0) throw error;
     context.output.message('The cluster is not running, so this log was read from the local validator databases.');
-    return logs.reduce((newest, events) => ((events.at(-1)?.at ?? 0) > (newest.at(-1)?.at ?? 0) ? events : newest));
+    const lastEventMs = (events: readonly DeliveryEvent[]): number => events.at(-1)?.at ?? 0;
+    return logs.reduce((newestLog, events) => (lastEventMs(events) > lastEventMs(newestLog) ? events : newestLog));
   }
 };
 
@@ -70,11 +74,11 @@ const readStoredLogs = (context: Context, query: LogQuery): readonly (readonly D
 };
 
 const columns: readonly TableColumn<DeliveryEvent>[] = [
-  { title: 'TIME', text: ({ at }) => dateTimeText(at) },
-  { title: 'WHO', text: ({ who }) => plain(who) },
-  { title: 'ACTION', text: ({ did }) => plain(did) },
+  { title: 'TIME', text: ({ at: atMs }) => dateTimeText(atMs) },
+  { title: 'WHO', text: ({ who: author }) => plain(author) },
+  { title: 'ACTION', text: ({ did: action }) => plain(action) },
   { title: 'CLIENT', text: ({ client_id }) => client_id || '-' },
-  { title: 'BACKUP', text: ({ backup_id }) => backup_id || '-', minWidth: 8, optional: 1 },
+  { title: 'BACKUP', text: ({ backup_id }) => backup_id || '-', minWidth: 8, dropPriority: 1 },
   {
     title: 'DETAILS',
     text: ({ more: details }) => plain(details) || '-',
@@ -89,7 +93,7 @@ export const nameBackup: Handler<'delivery'> = async (context, args) => {
     throw new UsageError("delivery name needs a backup id and a name: delivery name <backup> 'vault key'");
   const backup_id = parseBackupId(id);
   const [text = ''] = words;
-  const { ask } = await connectServer(context);
+  const { ask } = await connectDeliveryService(context);
   await ask('delivery.name', () => ({ backup_id, name: text.trim(), by: callerName() }));
   context.output.confirmation(
     { backup_id, name: text.trim() },

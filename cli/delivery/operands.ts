@@ -1,3 +1,4 @@
+/** Parses the arguments that the subcommands of `isochron delivery` have in common. */
 import { UsageError } from '../../cluster/errors.ts';
 import { clientName } from '../../protocol/delivery/fields.ts';
 import type { Arguments } from '../arguments.ts';
@@ -7,12 +8,13 @@ import { plain } from '../render/text.ts';
  * Returns the only argument after the subcommand.
  * @throws UsageError if it is missing or there are more
  */
-export const onlyArgument = (args: Arguments<'delivery'>, expected: string): string => {
-  const [first, second] = args.operands;
+export const requireSingleOperand = (args: Arguments<'delivery'>, expected: string): string => {
+  const [operand, extraOperand] = args.operands;
   const { action } = args;
-  if (first === undefined) throw new UsageError(`delivery ${action} needs ${expected}`);
-  if (second !== undefined) throw new UsageError(`delivery ${action} takes only ${expected}, but also got '${second}'`);
-  return first;
+  if (operand === undefined) throw new UsageError(`delivery ${action} needs ${expected}`);
+  if (extraOperand !== undefined)
+    throw new UsageError(`delivery ${action} takes only ${expected}, but also got '${extraOperand}'`);
+  return operand;
 };
 
 /** @throws UsageError if the text is not a valid client name */
@@ -30,7 +32,7 @@ export const parseRecipients = (args: Arguments<'delivery'>): readonly string[] 
 export const formatBackupId = (id: string, names: Readonly<Record<string, string>> = {}): string =>
   names[id] === undefined ? id : `${id} (${plain(names[id])})`;
 
-/** @throws UsageError */
+/** Returns the id in lower case. ¶ @throws UsageError unless it consists of 32 hex digits */
 export const parseBackupId = (text: string, idKind = 'a backup'): string => {
   const id = text.toLowerCase();
   if (!/^[0-9a-f]{32}$/.test(id)) throw new UsageError(`expected ${idKind} id (32 hex digits), got '${text}'`);

@@ -1,4 +1,7 @@
-/** `isochron delivery register` registers a holder's key, with an administrator's signature if possible. */
+/**
+ * `isochron delivery register` registers the public key of a holder (a client that stores secret shares), with an
+ * administrator's signature if possible.
+ */
 
 import { rmSync } from 'node:fs';
 import { RemoteError } from '../../bus/errors.ts';
@@ -19,13 +22,13 @@ import type { Arguments, Handler } from '../arguments.ts';
 import { confirmRisk } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
-import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
+import { connectDeliveryService, type DeliveryConnection, loadAdministratorKey } from './connection.ts';
 import { assertNotExists, requireOutputPath, writeSecret } from './files.ts';
-import { formatBackupId, onlyArgument, parseClientName } from './operands.ts';
+import { formatBackupId, parseClientName, requireSingleOperand } from './operands.ts';
 
 /** Registers a holder's public key, generates a key for the holder, or signs the key that is already registered. */
 export const register: Handler<'delivery'> = async (context, args) => {
-  const clientId = parseClientName(onlyArgument(args, 'a client name'));
+  const clientId = parseClientName(requireSingleOperand(args, 'a client name'));
   const publicKeyLine = args.key;
   if (publicKeyLine !== undefined && args.output !== undefined)
     throw new UsageError(
@@ -36,7 +39,7 @@ export const register: Handler<'delivery'> = async (context, args) => {
   if (file !== undefined) assertNotExists(file);
   const secret = context.random.bytes(keyBytes);
   const key = publicKeyLine === undefined ? openCurve().publicKey(secret) : publicKeyFromLine(publicKeyLine);
-  const connection = await connectServer(context);
+  const connection = await connectDeliveryService(context);
   const { ask, cluster, server } = connection;
   const { systemKey } = readClusterFiles(connection.dir).config;
   const admin = loadAdministratorKey(context, args, connection);
@@ -54,20 +57,25 @@ export const register: Handler<'delivery'> = async (context, args) => {
   // have.
   if (file !== undefined)
     writeSecret(file, keyToText({ clientId, cluster, secret, systemKey, validators: server.validators }));
-  const { held = [], names } = await ask('delivery.register', () => request).catch(async (error: unknown) => {
-    if (file === undefined) throw error;
-    if (await isCertainlyUnregistered(ask, request, error)) rmSync(file);
-    else
-      context.output.message(
-        `${file} was kept, because its key may have been registered; to finish, run: isochron delivery register ${clientId} --key ${publicKeyToLine(key)}${request.replace ? ' --replace' : ''}`,
-      );
-    throw error;
-  });
+  const { held: heldBackupIds = [], names: backupNames } = await ask('delivery.register', () => request).catch(
+    async (error: unknown) => {
+      if (file === undefined) throw error;
+      if (await isCertainlyUnregistered(ask, request, error)) rmSync(file);
+      else
+        context.output.message(
+          `${file} was kept, because its key may have been registered; to finish, run: isochron delivery register ${clientId} --key ${publicKeyToLine(key)}${request.replace ? ' --replace' : ''}`,
+        );
+      throw error;
+    },
+  );
   const { output } = context;
-  output.confirmation({ client_id: clientId, public_key, file, held }, () => `${clientId} is registered`);
-  for (const backup of held)
+  output.confirmation(
+    { client_id: clientId, public_key, file, held: heldBackupIds },
+    () => `${clientId} is registered`,
+  );
+  for (const backupId of heldBackupIds)
     output.message(
-      `${clientId} had a share of backup ${formatBackupId(backup, names)}; if that file was lost or stolen, create new shares with isochron delivery reshare`,
+      `${clientId} had a share of backup ${formatBackupId(backupId, backupNames)}; if that file was lost or stolen, create new shares with isochron delivery reshare`,
     );
   if (file !== undefined) output.message(`${file} contains ${clientId}'s key: keep it secret and back it up`);
   if (approval === undefined)
@@ -82,7 +90,7 @@ export const register: Handler<'delivery'> = async (context, args) => {
  * may be the reply to a retry of a request that succeeded.
  */
 const isCertainlyUnregistered = async (
-  ask: ServerConnection['ask'],
+  ask: DeliveryConnection['ask'],
   { client_id, public_key }: VerbRequest<'delivery.register'>,
   error: unknown,
 ): Promise<boolean> => {
@@ -96,7 +104,7 @@ const isCertainlyUnregistered = async (
 /** Signs a client's existing key, which an operator registered or a former administrator signed. */
 const confirmKey = async (context: Context, args: Arguments<'delivery'>, clientId: string): Promise<ExitCode> => {
   const { output } = context;
-  const connection = await connectServer(context);
+  const connection = await connectDeliveryService(context);
   const { ask, cluster, dir } = connection;
   const { client } = await ask('delivery.list', () => ({ client_id: clientId, limit: 1 }));
   if (client?.public_key === undefined)

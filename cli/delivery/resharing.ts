@@ -1,4 +1,8 @@
-/** `isochron delivery reshare|contribute|verify|remove` manage the set of holders of a secret. */
+/**
+ * `isochron delivery reshare|contribute|verify|remove` manage the set of holders of a secret. In a resharing, the
+ * current holders each contribute a part, from which new holders get new shares without anyone reconstructing the
+ * secret. A backup is one set of shares.
+ */
 
 import { resolve } from 'node:path';
 import type { HolderKey } from '../../client/delivery/dealer.ts';
@@ -11,31 +15,32 @@ import { confirmRisk } from '../confirm.ts';
 import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
 import { dateTimeText } from '../times.ts';
-import { connectServer, loadAdministratorKey, type ServerConnection } from './connection.ts';
+import { connectDeliveryService, type DeliveryConnection, loadAdministratorKey } from './connection.ts';
 import { createDealer } from './dealing.ts';
 import { readSingleShare } from './files.ts';
-import { formatBackupId, onlyArgument, parseBackupId, parseClientName, parseRecipients } from './operands.ts';
+import { formatBackupId, parseBackupId, parseClientName, parseRecipients, requireSingleOperand } from './operands.ts';
 import { connectHolder } from './shares.ts';
 
 export const startReshare: Handler<'delivery'> = async (context, args) => {
-  const backup_id = parseBackupId(onlyArgument(args, 'a backup id'));
-  const to = parseRecipients(args);
+  const backup_id = parseBackupId(requireSingleOperand(args, 'a backup id'));
+  const newHolders = parseRecipients(args);
   const { threshold } = args;
-  if ((to.length === 0) !== (threshold === undefined))
+  if ((newHolders.length === 0) !== (threshold === undefined))
     throw new UsageError(
       'delivery reshare needs both --threshold <number> and --to <client>,<client>,…, or neither (to show progress)',
     );
-  const connection = await connectServer(context);
+  const connection = await connectDeliveryService(context);
   const request = {
     backup_id,
     by: callerName(),
     ...(args.cancel ? { cancel: true } : {}),
-    ...(threshold === undefined ? {} : { threshold, to }),
+    ...(threshold === undefined ? {} : { threshold, to: newHolders }),
   };
-  const isSigned = !args.cancel && (await signHolderSet(context, args, connection, backup_id, { threshold, to }));
+  const isSigned =
+    !args.cancel && (await signHolderSet(context, args, connection, backup_id, { threshold, to: newHolders }));
   const reply = await connection.ask('delivery.reshare', () => (isSigned ? { backup_id } : request));
   const { output } = context;
-  output.result(reply, () => output.hint(reshareText(reply)));
+  output.result(reply, () => output.rewriteCommands(reshareText(reply)));
   if (threshold !== undefined && !isSigned)
     output.message(
       'no administrator has signed the new holder list, so holders who run a newer version will refuse to contribute',
@@ -55,32 +60,39 @@ interface ResharePlan {
 const signHolderSet = async (
   context: Context,
   args: Arguments<'delivery'>,
-  connection: ServerConnection,
+  connection: DeliveryConnection,
   backupId: string,
   plan: ResharePlan,
 ): Promise<boolean> => {
   if (loadAdministratorKey(context, args, connection) === undefined) return false;
-  const unsignedReshare = async (): Promise<ResharePlan | undefined> => {
+  const fetchUnsignedReshare = async (): Promise<ResharePlan | undefined> => {
     const { reshare: activeReshare } = await connection.ask('delivery.secret', () => ({ backup_id: backupId }));
     return activeReshare?.signed === false ? activeReshare : undefined;
   };
-  const { threshold, to } = (plan.threshold === undefined ? await unsignedReshare() : plan) ?? {};
-  if (threshold === undefined || to === undefined) return false;
-  const { holders } = await createDealer(context, args, connection).reshare(backupId, threshold, to);
+  const { threshold, to: newHolders } = (plan.threshold === undefined ? await fetchUnsignedReshare() : plan) ?? {};
+  if (threshold === undefined || newHolders === undefined) return false;
+  const { holders } = await createDealer(context, args, connection).reshare(backupId, threshold, newHolders);
   context.output.message(`signed as administrator: ${holders.map(holderText).join(', ')}`);
   return true;
 };
 
-const holderText = ({ clientId, publicKey, standing }: HolderKey): string =>
-  `${clientId} (${fingerprintOf(publicKey)}${standing === 'signed' ? '' : ', whose earlier signature is vouched for only by the validators'})`;
+const holderText = ({ clientId, publicKey, standing: signatureStatus }: HolderKey): string =>
+  `${clientId} (${fingerprintOf(publicKey)}${signatureStatus === 'signed' ? '' : ', whose earlier signature is vouched for only by the validators'})`;
 
 const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
-  const { next_backup_id: nextBackupId, state, taken = [], refused = [], threshold, to = [] } = reply;
-  const { from = [], needed = 0, unproven = [] } = reply;
-  const problems = refused.map((name) => `the contribution from ${name} does not match ${name}'s share`);
-  if (unproven.length > 0)
+  const {
+    next_backup_id: nextBackupId,
+    state,
+    taken: contributors = [],
+    refused: rejectedContributors = [],
+    threshold,
+    to: newHolders = [],
+  } = reply;
+  const { from: currentHolders = [], needed: requiredContributions = 0, unproven: unprovenHolders = [] } = reply;
+  const problems = rejectedContributors.map((name) => `the contribution from ${name} does not match ${name}'s share`);
+  if (unprovenHolders.length > 0)
     problems.push(
-      `confirmed without proof of possession (these holders run an earlier version): ${unproven.join(', ')}`,
+      `confirmed without proof of possession (these holders run an earlier version): ${unprovenHolders.join(', ')}`,
     );
   if (state === 'replaced')
     return [
@@ -91,7 +103,7 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
     return nextBackupId === undefined
       ? 'resharing cancelled'
       : `resharing cancelled; holders who received a share of backup ${nextBackupId} should delete it`;
-  const summary = `new shares for ${to.join(', ')}, any ${threshold} of which can recover the secret`;
+  const summary = `new shares for ${newHolders.join(', ')}, any ${threshold} of which can recover the secret`;
   if (state === 'delivering')
     return [
       `${summary}. Each holder downloads their share with:`,
@@ -100,23 +112,23 @@ const reshareText = (reply: VerbReply<'delivery.reshare'>): string => {
       ...problems,
     ].join('\n');
   return [
-    `${summary}. ${needed} of ${from.join(', ') || 'the holders who have confirmed their shares'} must contribute by running:`,
+    `${summary}. ${requiredContributions} of ${currentHolders.join(', ') || 'the holders who have confirmed their shares'} must contribute by running:`,
     '  isochron delivery contribute <share> --as <key> --server <url>',
-    taken.length === 0 ? 'No contributions yet.' : `Contributed so far: ${taken.join(', ')}.`,
+    contributors.length === 0 ? 'No contributions yet.' : `Contributed so far: ${contributors.join(', ')}.`,
     ...problems,
   ].join('\n');
 };
 
 export const contributeParts: Handler<'delivery'> = async (context, args) => {
-  const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
+  const file = resolve(context.cwd, requireSingleOperand(args, 'a share file'));
   const share = readSingleShare(context, file);
   if (args.server.length === 0) await signPendingReshare(context, args, share.backupId);
   const client = await connectHolder(context, args);
   const reply = await client.contribute(
     share,
-    ({ signed_at, threshold, to }) => {
-      const names = to.map(({ client_id }) => client_id).join(', ');
-      const keys = to.map(({ client_id, fingerprint }) => `  ${fingerprint}  ${client_id}`);
+    ({ signed_at, threshold, to: newHolders }) => {
+      const names = newHolders.map(({ client_id }) => client_id).join(', ');
+      const keys = newHolders.map(({ client_id, fingerprint }) => `  ${fingerprint}  ${client_id}`);
       const { output } = context;
       output.message(
         [
@@ -138,17 +150,17 @@ export const contributeParts: Handler<'delivery'> = async (context, args) => {
 
 /** Signs a resharing started by 0.3 or earlier, using the administrator key in the cluster directory. */
 const signPendingReshare = async (context: Context, args: Arguments<'delivery'>, backupId: string): Promise<void> => {
-  const connection = await connectServer(context);
+  const connection = await connectDeliveryService(context);
   await signHolderSet(context, args, connection, backupId, { threshold: undefined, to: [] });
 };
 
 export const verifyHolders: Handler<'delivery'> = async (context, args) => {
   const hasBackupId = args.operands.length > 0;
   const request = {
-    ...(hasBackupId ? { backup_id: parseBackupId(onlyArgument(args, 'a backup id')) } : {}),
+    ...(hasBackupId ? { backup_id: parseBackupId(requireSingleOperand(args, 'a backup id')) } : {}),
     by: callerName(),
   };
-  const { ask } = await connectServer(context);
+  const { ask } = await connectDeliveryService(context);
   const reply = await ask('delivery.verify', () => request);
   const { output } = context;
   output.result(reply, () => {
@@ -160,19 +172,19 @@ export const verifyHolders: Handler<'delivery'> = async (context, args) => {
 };
 
 export const removeHolder: Handler<'delivery'> = async (context, args) => {
-  const clientId = parseClientName(onlyArgument(args, 'a client name'));
+  const clientId = parseClientName(requireSingleOperand(args, 'a client name'));
   const risk = 'delivery remove revokes a holder, and only an administrator can undo it';
   if (!(await confirmRisk(context, risk, `Stop delivering shares to ${clientId}?`))) return exitCodes.failure;
-  const { ask } = await connectServer(context);
+  const { ask } = await connectDeliveryService(context);
   const reply = await ask('delivery.remove', () => ({ client_id: clientId, by: callerName() }));
   const { output } = context;
   output.confirmation(reply, () => `${clientId} was removed and will receive no more shares`);
   const { names } = reply;
-  for (const backup of reply.waiting)
-    output.message(`the undelivered share of backup ${formatBackupId(backup, names)} no longer has a recipient`);
-  for (const backup of reply.held)
+  for (const backupId of reply.waiting)
+    output.message(`the undelivered share of backup ${formatBackupId(backupId, names)} no longer has a recipient`);
+  for (const backupId of reply.held)
     output.message(
-      `${clientId} still has a share of backup ${formatBackupId(backup, names)}; create new shares for the other holders with isochron delivery reshare`,
+      `${clientId} still has a share of backup ${formatBackupId(backupId, names)}; create new shares for the other holders with isochron delivery reshare`,
     );
   return exitCodes.ok;
 };

@@ -1,4 +1,7 @@
-/** The commands that holders run: `isochron delivery key|request|confirm|check|print|combine`. */
+/**
+ * The commands for holders of secret shares: `isochron delivery key|request|confirm|check|print|combine`. A backup is
+ * the set of shares of one secret.
+ */
 
 import { existsSync, realpathSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -26,11 +29,11 @@ import { plain } from '../../protocol/text.ts';
 import type { Arguments, Handler } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { exitCodes } from '../exitCodes.ts';
-import { caFileOf } from '../loginOptions.ts';
+import { selectCaFile } from '../loginOptions.ts';
 import { askNewPassphrase, askPassphrase } from '../passphrase.ts';
-import { connectServer } from './connection.ts';
+import { connectDeliveryService } from './connection.ts';
 import { assertNotExists, isPipe, readAndParse, readSingleShare, requireOutputPath, writeSecret } from './files.ts';
-import { onlyArgument, parseBackupId } from './operands.ts';
+import { parseBackupId, requireSingleOperand } from './operands.ts';
 import { renderSharePage } from './paper.ts';
 
 // ── The key ─────────────────────────────────────────────────────────────────
@@ -44,7 +47,7 @@ export const generateOrPrintKey: Handler<'delivery'> = async (context, args) => 
     return publicKeyToLine(publicKey);
   };
   if (args.operands.length > 0) {
-    const file = resolve(context.cwd, onlyArgument(args, 'a key file'));
+    const file = resolve(context.cwd, requireSingleOperand(args, 'a key file'));
     const line = announcePublicKey((await readKey(context, file)).secret);
     output.result({ key: line, file }, () => line);
     return exitCodes.ok;
@@ -109,7 +112,7 @@ export const connectHolder = async (context: Context, args: Arguments<'delivery'
  * validators may have joined since the key was generated.
  */
 const clusterClientOptions = async (context: Context, holderKey: DeliveryKey): Promise<DeliveryClientOptions> => {
-  const { bus, dir, names, server } = await connectServer(context).catch((error: unknown) => {
+  const { bus, dir, names, server } = await connectDeliveryService(context).catch((error: unknown) => {
     context.output.message('outside the cluster directory, specify a delivery endpoint: --server https://host:7410');
     throw error;
   });
@@ -118,10 +121,10 @@ const clusterClientOptions = async (context: Context, holderKey: DeliveryKey): P
 };
 
 const endpointTransport = ({ cwd, globals }: Context, args: Arguments<'delivery'>, servers: readonly string[]) => {
-  const caFile = caFileOf(globals, args);
+  const caFile = selectCaFile(globals, args);
   const tlsOptions = caFile === undefined ? {} : { ca: readText(resolve(cwd, caFile)) };
-  const [first = ''] = servers;
-  const isGrpc = first.startsWith('grpc');
+  const [firstServer = ''] = servers;
+  const isGrpc = firstServer.startsWith('grpc');
   for (const server of servers) {
     const { hostname = '', protocol = '' } = URL.canParse(server) ? new URL(server) : {};
     if (hostname === '' || !(isGrpc ? /^grpcs?:$/ : /^https?:$/).test(protocol))
@@ -137,7 +140,7 @@ const endpointTransport = ({ cwd, globals }: Context, args: Arguments<'delivery'
 
 export const requestShare: Handler<'delivery'> = async (context, args) => {
   const { output, signal } = context;
-  const backupId = parseBackupId(onlyArgument(args, 'a backup id'));
+  const backupId = parseBackupId(requireSingleOperand(args, 'a backup id'));
   const file = requireOutputPath(context, args);
   const savedShare = readSavedShare(file, backupId);
   if (savedShare === undefined) assertNotExists(file);
@@ -147,17 +150,13 @@ export const requestShare: Handler<'delivery'> = async (context, args) => {
     savedShare === undefined
       ? await client.receive(backupId, save, signal)
       : { deliveryId: await client.prove(savedShare, signal), share: savedShare };
-  rememberSystemKey(context, args, client);
+  saveSystemKey(context, args, client);
   output.result({ delivery_id: deliveryId, ...toShareJson(share), file }, () => `${file}: ${shareSummary(share)}`);
   return exitCodes.ok;
 };
 
 /** Saves the system key in the key file, so that `contribute` knows which administrators to trust. */
-const rememberSystemKey = (
-  { cwd, output }: Context,
-  args: Arguments<'delivery'>,
-  { systemKey }: DeliveryClient,
-): void => {
+const saveSystemKey = ({ cwd, output }: Context, args: Arguments<'delivery'>, { systemKey }: DeliveryClient): void => {
   const file = resolve(cwd, requireKeyFile(args));
   if (systemKey === undefined || isPipe(file)) return;
   const text = readText(file);
@@ -178,6 +177,7 @@ const readSavedShare = (file: string, backupId: string): Share | undefined => {
       .filter(isIntact)
       .find((share) => share.backupId === backupId);
   } catch {
+    // The file is not a readable share, so the caller will refuse to overwrite it.
     return undefined;
   }
 };
@@ -190,7 +190,7 @@ const toShareJson = ({ backupId, index, threshold, total }: Share) => ({
 });
 
 export const confirmShare: Handler<'delivery'> = async (context, args) => {
-  const file = resolve(context.cwd, onlyArgument(args, 'a share file'));
+  const file = resolve(context.cwd, requireSingleOperand(args, 'a share file'));
   const share = readSingleShare(context, file);
   const client = await connectHolder(context, args);
   const deliveryId = await client.prove(share, context.signal);
@@ -220,10 +220,10 @@ const readShares = (cwd: string, names: readonly string[]) => {
     try {
       const file = resolve(cwd, name);
       const entries = sharesFromText(readText(file));
-      for (const [index, parsed] of entries.entries()) {
+      for (const [index, shareOrError] of entries.entries()) {
         const location = entries.length === 1 ? '' : `entry ${index + 1} of ${entries.length}`;
-        if (isIntact(parsed)) shares.push({ name, share: parsed });
-        else failures.push(new FileError(file, location, parsed.message, parsed));
+        if (isIntact(shareOrError)) shares.push({ name, share: shareOrError });
+        else failures.push(new FileError(file, location, shareOrError.message, shareOrError));
       }
     } catch (error) {
       if (!(error instanceof IsochronError)) throw error;
@@ -234,23 +234,23 @@ const readShares = (cwd: string, names: readonly string[]) => {
 };
 
 /** Throws the last failure, if any, after printing the others as warnings. */
-const throwLast = (output: Context['output'], failures: readonly IsochronError[]): void => {
+const throwLastFailure = (output: Context['output'], failures: readonly IsochronError[]): void => {
   for (const { message } of failures.slice(0, -1)) output.warn(message);
-  const last = failures.at(-1);
-  if (last !== undefined) throw last;
+  const lastFailure = failures.at(-1);
+  if (lastFailure !== undefined) throw lastFailure;
 };
 
 export const checkShares: Handler<'delivery'> = async ({ cwd, output }, args) => {
   const { failures, shares } = readShares(cwd, shareFileArguments(args));
   for (const { name, share } of shares)
     output.result({ file: name, ...toShareJson(share) }, () => `${plain(name)}: ${shareSummary(share)}`);
-  throwLast(output, failures);
+  throwLastFailure(output, failures);
   return exitCodes.ok;
 };
 
 export const printShare: Handler<'delivery'> = async (context, args) => {
   const file = requireOutputPath(context, args);
-  const name = onlyArgument(args, 'a share file');
+  const name = requireSingleOperand(args, 'a share file');
   const share = readSingleShare(context, resolve(context.cwd, name));
   writeSecret(file, renderSharePage(share, `${shareToText(share)}\n`));
   context.output.confirmation({ ...toShareJson(share), file }, () => `open ${file} in a browser to print it`);
@@ -281,7 +281,7 @@ export const combine: Handler<'delivery'> = async (context, args) => {
   const file = requireOutputPath(context, args);
   const { failures, shares } = readShares(cwd, shareFileArguments(args));
   const sufficientSet = sufficientShares(shares);
-  if (sufficientSet === undefined) throwLast(output, failures);
+  if (sufficientSet === undefined) throwLastFailure(output, failures);
   const usedShares = sufficientSet ?? shares;
   const secret = await combineShares(
     usedShares.map(({ share }) => share),

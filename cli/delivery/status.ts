@@ -10,8 +10,8 @@ import type { Colour } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
 import { plain } from '../render/text.ts';
 import { dateTimeText } from '../times.ts';
-import { connectServer, type ServerConnection } from './connection.ts';
-import { onlyArgument, parseBackupId, parseClientName } from './operands.ts';
+import { connectDeliveryService, type DeliveryConnection } from './connection.ts';
+import { parseBackupId, parseClientName, requireSingleOperand } from './operands.ts';
 
 type Filter = Pick<VerbRequest<'delivery.list'>, 'status' | 'overdue'>;
 
@@ -28,25 +28,25 @@ const noFilter: readonly Filter[] = [{}];
 export const status: Handler<'delivery'> = async (context, args) => {
   const [id] = args.operands;
   const parseId = (): string =>
-    parseBackupId(onlyArgument(args, 'a delivery id or backup id'), 'a delivery or a backup');
+    parseBackupId(requireSingleOperand(args, 'a delivery id or backup id'), 'a delivery or a backup');
   const { client, state } = args;
   const selection = {
     ...(id === undefined ? {} : { id: parseId() }),
     ...(client === undefined ? {} : { client_id: parseClientName(client) }),
   };
-  const { ask } = await connectServer(context);
-  const pages: Reply[] = [];
+  const { ask } = await connectDeliveryService(context);
+  const pages: DeliveryPage[] = [];
   for (const filter of state === undefined ? noFilter : filters[state]) {
-    let before: number | undefined;
+    let cursor: number | undefined;
     do {
       const paging = {
-        ...(before === undefined ? {} : { before }),
+        ...(cursor === undefined ? {} : { before: cursor }),
         ...(args.all ? { limit: deliveriesListedMax } : {}),
       };
       const page = await ask('delivery.list', () => ({ ...selection, ...filter, ...paging }));
       pages.push(page);
-      before = args.all ? page.next : undefined;
-    } while (before !== undefined);
+      cursor = args.all ? page.next : undefined;
+    } while (cursor !== undefined);
   }
   const lastPage = pages.at(-1);
   const deliveries = pages.flatMap((page) => page.deliveries);
@@ -67,11 +67,14 @@ export const status: Handler<'delivery'> = async (context, args) => {
   return exitCodes.ok;
 };
 
-const totalsText = ({ counts: { PENDING, DELIVERED, CONFIRMED, FAILED }, overdue = 0 }: Reply): string =>
-  `total: ${PENDING + DELIVERED} waiting, ${CONFIRMED} confirmed, ${FAILED} failed; ${overdue} proofs overdue`;
+const totalsText = ({
+  counts: { PENDING, DELIVERED, CONFIRMED, FAILED },
+  overdue: overdueCount = 0,
+}: DeliveryPage): string =>
+  `total: ${PENDING + DELIVERED} waiting, ${CONFIRMED} confirmed, ${FAILED} failed; ${overdueCount} proofs overdue`;
 
-type Reply = VerbReply<'delivery.list'>;
-type ListedDelivery = Reply['deliveries'][number];
+type DeliveryPage = VerbReply<'delivery.list'>;
+type ListedDelivery = DeliveryPage['deliveries'][number];
 
 const colours: Readonly<Record<ListedDelivery['status'], Colour | undefined>> = {
   PENDING: undefined,
@@ -84,7 +87,7 @@ const colours: Readonly<Record<ListedDelivery['status'], Colour | undefined>> = 
 const deliveryColumns = (names: Readonly<Record<string, string>>): readonly TableColumn<ListedDelivery>[] => [
   { title: 'DELIVERY', text: ({ delivery_id }) => delivery_id },
   { title: 'CLIENT', text: ({ client_id }) => client_id },
-  { title: 'BACKUP', text: ({ backup_id }) => backup_id, minWidth: 8, optional: 2 },
+  { title: 'BACKUP', text: ({ backup_id }) => backup_id, minWidth: 8, dropPriority: 2 },
   ...(Object.keys(names).length === 0
     ? []
     : [{ title: 'NAME', text: ({ backup_id }: ListedDelivery) => plain(names[backup_id] ?? '-'), minWidth: 8 }]),
@@ -97,7 +100,7 @@ const deliveryColumns = (names: Readonly<Record<string, string>>): readonly Tabl
   {
     title: 'SINCE',
     text: ({ confirmed_at, delivered_at, created_at }) => dateTimeText(confirmed_at ?? delivered_at ?? created_at),
-    optional: 1,
+    dropPriority: 1,
   },
   { title: 'LAST ERROR', text: ({ last_error }) => plain(last_error) || '-', minWidth: 10, shrinksFirst: true },
 ];
@@ -105,7 +108,7 @@ const deliveryColumns = (names: Readonly<Record<string, string>>): readonly Tabl
 const isProofPending = ({ asked_at, proven_at = 0 }: ListedDelivery): boolean =>
   asked_at !== undefined && proven_at < asked_at;
 
-/** This column appears only if a proof was requested or given. */
+/** Shows when a holder was asked to prove, or last proved, that they still have their share. */
 const proofColumn: TableColumn<ListedDelivery> = {
   title: 'PROOF',
   text: (delivery) => {
@@ -115,9 +118,9 @@ const proofColumn: TableColumn<ListedDelivery> = {
   colour: (delivery) => (isProofPending(delivery) ? 'yellow' : undefined),
 };
 
-type Step = NonNullable<Reply['history']>[number];
+type DeliveryHistoryEntry = NonNullable<DeliveryPage['history']>[number];
 
-const historyColumns: readonly TableColumn<Step>[] = [
+const historyColumns: readonly TableColumn<DeliveryHistoryEntry>[] = [
   { title: 'TIME', text: ({ at }) => dateTimeText(at) },
   { title: 'STATE', text: ({ status }) => status, colour: ({ status }) => colours[status] },
   { title: 'ATTEMPT', text: ({ retry_count }) => String(retry_count + 1), align: 'right' },
@@ -127,7 +130,7 @@ const historyColumns: readonly TableColumn<Step>[] = [
 // ── Holders ─────────────────────────────────────────────────────────────────
 
 export const showHolders: Handler<'delivery'> = async (context) => {
-  const holders = await fetchAllHolders(await connectServer(context));
+  const holders = await fetchAllHolders(await connectDeliveryService(context));
   const { output } = context;
   output.result({ holders }, () =>
     holders.length === 0 ? 'no holders' : tableLines(holderColumns, holders, output).join('\n'),
@@ -137,23 +140,24 @@ export const showHolders: Handler<'delivery'> = async (context) => {
 
 type Holder = VerbReply<'delivery.holders'>['holders'][number];
 
-const fetchAllHolders = async ({ ask }: Pick<ServerConnection, 'ask'>): Promise<readonly Holder[]> => {
+const fetchAllHolders = async ({ ask }: Pick<DeliveryConnection, 'ask'>): Promise<readonly Holder[]> => {
   const holders: Holder[] = [];
-  for (let after: string | undefined = ''; after !== undefined; ) {
-    const paging = after === '' ? {} : { after };
+  for (let cursor: string | undefined = ''; cursor !== undefined; ) {
+    const paging = cursor === '' ? {} : { after: cursor };
     const page: VerbReply<'delivery.holders'> = await ask('delivery.holders', () => paging);
     holders.push(...page.holders);
-    after = page.next;
+    cursor = page.next;
   }
   return holders;
 };
 
 /** Returns the holders who receive no new shares because a former administrator signed their keys. */
 export const holdersToConfirm = async (context: Context): Promise<readonly string[]> => {
-  const connection = await connectServer(context);
+  const connection = await connectDeliveryService(context);
   const { bus, names } = connection;
   const hasDeliveries = async (name: string): Promise<boolean> =>
     (await askVerb(bus, name, 'actor.snapshot', { id: `${name}/deliveries` })).value !== 'idle';
+  // The holders are not queried if no validator uses deliveries, because the query would create their databases.
   const usageResults = await Promise.allSettled(names.map(hasDeliveries));
   if (usageResults.every((result) => result.status === 'fulfilled' && !result.value)) return [];
   return (await fetchAllHolders(connection)).filter((holder) => holder.is_former).map((holder) => holder.client_id);
@@ -173,12 +177,12 @@ const holderColumns: readonly TableColumn<Holder>[] = [
     colour: ({ state }) => (state === 'approved' ? undefined : 'yellow'),
   },
   { title: 'SINCE', text: ({ since }) => dateTimeText(since) },
-  { title: 'SHARES', text: ({ held }) => String(held), align: 'right' },
-  { title: 'WAITING', text: ({ waiting }) => String(waiting), align: 'right' },
+  { title: 'SHARES', text: ({ held: shareCount }) => String(shareCount), align: 'right' },
+  { title: 'WAITING', text: ({ waiting: waitingCount }) => String(waitingCount), align: 'right' },
   {
     title: 'OVERDUE',
-    text: ({ overdue }) => String(overdue),
-    colour: ({ overdue }) => (overdue > 0 ? 'red' : undefined),
+    text: ({ overdue: overdueCount }) => String(overdueCount),
+    colour: ({ overdue: overdueCount }) => (overdueCount > 0 ? 'red' : undefined),
     align: 'right',
   },
   { title: 'LAST SEEN', text: ({ seen_at }) => (seen_at === undefined ? 'never' : dateTimeText(seen_at)) },

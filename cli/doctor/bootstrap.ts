@@ -44,7 +44,8 @@ const serverCheck = async (url: string, options: BootstrapOptions): Promise<Chec
   const { signal } = timeout;
   try {
     await once(socket, 'connect', { signal });
-    // A nats-server sends its greeting first, even before TLS. On the WebSocket port, it waits for the client.
+    // A nats-server sends its INFO greeting before TLS starts, which identifies it. WebSocket ports send no greeting,
+    // so they skip this check.
     if (!protocol.startsWith('ws') && (await readServerInfo(socket, signal)) === undefined)
       return fail(url, 'the port is open, but it is not a nats-server; correct the port in the DNS record');
     if (protocol !== 'tls:' && protocol !== 'wss:') return ok(url, 'reachable');
@@ -72,7 +73,8 @@ const certificateCheck = (url: string, tlsSocket: TLSSocket, nowMs: number): Che
   tlsSocket.destroy();
   if (!tlsSocket.authorized)
     return fail(url, `reachable, but its certificate was rejected: ${messageOf(tlsSocket.authorizationError)}`);
-  const days = Math.floor((Date.parse(expiryDate) - nowMs) / msPerDay);
-  if (days < certificateWarnDays) return warn(url, `reachable; its certificate expires in ${days} days, so replace it`);
+  const daysUntilExpiry = Math.floor((Date.parse(expiryDate) - nowMs) / msPerDay);
+  if (daysUntilExpiry < certificateWarnDays)
+    return warn(url, `reachable; its certificate expires in ${daysUntilExpiry} days, so replace it`);
   return ok(url, `reachable; its certificate is valid until ${new Date(expiryDate).toISOString()}`);
 };

@@ -1,3 +1,5 @@
+/** The result of one `isochron doctor` check, and a constructor for each status. */
+
 export type CheckStatus = 'ok' | 'warn' | 'fail';
 
 export interface CheckResult {

@@ -33,7 +33,7 @@ import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
 import { openStore } from '../../storage/sqlite/store.ts';
 import { openTables } from '../../storage/sqlite/tables.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { commandOnNode } from '../healthReport.ts';
+import { nodeCommandFormatter } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 
 const dayMs = 24 * 3_600_000;
@@ -62,7 +62,7 @@ export const directoryChecks = async (
     ok('isochron.json', `cluster ${files.config.cluster}, preset ${files.config.preset}`),
     membershipCheck(files, clock.now()),
     ...certificatesCheck(files),
-    ...revokedCheck(files),
+    ...revokedKeysCheck(files),
     ...backupCheck(files),
     await keysCheck(dir),
     ...(await nodeChecks(files, clock)),
@@ -74,13 +74,16 @@ export const directoryChecks = async (
   ];
 };
 
-/** Checks the directory of a single node. Its membership file may be older than the one in its store. */
+/**
+ * Checks the directory of a single node. Membership expiry is not checked, because the node's store may have a newer
+ * membership than its file.
+ */
 export const nodeDirectoryChecks = async (dir: string, name: string, clock: Clock): Promise<readonly CheckResult[]> => [
   await keysCheck(dir),
   await nodeCheck(name, dir, undefined),
   ...(await storeChecks(name, dir, clock)),
   ...socketCheck(name, dir),
-  ...thresholdCheck(tryReadShareHeader(dir), commandOnNode(dir)),
+  ...thresholdCheck(tryReadShareHeader(dir), nodeCommandFormatter(dir)),
   diskCheck(dir),
 ];
 
@@ -106,38 +109,41 @@ const expiryCheck = (snapshot: Snapshot, nowMs: number, dir: string): CheckResul
   const expiryTimesMs = [adminProof.validToNs, ...(expiresAtNs === undefined ? [] : [expiresAtNs])].map((ns) =>
     Number(ns / 1_000_000n),
   );
-  const endMs = Math.min(...expiryTimesMs);
-  const detail = `version ${seq}, ${members.length} members, valid until ${new Date(endMs).toISOString()}`;
-  return endMs - nowMs < expiresSoonMs ? warn('membership', `${detail}${renewalHint(dir)}`) : ok('membership', detail);
+  const expiresAtMs = Math.min(...expiryTimesMs);
+  const detail = `version ${seq}, ${members.length} members, valid until ${new Date(expiresAtMs).toISOString()}`;
+  return expiresAtMs - nowMs < expiresSoonMs
+    ? warn('membership', `${detail}${renewalHint(dir)}`)
+    : ok('membership', detail);
 };
 
 /** Warns if strict TLS clients would reject the certificates. */
 const certificatesCheck = (files: ClusterFiles): readonly CheckResult[] => {
-  if (!orUndefined(() => certificatesNeedRenewal(files))) return [];
+  if (!tryRead(() => certificatesNeedRenewal(files))) return [];
   const command = commandText(['upgrade', '--certificates', '--dir', files.dir]);
   return [warn('certificates', `strict clients such as Python 3.13 reject them; renew them with: ${command}`)];
 };
 
 /** Warns when the list of revoked keys approaches its limit. */
-const revokedCheck = (files: ClusterFiles): readonly CheckResult[] => {
-  const { envelope, snapshot } = orUndefined(() => readClusterMembership(files)) ?? {};
+const revokedKeysCheck = (files: ClusterFiles): readonly CheckResult[] => {
+  const { envelope, snapshot } = tryRead(() => readClusterMembership(files)) ?? {};
   const revokedCount = snapshot?.revoked?.length ?? 0;
   // The membership is distributed in one message, so members and revoked keys share its size limit.
   const bytesLeft = messageBytesMax - JSON.stringify(envelope ?? '').length;
   const capacity = Math.min(revokedKeysMax, revokedCount + Math.floor(bytesLeft / revokedKeyBytes));
-  if (revokedCount < 0.7 * capacity) return [];
+  if (revokedCount < revokedWarningRatio * capacity) return [];
   const handOverCommand = commandText(['membership', 'hand-over', '--dir', files.dir]);
   return [warn('revoked keys', `${revokedCount} of at most ${capacity}; trim the list with: ${handOverCommand}`)];
 };
 
-/** A NATS message is limited to 1 MiB, part of which is needed for framing. */
+/** The size available for the membership: the 1 MiB limit of a NATS message, less some space for framing. */
 const messageBytesMax = 1_000_000;
 /** The size of one revoked key in the base64-encoded membership. */
 const revokedKeyBytes = 79;
+const revokedWarningRatio = 0.7;
 
 /** Warns if a backup exists but predates the current membership. */
 const backupCheck = (files: ClusterFiles): readonly CheckResult[] => {
-  const { snapshot } = orUndefined(() => readClusterMembership(files)) ?? {};
+  const { snapshot } = tryRead(() => readClusterMembership(files)) ?? {};
   const lastBackup = snapshot && findOutdatedBackup(files.dir, snapshot);
   if (lastBackup === undefined) return [];
   const backupCommand = commandText(['backup', lastBackup.file, '--dir', files.dir]);
@@ -162,8 +168,9 @@ const keysCheck = async (dir: string): Promise<CheckResult> => {
 const nodeChecks = async (files: ClusterFiles, clock: Clock): Promise<readonly CheckResult[]> => {
   const { dir, config, parameters } = files;
   const paths = clusterPaths(dir);
-  const { snapshot } = orUndefined(() => readMembership(paths.membership, config)) ?? { snapshot: undefined };
-  // A mismatch is reported once by `membershipCheck` rather than for every node.
+  const { snapshot } = tryRead(() => readMembership(paths.membership, config)) ?? { snapshot: undefined };
+  // If the membership and the configuration disagree on the epoch length, `membershipCheck` reports that once, so the
+  // nodes are then checked without the cluster's configuration.
   const isConsistent = snapshot?.deltaTMs === parameters.epochDurationMs;
   const names = (snapshot?.members ?? []).map(({ name }) => name).filter((name) => existsSync(paths.node(name)));
   const results = names.map(async (name) => [
@@ -176,12 +183,12 @@ const nodeChecks = async (files: ClusterFiles, clock: Clock): Promise<readonly C
 
 /** Warns about former validators whose local directories show that they still know a cluster secret. */
 const formerValidatorChecks = ({ dir, config }: ClusterFiles): readonly CheckResult[] => {
-  const { membership, node, nodes } = clusterPaths(dir);
-  const { snapshot } = orUndefined(() => readMembership(membership, config)) ?? {};
+  const { membership, node: nodeDir, nodes: nodesDir } = clusterPaths(dir);
+  const { snapshot } = tryRead(() => readMembership(membership, config)) ?? {};
   if (snapshot === undefined) return [];
   const isMember = (name: string): boolean => snapshot.members.some((member) => member.name === name);
-  const readRouteSecret = (name: string) => orUndefined(() => readServerFile(node(name)))?.routes.secret;
-  const names = readdirSync(nodes);
+  const readRouteSecret = (name: string) => tryRead(() => readServerFile(nodeDir(name)))?.routes.secret;
+  const names = readdirSync(nodesDir);
   const secrets = new Set(names.filter(isMember).map(readRouteSecret));
   return names
     .filter((name) => !isMember(name))
@@ -190,7 +197,7 @@ const formerValidatorChecks = ({ dir, config }: ClusterFiles): readonly CheckRes
       const isLocal = isLoopback(hostAndPort(config.nats.url).host);
       const knowsRouteSecret = !isLocal && secret !== undefined && secrets.has(secret);
       return [
-        ...(hasShare(node(name), snapshot)
+        ...(hasCurrentKeyShare(nodeDir(name), snapshot)
           ? [warn(name, `was removed, but its key share can still sign tokens${redealHint(dir)}`)]
           : []),
         ...(knowsRouteSecret
@@ -206,17 +213,17 @@ const redealHint = (dir: string): string => `; rotate the secrets with: ${comman
  * Returns whether the directory has a share of the current token key. Devices have none, and a damaged share cannot
  * sign.
  */
-const hasShare = (dir: string, { groupKey }: Snapshot): boolean => {
+const hasCurrentKeyShare = (dir: string, { groupKey }: Snapshot): boolean => {
   const share = tryReadShareHeader(dir);
   return share !== undefined && equalBytes(share.groupKey, groupKey);
 };
 
-const tryReadShareHeader = (dir: string) => orUndefined(() => readShareHeader(readBytes(nodePaths(dir).matShare)));
+const tryReadShareHeader = (dir: string) => tryRead(() => readShareHeader(readBytes(nodePaths(dir).matShare)));
 
 const clusterThresholdCheck = (files: ClusterFiles): readonly CheckResult[] => {
-  const { snapshot } = orUndefined(() => readClusterMembership(files)) ?? {};
+  const { snapshot } = tryRead(() => readClusterMembership(files)) ?? {};
   const dirs = snapshot?.members.map(({ name }) => clusterPaths(files.dir).node(name)) ?? [];
-  const shareDir = snapshot && dirs.find((dir) => hasShare(dir, snapshot));
+  const shareDir = snapshot && dirs.find((dir) => hasCurrentKeyShare(dir, snapshot));
   if (shareDir === undefined) return [];
   return thresholdCheck(tryReadShareHeader(shareDir), (words) => commandText([...words, '--dir', files.dir]));
 };
@@ -232,7 +239,7 @@ const thresholdCheck = (
 /** @param files the cluster's files, so that the node is checked with the configuration that `up` gives it */
 const nodeCheck = async (name: string, dir: string, files: ClusterFiles | undefined): Promise<CheckResult> => {
   const { kexKey, memberKey } = nodePaths(dir);
-  // Missing keys are normal in a directory that was restored by deputies.
+  // Missing keys are only a warning, because a backup for recovery-key custodians (deputies) omits node keys.
   if (!existsSync(memberKey) && !existsSync(kexKey))
     return warn(
       name,
@@ -257,17 +264,17 @@ const socketCheck = (name: string, dir: string): readonly CheckResult[] => {
  */
 const storeChecks = async (name: string, dir: string, clock: Clock): Promise<readonly CheckResult[]> => {
   const { store, tables } = nodePaths(dir);
-  const deliveries = tables(deliveryTablesName);
+  const deliveriesFile = tables(deliveryTablesName);
   const findDamage = async (): Promise<string | undefined> => {
-    const database = openTables(deliveries, { clock, schema: deliverySchema });
+    const database = openTables(deliveriesFile, { clock, schema: deliverySchema });
     return database.findDamage().finally(() => database.close());
   };
-  const openOnce = async (): Promise<undefined> => {
+  const openAndCloseStore = async (): Promise<undefined> => {
     openStore(store).close();
   };
   const results = [
-    await fileCheck(`${name} store`, store, openOnce),
-    await fileCheck(`${name} deliveries`, deliveries, findDamage),
+    await fileCheck(`${name} store`, store, openAndCloseStore),
+    await fileCheck(`${name} deliveries`, deliveriesFile, findDamage),
   ];
   return results.flat();
 };
@@ -283,8 +290,11 @@ const fileCheck = async (checkName: string, file: string, findDamage: () => Prom
   }
 };
 
-/** Returns undefined after an error, which another check reports. */
-const orUndefined = <T>(read: () => T): T | undefined => {
+/**
+ * Calls `read`, and returns undefined if it throws. The error is ignored because another check reports unreadable
+ * files.
+ */
+const tryRead = <T>(read: () => T): T | undefined => {
   try {
     return read();
   } catch {
@@ -294,8 +304,8 @@ const orUndefined = <T>(read: () => T): T | undefined => {
 
 /** Returns the nodes that are running on this machine from the cluster directory. */
 export const locallyRunningNodes = ({ dir }: Pick<ClusterFiles, 'dir'>): readonly string[] => {
-  const { node, nodes } = clusterPaths(dir);
-  return (orUndefined(() => readdirSync(nodes)) ?? []).filter((name) => isNodeRunning(node(name)));
+  const { node: nodeDir, nodes: nodesDir } = clusterPaths(dir);
+  return (tryRead(() => readdirSync(nodesDir)) ?? []).filter((name) => isNodeRunning(nodeDir(name)));
 };
 
 /** Checks where the system and administrator keys are stored. They belong on an admin workstation that runs no node. */
@@ -313,10 +323,10 @@ const clusterSecretsCheck = ({ dir, config }: ClusterFiles, runningNodes: readon
 };
 
 const diskCheck = (dir: string): CheckResult => {
-  const { free } = readDiskSpace(dir);
-  if (!Number.isFinite(free)) return ok('disk', 'the file system does not report its free space');
-  const text = `${Math.floor(free / 1_048_576)} MiB free on this machine`;
-  return free < freeBytesMin ? warn('disk', `${text}: stores and logs may soon fill the disk`) : ok('disk', text);
+  const { free: freeBytes } = readDiskSpace(dir);
+  if (!Number.isFinite(freeBytes)) return ok('disk', 'the file system does not report its free space');
+  const text = `${Math.floor(freeBytes / 1_048_576)} MiB free on this machine`;
+  return freeBytes < freeBytesMin ? warn('disk', `${text}: stores and logs may soon fill the disk`) : ok('disk', text);
 };
 
 const isClusterServer = ({ config }: ClusterFiles, url: string): boolean => {

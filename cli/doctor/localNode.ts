@@ -10,7 +10,7 @@ import { serverFilePath } from '../../cluster/files/servers/serverFile.ts';
 import { isAwaitingMembership, readJoinRequest } from '../../cluster/membership/joining.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import type { Context } from '../context.ts';
-import { askNodeForReport, commandOnNode, pollUntilSettled } from '../healthReport.ts';
+import { fetchNodeReport, nodeCommandFormatter, pollUntilSettled } from '../healthReport.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { nodeDirectoryChecks } from './directory.ts';
 import { machineChecks } from './machine.ts';
@@ -45,8 +45,8 @@ export const localNodeChecks = async (context: Context, dir: string): Promise<re
 
 const runningChecks = async (context: Context, dir: string, config: NodeConfigJson) => {
   try {
-    const report = await pollUntilSettled(context, () => askNodeForReport(dir, config));
-    return [...componentChecks(report, commandOnNode(dir)), ...(await nodeStorageChecks(dir, config))];
+    const report = await pollUntilSettled(context, () => fetchNodeReport(dir, config));
+    return [...componentChecks(report, nodeCommandFormatter(dir)), ...(await nodeStorageChecks(dir, config))];
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     return [fail('cluster', error.message)];

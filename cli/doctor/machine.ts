@@ -24,7 +24,7 @@ const nodeVersionsMin = [
   { major: 24, minor: 0 },
 ];
 
-/** Older servers lack nkeys over WebSockets or reply permissions. */
+/** The oldest supported nats-server. Older servers lack nkeys over WebSockets or reply permissions. */
 const serverVersionMin = [2, 9] as const;
 /** With this many servers or more, JetStream data is replicated by quorum. */
 const replicatedServersMin = 3;
@@ -52,7 +52,7 @@ export const machineChecks = async (
   ...sqliteCheck(),
 ];
 
-/** Reports only a failure, because every complete installation has SQLite. */
+/** Checks that SQLite loads. Success is not listed, because only a broken installation lacks SQLite. */
 const sqliteCheck = (): readonly CheckResult[] => {
   try {
     openStore(':memory:').close();
@@ -64,9 +64,9 @@ const sqliteCheck = (): readonly CheckResult[] => {
 
 export const nodeVersionCheck = (version: string): CheckResult => {
   const [major = 0, minor = 0] = version.split('.').map(Number);
-  if (major > 24 || nodeVersionsMin.some((line) => major === line.major && minor >= line.minor))
+  if (major > 24 || nodeVersionsMin.some((releaseLine) => major === releaseLine.major && minor >= releaseLine.minor))
     return ok('node', `v${version}`);
-  const advice = `install Node ${nodeVersionsMin.map((line) => `${line.major}.${line.minor}`).join(', ')} or newer`;
+  const advice = `install Node ${nodeVersionsMin.map((releaseLine) => `${releaseLine.major}.${releaseLine.minor}`).join(', ')} or newer`;
   return major > 20 ? warn('node', `v${version} is not tested; ${advice}`) : fail('node', `v${version}; ${advice}`);
 };
 
@@ -96,19 +96,20 @@ export const serverVersionCheck = (binary: string, text: string, serverCount = 1
 
 /** Checks that the wall clock is set and is not being stepped, which would make epochs jump. */
 const clockCheck = async (clock: Clock): Promise<CheckResult> => {
-  const first = readClocks(clock);
-  const wallTimeText = new Date(first.wallMs).toISOString();
-  if (first.wallMs < plausibleTimeMinMs || first.wallMs > plausibleTimeMaxMs)
+  const firstReading = readClocks(clock);
+  const wallTimeText = new Date(firstReading.wallMs).toISOString();
+  if (firstReading.wallMs < plausibleTimeMinMs || firstReading.wallMs > plausibleTimeMaxMs)
     return fail(
       'clock',
       `shows ${wallTimeText}; set it with NTP or by hand, because memberships and beacons are timestamped`,
     );
   await delay(clock, clockSampleMs);
-  const second = readClocks(clock);
-  const jumpedMs = Math.abs(second.offsetMs - first.offsetMs) - Math.max(first.pausedMs, second.pausedMs);
+  const secondReading = readClocks(clock);
+  const jumpedMs =
+    Math.abs(secondReading.offsetMs - firstReading.offsetMs) - Math.max(firstReading.pausedMs, secondReading.pausedMs);
   if (jumpedMs > clockDriftMsMax)
     return warn('clock', `jumped by ${jumpedMs.toFixed(1)} ms during the check; is another process setting it?`);
-  return ok('clock', `local time is ${new Date(second.wallMs).toISOString()}`);
+  return ok('clock', `local time is ${new Date(secondReading.wallMs).toISOString()}`);
 };
 
 /**

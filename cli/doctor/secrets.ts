@@ -1,4 +1,7 @@
-/** Checks shared secrets: whether the cluster accepts unsealed ones, and which ones a validator has seen. */
+/**
+ * Checks shared secrets: whether the cluster accepts unsealed ones (without end-to-end encryption to their holders),
+ * and which ones a validator has seen in plain text.
+ */
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { DeliveryRouter } from '../../client/delivery/transport.ts';
@@ -37,19 +40,23 @@ const sealingCheck = (dir: string): readonly CheckResult[] => {
 
 const exposedSecretsCheck = async ({ bus, dir, nodes }: OperatorConnection): Promise<readonly CheckResult[]> => {
   // The query is skipped if deliveries were never used, because it would make validators create their databases.
-  const folder = dir === '' ? '' : clusterPaths(dir).nodes;
+  const nodesDir = dir === '' ? '' : clusterPaths(dir).nodes;
   const hasDeliveries =
-    existsSync(folder) && readdirSync(folder).some((name) => existsSync(join(folder, name, 'delivery.sqlite')));
+    existsSync(nodesDir) && readdirSync(nodesDir).some((name) => existsSync(join(nodesDir, name, 'delivery.sqlite')));
   if (!hasDeliveries) return [];
   const validators = nodes.filter(({ role }) => role === 'validator').map(({ name }) => name);
   try {
-    const { seen = [] } = await new DeliveryRouter(bus, validators).ask('delivery.profile', () => ({}), timeout);
-    if (seen.length === 0) return [ok('secrets', 'no validator has seen a secret')];
+    const { seen: exposedBackupIds = [] } = await new DeliveryRouter(bus, validators).ask(
+      'delivery.profile',
+      () => ({}),
+      timeout,
+    );
+    if (exposedBackupIds.length === 0) return [ok('secrets', 'no validator has seen a secret')];
     const advice = 'run isochron delivery upgrade to delete the readable copies, then rotate the secrets';
     return [
       warn(
         'secrets',
-        `validators have seen the secrets of ${seen.join(', ')}, which were shared with an earlier version; ${advice}`,
+        `validators have seen the secrets of ${exposedBackupIds.join(', ')}, which were shared with an earlier version; ${advice}`,
       ),
     ];
   } catch (error) {

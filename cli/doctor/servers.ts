@@ -1,3 +1,4 @@
+/** Runs the `doctor` checks that need a running cluster, and tests its servers' authentication and permissions. */
 import type { Bus } from '../../bus/bus.ts';
 import { isLoopback } from '../../bus/nats/servers.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
@@ -8,7 +9,7 @@ import { inspectServers } from '../../cluster/status/servers.ts';
 import { findDeniedMethods } from '../../cluster/status/singleServer.ts';
 import { deadline } from '../../timing/waiting.ts';
 import type { Context } from '../context.ts';
-import { count } from '../render/text.ts';
+import { formatCount } from '../render/text.ts';
 import { type CheckResult, fail, ok, warn } from './checkResult.ts';
 import { serverVersionCheck } from './machine.ts';
 import { nodesChecks } from './nodes.ts';
@@ -17,10 +18,13 @@ import { clusterStorageChecks } from './storage.ts';
 
 /** The server reports a rejected message within one round trip. */
 const rejectionTimeoutMs = 1_000;
-/** Operators may not publish on this topic, and it has no subscribers. */
+/** The topic for testing permissions: operators may not publish on it, and it has no subscribers. */
 const forbiddenTopic = 'doctor.probe';
 
-export const runningChecks = async (context: Context, observer: ClusterObserver): Promise<readonly CheckResult[]> => {
+export const runningClusterChecks = async (
+  context: Context,
+  observer: ClusterObserver,
+): Promise<readonly CheckResult[]> => {
   const { connection } = observer;
   const { login } = connection;
   return [
@@ -38,7 +42,7 @@ export const runningChecks = async (context: Context, observer: ClusterObserver)
 /** Checks each server directly. Nodes fail over to the remaining servers, so they would not report a missing one. */
 const serversCheck = async (context: Context, { dir, record }: OperatorConnection): Promise<readonly CheckResult[]> => {
   const { clock, globals } = context;
-  // If a server was named, only that one is checked.
+  // If the user specified a server with `--nats`, the other servers are not contacted.
   if (dir === '' || globals.nats !== undefined) return [];
   const files = readClusterFiles(dir);
   const { problems, servers } = await inspectServers(
@@ -51,7 +55,7 @@ const serversCheck = async (context: Context, { dir, record }: OperatorConnectio
   // The `routes` check reports whether the servers are connected to each other.
   const reachableResults =
     servers.length === 1 ? [] : [ok('servers', `all ${servers.length} can be reached from this machine`)];
-  // The machine check already covers the binary that local servers run.
+  // Only remote servers have their version checked here, because `machineChecks` covers the local binary.
   const versionResults = servers.flatMap(({ name, url, version }) =>
     version === null || url === null || isLoopback(hostAndPort(url).host)
       ? []
@@ -80,6 +84,7 @@ const permissionsCheck = async ({ clock }: Context, bus: Bus): Promise<CheckResu
     });
     return ok('permissions', 'the server rejects messages that an operator is not allowed to publish');
   } catch {
+    // No rejection arrived before the deadline.
     return warn(
       'permissions',
       'the server enforces no permissions, so any authenticated client can impersonate any node; run it with the generated nats.conf',
@@ -96,7 +101,7 @@ const requestPermissionsCheck = async (
 ): Promise<readonly CheckResult[]> => {
   const deniedMethods = await findDeniedMethods(bus);
   if (deniedMethods.length === 0) return [];
-  const reason = `the server forbids ${count(deniedMethods.length, 'request')} that this version needs, such as ${deniedMethods[0]}`;
+  const reason = `the server forbids ${formatCount(deniedMethods.length, 'request')} that this version needs, such as ${deniedMethods[0]}`;
   return [fail('requests', `${reason}; fix it with: ${commandFor(context, dir, ['upgrade'])}`)];
 };
 

@@ -26,7 +26,7 @@ const replicaChecks = (report: StorageReport): readonly CheckResult[] => {
     : problems.map((problem) => warn('storage', problem));
 };
 
-const ownFsyncCheck = (report: StorageReport): CheckResult =>
+const clusterFsyncCheck = (report: StorageReport): CheckResult =>
   ok(
     'fsync',
     report.fsync === false
@@ -34,27 +34,27 @@ const ownFsyncCheck = (report: StorageReport): CheckResult =>
       : fsyncText(report),
   );
 
-const ownServerChecks = (inspection: Promise<StorageReport | undefined>, fallbackResults: readonly CheckResult[]) =>
+const clusterServerChecks = (inspection: Promise<StorageReport | undefined>, fallbackResults: readonly CheckResult[]) =>
   inspection.then(
-    (report) => (report === undefined ? fallbackResults : [...replicaChecks(report), ownFsyncCheck(report)]),
+    (report) => (report === undefined ? fallbackResults : [...replicaChecks(report), clusterFsyncCheck(report)]),
     (error: unknown) => [warn('storage', `cannot be checked: ${messageOf(error)}`)],
   );
 
 export const clusterStorageChecks = ({ dir, login }: OperatorConnection): Promise<readonly CheckResult[]> =>
-  ownServerChecks(inspectClusterStorage(dir, login.server), [ok('storage', `not checked: ${validatorsOnlyText}`)]);
+  clusterServerChecks(inspectClusterStorage(dir, login.server), [ok('storage', `not checked: ${validatorsOnlyText}`)]);
 
 export const nodeStorageChecks = (dir: string, config: NodeConfigJson): Promise<readonly CheckResult[]> =>
-  ownServerChecks(inspectNodeStorage(dir, config), []);
+  clusterServerChecks(inspectNodeStorage(dir, config), []);
 
-export const serverChecks = async (
+export const standaloneServerChecks = async (
   context: Context,
   url: string,
-  monitors: readonly string[],
+  monitoringUrls: readonly string[],
 ): Promise<readonly CheckResult[]> => {
   const login = resolveServerLogin(context, url);
   let report: StorageReport;
   try {
-    report = await inspectServerStorage(login, monitors, context.clock);
+    report = await inspectServerStorage(login, monitoringUrls, context.clock);
   } catch (error) {
     if (error instanceof UsageError) throw error;
     return [fail('NATS', `${loginFailureText(error)}. For an Isochron cluster, pass its directory with --dir`)];

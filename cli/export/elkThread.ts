@@ -3,13 +3,13 @@ import { readFileSync } from 'node:fs';
 import { compileFunction } from 'node:vm';
 import { parentPort } from 'node:worker_threads';
 
-/** The part of a web worker's globals that the script uses. */
+/** The web worker globals that ELK's script uses. */
 interface WorkerScope {
   onmessage?: (message: { readonly data: unknown }) => void;
   readonly postMessage: (data: unknown) => void;
 }
 
-/** The script is resolved inside `dist/`, where this thread also runs. */
+/** The path of ELK's script. It exists only in `dist/`, from which this thread is always loaded. */
 const script = new URL('../../visualizer/webUi/elk-worker.min.js', import.meta.url);
 
 const scope: WorkerScope = { postMessage: (data) => parentPort?.postMessage(data) };

@@ -142,7 +142,7 @@ export const clusterCommands = [
       'isochron up lab -d --wait': 'run the cluster in lab/ in the background',
       'isochron up --json --for 30s': 'run for 30 seconds and report readiness as JSON',
     },
-    endsBySignal: true,
+    runsUntilSignal: true,
   },
   {
     name: 'down',
@@ -196,7 +196,7 @@ export const clusterCommands = [
       'isochron node validator-1 --health-port 9464': 'also serve health probes',
       'isochron node device-1 --udp 192.168.1.255:4210': 'receive beacons over UDP while NATS is unreachable',
     },
-    endsBySignal: true,
+    runsUntilSignal: true,
   },
   {
     name: 'join',

@@ -1,7 +1,7 @@
 /** Commands that start, stop and send events to nodes and actors. */
 
 import { startTimeoutMsDefault } from './defaults.ts';
-import { keyOption, requiredId } from './shared.ts';
+import { keyOption, requiredIdArgument } from './shared.ts';
 import type { ArgumentSpec, CommandSpec, OptionSpec } from './spec.ts';
 import { duration, text } from './values.ts';
 
@@ -32,7 +32,7 @@ export const controlCommands = [
     summary: 'send an event to an actor',
     description: `An actor accepts only events that it declares as operable (see isochron inspect). Other events are rejected (exit 7). A warning is printed if the actor's current state does not handle the event. ${auditNote}`,
     json: '{id, event, done}; with --dry-run, {id, event, value, tags, status, changed, taken, actions}',
-    args: [requiredId, { name: 'event', summary: 'the event type', required: true }],
+    args: [requiredIdArgument, { name: 'event', summary: 'the event type', required: true }],
     options: [
       keyOption,
       { name: 'data', summary: 'event payload: a JSON object, @file, or - for stdin', value: text('json|@file|-') },

@@ -1,12 +1,15 @@
 /**
- * Defaults that apply only in some cases, so that the parser cannot fill them in. Both the help and the command read
- * them from here.
+ * Option defaults that depend on other options, which is why the parser cannot fill them in. Both the help text and the
+ * commands read them from here.
  */
 
 /** How long `up -d` waits. Three nodes normally agree within five seconds, but a busy machine can take much longer. */
 export const detachTimeoutMsDefault = 60_000;
 
-/** How long `start --wait` waits. It exceeds the start timeout of `host`, so that the node's error is reported. */
+/**
+ * How long `start --wait` waits. It exceeds the supervisor's own start timeout, so that the user sees the node's error
+ * rather than a timeout.
+ */
 export const startTimeoutMsDefault = 90_000;
 
 /** The number of lines that `logs` shows without `--since`. */

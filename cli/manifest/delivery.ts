@@ -10,7 +10,7 @@ const backupArgument = {
   summary: "the backup id that 'delivery create' printed",
   required: true,
 } as const satisfies ArgumentSpec;
-const optionalBackup = {
+const optionalBackupArgument = {
   name: 'backup',
   summary: 'a backup id (default: all backups)',
 } as const satisfies ArgumentSpec;
@@ -31,7 +31,7 @@ const outputOption = (summary: string) =>
     summary,
     value: text('file', 'file'),
   }) as const satisfies OptionSpec;
-const clientFilter = {
+const clientFilterOption = {
   name: 'client',
   summary: 'show only this holder',
   value: text('client'),
@@ -191,7 +191,7 @@ const subcommands = [
     summary: 'ask holders to confirm their shares again',
     description: "Requests a new proof from each holder. Holders respond by running 'isochron delivery confirm'.",
     json: '{asked, waiting}',
-    args: [optionalBackup],
+    args: [optionalBackupArgument],
     examples: { 'isochron delivery verify': 'request proofs for all backups' },
   },
   {
@@ -215,7 +215,7 @@ const subcommands = [
         summary: 'show only deliveries in this state',
         value: choice('waiting', 'failed', 'confirmed', 'overdue'),
       },
-      clientFilter,
+      clientFilterOption,
       { name: 'all', summary: 'show all deliveries instead of the newest 100' },
     ],
     examples: { 'isochron delivery status --state failed --all': 'find shares that were not delivered' },
@@ -234,7 +234,7 @@ const subcommands = [
     json: '{events}',
     args: [{ name: 'source', summary: 'a backup id, a delivery database file, or a backup of that file' }],
     options: [
-      clientFilter,
+      clientFilterOption,
       { name: 'since', summary: 'show only events since this time, such as 30d', value: text('time') },
     ],
     examples: { 'isochron delivery log --since 365d --json': 'export events from the past year' },

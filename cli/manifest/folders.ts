@@ -1,4 +1,4 @@
-/** Commands for synced folders. */
+/** Commands for synced folders. In option names, a region is a replica and a share is a sync group. */
 
 import { maxBytesOption } from './shared.ts';
 import {
@@ -13,7 +13,7 @@ import { countBetween, duration, text } from './values.ts';
 
 const portMax = 65_535;
 
-const syncedFolder = {
+const syncedFolderArgument = {
   name: 'folder',
   summary: 'the synced folder (default: the current directory)',
 } as const satisfies ArgumentSpec;
@@ -112,7 +112,7 @@ const replicateSubcommands = [
     name: 'status',
     summary: 'show sync progress and problems',
     description: 'Shows every replica, the changes in transit, and anything that needs your attention.',
-    args: [syncedFolder],
+    args: [syncedFolderArgument],
     examples: { 'isochron replicate status ~/work': 'check whether all replicas are up to date' },
   },
   {
@@ -147,7 +147,7 @@ const replicateSubcommands = [
     summary: 'list the replicas of a sync group',
     description: 'Lists each replica with its access rights and whether it is running.',
     json: '{share, isOwnServer, mayInvite, people}',
-    args: [syncedFolder],
+    args: [syncedFolderArgument],
     examples: { 'isochron replicate people ~/work': 'see who has access' },
   },
   {
@@ -156,7 +156,7 @@ const replicateSubcommands = [
     description:
       'Revokes the credentials of a replica and, if the sync group is encrypted, rotates its key. On a terminal it asks for confirmation.',
     json: '{region, ended, notes}',
-    args: [syncedFolder],
+    args: [syncedFolderArgument],
     options: [regionOption('the replica to remove')],
     examples: { 'isochron replicate remove ~/work --region us': 'lock out a lost laptop' },
   },
@@ -196,12 +196,12 @@ const replicateSubcommands = [
     summary: 'confirm a mass deletion',
     description:
       'When many files disappear at once, a replica holds back the deletions. This command sends them to the other replicas.',
-    args: [syncedFolder],
+    args: [syncedFolderArgument],
     examples: { 'isochron replicate allow-deletions ~/work': 'confirm that the files were deleted on purpose' },
   },
 ] as const satisfies readonly SubcommandSpec[];
 
-const conflictingFile = {
+const conflictingFileArgument = {
   name: 'path',
   summary: 'the conflicting file',
   required: true,
@@ -213,7 +213,7 @@ const conflictsSubcommands = [
     summary: 'list conflicting files',
     description: 'Lists each conflicting file, and which version is currently in use.',
     json: '{path, versions} for each conflict',
-    args: [syncedFolder],
+    args: [syncedFolderArgument],
     options: [folderOption],
     examples: { 'isochron conflicts list ~/work': 'find files that were changed concurrently' },
   },
@@ -222,7 +222,7 @@ const conflictsSubcommands = [
     summary: 'compare the versions of a file',
     description: 'Shows text versions side by side on a terminal, and as a unified diff otherwise.',
     json: '{path, versions}',
-    args: [conflictingFile],
+    args: [conflictingFileArgument],
     options: [folderOption],
     examples: { 'isochron conflicts show ~/work/report.txt': 'see how the versions differ' },
   },
@@ -232,7 +232,7 @@ const conflictsSubcommands = [
     description:
       'Resolves the conflict on every replica. The other versions remain as copies next to the file until you delete them.',
     json: '{path, region}',
-    args: [conflictingFile],
+    args: [conflictingFileArgument],
     options: [
       folderOption,
       { name: 'take', summary: 'use the version from this replica (default: the current one)', value: text('region') },
@@ -264,7 +264,7 @@ export const folderCommands = [
       'isochron replicate ~/work --region eu --nats tls://nats.example.com': 'sync ~/work through your own NATS server',
       'isochron replicate ~/work --once': 'sync once and exit',
     },
-    endsBySignal: true,
+    runsUntilSignal: true,
   },
   {
     name: 'conflicts',

@@ -4,13 +4,20 @@ import { strategies } from '../../protocol/ledger/config.ts';
 import { captureMsMax } from '../../protocol/radio/limits.ts';
 import { deadLettersMax } from '../../protocol/supervisor/withoutSchemas.ts';
 import { logLinesDefault } from './defaults.ts';
-import { adminKeyOption, deputyOption, keyOption, monitorOption, optionalId, requiredId } from './shared.ts';
+import {
+  adminKeyOption,
+  deputyOption,
+  keyOption,
+  monitorOption,
+  optionalIdArgument,
+  requiredIdArgument,
+} from './shared.ts';
 import { actionArgument, type CommandSpec, type SubcommandSpec } from './spec.ts';
 import { choice, countBetween, duration, text } from './values.ts';
 
 const linesMax = 1_000_000;
 
-const subtreeArgument = { ...optionalId, summary: 'show only this node or actor, and its children' };
+const subtreeArgument = { ...optionalIdArgument, summary: 'show only this node or actor, and its children' };
 
 const validatorArgument = { name: 'validator', summary: 'a validator (default: all validators)' } as const;
 
@@ -75,7 +82,7 @@ export const monitoringCommands = [
       'Shows one row per node: status, restarts, election state (epoch state for a device), uptime, pid and queued messages. A node that is running but not responding has the status silent.',
     json: '{cluster, units: [{id, role, activity, status, restarts, uptimeMs, pid, mailbox, lastExit, …}]}',
     args: [subtreeArgument],
-    listMeans: [],
+    listAliasArgs: [],
     options: [
       { name: 'all', short: 'a', summary: 'show all processes and actors' },
       { name: 'watch', short: 'w', summary: 'refresh every second until interrupted' },
@@ -118,7 +125,7 @@ export const monitoringCommands = [
     description:
       'Shows the version, uptime, clients and routes of each server. It needs the cluster directory with its keys. Exits 1 if a server or route is missing, and 3 if no server is running.',
     json: '{cluster, servers: [{name, url, running, version, uptimeMs, clients, routes}], problems, silence}; silence explains why clients and routes are null',
-    listMeans: [],
+    listAliasArgs: [],
     examples: { 'isochron servers': 'check that all servers are running and connected' },
   },
   {
@@ -158,7 +165,7 @@ export const monitoringCommands = [
       'isochron viz machine.mjs': 'run a machine interactively',
       'isochron viz --operator ~/work': 'resolve conflicts in the browser',
     },
-    endsBySignal: true,
+    runsUntilSignal: true,
   },
   {
     name: 'status',
@@ -166,7 +173,7 @@ export const monitoringCommands = [
     description:
       'Shows the status of each component, and the cause and fix of each problem. Exits 0 if the target is active, 3 if it is not, and 4 if it does not exist.\n\nA node or actor is active while it is running and responding. The cluster is active while at least one node is synchronized with a leader. It is healthy when all nodes agree and are ready, and no component has a problem.\n\nIn a node directory, the command shows the cluster as that node sees it. It also looks for unresponsive nodes on the other servers, to distinguish a network partition from a machine that is down.',
     json: '{cluster, health, active, head, term, leadsMs, epoch, nodes, answering, synchronized, problems, components, storage, healthUrl, …} for the cluster; {id, active, …}, as in ps, for a node or actor',
-    args: [optionalId],
+    args: [optionalIdArgument],
     options: [{ name: 'check', summary: 'exit 3 if there is any problem' }, monitorOption],
     examples: {
       'isochron status': 'show the leader, epoch and health',
@@ -180,7 +187,7 @@ export const monitoringCommands = [
     description:
       "For an actor, it shows the status, restarts, last exit, state, tags, context and accepted events, and outlines the statechart with the active states marked. With --key, it also shows the actor's history if one is recorded. For a node, it shows the process and its actors.",
     json: '{unit, snapshot, definition, history} for an actor; {unit, tree} for a node',
-    args: [requiredId],
+    args: [requiredIdArgument],
     options: [keyOption],
     examples: { 'isochron inspect validator-1/election': 'show the current state of an election' },
   },
@@ -190,7 +197,7 @@ export const monitoringCommands = [
     description:
       'Asks the supervisor which children it would restart or stop after a failure, and how many restarts remain before it escalates. Nothing is changed.',
     json: '{id, restarts, stops, escalates, remaining, text} for each id',
-    args: [{ ...requiredId, name: 'ids', variadic: true }],
+    args: [{ ...requiredIdArgument, name: 'ids', variadic: true }],
     examples: {
       'isochron explain validator-1/epoch': 'see which actors restart together with the epoch actor',
       'isochron explain validator-1 --json': 'see what happens if a whole node crashes',
@@ -202,7 +209,7 @@ export const monitoringCommands = [
     description:
       'Lists the most recent dead letters in time order, with their receiver, reason and event. Nodes retain a limited number of them in memory.\n\nFailed events of keyed actors, and failed jobs that have an id, are stored in full. List them with --kept, then use --resend or --discard. A resent event is removed once it is handled. If it is not handled, it stays stored and the command exits 1.',
     json: '{cluster, total, dropped, letters: [{node, atMs, to, incarnation, event, reason}]}; with --kept, {total, letters: [{number, atMs, key, event, cut?, reason, error?}]}; with --resend, {handled, left}',
-    args: [optionalId],
+    args: [optionalIdArgument],
     options: [
       {
         name: 'limit',

@@ -2,13 +2,13 @@
 import type { ArgumentSpec, OptionSpec } from './spec.ts';
 import { text } from './values.ts';
 
-export const optionalId = {
+export const optionalIdArgument = {
   name: 'id',
   summary: 'a node (validator-1) or an actor (validator-1/election)',
   value: text('id', 'node'),
 } as const satisfies ArgumentSpec;
 
-export const requiredId = { ...optionalId, required: true } as const satisfies ArgumentSpec;
+export const requiredIdArgument = { ...optionalIdArgument, required: true } as const satisfies ArgumentSpec;
 
 export const keyOption = {
   name: 'key',

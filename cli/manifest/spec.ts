@@ -25,9 +25,9 @@ export interface CommandSpec extends HelpTopic {
   /**
    * For a command that prints a list: the words that replace the argument `list`, so that `<command> list` works too.
    */
-  readonly listMeans?: readonly string[];
+  readonly listAliasArgs?: readonly string[];
   /** Set for long-running commands such as `up`, which exit 0 after a signal. Other commands exit 130. */
-  readonly endsBySignal?: true;
+  readonly runsUntilSignal?: true;
   /** Omits the command from help and docs. */
   readonly hidden?: true;
 }
@@ -52,7 +52,7 @@ export interface ArgumentSpec {
 export interface OptionSpec {
   /** The kebab-case name without leading dashes. Its key in `Arguments` is the camelCase form. */
   readonly name: string;
-  /** The names that other commands use for the same thing, which are accepted too. */
+  /** Alternative names of the option, so that the spelling that another command uses also works here. */
   readonly aliases?: readonly string[];
   /** One letter, without the dash. */
   readonly short?: string;
@@ -65,7 +65,7 @@ export interface OptionSpec {
   readonly repeatable?: true;
 }
 
-export const subcommandNamed = ({ subcommands }: CommandSpec, word: string | undefined): SubcommandSpec | undefined =>
+export const findSubcommand = ({ subcommands }: CommandSpec, word: string | undefined): SubcommandSpec | undefined =>
   word === undefined ? undefined : subcommands?.find(({ name, alias }) => word === name || word === alias);
 
 /** Returns the names and aliases of the subcommands. */
@@ -85,7 +85,7 @@ export const actionArgument = <Subcommand extends SubcommandSpec>(subcommands: r
 export const takesOnlySubcommands = ({ args }: CommandSpec): boolean => args?.[0]?.name === 'action';
 
 /** Returns the options of a command and of all its subcommands, each name once. */
-export const allOptionsOf = ({
+export const collectOptions = ({
   options = [],
   subcommands = [],
 }: Pick<CommandSpec, 'options' | 'subcommands'>): readonly OptionSpec[] =>

@@ -4,7 +4,7 @@ import { readMac, senderMacProblem } from '../../protocol/bytes.ts';
 import { octalAddressProblem, parseJson } from '../../protocol/text.ts';
 import { parseDuration } from '../times.ts';
 
-export type Value = string | number | boolean | readonly string[];
+export type ArgumentValue = string | number | boolean | readonly string[];
 
 /** How a value is parsed and checked; an invalid value is a usage error (exit 2). */
 export type ValueSpec =
@@ -12,7 +12,7 @@ export type ValueSpec =
       readonly kind: 'text';
       readonly placeholder: string;
       readonly completes?: CompletionKind;
-      /** Reserved words, which completion offers first. */
+      /** Words with a special meaning, such as subcommand names, which shell completion offers first. */
       readonly words?: readonly string[];
     }
   | { readonly kind: 'count'; readonly min: number; readonly max: number }
@@ -39,7 +39,10 @@ export const duration = { kind: 'duration' } as const;
 const addressPlaceholder = /\b(?:address|host|url)\b/;
 
 /** Returns the parsed value, or what was expected instead. */
-export const parseValue = (spec: ValueSpec | undefined, text: string): { value: Value } | { expected: string } => {
+export const parseValue = (
+  spec: ValueSpec | undefined,
+  text: string,
+): { value: ArgumentValue } | { expected: string } => {
   switch (spec?.kind) {
     case 'count': {
       const value = /^\d{1,9}$/.test(text) ? Number(text) : Number.NaN;
@@ -52,14 +55,15 @@ export const parseValue = (spec: ValueSpec | undefined, text: string): { value: 
       return value === undefined ? { expected: 'a duration such as 500ms, 30s, 5m or 2h' } : { value };
     }
     case 'size': {
-      const [, number, unit = ''] = /^(\d{1,15}(?:\.\d+)?) ?(?:([KMGT])i?)?B?$/i.exec(text) ?? [];
-      const value = Math.floor(Number(number) * 1_024 ** ['', 'K', 'M', 'G', 'T'].indexOf(unit.toUpperCase()));
+      const [, amount, unit = ''] = /^(\d{1,15}(?:\.\d+)?) ?(?:([KMGT])i?)?B?$/i.exec(text) ?? [];
+      const value = Math.floor(Number(amount) * 1_024 ** ['', 'K', 'M', 'G', 'T'].indexOf(unit.toUpperCase()));
       return Number.isSafeInteger(value) ? { value } : { expected: 'a size such as 500MB or 20GB' };
     }
     case 'choice':
       return spec.choices.includes(text) ? { value: text } : { expected: `one of ${spec.choices.join(', ')}` };
     default: {
-      // An empty string often comes from an unset shell variable, and as a path it would mean the current directory.
+      // An empty string is rejected, because it often comes from an unset shell variable, and as a path it would mean
+      // the current directory.
       if (text === '') return { expected: 'at least one character' };
       const expected = addressPlaceholder.test(spec?.placeholder ?? '') ? octalAddressProblem(text) : undefined;
       return expected === undefined ? { value: text } : { expected };

@@ -1,6 +1,7 @@
 /**
  * Pure functions that render a cluster: process and actor rows for `ps`, `tree`, `top` and `status`, and the node table
- * with leader, epoch and phase for `up` and `top`.
+ * with leader, epoch and phase for `up` and `top`. `host` is the `isochron up` process, which supervises the node
+ * processes.
  */
 import { flattenTree } from '../../cluster/connect.ts';
 import { healthReportOf } from '../../cluster/status/health.ts';
@@ -74,7 +75,7 @@ export const childRow = (child: TreeNode): ChildRow => {
 };
 
 /** Returns a validator's election state, or whether a device is synchronized. */
-export const activityOf = ({
+export const nodeActivity = ({
   name,
   tree,
   process,
@@ -92,7 +93,7 @@ export const activityOf = ({
 export const nodeRow = (node: NodeView): ChildRow => {
   const { name, process, tree } = node;
   const treeNode = process ?? tree;
-  const activity = isResponding(node) ? activityOf(node) : '';
+  const activity = isResponding(node) ? nodeActivity(node) : '';
   return {
     ...(treeNode === undefined ? emptyRow : childRow(treeNode)),
     id: name,
@@ -127,14 +128,14 @@ export const nodeRows = ({ nodes }: ClusterView): readonly ChildRow[] => nodes.m
  */
 export const allRows = (view: ClusterView): readonly ChildRow[] => {
   const otherChildren = (view.host?.children ?? []).filter(({ id }) => !view.nodes.some(({ name }) => name === id));
-  const rowsOfNode = (node: NodeView): readonly ChildRow[] => {
+  const nodeAndActorRows = (node: NodeView): readonly ChildRow[] => {
     const actors = node.tree === undefined ? [] : flattenTree(node.tree).slice(1);
     return [nodeRow(node), ...actors.map(childRow)];
   };
-  return [...otherChildren.flatMap(flattenTree).map(childRow), ...view.nodes.flatMap(rowsOfNode)];
+  return [...otherChildren.flatMap(flattenTree).map(childRow), ...view.nodes.flatMap(nodeAndActorRows)];
 };
 
-/** A tree to display, in which a node can also be `silent`. */
+/** A supervision tree to display. Its `status` can also be `silent`, for a running node that does not respond. */
 export interface DisplayedTree extends Omit<TreeNode, 'status' | 'children'> {
   readonly status: string;
   readonly children: readonly DisplayedTree[];
@@ -147,12 +148,14 @@ export const mergedTrees = ({ host, nodes }: ClusterView): readonly DisplayedTre
     if (node === undefined) return { ...child, children: child.children.map(withActors) };
     const status = nodeStatusOf(node);
     const { children = [], loopLagMs } = node.tree ?? {};
-    // Hide the state of an unresponsive node, because the one that `host` has is stale.
+    // Hide the state of an unresponsive node, because the state that its supervisor last saw is stale.
     const state = status === 'silent' ? '' : child.state;
     return { ...child, ...(loopLagMs !== undefined && { loopLagMs }), status, state, children };
   };
-  const standalone = nodes.flatMap(({ tree, process }) => (process === undefined && tree !== undefined ? [tree] : []));
-  return host === undefined ? standalone : [withActors(host), ...standalone];
+  const standaloneTrees = nodes.flatMap(({ tree, process }) =>
+    process === undefined && tree !== undefined ? [tree] : [],
+  );
+  return host === undefined ? standaloneTrees : [withActors(host), ...standaloneTrees];
 };
 
 const statusColours: Readonly<Record<string, Colour>> = {
@@ -164,14 +167,14 @@ const statusColours: Readonly<Record<string, Colour>> = {
   silent: 'red',
 };
 
-export const colourOf = (status: string): Colour => statusColours[status] ?? 'dim';
+export const statusColour = (status: string): Colour => statusColours[status] ?? 'dim';
 
 const uptimeText = ({ uptimeMs, pid, status }: ChildRow): string =>
   status === 'running' || pid !== null ? formatDuration(uptimeMs) : '-';
 
 export const childColumns: readonly TableColumn<ChildRow>[] = [
   { title: 'ID', text: ({ id }) => plain(id), minWidth: 16 },
-  { title: 'STATUS', text: ({ status }) => status, colour: ({ status }) => colourOf(status) },
+  { title: 'STATUS', text: ({ status }) => status, colour: ({ status }) => statusColour(status) },
   { title: 'STATE', text: ({ state }) => plain(state) || '-', minWidth: 10, shrinksFirst: true },
   {
     title: 'RESTARTS',
@@ -180,8 +183,8 @@ export const childColumns: readonly TableColumn<ChildRow>[] = [
     align: 'right',
   },
   { title: 'UPTIME', text: uptimeText, align: 'right' },
-  { title: 'PID', text: ({ pid }) => (pid === null ? '-' : String(pid)), align: 'right', optional: 1 },
-  { title: 'MAILBOX', text: ({ mailbox }) => String(mailbox), align: 'right', optional: 2 },
+  { title: 'PID', text: ({ pid }) => (pid === null ? '-' : String(pid)), align: 'right', dropPriority: 1 },
+  { title: 'MAILBOX', text: ({ mailbox }) => String(mailbox), align: 'right', dropPriority: 2 },
 ];
 
 /** Explains why running nodes are not responding, because the table shows only their status. */
@@ -217,9 +220,9 @@ const phaseColour = ({ epoch }: NodeView): Colour => {
 };
 
 const nodeColumns = (view: ClusterView, nowMs: number): readonly TableColumn<NodeView>[] => {
-  const { head } = leaderOf(view);
+  const { head: leader } = leaderOf(view);
   // A node is shown as leader only if the others follow it and it also considers itself the leader.
-  const isLeader = ({ name, epoch }: NodeView): boolean => name === head && epoch?.clusterHead === name;
+  const isLeader = ({ name, epoch }: NodeView): boolean => name === leader && epoch?.clusterHead === name;
   return [
     {
       title: 'NODE',
@@ -230,27 +233,27 @@ const nodeColumns = (view: ClusterView, nowMs: number): readonly TableColumn<Nod
       },
       minWidth: 12,
     },
-    { title: 'ROLE', text: ({ role }) => role ?? '-', optional: 2 },
+    { title: 'ROLE', text: ({ role }) => role ?? '-', dropPriority: 2 },
     {
       title: 'LEADER',
       text: (node) => (isLeader(node) ? '(self)' : orDash(node.epoch?.clusterHead)),
       colour: (node) => (isLeader(node) ? 'green' : undefined),
       minWidth: 12,
     },
-    { title: 'TERM', text: ({ epoch }) => orDash(epoch?.term), align: 'right', optional: 1 },
+    { title: 'TERM', text: ({ epoch }) => orDash(epoch?.term), align: 'right', dropPriority: 1 },
     {
       title: 'EPOCH',
       text: ({ epoch }) => (epoch === undefined ? '-' : String(epochAndPhaseAt(epoch, nowMs).epoch)),
       align: 'right',
     },
     { title: 'PHASE', text: (node) => phaseText(node, nowMs), colour: phaseColour },
-    { title: 'SKEW MS', text: (node) => skewText(view, node), align: 'right', optional: 3 },
+    { title: 'SKEW MS', text: (node) => skewText(view, node), align: 'right', dropPriority: 3 },
     {
       title: 'RESTARTS',
       text: (node) => String(restartsOf(node)),
       colour: (node) => (restartsOf(node) > 0 ? 'yellow' : undefined),
       align: 'right',
-      optional: 4,
+      dropPriority: 4,
     },
   ];
 };

@@ -13,7 +13,7 @@ const contextLines = 3;
 /** Timeout in ms, because comparing texts that have nothing in common is slow. */
 const diffTimeoutMs = 3_000;
 const minColumnWidth = 20;
-const tab = '    ';
+const tabSpaces = '    ';
 const separatorWidth = ' | '.length;
 
 export interface DifferenceOptions {
@@ -77,21 +77,21 @@ const changeMark = (left: string | undefined, right: string | undefined): LinePa
 /** Pairs removed lines with the lines that replaced them. */
 const pairLines = (lines: readonly string[]): readonly LinePair[] => {
   const pairs: LinePair[] = [];
-  let removed: string[] = [];
-  let added: string[] = [];
+  let removedLines: string[] = [];
+  let addedLines: string[] = [];
   const flush = (): void => {
-    for (let index = 0; index < Math.max(removed.length, added.length); index++) {
-      const left = removed[index];
-      const right = added[index];
+    for (let index = 0; index < Math.max(removedLines.length, addedLines.length); index++) {
+      const left = removedLines[index];
+      const right = addedLines[index];
       pairs.push({ left: left ?? '', mark: changeMark(left, right), right: right ?? '' });
     }
-    removed = [];
-    added = [];
+    removedLines = [];
+    addedLines = [];
   };
   for (const line of lines) {
     const text = line.slice(1);
-    if (line.startsWith('-')) removed.push(text);
-    else if (line.startsWith('+')) added.push(text);
+    if (line.startsWith('-')) removedLines.push(text);
+    else if (line.startsWith('+')) addedLines.push(text);
     else if (line.startsWith(' ')) {
       flush();
       pairs.push({ left: text, mark: ' ', right: text });
@@ -118,7 +118,7 @@ const createRowRenderer =
 const wrapToWidth = (text: string, width: number): readonly string[] => {
   const lines = [''];
   let columns = 0;
-  for (const character of plain(text.replaceAll('\t', tab))) {
+  for (const character of plain(text.replaceAll('\t', tabSpaces))) {
     const characterWidth = displayWidth(character);
     if (columns + characterWidth > width) {
       lines.push('');

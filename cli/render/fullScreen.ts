@@ -9,31 +9,31 @@ const ctrlC = '\u0003';
 /** A full-screen view that handles key presses. */
 export interface FullScreen {
   readonly onKey: (key: string) => void;
-  /** Resolves after `end` has aborted. */
+  /** Keeps the view up to date, and resolves when the user quits. */
   readonly run: () => Promise<void>;
 }
 
-/** Runs a full-screen view until `end` is aborted by the view, by Ctrl-C or by a signal. */
+/** Runs a full-screen view until `quitController` is aborted by the view, by Ctrl-C or by a signal. */
 export const runFullScreen = async (
   { onExit, output, signal, stdin }: Context,
-  createView: (screen: Screen, end: AbortController) => FullScreen,
+  createView: (screen: Screen, quitController: AbortController) => FullScreen,
 ): Promise<ExitCode> => {
   const screen = alternateScreen(output);
   onExit(() => screen.close());
-  const end = new AbortController();
-  signal.addEventListener('abort', () => end.abort(), { once: true });
-  let code: ExitCode = exitCodes.ok;
-  const { onKey, run } = createView(screen, end);
+  const quitController = new AbortController();
+  signal.addEventListener('abort', () => quitController.abort(), { once: true });
+  let exitCode: ExitCode = exitCodes.ok;
+  const { onKey, run } = createView(screen, quitController);
   const stopListening = listenForKeys(stdin, (key) => {
     if (key !== ctrlC) return onKey(key);
-    code = exitCodes.interrupted;
-    end.abort();
+    exitCode = exitCodes.interrupted;
+    quitController.abort();
   });
   onExit(stopListening);
   await run();
   screen.close();
   stopListening();
-  return code;
+  return exitCode;
 };
 
 /**
@@ -84,7 +84,7 @@ export const createKeyDecoder = (onKey: (key: string) => void): ((character: str
       if (character !== escapeKey) onKey(character);
       return;
     }
-    // Parameters (digits and semicolons) come before the final letter.
+    // Wait for the sequence's final character, which follows its parameters (digits and semicolons).
     if (sequence.length < 3 || /[\d;]/.test(character)) return;
     const name = character === '~' ? tildeKeys[sequence.slice(2, -1)] : arrowKeys[character];
     sequence = '';

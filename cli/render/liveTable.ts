@@ -14,7 +14,7 @@ import { clusterTable, healthLine } from './cluster.ts';
 import { plain } from './text.ts';
 
 const drawIntervalMs = 250;
-const gatherIntervalMs = 500;
+const pollIntervalMs = 500;
 /** Maximum number of events shown. A short terminal shows fewer. */
 const eventsMax = 6;
 
@@ -45,7 +45,7 @@ export class LiveTable {
     const { signal } = this.#abort;
     if (this.#screen !== undefined || signal.aborted) return;
     this.#screen = inlineScreen(out);
-    void this.#gatherRepeatedly(signal);
+    void this.#pollRepeatedly(signal);
     this.#draw();
     every(clock, drawIntervalMs, () => this.#draw(), signal);
   }
@@ -62,25 +62,25 @@ export class LiveTable {
   }
 
   /** Adds lines to the events below the table. */
-  note(...texts: readonly string[]): void {
+  addEvents(...texts: readonly string[]): void {
     const atMs = this.#options.clock.now();
     this.#events = [...this.#events, ...texts.map((text) => ({ atMs, text }))].slice(-eventsMax);
   }
 
-  async #gatherRepeatedly(signal: AbortSignal): Promise<void> {
+  async #pollRepeatedly(signal: AbortSignal): Promise<void> {
     const { clock, gather } = this.#options;
     while (!signal.aborted) {
       try {
         const view = await gather();
-        if (this.#view !== undefined) this.note(...changesBetween(this.#view, view));
+        if (this.#view !== undefined) this.addEvents(...changesBetween(this.#view, view));
         this.#view = view;
         this.#errorMessage = undefined;
       } catch (error) {
         // The error is logged as one event, and stays above the table until the nodes respond again.
-        if (this.#errorMessage === undefined) this.note(errorText(error));
+        if (this.#errorMessage === undefined) this.addEvents(errorText(error));
         this.#errorMessage = errorText(error);
       }
-      await sleepUnlessAborted(clock, gatherIntervalMs, signal);
+      await sleepUnlessAborted(clock, pollIntervalMs, signal);
     }
   }
 

@@ -16,7 +16,7 @@ export interface TableColumn<Row> {
   /** Truncates this column before all others. */
   readonly shrinksFirst?: true;
   /** Allows the column to be dropped if the table is too wide. The highest number is dropped first. */
-  readonly optional?: number;
+  readonly dropPriority?: number;
 }
 
 export interface TableOptions {
@@ -28,7 +28,7 @@ export interface TableOptions {
 const columnGap = '  ';
 const lastCellIndent = '    ';
 
-interface Layout<Row> {
+interface ColumnLayout<Row> {
   readonly column: TableColumn<Row>;
   readonly width: number;
 }
@@ -39,9 +39,9 @@ export const tableLines = <Row>(
   rows: readonly Row[],
   { paint, width }: TableOptions,
 ): string[] => {
-  const naturalLayouts = columns.map((column): Layout<Row> => ({ column, width: naturalWidth(column, rows) }));
+  const naturalLayouts = columns.map((column): ColumnLayout<Row> => ({ column, width: naturalWidth(column, rows) }));
   const layouts = width === undefined ? naturalLayouts : fitToWidth(naturalLayouts, width);
-  const renderLine = (renderCell: (layout: Layout<Row>, pad: (text: string) => string) => string): string => {
+  const renderLine = (renderCell: (layout: ColumnLayout<Row>, pad: (text: string) => string) => string): string => {
     const cells = layouts.map((layout, i) =>
       renderCell(layout, (text) => padCell(text, layout, i === layouts.length - 1)),
     );
@@ -104,34 +104,37 @@ export const wrappedTableLines = <Row>(
 const naturalWidth = <Row>({ title, text }: TableColumn<Row>, rows: readonly Row[]): number =>
   rows.reduce((widest, row) => Math.max(widest, displayWidth(escapeKeepingColours(text(row)))), displayWidth(title));
 
-const padCell = <Row>(text: string, { column, width }: Layout<Row>, isLast: boolean): string => {
+const padCell = <Row>(text: string, { column, width }: ColumnLayout<Row>, isLast: boolean): string => {
   const clippedText = clip(text, width);
   if (column.align === 'right') return padStart(clippedText, width);
   return isLast ? clippedText : padEnd(clippedText, width);
 };
 
-const totalWidth = <Row>(layouts: readonly Layout<Row>[]): number =>
+const totalWidth = <Row>(layouts: readonly ColumnLayout<Row>[]): number =>
   layouts.reduce((sum, { width }) => sum + width, 0) + columnGap.length * Math.max(0, layouts.length - 1);
 
 /** Returns how many characters a column can lose. */
-const shrinkableWidth = <Row>({ column, width }: Layout<Row>): number =>
+const shrinkableWidth = <Row>({ column, width }: ColumnLayout<Row>): number =>
   Math.max(0, width - (column.minWidth ?? width));
 
 /** Fits the columns to the width, dropping optional ones only if truncation is not enough. */
-const fitToWidth = <Row>(layouts: readonly Layout<Row>[], width: number): readonly Layout<Row>[] => {
-  const slack = layouts.reduce((sum, layout) => sum + shrinkableWidth(layout), 0);
-  return shrink(dropOptionalColumns(layouts, width + slack), width);
+const fitToWidth = <Row>(layouts: readonly ColumnLayout<Row>[], width: number): readonly ColumnLayout<Row>[] => {
+  const totalShrinkableWidth = layouts.reduce((sum, layout) => sum + shrinkableWidth(layout), 0);
+  return shrink(dropOptionalColumns(layouts, width + totalShrinkableWidth), width);
 };
 
-const dropOptionalColumns = <Row>(layouts: readonly Layout<Row>[], width: number): readonly Layout<Row>[] => {
-  const dropPriorities = layouts.map(({ column }) => column.optional ?? 0);
+const dropOptionalColumns = <Row>(
+  layouts: readonly ColumnLayout<Row>[],
+  width: number,
+): readonly ColumnLayout<Row>[] => {
+  const dropPriorities = layouts.map(({ column }) => column.dropPriority ?? 0);
   const highestPriority = Math.max(0, ...dropPriorities);
   if (totalWidth(layouts) <= width || highestPriority === 0) return layouts;
   return dropOptionalColumns(layouts.toSpliced(dropPriorities.lastIndexOf(highestPriority), 1), width);
 };
 
 /** Repeatedly shortens the widest truncatable column by one character. */
-const shrink = <Row>(layouts: readonly Layout<Row>[], width: number): readonly Layout<Row>[] => {
+const shrink = <Row>(layouts: readonly ColumnLayout<Row>[], width: number): readonly ColumnLayout<Row>[] => {
   const widths = layouts.map((layout) => layout.width);
   for (let excess = totalWidth(layouts) - width; excess > 0; excess--) {
     const canShrink = layouts.map(
@@ -139,12 +142,12 @@ const shrink = <Row>(layouts: readonly Layout<Row>[], width: number): readonly L
     );
     const shrinksFirst = layouts.map(({ column }, i) => canShrink[i] === true && column.shrinksFirst === true);
     const candidates = shrinksFirst.includes(true) ? shrinksFirst : canShrink;
-    const widest = widths.reduce(
-      (best, columnWidth, i) => (candidates[i] && columnWidth > (widths[best] ?? 0) ? i : best),
+    const widestIndex = widths.reduce(
+      (bestIndex, columnWidth, i) => (candidates[i] && columnWidth > (widths[bestIndex] ?? 0) ? i : bestIndex),
       candidates.indexOf(true),
     );
-    if (widest < 0) break;
-    widths[widest] = (widths[widest] ?? 0) - 1;
+    if (widestIndex < 0) break;
+    widths[widestIndex] = (widths[widestIndex] ?? 0) - 1;
   }
   return layouts.map((layout, i) => ({ ...layout, width: widths[i] ?? layout.width }));
 };

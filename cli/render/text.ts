@@ -7,7 +7,7 @@
 export { plain } from '../../protocol/text.ts';
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the escape character is what is looked for
-const colourCode = /(\u001b\[[0-9;]*m)/g;
+const colourCodePattern = /(\u001b\[[0-9;]*m)/g;
 
 /** East Asian wide characters and emoji occupy two columns. */
 const widePattern =
@@ -17,7 +17,7 @@ const zeroWidthPattern = /[\p{Mark}\u200b-\u200d\ufeff]/u;
 
 const ellipsis = '…';
 
-export const withoutColours = (text: string): string => text.replace(colourCode, '');
+export const withoutColours = (text: string): string => text.replace(colourCodePattern, '');
 
 const characterWidth = (character: string): number => {
   if (zeroWidthPattern.test(character)) return 0;
@@ -38,21 +38,21 @@ export const displayWidth = (text: string): number => {
 export const clip = (text: string, width: number): string => {
   if (displayWidth(text) <= width) return text;
   if (width <= 0) return '';
-  let clipped = '';
+  let clippedText = '';
   let columns = 0;
-  for (const part of text.split(colourCode)) {
+  for (const part of text.split(colourCodePattern)) {
     if (part.startsWith('\u001b[')) {
-      clipped += part;
+      clippedText += part;
       continue;
     }
     for (const character of part) {
       const nextWidth = columns + characterWidth(character);
-      if (nextWidth > width - 1) return `${clipped}${ellipsis}${text.includes('\u001b[') ? '\u001b[0m' : ''}`;
-      clipped += character;
+      if (nextWidth > width - 1) return `${clippedText}${ellipsis}${text.includes('\u001b[') ? '\u001b[0m' : ''}`;
+      clippedText += character;
       columns = nextWidth;
     }
   }
-  return clipped;
+  return clippedText;
 };
 
 /** Wraps `text` between words into lines of at most `width` columns; a longer word gets a line of its own. */
@@ -98,7 +98,7 @@ export const orDash = (value: string | number | null | undefined): string =>
 // ── Numbers ─────────────────────────────────────────────────────────────────
 
 /** Formats a count with its noun, such as `1 device` or `2 validators`. */
-export const count = (n: number, noun: string): string => `${n} ${noun}${n === 1 ? '' : 's'}`;
+export const formatCount = (amount: number, noun: string): string => `${amount} ${noun}${amount === 1 ? '' : 's'}`;
 
 /** Formats a size such as `850 B`, `12 KB` or `3.4 MB`, in powers of 1,000 as file managers do. */
 export const bytesText = (bytes: number): string => {

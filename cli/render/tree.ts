@@ -1,3 +1,4 @@
+/** Renders a tree of labels with box-drawing characters. */
 import { wrapHanging } from './text.ts';
 
 export interface TreeItem {

@@ -10,12 +10,12 @@ import type { Context } from '../context.ts';
 import type { ExitCode } from '../exitCodes.ts';
 import { type DifferenceOptions, differenceLines } from '../render/differences.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
-import { count, plain } from '../render/text.ts';
+import { formatCount, plain } from '../render/text.ts';
 import { timeText } from '../times.ts';
 import { type FileInFolder, locateFile } from './versions.ts';
 
 const columns: readonly TableColumn<ConflictVersion>[] = [
-  { title: 'computer', text: ({ region }) => region },
+  { title: 'computer', text: ({ region: replicaName }) => replicaName },
   { title: 'modified', text: ({ atMs }) => timeText(atMs) },
   { title: 'type', text: ({ kind }) => kind },
   { title: 'bytes', text: ({ size }) => String(size), align: 'right' },
@@ -24,10 +24,12 @@ const columns: readonly TableColumn<ConflictVersion>[] = [
 
 const formatConflict = ({ git, path, reftable, versions: [winner, ...losers] }: Conflict): string => {
   if (reftable !== undefined)
-    return `${plain(reftable.directory)}  git: using the branches from ${winner?.region}; the branches from ${losers.map(({ region }) => region).join(', ')} were set aside`;
+    return `${plain(reftable.directory)}  git: using the branches from ${winner?.region}; the branches from ${losers.map(({ region: replicaName }) => replicaName).join(', ')} were set aside`;
   if (git === undefined)
-    return `${plain(path)}  using the version from ${winner?.region}; conflicts with the version from ${losers.map(({ region }) => region).join(', ')}`;
-  const otherCommitsText = git.others.map(({ name, region }) => `the commit from ${region} is on ${name}`).join(', ');
+    return `${plain(path)}  using the version from ${winner?.region}; conflicts with the version from ${losers.map(({ region: replicaName }) => replicaName).join(', ')}`;
+  const otherCommitsText = git.others
+    .map(({ name, region: replicaName }) => `the commit from ${replicaName} is on ${name}`)
+    .join(', ');
   return `${plain(git.repository || '.')}  git: ${plain(git.branch)} has the commit from ${winner?.region}; ${plain(otherCommitsText)}`;
 };
 
@@ -37,10 +39,10 @@ export const run = async (context: Context, args: Arguments<'conflicts'>): Promi
   if (action === 'list') return listConflicts(context, args);
   const { folder, path } = resolveFileArgument(context, args);
   if (action === 'show') return showConflict(context, folder, path);
-  const { take } = args;
+  const { take: chosenReplica } = args;
   const resolution = await callReplica(
     folder,
-    { ask: 'resolve', path, ...(take === undefined ? {} : { take }) },
+    { ask: 'resolve', path, ...(chosenReplica === undefined ? {} : { take: chosenReplica }) },
     context,
   );
   output.confirmation(
@@ -84,14 +86,14 @@ const showConflict = async (context: Context, folder: string, path: string): Pro
     [...tableLines(columns, conflict.versions, { paint }), ...formatDiffs(conflict, output)].join('\n'),
   );
   const resolveCommand = `isochron conflicts resolve ${shellQuote(resolve(folder, path))} --take <computer>`;
-  output.message(`${count(conflict.versions.length, 'version')}; choose one with: ${resolveCommand}`);
+  output.message(`${formatCount(conflict.versions.length, 'version')}; choose one with: ${resolveCommand}`);
 };
 
 /** Compares each losing version with the one in use. */
 const formatDiffs = ({ versions: [winner, ...losers] }: Conflict, options: DifferenceOptions): readonly string[] =>
   losers.flatMap((loser) => {
     if (winner === undefined) return [];
-    // Either version may be a deletion or a binary file.
+    // A deletion or a binary file has no text, so a diff is possible only if both versions have one.
     const isText = winner.text !== undefined && loser.text !== undefined;
     const left = { title: `${winner.region} (in use)`, text: winner.text ?? '' };
     const right = { title: loser.region, text: loser.text ?? '' };
@@ -102,5 +104,8 @@ const formatDiffs = ({ versions: [winner, ...losers] }: Conflict, options: Diffe
   });
 
 /** Prints a version in full when there is nothing to compare it with. */
-const formatFullVersion = ({ region, text }: ConflictVersion, { paint }: DifferenceOptions): readonly string[] =>
-  text === undefined ? [] : ['', paint('bold', `${region}:`), ...text.trimEnd().split('\n').map(plain)];
+const formatFullVersion = (
+  { region: replicaName, text }: ConflictVersion,
+  { paint }: DifferenceOptions,
+): readonly string[] =>
+  text === undefined ? [] : ['', paint('bold', `${replicaName}:`), ...text.trimEnd().split('\n').map(plain)];

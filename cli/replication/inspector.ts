@@ -11,13 +11,15 @@ import type { Clock } from '../../timing/clock.ts';
  * Creates the inspector for a replica if a web UI URL is set. Inspection is opt-in, because the process that serves the
  * web UI can send events to the actors.
  */
-export const createRegionInspector =
+export const createReplicaInspector =
   (webUiUrl: string | undefined, clock: Clock) =>
-  (site: ReplicaContext): World['inspect'] => {
+  (replicaContext: ReplicaContext): World['inspect'] => {
     if (webUiUrl === undefined || webUiUrl === '') return undefined;
     const sanitize: Sanitize = (value, kind) =>
-      kind === 'context' && isReplicationContext(value) ? { ...summarizeRegions(site, clock), ...value } : value;
-    const inspect = createInspect({ name: `region ${site.replica.region}`, sanitize });
+      kind === 'context' && isReplicationContext(value)
+        ? { ...summarizeReplicas(replicaContext, clock), ...value }
+        : value;
+    const inspect = createInspect({ name: `region ${replicaContext.replica.region}`, sanitize });
     // Report only state machines, because the short-lived tasks that they invoke would flood the UI.
     return (event) => {
       if (isMachine((event as InspectedEvent).actorRef.logic)) inspect(event);
@@ -32,10 +34,10 @@ interface InspectedEvent {
 const isReplicationContext = (value: unknown): value is object =>
   typeof value === 'object' && value !== null && 'pollIntervalMs' in value;
 
-const summarizeRegions = (site: ReplicaContext, clock: Clock): object => {
-  const status = buildRegionStatus(site, clock.now());
-  const entries = [status, ...status.others].map(({ conflicts, lagSeconds, queued, region }) => [
-    region,
+const summarizeReplicas = (replicaContext: ReplicaContext, clock: Clock): object => {
+  const status = buildRegionStatus(replicaContext, clock.now());
+  const entries = [status, ...status.others].map(({ conflicts, lagSeconds, queued, region: replicaName }) => [
+    replicaName,
     { queued, lagSeconds, conflicts },
   ]);
   return { regions: Object.fromEntries(entries) };

@@ -37,25 +37,39 @@ import { dateMinuteText } from '../times.ts';
 export const printInvitation = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { cwd, globals, output, random } = context;
   const folder = resolve(cwd, args.paths[0] ?? '.');
-  const { region } = args;
-  if (region !== undefined) checkNameOption('region', region);
+  const { region: replicaName } = args;
+  if (replicaName !== undefined) checkNameOption('region', replicaName);
   if (isHostDirectory(folder)) return inviteFromServer(context, args, folder);
-  const regionFile = readRegionFile(folder);
-  const coordinator = createShareCoordinator(context, regionFile);
+  const replicaConfig = readRegionFile(folder);
+  const coordinator = createShareCoordinator(context, replicaConfig);
   context.onExit(() => coordinator.close());
-  const isHosted = regionFile.authority !== undefined;
-  const nats = isHosted ? formatServerAddresses(regionFile.nats) : serverUrlsWithoutCredentials(context, regionFile);
+  const isHosted = replicaConfig.authority !== undefined;
+  const nats = isHosted
+    ? formatServerAddresses(replicaConfig.nats)
+    : serverUrlsWithoutCredentials(context, replicaConfig);
   const access = args.readOnly ? 'read' : 'write';
-  const { line, untilMs } = await createInvitation(coordinator, regionFile, { nats, region, may: access }, random);
-  const command = joinCommand(regionFile.share, line);
+  const { line, untilMs: expiresAtMs } = await createInvitation(
+    coordinator,
+    replicaConfig,
+    { nats, region: replicaName, may: access },
+    random,
+  );
+  const command = joinCommand(replicaConfig.share, line);
   output.result(
-    { line, share: regionFile.share, nats, region, untilMs, ...(isHosted && { command, may: access }) },
+    {
+      line,
+      share: replicaConfig.share,
+      nats,
+      region: replicaName,
+      untilMs: expiresAtMs,
+      ...(isHosted && { command, may: access }),
+    },
     () => (isHosted ? command : line),
   );
   output.message(
-    untilMs === undefined
-      ? `'${regionFile.share}' is not encrypted: anyone who can log in to ${nats} can join and read it, even without this invitation`
-      : validityText(untilMs),
+    expiresAtMs === undefined
+      ? `'${replicaConfig.share}' is not encrypted: anyone who can log in to ${nats} can join and read it, even without this invitation`
+      : validityText(expiresAtMs),
   );
   if (isHosted) return;
   const isCluster = globals.dir !== undefined;
@@ -65,7 +79,7 @@ export const printInvitation = async (context: Context, args: Arguments<'replica
     output.warn(`other machines cannot reach ${nats}; when joining, use --nats with an address that they can reach`);
 };
 
-const validityText = (untilMs: number): string => `valid for one folder, until ${dateMinuteText(untilMs)}`;
+const validityText = (expiresAtMs: number): string => `valid for one folder, until ${dateMinuteText(expiresAtMs)}`;
 
 /**
  * Creates an invitation on the server's machine, for example after all replicas were lost.
@@ -73,26 +87,26 @@ const validityText = (untilMs: number): string => `valid for one folder, until $
  */
 const inviteFromServer = async (context: Context, args: Arguments<'replicate'>, dir: string): Promise<undefined> => {
   const { output, random } = context;
-  const share = args.share ?? shareDefault;
-  const { isEncrypted } = readHostFile(dir).shares[share] ?? {};
+  const syncGroup = args.share ?? shareDefault;
+  const { isEncrypted } = readHostFile(dir).shares[syncGroup] ?? {};
   if (isEncrypted)
     throw new UsageError(
-      `the server cannot read the encrypted sync group '${share}'; invite from a folder that has already joined it`,
+      `the server cannot read the encrypted sync group '${syncGroup}'; invite from a folder that has already joined it`,
     );
   const { addressesOf, connectHost } = await import('../../replication/host/folderHost.ts');
   const connection = await connectHost(dir);
   context.onExit(() => connection.close());
-  const regionFile = { share, authority: toHex(readCaPublicKey(dir)) };
+  const replicaConfig = { share: syncGroup, authority: toHex(readCaPublicKey(dir)) };
   const invitationOptions = { nats: addressesOf(readHostFile(dir)).join(','), region: args.region };
-  const { line, untilMs } = await inviteHosted(
-    (request) => askHost(connection, request, hostRequestSubject(share, 'write')),
-    regionFile,
+  const { line, untilMs: expiresAtMs } = await inviteHosted(
+    (request) => askHost(connection, request, hostRequestSubject(syncGroup, 'write')),
+    replicaConfig,
     { ...invitationOptions, may: args.readOnly ? 'read' : 'write' },
     random,
   );
-  const command = joinCommand(share, line);
-  output.result({ line, share, untilMs, command }, () => command);
-  output.message(validityText(untilMs));
+  const command = joinCommand(syncGroup, line);
+  output.result({ line, share: syncGroup, untilMs: expiresAtMs, command }, () => command);
+  output.message(validityText(expiresAtMs));
 };
 
 const isLoopbackOnly = (nats: string): boolean =>
@@ -128,8 +142,8 @@ export const readInvitation = async (
     random,
     region: args.region,
     nats: globals.nats,
-    coordinator: (regionFile) => {
-      const coordinator = createShareCoordinator(context, regionFile);
+    coordinator: (replicaConfig) => {
+      const coordinator = createShareCoordinator(context, replicaConfig);
       context.onExit(() => coordinator.close());
       return coordinator;
     },
@@ -137,21 +151,24 @@ export const readInvitation = async (
   return { folder, ...preparedJoin };
 };
 
-const checkOptions = (args: Arguments<'replicate'>, { authority, secret, share }: Invitation): void => {
-  if (authority !== undefined && args.dryRun)
+const checkOptions = (
+  args: Arguments<'replicate'>,
+  { authority: caPublicKey, secret, share: syncGroup }: Invitation,
+): void => {
+  if (caPublicKey !== undefined && args.dryRun)
     throw new UsageError(
       '--dry-run is unavailable: on this server, a folder must join a sync group before it can read it',
     );
-  const requestedShare = args.share ?? share;
-  if (requestedShare !== share)
-    throw new UsageError(`--share: this invitation is for '${share}', not for '${requestedShare}'`);
-  if (args.encrypt && secret === undefined) throw new UsageError(`--encrypt: '${share}' is not encrypted`);
+  const requestedShare = args.share ?? syncGroup;
+  if (requestedShare !== syncGroup)
+    throw new UsageError(`--share: this invitation is for '${syncGroup}', not for '${requestedShare}'`);
+  if (args.encrypt && secret === undefined) throw new UsageError(`--encrypt: '${syncGroup}' is not encrypted`);
 };
 
 /** Reads the invitation from a prompt or a pipe, because other users of a machine can read command lines. */
 const promptForInvitation = async (context: Context): Promise<string> => {
   const { signal, stdin } = context;
-  // Piped input may be a whole email.
+  // Piped input is read to its end, because the invitation may be anywhere in a pasted email.
   if (stdin.isTTY !== true) return (await readInput(context, '-')).text;
   const lines = createInterface({ input: stdin, output: process.stderr });
   lines.on('SIGINT', () => process.kill(process.pid, 'SIGINT'));

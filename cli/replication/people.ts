@@ -16,15 +16,18 @@ const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): 
 
 const openCoordinator = (context: Context, args: Arguments<'replicate'>) => {
   const folder = resolveFolderArgument(context, args);
-  const regionFile = readRegionFile(folder);
-  const coordinator = createShareCoordinator(context, regionFile, (keys) => saveShareKeys(folder, keys));
+  const replicaConfig = readRegionFile(folder);
+  const coordinator = createShareCoordinator(context, replicaConfig, (keys) => saveShareKeys(folder, keys));
   context.onExit(() => coordinator.close());
-  return { coordinator, regionFile };
+  return { coordinator, regionFile: replicaConfig };
 };
 
 const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['people'][number]>[] => [
-  { title: 'replica', text: ({ isSelf, region }) => (isSelf ? `${region} (this folder)` : region) },
-  { title: 'access', text: ({ may }) => (may === 'read' ? 'read' : 'read and write') },
+  {
+    title: 'replica',
+    text: ({ isSelf, region: replicaName }) => (isSelf ? `${replicaName} (this folder)` : replicaName),
+  },
+  { title: 'access', text: ({ may: access }) => (access === 'read' ? 'read' : 'read and write') },
   {
     title: 'state',
     text: ({ atMs, isRunning }) => {
@@ -37,32 +40,32 @@ const replicaColumns = (nowMs: number): readonly TableColumn<ShareMembers['peopl
 
 export const listReplicas = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
-  const { coordinator, regionFile } = openCoordinator(context, args);
-  const members = await fetchMembers(coordinator, regionFile, clock);
+  const { coordinator, regionFile: replicaConfig } = openCoordinator(context, args);
+  const members = await fetchMembers(coordinator, replicaConfig, clock);
   output.result(members, () => tableLines(replicaColumns(clock.now()), members.people, output).join('\n'));
   if (!members.isOwnServer)
-    output.message(`the owner of ${regionFile.nats ?? 'the server'} controls who else can log in to it`);
+    output.message(`the owner of ${replicaConfig.nats ?? 'the server'} controls who else can log in to it`);
 };
 
 export const removeReplica = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, output } = context;
-  const { region } = args;
-  if (region === undefined)
+  const { region: replicaName } = args;
+  if (replicaName === undefined)
     throw new UsageError('replicate remove needs --region with the replica to remove; see: isochron replicate people');
-  const { share } = readRegionFile(resolveFolderArgument(context, args));
-  if (!(await confirm(context, `Remove '${region}' from '${share}'?`))) {
+  const { share: syncGroup } = readRegionFile(resolveFolderArgument(context, args));
+  if (!(await confirm(context, `Remove '${replicaName}' from '${syncGroup}'?`))) {
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { coordinator, regionFile } = openCoordinator(context, args);
-  const removal = await removeRegion(coordinator, regionFile, region, clock);
+  const { coordinator, regionFile: replicaConfig } = openCoordinator(context, args);
+  const removal = await removeRegion(coordinator, replicaConfig, replicaName, clock);
   const isLoginRevoked = removal.ended.includes('login');
   const isKeyRotated = removal.ended.includes('key');
   const effects = [
     isLoginRevoked && 'can no longer log in',
     isKeyRotated && 'cannot read anything stored from now on',
   ].filter(Boolean);
-  output.result(removal, () => `'${region}' ${effects.join(', and ')}`);
+  output.result(removal, () => `'${replicaName}' ${effects.join(', and ')}`);
   for (const note of removal.notes) output.message(note);
   return exitCodes.ok;
 };

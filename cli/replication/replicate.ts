@@ -24,28 +24,28 @@ import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { loginArguments } from '../loginOptions.ts';
-import { count, plain } from '../render/text.ts';
-import { createRegionInspector } from './inspector.ts';
+import { formatCount, plain } from '../render/text.ts';
+import { createReplicaInspector } from './inspector.ts';
 import { SyncReporter } from './reporter.ts';
 import { statusLines } from './statusText.ts';
-import { restorePaths, versions } from './versions.ts';
+import { listVersions, restorePaths } from './versions.ts';
 
 export const run = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
-  const word = args.folder;
-  const folder = resolve(context.cwd, word);
+  const firstArgument = args.folder;
+  const folder = resolve(context.cwd, firstArgument);
   const [extraArgument] = args.paths;
-  const subcommand = subcommands.get(word);
-  const isFolder = extraArgument === undefined && shadowsSubcommand(word, folder, args);
+  const subcommand = subcommands.get(firstArgument);
+  const isFolder = extraArgument === undefined && shadowsSubcommand(firstArgument, folder, args);
   if (subcommand !== undefined && !isFolder) return subcommand(context, args);
-  if (extraArgument !== undefined) throw new UsageError(extraArgumentText(word, extraArgument));
-  if (isUnconfiguredFolder(context, args, folder)) throw new UsageError(gettingStartedText(word));
+  if (extraArgument !== undefined) throw new UsageError(extraArgumentText(firstArgument, extraArgument));
+  if (isUnconfiguredFolder(context, args, folder)) throw new UsageError(gettingStartedText(firstArgument));
   if (args.systemd) {
-    const words = process.argv.slice(2).filter((argument) => argument !== '--systemd');
+    const commandArgs = process.argv.slice(2).filter((argument) => argument !== '--systemd');
     return installService(
       context,
       folder,
       ensureRegionFile(folder, replicaSettings(context, args), context.random),
-      words,
+      commandArgs,
     );
   }
   if (!args.dryRun) return replicate(context, args, folder);
@@ -61,23 +61,25 @@ export const run = async (context: Context, args: Arguments<'replicate'>): Promi
  * Returns whether the word names a folder rather than a subcommand. This keeps older folder names working: 0.1 had only
  * the subcommand `status`, and 0.4 had no `list`.
  */
-const shadowsSubcommand = (word: string, folder: string, args: Arguments<'replicate'>): boolean =>
-  word === 'list' ? existsSync(folder) || args.region !== undefined : word !== 'status' && isReplicated(folder);
+const shadowsSubcommand = (firstArgument: string, folder: string, args: Arguments<'replicate'>): boolean =>
+  firstArgument === 'list'
+    ? existsSync(folder) || args.region !== undefined
+    : firstArgument !== 'status' && isReplicated(folder);
 
-/** Returns whether the folder is not synced yet and no option identifies a share or server. */
+/** Returns whether the folder is not synced yet and no option specifies a replica name, cluster or server. */
 const isUnconfiguredFolder = ({ env, globals }: Context, args: Arguments<'replicate'>, folder: string): boolean =>
   !isReplicated(folder) &&
   [args.region, globals.dir, globals.nats, env.ISOCHRON_NATS, env.NATS_URL].every((setting) => !setting);
 
-const gettingStartedText = (word: string): string =>
-  `${word} is not part of a sync group yet. To join one, paste the invitation command that you were sent. To create one, run this on a machine that stays on: isochron replicate serve`;
+const gettingStartedText = (firstArgument: string): string =>
+  `${firstArgument} is not part of a sync group yet. To join one, paste the invitation command that you were sent. To create one, run this on a machine that stays on: isochron replicate serve`;
 
 /** Explains extra arguments, which usually mean that the subcommand was misplaced or mistyped. */
-const extraArgumentText = (first: string, second: string): string => {
-  if (subcommands.has(second))
-    return `the subcommand must come first: isochron replicate ${second} ${shellQuote(first)}`;
+const extraArgumentText = (firstArgument: string, secondArgument: string): string => {
+  if (subcommands.has(secondArgument))
+    return `the subcommand must come first: isochron replicate ${secondArgument} ${shellQuote(firstArgument)}`;
   const subcommandNames = [...subcommands.keys()].join(', ');
-  return `replicate takes one folder, or a subcommand (${subcommandNames}); got '${first}' and '${second}'. Put quotes around a name that contains spaces`;
+  return `replicate takes one folder, or a subcommand (${subcommandNames}); got '${firstArgument}' and '${secondArgument}'. Put quotes around a name that contains spaces`;
 };
 
 const join = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
@@ -85,9 +87,9 @@ const join = async (context: Context, args: Arguments<'replicate'>): Promise<Exi
   const { readInvitation } = await import('./joining.ts');
   const preparedJoin = await readInvitation(context, args, strategy);
   if (preparedJoin === undefined) return exitCodes.interrupted;
-  const { regionFile, folder, join } = preparedJoin;
-  context.output.message(`the sync group '${regionFile.share}' is hosted at ${regionFile.nats}`);
-  if (args.dryRun) return printDryRun(context, args, folder, regionFile);
+  const { regionFile: replicaConfig, folder, join } = preparedJoin;
+  context.output.message(`the sync group '${replicaConfig.share}' is hosted at ${replicaConfig.nats}`);
+  if (args.dryRun) return printDryRun(context, args, folder, replicaConfig);
   await join();
   if (args.systemd)
     return installService(context, folder, readRegionFile(folder), [
@@ -109,16 +111,16 @@ const replicaSettings = ({ globals }: Context, args: Arguments<'replicate'>): Re
 const createCoordinator = async (
   context: Context,
   args: Arguments<'replicate'>,
-  regionFile: RegionFile,
+  replicaConfig: RegionFile,
   onKeys?: (keys: readonly string[]) => void,
 ): Promise<Coordinator> => {
   const credentials = await import('../../replication/process/credentials.ts');
   const { createWarningHandlers } = await import('../../storage/jetstream/connection.ts');
-  const warnings = createWarningHandlers((event, { needs, reason, replicas, risk, version }) =>
+  const warnings = createWarningHandlers((event, { needs: requiredVersion, reason, replicas, risk, version }) =>
     context.output.warn(
       event === 'under_replicated'
         ? `the sync group is stored on only ${replicas} of the NATS servers: ${reason}`
-        : `on nats-server ${version}, ${risk}; upgrade the server to version ${needs} or later`,
+        : `on nats-server ${version}, ${risk}; upgrade the server to version ${requiredVersion} or later`,
     ),
   );
   const onQuorumChange = (hasQuorum: boolean, server: string): void =>
@@ -128,17 +130,27 @@ const createCoordinator = async (
           `the NATS server ${plain(server)} cannot reach a majority of its cluster; trying the other servers`,
         );
   const syncOptions = { ...warnings, onQuorumChange, clock: context.clock, maxBytes: args.maxBytes };
-  return credentials.createShareCoordinator(context, regionFile, onKeys, syncOptions);
+  return credentials.createShareCoordinator(context, replicaConfig, onKeys, syncOptions);
 };
 
 /**
  * Installs a systemd user service.
- * @param words the arguments that follow `isochron`
+ * @param commandArgs the arguments that follow `isochron`
  */
-const installService = async (context: Context, folder: string, regionFile: RegionFile, words: readonly string[]) => {
+const installService = async (
+  context: Context,
+  folder: string,
+  replicaConfig: RegionFile,
+  commandArgs: readonly string[],
+) => {
   const { runAsService } = await import('../../replication/process/service.ts');
-  const unit = await runAsService(`${regionFile.share}-${regionFile.region}`, { ...context, words });
-  context.output.message(`systemd is now syncing ${plain(folder)}; check it with: systemctl --user status ${unit}`);
+  const serviceName = await runAsService(`${replicaConfig.share}-${replicaConfig.region}`, {
+    ...context,
+    words: commandArgs,
+  });
+  context.output.message(
+    `systemd is now syncing ${plain(folder)}; check it with: systemctl --user status ${serviceName}`,
+  );
   return exitCodes.ok;
 };
 
@@ -160,28 +172,32 @@ const replicate = async (
     metrics,
     isOnce: args.once,
     allowsManyDeletions: args.allowDeletions,
-    onProgress: (progress) => reporter.progress(progress),
-    onFailure: (error) => reporter.failed(error),
+    onProgress: (progress) => reporter.reportProgress(progress),
+    onFailure: (error) => reporter.reportFailure(error),
     onDataLost: () =>
       output.warn(
         'the server has lost data from this sync group, or was restored from a backup; uploading the files again',
       ),
-    onRound: () => reporter.round(),
+    onRound: () => reporter.reportRound(),
     healthPort: args.healthPort,
-    inspect: createRegionInspector(env.ISOCHRON_VIZ, clock),
+    inspect: createReplicaInspector(env.ISOCHRON_VIZ, clock),
     keepMs: args.keep,
     only: args.only,
-    coordinator: (regionFile) => createCoordinator(context, args, regionFile, (keys) => saveShareKeys(folder, keys)),
+    coordinator: (replicaConfig) =>
+      createCoordinator(context, args, replicaConfig, (keys) => saveShareKeys(folder, keys)),
   });
   try {
-    const { healthUrl, isEncrypted, region, share } = replica;
-    const only = selectedSubfolders(folder);
-    const subfolderNote = only === undefined ? '' : `, limited to ${only}`;
-    const groupText = `'${share}'${isEncrypted ? ' (encrypted)' : ''}${subfolderNote}`;
-    output.message(`syncing ${plain(folder)} as replica '${region}' in the sync group ${plain(groupText)}`);
+    const { healthUrl, isEncrypted, region: replicaName, share: syncGroup } = replica;
+    const subfolders = selectedSubfolders(folder);
+    const subfolderNote = subfolders === undefined ? '' : `, limited to ${subfolders}`;
+    const groupText = `'${syncGroup}'${isEncrypted ? ' (encrypted)' : ''}${subfolderNote}`;
+    output.message(`syncing ${plain(folder)} as replica '${replicaName}' in the sync group ${plain(groupText)}`);
     if (healthUrl !== undefined)
-      output.result({ region, share, health: healthUrl }, () => `health and metrics: ${healthUrl}`);
-    return await reporter.follow(replica, signal);
+      output.result(
+        { region: replicaName, share: syncGroup, health: healthUrl },
+        () => `health and metrics: ${healthUrl}`,
+      );
+    return await reporter.waitUntilDone(replica, signal);
   } finally {
     reporter.close();
     await replica.stop();
@@ -194,28 +210,36 @@ const printDryRun = async (
   context: Context,
   args: Arguments<'replicate'>,
   folder: string,
-  regionFile: RegionFile,
+  replicaConfig: RegionFile,
 ): Promise<undefined> => {
   const { clock, cwd, output, signal } = context;
   if (args.only.length > 0)
     throw new UsageError('--only cannot be combined with --dry-run, because it changes the saved folder settings');
-  const { region, share } = regionFile;
-  const coordinator = await createCoordinator(context, args, regionFile);
+  const { region: replicaName, share: syncGroup } = replicaConfig;
+  const coordinator = await createCoordinator(context, args, replicaConfig);
   context.onExit(() => coordinator.close());
   const strategy = await loadConflictStrategy(args.strategy, cwd);
-  const plannedActions = await planDryRun({ folder, region, share, strategy, clock, coordinator, signal });
+  const plannedActions = await planDryRun({
+    folder,
+    region: replicaName,
+    share: syncGroup,
+    strategy,
+    clock,
+    coordinator,
+    signal,
+  });
   for (const action of plannedActions) output.result(action, () => formatPlannedAction(action));
-  output.message(plannedActions.length === 0 ? 'nothing to do' : count(plannedActions.length, 'change'));
+  output.message(plannedActions.length === 0 ? 'nothing to do' : formatCount(plannedActions.length, 'change'));
 };
 
-const formatPlannedAction = ({ path, region, type, would }: PlannedAction): string =>
-  `${actionLabels[would]}  ${type.padEnd('METADATA'.length)}  ${plain(path)}  (${region})`;
+const formatPlannedAction = ({ path, region: replicaName, type, would: action }: PlannedAction): string =>
+  `${actionLabels[action]}  ${type.padEnd('METADATA'.length)}  ${plain(path)}  (${replicaName})`;
 
 /** Returns the folder argument of a subcommand that applies to a whole folder. */
 const resolveFolderArgument = ({ cwd }: Context, args: Arguments<'replicate'>): string =>
   resolve(cwd, args.paths[0] ?? '.');
 
-const status = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
+const showStatus = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { clock, output } = context;
   const folder = resolveFolderArgument(context, args);
   const replicaStatus = await callReplica(folder, { ask: 'status' }, context);
@@ -225,13 +249,13 @@ const status = async (context: Context, args: Arguments<'replicate'>): Promise<u
 
 const allowDeletions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const reply = await callReplica(resolveFolderArgument(context, args), { ask: 'allowDeletions' }, context);
-  context.output.result(reply, () => `sending ${count(reply.deletions, 'deletion')} to the other replicas`);
+  context.output.result(reply, () => `sending ${formatCount(reply.deletions, 'deletion')} to the other replicas`);
 };
 
 const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> =>
   (await import('./serve.ts')).serve(context, args);
 
-const people = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> =>
+const listReplicas = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> =>
   (await import('./people.ts')).listReplicas(context, args);
 
 const remove = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> =>
@@ -244,13 +268,13 @@ const invite = async (context: Context, args: Arguments<'replicate'>): Promise<E
 const subcommands: ReadonlyMap<string, typeof run> = new Map(
   Object.entries({
     serve,
-    status,
+    status: showStatus,
     invite,
     join,
-    people,
-    list: people,
+    people: listReplicas,
+    list: listReplicas,
     remove,
-    versions,
+    versions: listVersions,
     restore: restorePaths,
     'allow-deletions': allowDeletions,
   }),

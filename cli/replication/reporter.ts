@@ -1,3 +1,4 @@
+/** Prints the progress, summaries and failures of a running replica, and determines the command's exit code. */
 import { messageOf } from '../../cluster/errors.ts';
 import type { RunningRegion } from '../../replication/process/region.ts';
 import type { TransferProgress } from '../../replication/replica/context.ts';
@@ -12,40 +13,40 @@ const redrawIntervalMs = 100;
 
 export class SyncReporter {
   readonly #context: Context;
-  readonly #isOnce: boolean;
+  readonly #syncsOnce: boolean;
   readonly #screen: Screen | undefined;
   readonly #firstFailure = deferred<unknown>();
-  #region: RunningRegion | undefined;
+  #replica: RunningRegion | undefined;
   #lastDrawMs = 0;
   #lastMessage = '';
 
-  constructor(context: Context, isOnce: boolean) {
+  constructor(context: Context, syncsOnce: boolean) {
     this.#context = context;
-    this.#isOnce = isOnce;
+    this.#syncsOnce = syncsOnce;
     this.#screen = context.output.interactive ? inlineScreen(context.output) : undefined;
   }
 
-  progress(progress: TransferProgress): void {
+  reportProgress(progress: TransferProgress): void {
     const now = this.#context.clock.elapsed();
     if (this.#screen === undefined || now - this.#lastDrawMs < redrawIntervalMs) return;
     this.#lastDrawMs = now;
     this.#screen.draw([progressText(progress)]);
   }
 
-  failed(error: unknown): void {
+  reportFailure(error: unknown): void {
     const text = messageOf(error);
     if (text !== this.#lastMessage) this.#context.output.warn(text);
     this.#lastMessage = text;
-    if (this.#isOnce) this.#firstFailure.resolve(error);
+    if (this.#syncsOnce) this.#firstFailure.resolve(error);
   }
 
-  /** Called after each sync round. */
-  round(): void {
+  /** Prints the replica's summary after a sync round, unless it is unchanged. */
+  reportRound(): void {
     const { clock, output } = this.#context;
-    if (this.#region === undefined) return;
-    const { context: site } = this.#region;
-    const state = { ...buildRegionState(site, clock.now()), isRunning: true, share: site.share };
-    const text = formatSyncSummary({ ...state, may: isReadOnlyReplica(site) ? 'read' : 'write' });
+    if (this.#replica === undefined) return;
+    const { context: replicaContext } = this.#replica;
+    const state = { ...buildRegionState(replicaContext, clock.now()), isRunning: true, share: replicaContext.share };
+    const text = formatSyncSummary({ ...state, may: isReadOnlyReplica(replicaContext) ? 'read' : 'write' });
     if (text === this.#lastMessage) return;
     this.#lastMessage = text;
     this.#screen?.draw([]);
@@ -54,22 +55,24 @@ export class SyncReporter {
   }
 
   /** Resolves when the signal aborts or, with `--once`, after one complete sync. */
-  async follow(region: RunningRegion, signal: AbortSignal): Promise<ExitCode> {
-    this.#region = region;
+  async waitUntilDone(replica: RunningRegion, signal: AbortSignal): Promise<ExitCode> {
+    this.#replica = replica;
     const { clock } = this.#context;
-    if (!this.#isOnce) {
+    if (!this.#syncsOnce) {
       await waitForAbort(signal);
       return exitCodes.ok;
     }
-    const replication = region.system.actor('replication');
+    const replication = replica.system.actor('replication');
+    // The tag `equal` means that the replica is in sync with the server.
     const inSync = replication
       .waitFor(({ tags }) => [...tags].includes('equal'), { withinMs: Number.MAX_SAFE_INTEGER, signal })
       .then(() => undefined);
     const error = await Promise.race([inSync, this.#firstFailure.promise, waitForAbort(signal)]);
     if (error !== undefined) return exitCodeOf(error);
-    this.round();
-    const { due, may, queued } = buildRegionStatus(region.context, clock.now());
-    return due + (may === 'read' ? 0 : queued) === 0 ? exitCodes.ok : exitCodes.failure;
+    this.reportRound();
+    const { due: incomingCount, may: access, queued: outgoingCount } = buildRegionStatus(replica.context, clock.now());
+    // A read-only replica never sends its local changes, so they do not count as unfinished work.
+    return incomingCount + (access === 'read' ? 0 : outgoingCount) === 0 ? exitCodes.ok : exitCodes.failure;
   }
 
   close(): void {

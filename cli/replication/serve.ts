@@ -71,8 +71,8 @@ const findFreePort = async (): Promise<number> => {
 export const serve = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode> => {
   const { clock, cwd, env, output, random, signal } = context;
   const dir = resolve(cwd, args.paths[0] ?? serverDirectory());
-  const share = args.share ?? shareDefault;
-  checkNameOption('share', share);
+  const syncGroup = args.share ?? shareDefault;
+  checkNameOption('share', syncGroup);
   if (!isHostDirectory(dir)) checkServerDirectory(dir);
   const hostFile = isHostDirectory(dir)
     ? readHostFile(dir)
@@ -82,19 +82,23 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
       `${dir} is already being served. To invite another folder, run: isochron replicate invite ${shellQuote(dir)}. To change its options, stop it first`,
     );
   const pendingHost = new PendingHost(dir, applyHostOptions(hostFile, args), clock);
-  const initialInvitation = ensureFirstInvitation(pendingHost, share, args.encrypt, context);
+  const initialInvitation = ensureFirstInvitation(pendingHost, syncGroup, args.encrypt, context);
   const { addresses, file } = pendingHost;
   const notify = (text: string, isWarning: boolean): void => (isWarning ? output.warn(text) : output.message(text));
   if (args.systemd) {
-    const unit = await runAsService('server', { cwd, env, words: ['replicate', 'serve', dir, '--share', share] });
-    output.message(`systemd is now running the server; check it with: systemctl --user status ${unit}`);
-    printServerInfo(context, pendingHost, share, initialInvitation);
+    const serviceName = await runAsService('server', {
+      cwd,
+      env,
+      words: ['replicate', 'serve', dir, '--share', syncGroup],
+    });
+    output.message(`systemd is now running the server; check it with: systemctl --user status ${serviceName}`);
+    printServerInfo(context, pendingHost, syncGroup, initialInvitation);
     return exitCodes.ok;
   }
   const host = await FolderHost.start({ dir, file, clock, addresses, report: notify });
   try {
     output.message(`serving synced folders from ${dir}, with ${bytesText(host.freeSpace.freeBytes)} available`);
-    printServerInfo(context, pendingHost, share, initialInvitation);
+    printServerInfo(context, pendingHost, syncGroup, initialInvitation);
     await waitForAbort(signal);
     return exitCodes.ok;
   } finally {
@@ -107,6 +111,7 @@ export const serve = async (context: Context, args: Arguments<'replicate'>): Pro
  */
 const isAlreadyServing = async (dir: string, { port }: HostFile): Promise<boolean> => {
   if (await isPortFree(port, listeningAddress())) return false;
+  // If the connection fails, the port belongs to an unrelated process.
   const connection = await connectHost(dir).catch(() => undefined);
   await connection?.close();
   return connection !== undefined;
@@ -128,9 +133,9 @@ class PendingHost implements Host {
 
   readonly addresses = (): readonly string[] => addressesOf(this.file);
 
-  reconfigure(next: HostFile): void {
-    writeHostFile(this.dir, next);
-    this.file = next;
+  reconfigure(updatedFile: HostFile): void {
+    writeHostFile(this.dir, updatedFile);
+    this.file = updatedFile;
   }
 }
 
@@ -139,7 +144,7 @@ type FirstInvitation = ReturnType<typeof ensureFirstInvitation>;
 const printServerInfo = (
   { output }: Context,
   { addresses, file }: PendingHost,
-  share: string,
+  syncGroup: string,
   initialInvitation: FirstInvitation,
 ): void => {
   const serverAddresses = addresses();
@@ -147,16 +152,19 @@ const printServerInfo = (
     `others can reach it at ${serverAddresses.join(', ')}; the firewall must allow incoming TCP port ${file.port}`,
   );
   if (initialInvitation === undefined) {
-    output.message(`replicas of '${share}': ${replicasText(file, share)}`);
+    output.message(`replicas of '${syncGroup}': ${replicasText(file, syncGroup)}`);
     return;
   }
-  const { line, untilMs } = initialInvitation;
-  const command = joinCommand(share, line);
-  const expiryText = dateMinuteText(untilMs);
+  const { line: invitationLine, untilMs: expiresAtMs } = initialInvitation;
+  const command = joinCommand(syncGroup, invitationLine);
+  const expiryText = dateMinuteText(expiresAtMs);
   output.message(
-    `\nRun this command on each machine to sync ~/${share}. It is valid until ${expiryText}; treat it like a password:\n`,
+    `\nRun this command on each machine to sync ~/${syncGroup}. It is valid until ${expiryText}; treat it like a password:\n`,
   );
-  output.result({ share, line, command, untilMs, addresses: serverAddresses }, () => command);
+  output.result(
+    { share: syncGroup, line: invitationLine, command, untilMs: expiresAtMs, addresses: serverAddresses },
+    () => command,
+  );
 };
 
 const applyHostOptions = (file: HostFile, args: Arguments<'replicate'>): HostFile => {
@@ -169,8 +177,8 @@ const applyHostOptions = (file: HostFile, args: Arguments<'replicate'>): HostFil
   };
 };
 
-const replicasText = ({ shares }: HostFile, share: string): string => {
-  const names = Object.entries(shares[share]?.people ?? {}).flatMap(([name, { isRemoved }]) =>
+const replicasText = ({ shares }: HostFile, syncGroup: string): string => {
+  const names = Object.entries(shares[syncGroup]?.people ?? {}).flatMap(([name, { isRemoved }]) =>
     isRemoved ? [] : [name],
   );
   return `${names.join(', ') || 'none'}; to add another, run this on one of them: isochron replicate invite <folder>`;
@@ -180,26 +188,32 @@ const replicasText = ({ shares }: HostFile, share: string): string => {
  * Returns the initial invitation for a sync group. It is reused until it expires, and is renewed only if no replica has
  * joined yet.
  */
-const ensureFirstInvitation = (host: PendingHost, share: string, isEncrypted: boolean, { clock, random }: Context) => {
-  const invitationFields = { share, nats: host.addresses().join(','), authority: readCaPublicKey(host.dir) };
-  const existingShare = host.file.shares[share];
-  if (existingShare !== undefined) {
-    const secret = fromHex(existingShare.secret ?? '');
-    const { untilMs = 0 } =
-      existingShare.invitations.find(({ key }) => key === invitationCredentials(secret).publicKey) ?? {};
-    if (untilMs > clock.now()) return { line: encodeInvitation({ ...invitationFields, secret }), untilMs };
-    if (Object.keys(existingShare.people).length > 0) return undefined;
-    host.reconfigure({ ...host.file, shares: { ...host.file.shares, [share]: { people: {}, invitations: [] } } });
+const ensureFirstInvitation = (
+  host: PendingHost,
+  syncGroup: string,
+  isEncrypted: boolean,
+  { clock, random }: Context,
+) => {
+  const invitationFields = { share: syncGroup, nats: host.addresses().join(','), authority: readCaPublicKey(host.dir) };
+  const existingGroup = host.file.shares[syncGroup];
+  if (existingGroup !== undefined) {
+    const secret = fromHex(existingGroup.secret ?? '');
+    const { untilMs: expiresAtMs = 0 } =
+      existingGroup.invitations.find(({ key }) => key === invitationCredentials(secret).publicKey) ?? {};
+    if (expiresAtMs > clock.now())
+      return { line: encodeInvitation({ ...invitationFields, secret }), untilMs: expiresAtMs };
+    if (Object.keys(existingGroup.people).length > 0) return undefined;
+    host.reconfigure({ ...host.file, shares: { ...host.file.shares, [syncGroup]: { people: {}, invitations: [] } } });
   }
   const secret = random.bytes(secretBytes);
   const invitation = { key: invitationCredentials(secret).publicKey, may: 'write', isForAll: true } as const;
-  const isSealed = isEncrypted || existingShare?.isEncrypted === true;
-  const shareKey = isSealed ? generateSealedKeys(secret, share, random) : undefined;
-  const { untilMs } = handleInvite(
+  const usesEncryption = isEncrypted || existingGroup?.isEncrypted === true;
+  const shareKey = usesEncryption ? generateSealedKeys(secret, syncGroup, random) : undefined;
+  const { untilMs: expiresAtMs } = handleInvite(
     host,
-    share,
+    syncGroup,
     { ...invitation, ...(shareKey && { shareKey }) },
-    isSealed ? { isEncrypted: true } : { secret: toHex(secret) },
+    usesEncryption ? { isEncrypted: true } : { secret: toHex(secret) },
   );
-  return { line: encodeInvitation({ ...invitationFields, secret }), untilMs };
+  return { line: encodeInvitation({ ...invitationFields, secret }), untilMs: expiresAtMs };
 };

@@ -6,7 +6,7 @@ import type { TransferProgress } from '../../replication/replica/context.ts';
 import type { RegionStatus, RegionView } from '../../replication/replica/status.ts';
 import { withProgramName } from '../hints.ts';
 import { type TableColumn, type TableOptions, wrappedTableLines } from '../render/table.ts';
-import { bytesText, count, plain, progressBar, wrapHanging } from '../render/text.ts';
+import { bytesText, formatCount, plain, progressBar, wrapHanging } from '../render/text.ts';
 import { dateMinuteText, formatDuration } from '../times.ts';
 
 const msPerSecond = 1_000;
@@ -15,22 +15,22 @@ const barWidth = 20;
 /** Formats a summary such as `12 files, 3 to send, 1 conflict`. */
 export const formatSyncSummary = ({
   conflicts,
-  due,
+  due: incomingCount,
   files,
-  ignored = 0,
-  may,
-  queued,
-  refused,
-  unstored = 0,
+  ignored: ignoredCount = 0,
+  may: access,
+  queued: outgoingCount,
+  refused: problemCount,
+  unstored: notUploadedCount = 0,
 }: RegionState & Partial<RegionStatus>): string =>
   [
-    count(files, 'file'),
-    ignored > 0 ? `${ignored} ignored` : '',
-    queued > 0 ? `${queued} ${may === 'read' ? 'changed only here' : 'to send'}` : '',
-    due > 0 ? `${due} to receive` : '',
-    unstored > 0 ? `${unstored} not on the server yet` : '',
-    conflicts > 0 ? count(conflicts, 'conflict') : '',
-    refused > 0 ? count(refused, 'problem') : '',
+    formatCount(files, 'file'),
+    ignoredCount > 0 ? `${ignoredCount} ignored` : '',
+    outgoingCount > 0 ? `${outgoingCount} ${access === 'read' ? 'changed only here' : 'to send'}` : '',
+    incomingCount > 0 ? `${incomingCount} to receive` : '',
+    notUploadedCount > 0 ? `${notUploadedCount} not on the server yet` : '',
+    conflicts > 0 ? formatCount(conflicts, 'conflict') : '',
+    problemCount > 0 ? formatCount(problemCount, 'problem') : '',
   ]
     .filter((part) => part !== '')
     .join(', ');
@@ -39,8 +39,8 @@ export const formatSyncSummary = ({
 export const progressText = ({ bytes, doing: activity, of: totalBytes, path }: TransferProgress): string =>
   `${activity} ${progressBar(bytes / Math.max(1, totalBytes), barWidth)} ${bytesText(bytes)} of ${bytesText(totalBytes)}  ${plain(path)}`;
 
-const regionColumns = (localStatus: RegionStatus, nowMs: number): readonly TableColumn<RegionView>[] => [
-  { title: 'computer', text: ({ region }) => region },
+const replicaColumns = (localStatus: RegionStatus, nowMs: number): readonly TableColumn<RegionView>[] => [
+  { title: 'computer', text: ({ region: replicaName }) => replicaName },
   {
     title: 'state',
     text: (replica) => {
@@ -55,7 +55,7 @@ const regionColumns = (localStatus: RegionStatus, nowMs: number): readonly Table
     text: ({ lagSeconds }) => (lagSeconds > 0 ? formatDuration(lagSeconds * msPerSecond) : '-'),
     align: 'right',
   },
-  // The last report from an offline computer may be out of date.
+  // The last report from an offline computer may be out of date, so it is labelled "last seen".
   {
     title: 'files',
     text: (replica) =>
@@ -70,8 +70,14 @@ const problemText = ({ path, remedy, text }: RegionStatus['troubles'][number]): 
     .filter((part) => part !== undefined)
     .join('. To fix it: ');
 
-const formatOpenFile = ({ by, path, region, sinceMs, state }: RegionStatus['open'][number]): string => {
-  const user = by === '' ? region : `${by} (${region})`;
+const formatOpenFile = ({
+  by: userName,
+  path,
+  region: replicaName,
+  sinceMs,
+  state,
+}: RegionStatus['open'][number]): string => {
+  const user = userName === '' ? replicaName : `${userName} (${replicaName})`;
   const since = `since ${dateMinuteText(sinceMs)}`;
   if (state === 'left') return `${path} is no longer open: ${user}'s application crashed`;
   return `${path} is open: ${user}, ${since}${state === 'silent' ? '; that computer is now offline' : ''}`;
@@ -86,25 +92,36 @@ interface StatusLayout extends TableOptions {
 }
 
 export const statusLines = (status: RegionStatus, { folder, nowMs, ...options }: StatusLayout): readonly string[] => {
-  const { conflicts, failures, may, moving: transfers, open, others, server, share, troubles, versions } = status;
+  const {
+    conflicts,
+    failures,
+    may: access,
+    moving: transfers,
+    open: openFiles,
+    others: otherReplicas,
+    server,
+    share: syncGroup,
+    troubles: problems,
+    versions,
+  } = status;
   const warnings = [
     ...failures,
-    ...(may === 'read' ? [`this folder has read-only access to '${share}', so local changes are not sent`] : []),
+    ...(access === 'read' ? [`this folder has read-only access to '${syncGroup}', so local changes are not sent`] : []),
     ...(server?.isNearlyFull ? [lowStorageWarning(server.freeBytes)] : []),
     ...status.unstoredFiles.map(
       ({ path }) => `${path}: not on the server yet; leave a computer with this file online until it is uploaded`,
     ),
-    ...troubles.map(problemText),
+    ...problems.map(problemText),
     ...(conflicts > 0
-      ? [`${count(conflicts, 'conflict')} to resolve: ${commandText(['conflicts', 'list', folder])}`]
+      ? [`${formatCount(conflicts, 'conflict')} to resolve: ${commandText(['conflicts', 'list', folder])}`]
       : []),
   ];
   const limitText = versions.bytesMax === undefined ? '' : ` of at most ${bytesText(versions.bytesMax)}`;
-  const versionsText = `${count(versions.count, 'old version')} kept for ${formatDuration(versions.keptMs).replace(/(?<=d)00h$/, '')}: ${bytesText(versions.bytes)}${limitText}`;
+  const versionsText = `${formatCount(versions.count, 'old version')} kept for ${formatDuration(versions.keptMs).replace(/(?<=d)00h$/, '')}: ${bytesText(versions.bytes)}${limitText}`;
   return [
-    ...wrappedTableLines(regionColumns(status, nowMs), [status, ...others], options),
+    ...wrappedTableLines(replicaColumns(status, nowMs), [status, ...otherReplicas], options),
     ...transfers.map(progressText),
-    ...open.map((openFile) => plain(formatOpenFile(openFile))),
+    ...openFiles.map((openFile) => plain(formatOpenFile(openFile))),
     ...(versions.count > 0 ? [versionsText] : []),
     ...warnings
       .flatMap((text) =>

@@ -11,7 +11,7 @@ import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';
 import { type ExitCode, exitCodes } from '../exitCodes.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
-import { bytesText, count, plain } from '../render/text.ts';
+import { bytesText, formatCount, plain } from '../render/text.ts';
 import { dateMinuteText, localDate, parsePastTime, timeFormats, timeText } from '../times.ts';
 
 /** A file identified by its synced folder and its path relative to that folder. */
@@ -34,17 +34,20 @@ const toWholeSeconds = (atMs: number): number => Math.floor(atMs / 1_000);
 /**
  * Formats a time as `--at` accepts it. Milliseconds are included if another version was replaced in the same second.
  */
-const formatReplacedAt = ({ path, untilMs }: VersionView, allVersions: readonly VersionView[]): string => {
+const formatReplacedAt = (
+  { path, untilMs: replacedAtMs }: VersionView,
+  allVersions: readonly VersionView[],
+): string => {
   const versionsInSameSecond = allVersions.filter(
-    (version) => version.path === path && toWholeSeconds(version.untilMs) === toWholeSeconds(untilMs),
+    (version) => version.path === path && toWholeSeconds(version.untilMs) === toWholeSeconds(replacedAtMs),
   );
-  const time = timeText(untilMs);
-  return `${localDate(untilMs)} ${versionsInSameSecond.length > 1 ? time : time.slice(0, 'HH:MM:SS'.length)}`;
+  const time = timeText(replacedAtMs);
+  return `${localDate(replacedAtMs)} ${versionsInSameSecond.length > 1 ? time : time.slice(0, 'HH:MM:SS'.length)}`;
 };
 
-const changeText = ({ region, type }: VersionView): string => {
-  if (region === '') return '';
-  return `${type === 'DELETE' ? 'deleted' : 'changed'} by ${region}`;
+const changeText = ({ region: replicaName, type }: VersionView): string => {
+  if (replicaName === '') return '';
+  return `${type === 'DELETE' ? 'deleted' : 'changed'} by ${replicaName}`;
 };
 
 const versionColumns = (allVersions: readonly VersionView[], path: string): readonly TableColumn<VersionView>[] => [
@@ -55,10 +58,14 @@ const versionColumns = (allVersions: readonly VersionView[], path: string): read
   ...(allVersions.every((version) => version.path === path)
     ? []
     : [{ title: 'file', text: (version: VersionView) => plain(version.path) }]),
-  { title: '', text: ({ isHere }) => (isHere ? '' : 'on other computers'), colour: () => 'yellow' },
+  {
+    title: '',
+    text: ({ isHere: isStoredLocally }) => (isStoredLocally ? '' : 'on other computers'),
+    colour: () => 'yellow',
+  },
 ];
 
-export const versions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
+export const listVersions = async (context: Context, args: Arguments<'replicate'>): Promise<undefined> => {
   const { cwd, output } = context;
   for (const pathArgument of requirePaths(args, 'versions')) {
     const { folder, path } = locateFile(cwd, pathArgument);
@@ -90,17 +97,17 @@ const slowNoticeMs = 5_000;
 export const restorePaths = async (context: Context, args: Arguments<'replicate'>): Promise<ExitCode | undefined> => {
   const { clock, cwd, output } = context;
   const paths = requirePaths(args, 'restore');
-  const { at } = args;
-  if (at === undefined)
+  const { at: timeOption } = args;
+  if (timeOption === undefined)
     throw new UsageError(`restore needs --at and a time, such as ${timeFormats}; see: isochron replicate versions`);
-  const atMs = parsePastTime(at, clock.now());
-  if (atMs === undefined) throw new UsageError(`--at: expected a time such as ${timeFormats}, got '${at}'`);
+  const atMs = parsePastTime(timeOption, clock.now());
+  if (atMs === undefined) throw new UsageError(`--at: expected a time such as ${timeFormats}, got '${timeOption}'`);
   let isComplete = true;
   const { removeLater } = args;
   for (const pathArgument of paths) {
     const { folder, path } = locateFile(cwd, pathArgument);
-    const to = resolveDestination(context, args, folder);
-    const target = { path, atMs, ...(to === undefined ? {} : { to }) };
+    const destination = resolveDestination(context, args, folder);
+    const target = { path, atMs, ...(destination === undefined ? {} : { to: destination }) };
     if (args.dryRun) {
       showPreview(
         context,
@@ -128,11 +135,11 @@ export const restorePaths = async (context: Context, args: Arguments<'replicate'
       );
     if (result.newer.length > 0)
       output.message(
-        `${count(result.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(result.newer)}`,
+        `${formatCount(result.newer.length, 'file')} written later and left unchanged: ${abbreviatedList(result.newer)}`,
       );
     if (result.isNewer)
       output.message(`${plain(pathArgument)}: no version is that old, so the oldest known version was used`);
-    if (result.same > 0) output.message(`${count(result.same, 'file')} unchanged since then`);
+    if (result.same > 0) output.message(`${formatCount(result.same, 'file')} unchanged since then`);
     isComplete &&= result.failed.length === 0;
   }
   return isComplete ? exitCodes.ok : exitCodes.failure;
@@ -145,15 +152,22 @@ const showPreview = (
   preview: ControlReplies['preview'],
   removesLater: boolean,
 ): void => {
-  const { changed, later, missing, repositories, same: unchangedCount } = preview;
+  const {
+    changed: changedPaths,
+    later: newerPaths,
+    missing: missingPaths,
+    repositories,
+    same: unchangedCount,
+  } = preview;
   const lines = [
-    ...missing.map((path) => ['would come back', path] as const),
-    ...changed.map((path) => ['would be as it was', path] as const),
-    ...later.map((path) => [removesLater ? 'would go: came later' : 'would stay: came later', path] as const),
+    ...missingPaths.map((path) => ['would come back', path] as const),
+    ...changedPaths.map((path) => ['would be as it was', path] as const),
+    ...newerPaths.map((path) => [removesLater ? 'would go: came later' : 'would stay: came later', path] as const),
     ...repositories.map((path) => ['would stay: git has its own history', path] as const),
   ];
-  for (const [would, path] of lines) output.result({ would, path }, () => `${previewLabels[would]}  ${plain(path)}`);
-  if (unchangedCount > 0) output.message(`${count(unchangedCount, 'file')} unchanged since then`);
+  for (const [plannedAction, path] of lines)
+    output.result({ would: plannedAction, path }, () => `${previewLabels[plannedAction]}  ${plain(path)}`);
+  if (unchangedCount > 0) output.message(`${formatCount(unchangedCount, 'file')} unchanged since then`);
   if (lines.length === 0) output.message(`${plain(pathArgument)} has not changed since then`);
 };
 
@@ -166,19 +180,22 @@ const previewLabels = {
   'would stay: git has its own history': 'would keep (git has its own history)',
 };
 
-const listedMax = 5;
+const listedPathsMax = 5;
 const abbreviatedList = (paths: readonly string[]): string =>
-  [...paths.slice(0, listedMax).map(plain), ...(paths.length > listedMax ? ['…'] : [])].join(', ');
+  [...paths.slice(0, listedPathsMax).map(plain), ...(paths.length > listedPathsMax ? ['…'] : [])].join(', ');
 
-/** @throws UsageError */
+/**
+ * Resolves `--to` to a path relative to the synced folder, or to an absolute path if it lies outside.
+ * @throws UsageError
+ */
 const resolveDestination = ({ cwd }: Context, args: Arguments<'replicate'>, folder: string): string | undefined => {
-  const { to } = args;
-  if (to === undefined) return undefined;
+  const { to: destination } = args;
+  if (destination === undefined) return undefined;
   if (args.paths.length > 1) throw new UsageError('--to takes one file or folder');
-  const path = toReplicatedPath(folder, resolve(cwd, to));
+  const path = toReplicatedPath(folder, resolve(cwd, destination));
   if (path === '') throw new UsageError(`--to: expected a path other than ${folder} itself`);
   if (!`${path}/`.startsWith('../')) return path;
   if (args.removeLater)
     throw new UsageError('--remove-later cannot be used when --to points outside the synced folder');
-  return resolve(cwd, to);
+  return resolve(cwd, destination);
 };

@@ -1,3 +1,4 @@
+/** Turns the options of `isochron sim` into the seeds and scenarios to run. */
 import { resolve } from 'node:path';
 import { UsageError } from '../../cluster/errors.ts';
 import { readJson, withFileErrors } from '../../cluster/files/read.ts';
@@ -15,7 +16,7 @@ export const chooseRuns = (args: Arguments<'sim'>, { random, cwd }: Pick<Context
   const runs = args.runs ?? (requestedScenario === undefined ? randomRunsDefault : 1);
   const randomSeed = Math.floor(random.fraction() * randomSeedMax);
   const reproductionArgs = (seed: number) => buildReproductionArgs(args, seed);
-  if (requestedScenario !== undefined && isFile(requestedScenario)) {
+  if (requestedScenario !== undefined && isScenarioFile(requestedScenario)) {
     const scenario = withFileErrors(requestedScenario, () =>
       parseScenario(withOverrides(readJson(resolve(cwd, requestedScenario)), overrides)),
     );
@@ -25,7 +26,7 @@ export const chooseRuns = (args: Arguments<'sim'>, { random, cwd }: Pick<Context
   const firstSeed = args.seed ?? randomSeed;
   if (requestedScenario === undefined)
     return { firstSeed, runs, reproductionArgs, scenarioForSeed: (seed) => drawScenario(seed, overrides) };
-  // An unknown or invalid scenario fails here rather than in the first run.
+  // Build the scenario once, so that an unknown or invalid one fails here rather than in the first run.
   scenarioNamed(requestedScenario, overrides);
   return {
     firstSeed,
@@ -38,7 +39,10 @@ export const chooseRuns = (args: Arguments<'sim'>, { random, cwd }: Pick<Context
 export interface ChosenRuns {
   readonly firstSeed: number;
   readonly runs: number;
-  /** @throws ScenarioError */
+  /**
+   * Builds the scenario for one run.
+   * @throws ScenarioError
+   */
   readonly scenarioForSeed: (seed: number) => Scenario;
   /** Returns the arguments of the command that reproduces one run. */
   readonly reproductionArgs: (seed: number) => readonly string[];
@@ -67,7 +71,7 @@ const scenarioOverrides = (args: Arguments<'sim'>): Overrides => {
 };
 
 /** Returns whether `--scenario` refers to a file rather than a built-in scenario. */
-const isFile = (text: string): boolean => text.endsWith('.json') || text.includes('/') || text.includes('\\');
+const isScenarioFile = (text: string): boolean => text.endsWith('.json') || text.includes('/') || text.includes('\\');
 
 /** Applies the overrides. A non-object is returned unchanged, so that `parseScenario` rejects it. */
 const withOverrides = (json: unknown, overrides: Overrides): unknown =>

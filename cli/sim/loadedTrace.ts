@@ -12,19 +12,22 @@ export interface LoadedTrace {
   readonly header: TraceHeader;
   readonly records: readonly TraceRecord[];
   /** Set if the file is truncated. */
-  readonly truncated: TraceTruncatedError | undefined;
+  readonly truncationError: TraceTruncatedError | undefined;
 }
 
-/** @throws TraceDamagedError, or the system error */
+/**
+ * Reads a whole trace. A truncated file yields the records before the cut.
+ * @throws TraceDamagedError, or the system error
+ */
 export const openTrace = async (file: string): Promise<LoadedTrace> => {
   const reader = await TraceReader.open(file);
   const records: TraceRecord[] = [];
   try {
     for await (const { record } of reader.records()) records.push(record);
-    return { header: reader.header, records, truncated: undefined };
+    return { header: reader.header, records, truncationError: undefined };
   } catch (error) {
     if (!(error instanceof TraceTruncatedError)) throw error;
-    return { header: reader.header, records, truncated: error };
+    return { header: reader.header, records, truncationError: error };
   }
 };
 
@@ -47,8 +50,8 @@ export interface NodeState {
   readonly name: string;
   readonly isUp: boolean;
   /** The number of times that the node has started. */
-  readonly starts: number;
-  readonly head: string | null;
+  readonly startCount: number;
+  readonly leader: string | null;
   readonly term: number | null;
   readonly epoch: number | null;
   readonly isSynchronized: boolean;
@@ -57,8 +60,8 @@ export interface NodeState {
 const initialNodeState = (name: string): NodeState => ({
   name,
   isUp: false,
-  starts: 0,
-  head: null,
+  startCount: 0,
+  leader: null,
   term: null,
   epoch: null,
   isSynchronized: false,
@@ -89,11 +92,14 @@ export class NodeStates {
         this.#updateNode(node, {
           ...initialNodeState(node),
           isUp: true,
-          starts: (this.#nodes.get(node)?.starts ?? 0) + 1,
+          startCount: (this.#nodes.get(node)?.startCount ?? 0) + 1,
         });
         break;
       case 'head':
-        this.#updateNode(node, { head: record.value?.name ?? null, ...(record.value && { term: record.value.term }) });
+        this.#updateNode(node, {
+          leader: record.value?.name ?? null,
+          ...(record.value && { term: record.value.term }),
+        });
         break;
       case 'clock': {
         const { epoch, synchronized, term, head } = record.value;
@@ -108,17 +114,17 @@ export class NodeStates {
   }
 
   /** Returns a short label for each active fault of a node, such as `suspended` or `cut off`. */
-  faultLabelsOf(name: string): readonly string[] {
+  activeFaultLabels(name: string): readonly string[] {
     return this.#activeFaults.filter((fault) => fault.type !== 'crash' && named(fault).includes(name)).map(faultLabel);
   }
 
   #applyFault(fault: Fault, phase: 'begins' | 'ends'): void {
     const hasDuration = 'forMs' in fault;
     if (phase === 'begins' && hasDuration) this.#activeFaults.push(fault);
-    // Mark the node as down immediately. With `lose` or `tear` it really crashes at its next write, but the trace does
-    // not record that time.
+    // Mark the node as down immediately. A crash that loses or tears a disk write really happens at the node's next
+    // write, but the trace does not record that time.
     if (phase === 'begins' && (fault.type === 'crash' || fault.type === 'keyLoss'))
-      this.#updateNode(fault.node, { isUp: false, head: null, isSynchronized: false });
+      this.#updateNode(fault.node, { isUp: false, leader: null, isSynchronized: false });
     if (phase === 'begins') return;
     const text = JSON.stringify(fault);
     const index = this.#activeFaults.findIndex((activeFault) => JSON.stringify(activeFault) === text);

@@ -12,11 +12,11 @@ export interface ReplayViewState {
   readonly header: TraceHeader;
   /** The zero-based index of the current record. */
   readonly index: number;
-  readonly length: number;
+  readonly recordCount: number;
   readonly states: NodeStates;
-  /** Records from index `from` on, including the current one. */
+  /** The records on screen, starting at `firstVisibleIndex` and including the current one. */
   readonly visibleRecords: readonly TraceRecord[];
-  readonly from: number;
+  readonly firstVisibleIndex: number;
   readonly isPlaying: boolean;
   /** What the user is typing, or the reason why a search failed. */
   readonly prompt: string | undefined;
@@ -35,19 +35,19 @@ const entriesMin = 4;
 const reservedLines = 7;
 
 /** Returns how many entries fit below the nodes. */
-export const entriesThatFit = (nodes: number, { height }: ViewSize): number =>
-  Math.max(entriesMin, height - reservedLines - nodes);
+export const entriesThatFit = (nodeCount: number, { height }: ViewSize): number =>
+  Math.max(entriesMin, height - reservedLines - nodeCount);
 
-const formatNodeStatus = (states: NodeStates, { name, isUp, starts }: NodeState): string => {
-  const faultLabels = states.faultLabelsOf(name);
-  if (!isUp) return starts === 0 ? 'not started' : ['down', ...faultLabels].join(', ');
+const formatNodeStatus = (states: NodeStates, { name, isUp, startCount }: NodeState): string => {
+  const faultLabels = states.activeFaultLabels(name);
+  if (!isUp) return startCount === 0 ? 'not started' : ['down', ...faultLabels].join(', ');
   return faultLabels.length === 0 ? 'up' : faultLabels.join(', ');
 };
 
 const nodeColumns = (states: NodeStates, currentNode: string | undefined): readonly TableColumn<NodeState>[] => {
-  const colour = ({ name, isUp, head }: NodeState): Colour | undefined => {
+  const colour = ({ name, isUp, leader }: NodeState): Colour | undefined => {
     if (!isUp) return 'red';
-    return head === name ? 'green' : undefined;
+    return leader === name ? 'green' : undefined;
   };
   return [
     { title: '', text: ({ name }) => (name === currentNode ? '▶' : ' ') },
@@ -57,11 +57,11 @@ const nodeColumns = (states: NodeStates, currentNode: string | undefined): reado
       text: (node) => formatNodeStatus(states, node),
       colour: (node) => {
         if (!node.isUp) return 'red';
-        return states.faultLabelsOf(node.name).length > 0 ? 'yellow' : undefined;
+        return states.activeFaultLabels(node.name).length > 0 ? 'yellow' : undefined;
       },
       minWidth: 8,
     },
-    { title: 'LEADER', text: ({ name, head }) => (head === name ? '(self)' : orDash(head)), colour, minWidth: 8 },
+    { title: 'LEADER', text: ({ name, leader }) => (leader === name ? '(self)' : orDash(leader)), colour, minWidth: 8 },
     { title: 'TERM', text: ({ term }) => orDash(term), align: 'right' },
     { title: 'EPOCH', text: ({ epoch }) => orDash(epoch), align: 'right' },
     {
@@ -75,15 +75,15 @@ const nodeColumns = (states: NodeStates, currentNode: string | undefined): reado
         return isSynchronized ? 'cyan' : 'yellow';
       },
     },
-    { title: 'STARTS', text: ({ starts }) => String(starts), align: 'right', optional: 1 },
+    { title: 'STARTS', text: ({ startCount }) => String(startCount), align: 'right', dropPriority: 1 },
   ];
 };
 
-const entryLines = ({ visibleRecords, from, index }: ReplayViewState, paint: Paint): readonly string[] =>
+const entryLines = ({ visibleRecords, firstVisibleIndex, index }: ReplayViewState, paint: Paint): readonly string[] =>
   visibleRecords.map((record, i) => {
     const line = recordLine(record);
-    const isCurrent = from + i === index;
-    const colour = recordColour(record) ?? (from + i > index ? 'dim' : undefined);
+    const isCurrent = firstVisibleIndex + i === index;
+    const colour = recordColour(record) ?? (firstVisibleIndex + i > index ? 'dim' : undefined);
     const colouredLine = colour === undefined ? line : paint(colour, line);
     return isCurrent ? `${paint('bold', '▶')} ${paint('bold', line)}` : `  ${colouredLine}`;
   });
@@ -93,14 +93,14 @@ const keyHintsLine = ({ isPlaying, prompt }: ReplayViewState, paint: Paint): str
   paint('dim', `q quit   n next   p back   f fault   v violation   g time   space ${isPlaying ? 'pause' : 'play'}`);
 
 export const replayLines = (viewState: ReplayViewState, size: ViewSize, paint: Paint): readonly string[] => {
-  const { header, index, length, states, visibleRecords, from, truncationError } = viewState;
+  const { header, index, recordCount, states, visibleRecords, firstVisibleIndex, truncationError } = viewState;
   const { width, height } = size;
-  const currentRecord = visibleRecords[index - from];
+  const currentRecord = visibleRecords[index - firstVisibleIndex];
   const atMs = currentRecord?.atMs ?? 0;
   const rows = states.nodes.slice(0, Math.max(1, height - reservedLines - entriesMin));
   const hiddenNodeCount = states.nodes.length - rows.length;
   const faults = states.activeFaults.map(faultText);
-  const position = `${formatSimulationTime(atMs)}  ${Math.min(index + 1, length)} of ${length}`;
+  const position = `${formatSimulationTime(atMs)}  ${Math.min(index + 1, recordCount)} of ${recordCount}`;
   const violationsNote = header.violations === 0 ? '' : paint('red', `  violations: ${header.violations}`);
   return [
     `${paint('bold', position)}  ${plain(scenarioLine(header.scenario))}, seed ${header.scenario.seed}${violationsNote}`,
@@ -159,8 +159,8 @@ const describeRecord = (record: TraceRecord): string => {
 
 type ClockValue = Extract<TraceRecord, { readonly type: 'clock' }>['value'];
 
-const clockText = ({ epoch, synchronized, head, term }: ClockValue): string => {
-  const leaderText = head === null ? 'no leader yet' : `leader ${head}, term ${term}`;
+const clockText = ({ epoch, synchronized, head: leader, term }: ClockValue): string => {
+  const leaderText = leader === null ? 'no leader yet' : `leader ${leader}, term ${term}`;
   return `epoch ${epoch}, ${synchronized ? 'synchronised' : 'holdover'} (${leaderText})`;
 };
 

@@ -5,7 +5,7 @@ import { type Fault, parseScenario, type Scenario } from '../../simulation/scena
 import type { Violation } from '../../simulation/watch.ts';
 import type { Paint } from '../output.ts';
 import { type TableColumn, tableLines } from '../render/table.ts';
-import { count, plain } from '../render/text.ts';
+import { formatCount, plain } from '../render/text.ts';
 import { formatDuration, formatSimulationTime } from '../times.ts';
 
 export interface CompletedRun {
@@ -18,27 +18,27 @@ export interface CompletedRun {
 /** Totals across runs. Only sums are stored, so memory does not grow with the number of runs. */
 export class RunTally {
   runs = 0;
-  failed = 0;
+  failedRuns = 0;
   virtualMs = 0;
   elections = 0;
   violations = 0;
-  readonly byInvariant = new Map<string, number>();
+  readonly violationsByInvariant = new Map<string, number>();
 
   add({ violations, virtualMs, elections }: RunResult): void {
     this.runs += 1;
-    this.failed += violations.length > 0 ? 1 : 0;
+    this.failedRuns += violations.length > 0 ? 1 : 0;
     this.virtualMs += virtualMs;
     this.elections += elections;
     this.violations += violations.length;
     for (const { promise: invariant } of violations)
-      this.byInvariant.set(invariant, (this.byInvariant.get(invariant) ?? 0) + 1);
+      this.violationsByInvariant.set(invariant, (this.violationsByInvariant.get(invariant) ?? 0) + 1);
   }
 }
 
-export const runToJson = ({ result, shortest, reproductionArgs }: CompletedRun): object => {
+export const runToJson = ({ result, shortest: shrunkScenario, reproductionArgs }: CompletedRun): object => {
   const { scenario, virtualMs, entries, elections, epoch, traceHash, violations } = result;
   const measurements = { virtualMs, entries, elections, epoch, traceHash, violations };
-  const shortestField = shortest === undefined ? {} : { shortest: withoutScenarioDefaults(shortest) };
+  const shortestField = shrunkScenario === undefined ? {} : { shortest: withoutScenarioDefaults(shrunkScenario) };
   return {
     run: {
       seed: scenario.seed,
@@ -57,11 +57,17 @@ const violationsShownMax = 5;
 const violationLine = (
   { atMs, node, promise: invariant, what: description }: Violation,
   titleInvariant: string,
-): string =>
-  `  ${formatSimulationTime(atMs)}  ${node === '*' ? '' : `${plain(node)}: `}${plain(description)}${invariant === titleInvariant ? '' : ` (${invariant})`}`;
+): string => {
+  const nodePrefix = node === '*' ? '' : `${plain(node)}: `;
+  const invariantSuffix = invariant === titleInvariant ? '' : ` (${invariant})`;
+  return `  ${formatSimulationTime(atMs)}  ${nodePrefix}${plain(description)}${invariantSuffix}`;
+};
 
 /** Describes a failed run: its violations, the command that reproduces it, and the shortest failing scenario. */
-export const failureLines = ({ result, shortest, reproductionArgs }: CompletedRun, paint: Paint): readonly string[] => {
+export const failureLines = (
+  { result, shortest: shrunkScenario, reproductionArgs }: CompletedRun,
+  paint: Paint,
+): readonly string[] => {
   const { scenario, violations } = result;
   const omittedCount = violations.length - violationsShownMax;
   const invariant = violations[0]?.promise ?? '';
@@ -71,9 +77,9 @@ export const failureLines = ({ result, shortest, reproductionArgs }: CompletedRu
     ...(omittedCount > 0 ? [`  … ${omittedCount} more`] : []),
     `scenario  ${plain(scenarioLine(scenario))}`,
     `reproduce ${commandText(reproductionArgs)}`,
-    ...(shortest === undefined
+    ...(shrunkScenario === undefined
       ? []
-      : [`shortest  ${plain(scenarioLine(shortest))}`, paint('dim', scenarioJson(shortest))]),
+      : [`shortest  ${plain(scenarioLine(shrunkScenario))}`, paint('dim', scenarioJson(shrunkScenario))]),
     '',
   ];
 };
@@ -88,25 +94,37 @@ interface RunSummary {
 }
 
 /** Returns the ratio of virtual time to real time. */
-export const speedupOf = (virtualMs: number, realMs: number): number => Math.round(virtualMs / Math.max(1, realMs));
+export const computeSpeedup = (virtualMs: number, realMs: number): number =>
+  Math.round(virtualMs / Math.max(1, realMs));
 
 export const summaryToJson = ({ tally, firstSeed, realMs }: RunSummary): object => {
-  const { runs, failed, virtualMs, elections, byInvariant } = tally;
-  const violations = Object.fromEntries(sortedByName(byInvariant));
-  const speed = speedupOf(virtualMs, realMs);
-  return { summary: { runs, failed, firstSeed, virtualMs, realMs: Math.round(realMs), speed, elections, violations } };
+  const { runs, failedRuns, virtualMs, elections, violationsByInvariant } = tally;
+  const violations = Object.fromEntries(sortedByName(violationsByInvariant));
+  const speed = computeSpeedup(virtualMs, realMs);
+  return {
+    summary: {
+      runs,
+      failed: failedRuns,
+      firstSeed,
+      virtualMs,
+      realMs: Math.round(realMs),
+      speed,
+      elections,
+      violations,
+    },
+  };
 };
 
 /** Sorts by name, so that the order does not depend on which thread finished first. */
-const sortedByName = (byInvariant: ReadonlyMap<string, number>): readonly (readonly [string, number])[] =>
-  [...byInvariant].sort(([a], [b]) => (a < b ? -1 : 1));
+const sortedByName = (violationsByInvariant: ReadonlyMap<string, number>): readonly (readonly [string, number])[] =>
+  [...violationsByInvariant].sort(([a], [b]) => (a < b ? -1 : 1));
 
-interface Row {
+interface SummaryRow {
   readonly label: string;
   readonly value: string;
 }
 
-const summaryColumns: readonly TableColumn<Row>[] = [
+const summaryColumns: readonly TableColumn<SummaryRow>[] = [
   { title: 'RUNS', text: ({ label }) => label },
   { title: '', text: ({ value }) => value },
 ];
@@ -118,22 +136,23 @@ export const summaryLines = (
   { tally, firstSeed, requestedRuns, realMs }: RunSummary,
   paint: Paint,
 ): readonly string[] => {
-  const { runs, failed, virtualMs, elections, byInvariant } = tally;
+  const { runs, failedRuns, virtualMs, elections, violationsByInvariant } = tally;
   const seeds = requestedRuns === 1 ? `seed ${firstSeed}` : `from seed ${firstSeed}`;
-  const runsText = runs === requestedRuns ? count(runs, 'run') : `${runs} of ${count(requestedRuns, 'run')}`;
-  const rows: Row[] = [
+  const runsText =
+    runs === requestedRuns ? formatCount(runs, 'run') : `${runs} of ${formatCount(requestedRuns, 'run')}`;
+  const rows: SummaryRow[] = [
     { label: 'virtual time', value: `${formatDuration(virtualMs)} in ${formatDuration(realMs)}` },
-    { label: 'speed', value: runs === 0 ? '-' : `${formatFactor(speedupOf(virtualMs, realMs))} real time` },
+    { label: 'speed', value: runs === 0 ? '-' : `${formatFactor(computeSpeedup(virtualMs, realMs))} real time` },
     { label: 'elections', value: String(elections) },
-    { label: 'failed', value: failed === 0 ? 'none' : count(failed, 'run') },
-    ...sortedByName(byInvariant).map(
-      ([invariant, times]): Row => ({ label: 'violated', value: `${times}× ${invariant}` }),
+    { label: 'failed', value: failedRuns === 0 ? 'none' : formatCount(failedRuns, 'run') },
+    ...sortedByName(violationsByInvariant).map(
+      ([invariant, occurrences]): SummaryRow => ({ label: 'violated', value: `${occurrences}× ${invariant}` }),
     ),
   ];
   const [, ...body] = tableLines(summaryColumns, rows, { paint });
   const successText = runs === 0 ? 'no run has finished' : 'all invariants held';
   const successColour = runs === 0 ? 'yellow' : 'green';
-  const verdict = failed === 0 ? paint(successColour, successText) : paint('red', 'invariants were violated');
+  const verdict = failedRuns === 0 ? paint(successColour, successText) : paint('red', 'invariants were violated');
   return [paint('bold', `${runsText}, ${seeds}: `) + verdict, ...body.map((line) => `  ${line}`)];
 };
 
@@ -142,11 +161,11 @@ export const summaryLines = (
 /** Formats a scenario as `split: 2 validators, 1 device, field, 10m00s, 4 faults`. */
 export const scenarioLine = ({ name, validators, devices, preset, durationMs, faults }: Scenario): string =>
   `${name}: ${[
-    count(validators, 'validator'),
-    count(devices, 'device'),
+    formatCount(validators, 'validator'),
+    formatCount(devices, 'device'),
     preset,
     formatDuration(durationMs),
-    count(faults.length, 'fault'),
+    formatCount(faults.length, 'fault'),
   ].join(', ')}`;
 
 /** Returns the scenario without its default values. The seed, node counts and duration are always included. */

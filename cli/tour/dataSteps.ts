@@ -18,7 +18,7 @@ const writeLine = (scene: Scene, file: string, line: string): void => {
 /** Returns a name that is unique to this attempt, because a failed attempt may already have used the plain name. */
 const uniqueName = ({ attempt }: Scene, name: string): string => (attempt === 1 ? name : `${name}-${attempt}`);
 
-const createdSchema = z.object({
+const createdBackupSchema = z.object({
   backup_id: z.string(),
   deliveries: z.array(z.object({ client_id: z.string(), delivery_id: z.string() })),
 });
@@ -31,20 +31,20 @@ const findDeliveryActor = (scene: Scene, deliveryId: string): Promise<string> =>
     return actors.find((actor) => actor !== undefined)?.id;
   });
 
-const delivery: TourStep = {
+const deliveryStep: TourStep = {
   actor: 'delivery',
   title: 'Share delivery',
   summary:
     'A secret is split into two shares, and each holder fetches a sealed share from the cluster and proves that it can be read.',
   run: async (scene) => {
-    await scene.agreement();
+    await scene.waitForLeader();
     const secret = 'the code is 4711';
     const file = (name: string): string => join(scene.dir, name);
     const holders = ['alice', 'bob'].map((name) => uniqueName(scene, name));
     for (const name of holders) await scene.run(['delivery', 'register', name, '-o', file(`${name}.key`)]);
     writeLine(scene, file('secret'), secret);
     const createCommand = ['delivery', 'create', file('secret'), '--threshold', '2', '--to', holders.join(',')];
-    const backup = createdSchema.parse(
+    const backup = createdBackupSchema.parse(
       await scene.run(createCommand, { assign: { variable: 'ID', field: 'backup_id' } }),
     );
     for (const { client_id: name, delivery_id: deliveryId } of backup.deliveries) {
@@ -76,7 +76,7 @@ const conflictSchema = z.object({
   versions: z.array(z.object({ region: z.string(), text: z.string().optional(), isWinner: z.boolean() })),
 });
 
-const conflictResolver: TourStep = {
+const conflictStep: TourStep = {
   actor: 'conflictResolver',
   title: 'A conflict in a synced folder',
   summary:
@@ -87,7 +87,7 @@ const conflictResolver: TourStep = {
     const files = demoFolderNodes.map((node) => join(demoFolder(scene.dir, node), name));
     const resolvers = await scene.watchQuietly(demoFolderNodes.map((node) => `${node}/conflictResolver`));
     const replicationId = `${offlineNode}/replication`;
-    const reconnect = await scene.disturb(['stop', replicationId], ['start', replicationId]);
+    const reconnect = await scene.injectFault(['stop', replicationId], ['start', replicationId]);
     await scene.poll(
       `${replicationId} stopping`,
       async () => (await scene.findActor(replicationId))?.status === 'stopped',
@@ -101,8 +101,8 @@ const conflictResolver: TourStep = {
     );
     await resolvers.expect('its resolution', (step) => step.id === id && step.to === 'idle', describeLeafChange);
     const conflict = await scene.run(['conflicts', 'show', files[0] ?? ''], { until: ({ path }) => path === name });
-    for (const { region, text = '', isWinner } of conflictSchema.parse(conflict).versions)
-      scene.showReply(`${region}: ${text.trim()}${isWinner ? ' (in use)' : ''}`);
+    for (const { region: replicaName, text = '', isWinner } of conflictSchema.parse(conflict).versions)
+      scene.showReply(`${replicaName}: ${text.trim()}${isWinner ? ' (in use)' : ''}`);
     const winner = await scene.poll('the same version in both folders', async () => {
       const [firstText, secondText] = files.map(readIfPresent);
       return firstText === secondText && firstText;
@@ -111,4 +111,4 @@ const conflictResolver: TourStep = {
   },
 };
 
-export const dataSteps = [delivery, conflictResolver];
+export const dataSteps = [deliveryStep, conflictStep];

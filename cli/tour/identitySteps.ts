@@ -3,15 +3,18 @@ import type { Scene, TourStep } from './scene.ts';
 import { tourDevice, tourValidators } from './tourCluster.ts';
 import { type DescribeTransition, describeLeafChange } from './transitions.ts';
 
-/** A device with a radio enters `deriving` only if its first key agreement fails. */
+/**
+ * The states in which a key rotation can begin. A device with a radio starts in `firstAgreement`, and enters `deriving`
+ * only if that agreement fails.
+ */
 const rotationStates = ['firstAgreement', 'deriving'];
 
-const keyRotation: TourStep = {
+const keyRotationStep: TourStep = {
   actor: 'keyRotation',
   title: 'Key rotation',
   summary: 'In every epoch, the device and the leader derive the same new keys without sending them.',
   run: async (scene) => {
-    await scene.agreement();
+    await scene.waitForLeader();
     const actor = await scene.watch(`${tourDevice}/keyRotation`);
     await actor.expect(
       'the start of a key derivation',
@@ -23,13 +26,13 @@ const keyRotation: TourStep = {
   },
 };
 
-const sampler: TourStep = {
+const samplerStep: TourStep = {
   actor: 'sampler',
   title: 'Keys from the radio channel',
   summary:
     'The samplers at both ends of a link measure their radio channel (simulated here), extract matching bits from it, and mix them into the keys.',
   run: async (scene) => {
-    await scene.agreement();
+    await scene.waitForLeader();
     const radio = await scene.watch(`${tourDevice}/sampler`);
     const keys = await scene.watchQuietly([`${tourDevice}/keyRotation`]);
     await radio.expect(
@@ -65,13 +68,13 @@ const expectVerdict = async (scene: Scene, token: string, expectedReason: string
 const describeRevocation: DescribeTransition = ({ event }) =>
   event?.type.startsWith('revocation.') ? event.type : undefined;
 
-const mat: TourStep = {
+const tokenStep: TourStep = {
   actor: 'mat',
   title: 'Admission tokens',
   summary:
     'Three of the four validators jointly sign an admission token (MAT) for the device. The token is accepted until an operator revokes it.',
   run: async (scene) => {
-    await scene.agreement();
+    await scene.waitForLeader();
     const actors = await scene.watchQuietly(tourValidators.map((name) => `${name}/mat`));
     const token = await grantToken(scene);
     const { id } = await actors.expect('a signing round', ({ to }) => to === 'signing');
@@ -87,24 +90,24 @@ const mat: TourStep = {
   },
 };
 
-const gossip: TourStep = {
+const gossipStep: TourStep = {
   actor: 'gossip',
   title: 'Gossip',
   summary: 'One validator revokes another token, and gossip spreads the revocation to the other three.',
   run: async (scene) => {
-    await scene.agreement();
+    await scene.waitForLeader();
     const token = await grantToken(scene);
     const actors = await scene.watchQuietly(tourValidators.map((name) => `${name}/gossip`));
     await scene.run(['mat', 'revoke', token]);
     const informedActors = new Set<string>();
-    const firstRevocation: DescribeTransition = ({ id, event }) =>
+    const describeFirstRevocation: DescribeTransition = ({ id, event }) =>
       event?.type === 'revocations.received' && !informedActors.has(id) ? event.type : undefined;
     while (informedActors.size < tourValidators.length - 1) {
       const expectation = 'the revocation reaching every validator';
       const { id } = await actors.expect(
         expectation,
-        (transition) => firstRevocation(transition) !== undefined,
-        firstRevocation,
+        (transition) => describeFirstRevocation(transition) !== undefined,
+        describeFirstRevocation,
       );
       informedActors.add(id);
     }
@@ -117,4 +120,4 @@ const gossip: TourStep = {
   },
 };
 
-export const identitySteps = [keyRotation, sampler, mat, gossip];
+export const identitySteps = [keyRotationStep, samplerStep, tokenStep, gossipStep];

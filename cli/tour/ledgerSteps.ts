@@ -9,19 +9,19 @@ const missedBlocks = 2;
 
 /** Lets a follower fall behind, and then catch up with `strategy`. */
 const demonstrateCatchUp = async (scene: Scene, strategy: StrategyName) => {
-  const { head: leader } = await scene.agreement();
+  const { head: leader } = await scene.waitForLeader();
   const node = leader === tourValidators[0] ? tourValidators[1] : tourValidators[0];
-  const status = (name: string) => scene.ask(name, 'ledger.status', {});
-  const resume = await scene.disturb(['ledger', 'stop', node], ['ledger', 'start', node, '--strategy', strategy]);
+  const fetchStatus = (name: string) => scene.ask(name, 'ledger.status', {});
+  const resume = await scene.injectFault(['ledger', 'stop', node], ['ledger', 'start', node, '--strategy', strategy]);
   const { height: from } = await scene.poll(`${node} leaving the ledger`, async () => {
-    const found = await status(node);
-    return found.state === 'stopped' && found;
+    const ledgerStatus = await fetchStatus(node);
+    return ledgerStatus.state === 'stopped' && ledgerStatus;
   });
-  const target = await scene.poll('new blocks', async () => {
-    const { height } = await status(leader);
+  const targetHeight = await scene.poll('new blocks', async () => {
+    const { height } = await fetchStatus(leader);
     return height >= from + missedBlocks && height;
   });
-  scene.showReply(`${node} has stopped at block ${from}; the others have reached block ${target}`);
+  scene.showReply(`${node} has stopped at block ${from}; the others have reached block ${targetHeight}`);
   const actor = await scene.watchQuietly([`${node}/${strategy}Sync`]);
   await resume();
   await actor.expect(`the start of ${strategy} sync`, ({ to }) => to !== 'idle');
@@ -29,13 +29,13 @@ const demonstrateCatchUp = async (scene: Scene, strategy: StrategyName) => {
   if (lastStage !== 'verifying' || event?.error !== undefined)
     throw new IsochronError('TOUR_STEP_FAILED', 500, `${strategy} sync failed in the state '${lastStage}'`);
   const to = await scene.poll(`${node} voting again`, async () => {
-    const { height, votes } = await status(node);
-    return votes && height >= target && height;
+    const { height, votes: isVoting } = await fetchStatus(node);
+    return isVoting && height >= targetHeight && height;
   });
   return { node, from, to };
 };
 
-const incrementalSync: TourStep = {
+const incrementalSyncStep: TourStep = {
   actor: 'incrementalSync',
   title: 'Incremental sync',
   summary: 'A validator misses some blocks of the ledger, then fetches and verifies them one at a time.',
@@ -45,7 +45,7 @@ const incrementalSync: TourStep = {
   },
 };
 
-const parallelSync: TourStep = {
+const parallelSyncStep: TourStep = {
   actor: 'parallelSync',
   title: 'Parallel sync',
   summary: 'The validator falls behind again, and catches up by requesting block ranges from several peers.',
@@ -66,7 +66,7 @@ const fetchSnapshotHeight = async (scene: Scene, node: string): Promise<number> 
   }
 };
 
-const fastSync: TourStep = {
+const fastSyncStep: TourStep = {
   actor: 'fastSync',
   title: 'Fast sync',
   summary: 'The validator falls behind once more, and installs a verified snapshot instead of replaying the blocks.',
@@ -78,4 +78,4 @@ const fastSync: TourStep = {
   },
 };
 
-export const ledgerSteps = [incrementalSync, parallelSync, fastSync];
+export const ledgerSteps = [incrementalSyncStep, parallelSyncStep, fastSyncStep];

@@ -1,4 +1,7 @@
-/** One attempt at a step of the tour: it runs commands, watches actors, and fails if an expectation is not met in time. */
+/**
+ * A scene is one attempt at a step of the tour. It runs commands, watches actors, and fails if an expectation is not
+ * met in time.
+ */
 import { setMaxListeners } from 'node:events';
 import { askVerb } from '../../bus/requester.ts';
 import { commandText, shellQuote } from '../../cluster/commandText.ts';
@@ -64,8 +67,8 @@ interface SceneOptions {
 
 /** Timeout for each expectation. On an idle machine, all of them are met within ten seconds. */
 const expectationTimeoutMs = 60_000;
-const pollMs = 250;
-const askTimeout = { timeoutMs: 5_000 };
+const pollIntervalMs = 250;
+const requestTimeout = { timeoutMs: 5_000 };
 /** Exit codes that indicate a temporary failure, after which the command is retried. */
 const transientCodes: ReadonlySet<ExitCode> = new Set([exitCodes.timeout, exitCodes.unavailable]);
 /** Suppresses warnings about an expired inspection lease. The expectation that then fails gives a better error. */
@@ -76,7 +79,7 @@ export class Scene {
   readonly attempt: number;
   readonly #context: Context;
   readonly #connection: OperatorConnection;
-  readonly #show: SceneOptions['show'];
+  readonly #printLine: SceneOptions['show'];
   readonly #sceneAbort = new AbortController();
   readonly #cleanups: (() => unknown)[] = [];
   /** Maps each value to the name of its shell variable. */
@@ -89,7 +92,7 @@ export class Scene {
     this.attempt = attempt;
     this.#context = context;
     this.#connection = connection;
-    this.#show = show;
+    this.#printLine = show;
     setMaxListeners(0, this.#sceneAbort.signal);
     if (shellQuote(this.dir) === this.dir) this.#variables.set(this.dir, 'ISOCHRON_DIR');
   }
@@ -109,12 +112,12 @@ export class Scene {
 
   // ── Commands ──────────────────────────────────────────────────────────────
 
-  /** Prints a command and runs it. @throws IsochronError if it fails */
+  /** Prints a command and runs it. ¶ @throws IsochronError if it fails */
   async run(args: readonly string[], { until, assign }: RunOptions = {}): Promise<CommandResult> {
     const text = this.#substituteVariables(commandText(args));
-    this.#show({ command: assign === undefined ? text : `${assign.variable}=$(${text})` });
+    this.#printLine({ command: assign === undefined ? text : `${assign.variable}=$(${text})` });
     const result = await this.#withTimeout(`the expected result of '${text}'`, async (signal) => {
-      for (; ; await delay(this.#context.clock, pollMs, signal)) {
+      for (; ; await delay(this.#context.clock, pollIntervalMs, signal)) {
         const { code, result, stderr } = await this.#execute(args);
         if (until?.(result) ?? code === exitCodes.ok) return result;
         this.#lastFailure = stderr || JSON.stringify(result);
@@ -130,7 +133,7 @@ export class Scene {
    * Runs a command that disrupts the cluster, and returns a function that runs the `repair` command. The repair also
    * runs if the step fails before calling that function.
    */
-  async disturb(args: readonly string[], repair: readonly string[]): Promise<() => Promise<void>> {
+  async injectFault(args: readonly string[], repair: readonly string[]): Promise<() => Promise<void>> {
     let isRepaired = false;
     const runRepair = async (): Promise<void> => {
       if (!isRepaired && !this.#context.signal.aborted) await this.run(repair);
@@ -143,11 +146,11 @@ export class Scene {
 
   /** Prints the shell command for something that the step does itself. */
   showCommand(command: string): void {
-    this.#show({ command: this.#substituteVariables(command) });
+    this.#printLine({ command: this.#substituteVariables(command) });
   }
 
   showReply(reply: string): void {
-    this.#show({ reply });
+    this.#printLine({ reply });
   }
 
   async #execute(args: readonly string[]) {
@@ -167,7 +170,7 @@ export class Scene {
 
   /** Starts queueing the transitions of these actors, and prints the `tail` command for the first actor. */
   async watch(...ids: readonly [string, ...string[]]): Promise<WatchedActors> {
-    this.#show({ command: commandText(['tail', ids[0]]) });
+    this.#printLine({ command: commandText(['tail', ids[0]]) });
     return this.watchQuietly(ids);
   }
 
@@ -182,7 +185,7 @@ export class Scene {
             const transition = await queue.next();
             signal.throwIfAborted();
             const change = describe(transition);
-            if (change !== undefined) this.#show({ id: transition.id, atMs: transition.atMs, change });
+            if (change !== undefined) this.#printLine({ id: transition.id, atMs: transition.atMs, change });
             if (matches(transition)) return transition;
           }
         }),
@@ -210,7 +213,7 @@ export class Scene {
   /** Calls `probe` until it returns a result. A failed request counts as no result, because nodes may be restarting. */
   poll<T>(expectation: string, probe: () => Promise<T | undefined | false>): Promise<T> {
     return this.#withTimeout(expectation, async (signal) => {
-      for (; ; await delay(this.#context.clock, pollMs, signal)) {
+      for (; ; await delay(this.#context.clock, pollIntervalMs, signal)) {
         try {
           const result = await probe();
           if (result !== undefined && result !== false) return result;
@@ -223,7 +226,7 @@ export class Scene {
   }
 
   ask<V extends Verb>(node: string, verb: V, request: VerbRequest<V>): Promise<VerbReply<V>> {
-    return askVerb(this.#connection.bus, node, verb, request, askTimeout);
+    return askVerb(this.#connection.bus, node, verb, request, requestTimeout);
   }
 
   /** Returns the actor as its supervisor reports it, or undefined if its node has no such actor. */
@@ -232,7 +235,7 @@ export class Scene {
   }
 
   /** Waits until all nodes are synchronised with the same leader. */
-  agreement(): Promise<Agreement> {
+  waitForLeader(): Promise<Agreement> {
     const { bus, nodes } = this.#connection;
     const names = nodes.map(({ name }) => name);
     return this.#withTimeout('agreement on a leader', (signal) =>

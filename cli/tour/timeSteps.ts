@@ -6,13 +6,13 @@ import type { DescribeTransition } from './transitions.ts';
 const beaconEventTypes = ['config.rotated', 'beacon.sent', 'beacon.accepted'];
 const describeBeaconEvent: DescribeTransition = ({ event }) => beaconEventTypes.find((type) => type === event?.type);
 
-const beacon: TourStep = {
+const beaconStep: TourStep = {
   actor: 'beacon',
   title: 'Beacons',
   summary:
     'The leader broadcasts a signed beacon every second and rotates the feature configuration at an epoch boundary, and the other nodes synchronise to it.',
   run: async (scene) => {
-    const { head: leader } = await scene.agreement();
+    const { head: leader } = await scene.waitForLeader();
     const actors = await scene.watch(`${leader}/beacon`, `${tourDevice}/epoch`);
     const { event } = await actors.expect(
       'a rotation of the feature configuration',
@@ -28,12 +28,12 @@ const beacon: TourStep = {
 const describeEpochStart: DescribeTransition = ({ event }) =>
   event?.type === 'epoch.began' && event.epoch !== undefined ? `epoch ${event.epoch} began` : undefined;
 
-const epoch: TourStep = {
+const epochStep: TourStep = {
   actor: 'epoch',
   title: 'Epochs',
   summary: 'Cluster time is divided into epochs (three seconds long here), and all nodes begin each epoch together.',
   run: async (scene) => {
-    await scene.agreement();
+    await scene.waitForLeader();
     const validators = tourValidators.map((name) => `${name}/epoch`);
     const actors = await scene.watch(`${tourDevice}/epoch`, ...validators);
     const startsByEpoch = new Map<unknown, number[]>();
@@ -53,37 +53,37 @@ const epoch: TourStep = {
   },
 };
 
-const election: TourStep = {
+const electionStep: TourStep = {
   actor: 'election',
   title: 'Failover',
   summary: 'The leader is stopped, so the other validators miss its heartbeats and elect a new leader.',
   run: async (scene) => {
-    const { head: formerLeader } = await scene.agreement();
+    const { head: formerLeader } = await scene.waitForLeader();
     const validators = tourValidators.filter((name) => name !== formerLeader);
     const elections = await scene.watchQuietly(validators.map((name) => `${name}/election`));
-    const restart = await scene.disturb(['stop', formerLeader], ['start', formerLeader]);
+    const restart = await scene.injectFault(['stop', formerLeader], ['start', formerLeader]);
     const { id } = await elections.expect('a new leader', ({ to }) => to === 'leading');
     await scene.poll(`${tourDevice} following the new leader`, async () => {
-      const { clusterHead } = await scene.ask(tourDevice, 'epoch.get', {});
-      return clusterHead !== null && clusterHead !== formerLeader;
+      const { clusterHead: leader } = await scene.ask(tourDevice, 'epoch.get', {});
+      return leader !== null && leader !== formerLeader;
     });
     await restart();
-    await scene.agreement();
+    await scene.waitForLeader();
     return `${id.split('/')[0]} took over, and ${formerLeader} rejoined the cluster.`;
   },
 };
 
-const resync: TourStep = {
+const resyncStep: TourStep = {
   actor: 'resync',
   title: 'Holdover and resynchronisation',
   summary:
     'All beacons are stopped, so the device advances epochs on its own clock (holdover), then discards its keys and requests the time until beacons return.',
   run: async (scene) => {
-    await scene.agreement();
+    await scene.waitForLeader();
     const actor = await scene.watchQuietly([`${tourDevice}/resync`]);
     // Stop the beacon actor on every validator, because any of them could become the leader.
     const beacons = tourValidators.map((name) => `${name}/beacon`);
-    const resume = await scene.disturb(['stop', ...beacons], ['start', ...beacons]);
+    const resume = await scene.injectFault(['stop', ...beacons], ['start', ...beacons]);
     await actor.expect('holdover', ({ tags }) => tags.includes('alone'));
     await actor.expect('a forced resynchronisation', ({ tags }) => tags.includes('forced'));
     await resume();
@@ -92,4 +92,4 @@ const resync: TourStep = {
   },
 };
 
-export const timeSteps = [beacon, epoch, election, resync];
+export const timeSteps = [beaconStep, epochStep, electionStep, resyncStep];

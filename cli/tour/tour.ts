@@ -31,12 +31,12 @@ const proseColumnsMax = 100;
 export const run = async (context: Context): Promise<ExitCode> => {
   const { output, globals, stdin } = context;
   output.message('Starting a temporary cluster of four validators and one device …');
-  const { dir, page } = await startTourCluster(context);
+  const { dir, webUiUrl } = await startTourCluster(context);
   const intro = [
-    ...(page === null ? [] : [webUiLine(page, output, commandText(['viz', '--dir', dir]))]),
+    ...(webUiUrl === null ? [] : [webUiLine(webUiUrl, output, commandText(['viz', '--dir', dir]))]),
     `To try the commands in another terminal: export ISOCHRON_DIR=${shellQuote(dir)}`,
   ].join('\n');
-  // With `--json`, every line on stdout is a step.
+  // With `--json`, stdout is reserved for step results, so the introduction goes to stderr.
   if (output.json) output.message(intro);
   else output.confirmation(undefined, () => intro);
   const connection = await connectOperator({ ...context, globals: { ...globals, dir, nats: undefined }, env: {} });

@@ -27,7 +27,7 @@ const tourCluster: TemporaryCluster = {
     coordinatorTimeoutMs: 1_500,
     beaconFreshnessMs: 3_000,
     measurementWindowMs: 400,
-    // This prevents the former leader from taking over again in the middle of a later step.
+    // A long hold-down time prevents the former leader from taking over again in the middle of a later step.
     holdDownMs: 3_600_000,
     // Every epoch adds a block to the ledger, and every block has a snapshot that fast sync may install.
     configRotationEpochs: 1,
@@ -42,10 +42,10 @@ const tourCluster: TemporaryCluster = {
 export const startTourCluster = async (context: Context) => {
   // The steps expect the simulated radio, so ignore any `ISOCHRON_HARDWARE` setting.
   const env = { ...context.env, ISOCHRON_HARDWARE: '' };
-  const { cluster, health, page } = await openCluster({ ...context, env }, tourCluster, { needsServer: true });
+  const { cluster, health, webUiUrl } = await openCluster({ ...context, env }, tourCluster, { needsServer: true });
   const ready = cluster.started.then(() => waitForAgreement(cluster.bus, cluster.nodes, context.clock, context.signal));
   const failure = await Promise.race([ready.then(() => undefined), cluster.ended, cluster.failed]);
   if (failure !== undefined) throw clusterEndedError(failure);
   health.markAgreed();
-  return { dir: cluster.dir, page };
+  return { dir: cluster.dir, webUiUrl };
 };

@@ -35,15 +35,15 @@ const toStatePath = (value: unknown): readonly string[] => {
 
 export class TransitionQueue {
   readonly #transitions: ObservedTransition[] = [];
-  readonly #paths = new Map<string, readonly string[]>();
-  #arrival = deferred<void>();
+  readonly #statePathsById = new Map<string, readonly string[]>();
+  #nextArrival = deferred<void>();
 
   add({ id, envelope }: LiveStep): void {
     const { atMs = 0, event, snapshot } = liveEnvelopeSchema.safeParse(envelope).data ?? {};
     if (snapshot === undefined) return;
     const newPath = toStatePath(snapshot.value);
-    const oldPath = this.#paths.get(id) ?? newPath;
-    this.#paths.set(id, newPath);
+    const oldPath = this.#statePathsById.get(id) ?? newPath;
+    this.#statePathsById.set(id, newPath);
     this.#transitions.push({
       id,
       atMs,
@@ -56,16 +56,16 @@ export class TransitionQueue {
       context: { ...(snapshot.context as object | undefined) },
       hasFailed: snapshot.status === 'error',
     });
-    this.#arrival.resolve();
+    this.#nextArrival.resolve();
   }
 
   /** Removes and returns the oldest transition, waiting for one if the queue is empty. */
   async next(): Promise<ObservedTransition> {
     for (;;) {
-      const oldest = this.#transitions.shift();
-      if (oldest !== undefined) return oldest;
-      this.#arrival = deferred();
-      await this.#arrival.promise;
+      const oldestTransition = this.#transitions.shift();
+      if (oldestTransition !== undefined) return oldestTransition;
+      this.#nextArrival = deferred();
+      await this.#nextArrival.promise;
     }
   }
 }

@@ -3,11 +3,11 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import type { Arguments } from '../../cli/arguments.ts';
-import { type CommandCall, parseCommandLine } from '../../cli/commandLine.ts';
+import { type ParsedCommand, parseCommandLine } from '../../cli/commandLine.ts';
 import { cliPage } from '../../cli/docs.ts';
 import { globalOptions } from '../../cli/manifest/globalOptions.ts';
 import { commandGroups } from '../../cli/manifest/groups.ts';
-import { allOptionsOf, type OptionSpec } from '../../cli/manifest/spec.ts';
+import { collectOptions, type OptionSpec } from '../../cli/manifest/spec.ts';
 import { parseValue } from '../../cli/manifest/values.ts';
 import { type CommandName, manifest } from '../../cli/manifest.ts';
 import { parseDuration } from '../../cli/times.ts';
@@ -15,7 +15,7 @@ import { UsageError } from '../../cluster/errors.ts';
 import { version } from '../../runtime/version.ts';
 
 const parse = (...argv: string[]) => parseCommandLine(argv);
-const callOf = (...argv: string[]): CommandCall => {
+const callOf = (...argv: string[]): ParsedCommand => {
   const { request } = parse(...argv);
   if ('text' in request) throw new Error(`no call: ${request.text}`);
   return request;
@@ -236,7 +236,7 @@ describe('an option alias', () => {
 
   it('never has the name of another option of its command', () => {
     for (const spec of manifest) {
-      const options: readonly OptionSpec[] = [...globalOptions, ...allOptionsOf(spec)];
+      const options: readonly OptionSpec[] = [...globalOptions, ...collectOptions(spec)];
       const names = options.flatMap(({ name, aliases = [] }) => [name, ...aliases]);
       expect(names, spec.name).toEqual([...new Set(names)]);
     }

@@ -42,7 +42,7 @@ describe('a terminal', () => {
         output.result(text, () => text);
         output.message(text);
         output.document(text);
-        void output.written(text);
+        void output.writeAndFlush(text);
         expect(written.join('').replace(/[\n\t]/g, '')).not.toMatch(control);
       }),
     );

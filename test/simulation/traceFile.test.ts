@@ -138,6 +138,6 @@ it('the intact part of a truncated trace can be browsed', async () => {
   const lines = readFileSync(file, 'utf8').split('\n').slice(0, 12);
   writeFileSync(file, `${lines.join('\n')}\n`);
   const book = await openTrace(file);
-  expect(book.truncated).toBeInstanceOf(TraceTruncatedError);
+  expect(book.truncationError).toBeInstanceOf(TraceTruncatedError);
   expect(book.records).toEqual(entries.slice(0, 11));
 });

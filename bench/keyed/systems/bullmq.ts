@@ -2,8 +2,8 @@
 import { spawnSync } from 'node:child_process';
 import { type EventEmitter, once } from 'node:events';
 import { connect } from 'node:net';
-import { loadPeer, missingPeer, pickPorts, retry, startProcess } from '../testbed.ts';
-import { jobsAtOnce, type OpenQueue } from '../workloads.ts';
+import { loadComparisonPackage, pickPorts, retry, startProcess, whyPackageUnavailable } from '../testbed.ts';
+import { jobConcurrency, type OpenQueue } from '../workloads.ts';
 
 interface Client extends EventEmitter {
   waitUntilReady(): Promise<unknown>;
@@ -25,14 +25,14 @@ interface BullMq {
 
 const jobTimeoutMs = 60_000;
 
-export const missingBullMq = (): string | undefined =>
-  missingPeer('bullmq') ??
+export const whyBullMqUnavailable = (): string | undefined =>
+  whyPackageUnavailable('bullmq') ??
   (spawnSync('redis-server', ['--version']).status === 0 ? undefined : 'redis-server is not on the PATH');
 
 export const bullMqQueue =
   (directory: string): OpenQueue =>
   async (work) => {
-    const { Queue, QueueEvents, Worker } = loadPeer<BullMq>('bullmq');
+    const { Queue, QueueEvents, Worker } = loadComparisonPackage<BullMq>('bullmq');
     const [port = 0] = await pickPorts(1);
     const durability = ['--appendonly', 'yes', '--appendfsync', 'always', '--save', ''];
     startProcess(directory, 'redis-server', ['--bind', '127.0.0.1', '--port', String(port), ...durability]);
@@ -43,8 +43,11 @@ export const bullMqQueue =
     const connection = { host: '127.0.0.1', port };
     const queue = new Queue('echo', { connection });
     const events = new QueueEvents('echo', { connection });
-    const worker = new Worker('echo', async ({ data }) => work(data.input), { connection, concurrency: jobsAtOnce });
-    // Every waiting caller adds listeners.
+    const worker = new Worker('echo', async ({ data }) => work(data.input), {
+      connection,
+      concurrency: jobConcurrency,
+    });
+    // The listener limit is lifted, because every caller that waits for a job adds listeners.
     for (const client of [queue, events, worker]) await client.setMaxListeners(0).waitUntilReady();
     return async (jobId, input) => {
       const job = await queue.add('echo', { input }, { jobId });

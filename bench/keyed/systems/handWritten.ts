@@ -5,11 +5,11 @@
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import Database from 'libsql';
-import { type Carts, startCart } from '../cart.ts';
+import { type CartClient, startCart } from '../cart.ts';
 
 type CartActor = ReturnType<typeof startCart>;
 
-export const openHandWritten = (directory: string): Carts => {
+export const openHandWritten = (directory: string): CartClient => {
   const database = new Database(join(directory, 'carts.db'));
   for (const pragma of ['locking_mode = EXCLUSIVE', 'journal_mode = WAL', 'synchronous = FULL'])
     database.exec(`PRAGMA ${pragma}`);
@@ -19,23 +19,23 @@ export const openHandWritten = (directory: string): Carts => {
   );
   const select = database.prepare('SELECT snapshot FROM carts WHERE key = ?');
   const actors = new Map<string, CartActor>();
-  const dirty = new Map<string, CartActor>();
-  let committed = Promise.resolve();
+  const dirtyActors = new Map<string, CartActor>();
+  let pendingCommit = Promise.resolve();
   const commit = database.transaction(() => {
-    for (const [key, actor] of dirty) {
+    for (const [key, actor] of dirtyActors) {
       const { value, context } = actor.getSnapshot();
       upsert.run([key, JSON.stringify({ value, context })]);
     }
-    dirty.clear();
+    dirtyActors.clear();
   });
   return {
     send: (key, event) => {
       const actor = actors.get(key) ?? startCart();
       actors.set(key, actor);
       actor.send(event);
-      if (dirty.size === 0) committed = nextTurn().then(() => commit());
-      dirty.set(key, actor);
-      return committed;
+      if (dirtyActors.size === 0) pendingCommit = nextTurn().then(() => commit());
+      dirtyActors.set(key, actor);
+      return pendingCommit;
     },
     read: async (key) => {
       const row = select.get([key]) as { readonly snapshot: string } | undefined;

@@ -16,31 +16,34 @@ import type { ChildDefinition } from '../../../runtime/supervisor/tree.ts';
 import { type ActorSystem, createSystem } from '../../../runtime/system/createSystem.ts';
 import { connectJetStream } from '../../../storage/jetstream/connection.ts';
 import { BenchError } from '../../report.ts';
-import { type Carts, cartMachine } from '../cart.ts';
-import { kill, modulePath, startNats, watch } from '../testbed.ts';
-import { jobsAtOnce, type OpenQueue } from '../workloads.ts';
+import { type CartClient, cartMachine } from '../cart.ts';
+import { kill, modulePath, monitorChild, startNats } from '../testbed.ts';
+import { jobConcurrency, type OpenQueue } from '../workloads.ts';
 
 export type Storage = 'SQLite' | 'NATS';
-export type Location =
+export type StorageLocation =
   | { readonly store: string }
   | { readonly name: string; readonly nats: { readonly servers: string } };
 
 export const defineCart = (name: string) => defineActor({ name, machine: cartMachine, durable: { version: 1 } });
 export const cart = defineCart('cart');
-/** The same actor, but passivated after half a second. */
-export const sleepyCart = defineCart('sleepy');
-const sleepyIdleMs = 500;
+/** A cart that is passivated after half a second without events. */
+export const passivatingCart = defineCart('sleepy');
+const passivationDelayMs = 500;
 
-export const startSystem = (location: Location, children: readonly ChildDefinition[]): Promise<ActorSystem> =>
+export const startSystem = (location: StorageLocation, children: readonly ChildDefinition[]): Promise<ActorSystem> =>
   createSystem({ ...location, tree: defineSupervisor({ name: 'shop', strategy: 'one_for_one', children }) });
 
-export const startShop = (location: Location, runsHere: boolean, capacity?: number): Promise<ActorSystem> =>
+export const startShop = (
+  location: StorageLocation,
+  { runsHere, capacity }: { readonly runsHere: boolean; readonly capacity?: number | undefined },
+): Promise<ActorSystem> =>
   startSystem(location, [
     keyed(cart, { runsHere, ...(capacity && { capacity }) }),
-    keyed(sleepyCart, { runsHere, idleMs: sleepyIdleMs }),
+    keyed(passivatingCart, { runsHere, idleMs: passivationDelayMs }),
   ]);
 
-export const locate = async (directory: string, storage: Storage): Promise<Location> =>
+export const prepareStorage = async (directory: string, storage: Storage): Promise<StorageLocation> =>
   storage === 'SQLite'
     ? { store: join(directory, 'shop.db') }
     : { name: 'caller', nats: { servers: (await startNats(directory, { fsync: true })).url } };
@@ -53,7 +56,7 @@ export interface Usage {
 }
 
 /** Measures this process after a garbage collection. */
-export const usageOf = (system: ActorSystem): Usage => {
+export const measureUsage = (system: ActorSystem): Usage => {
   globalThis.gc?.();
   const { heapUsed, external, rss } = process.memoryUsage();
   // The state of a keyed child begins with its number of active actors.
@@ -64,17 +67,17 @@ export const usageOf = (system: ActorSystem): Usage => {
 const nextUsage = async (host: ChildProcess): Promise<Usage> => ((await once(host, 'message')) as [Usage])[0];
 
 export const openShop = async (directory: string, storage: Storage, capacity?: number) => {
-  const location = await locate(directory, storage);
+  const location = await prepareStorage(directory, storage);
   const servers = 'nats' in location ? location.nats.servers : '';
   const hosts: ChildProcess[] = [];
   const startHost = (): Promise<unknown> => {
     const args = [servers, `host-${hosts.length}`];
-    const host = watch('an actor host', fork(modulePath('systems/isochronHost'), args, { silent: true }));
+    const host = monitorChild('an actor host', fork(modulePath('systems/isochronHost'), args, { silent: true }));
     hosts.push(host);
     return once(host, 'message');
   };
   if (storage === 'NATS') await startHost();
-  const system = await startShop(location, storage === 'SQLite', capacity);
+  const system = await startShop(location, { runsHere: storage === 'SQLite', capacity });
   return {
     system,
     /** Starts or gracefully stops hosts until `count` are running. This requires NATS. */
@@ -93,12 +96,12 @@ export const openShop = async (directory: string, storage: Storage, capacity?: n
     /** Measures each process that runs actors. */
     usage: async (): Promise<readonly Usage[]> => {
       for (const host of hosts) host.send('usage');
-      return storage === 'SQLite' ? [usageOf(system)] : Promise.all(hosts.map(nextUsage));
+      return storage === 'SQLite' ? [measureUsage(system)] : Promise.all(hosts.map(nextUsage));
     },
   };
 };
 
-export const cartsOf = (system: ActorSystem, definition = cart): Carts => ({
+export const createCartClient = (system: ActorSystem, definition = cart): CartClient => ({
   send: async (key, event) => {
     if (!(await system.actor(definition, key).send(event))) throw new BenchError(`${key} did not handle an event`);
   },
@@ -106,8 +109,8 @@ export const cartsOf = (system: ActorSystem, definition = cart): Carts => ({
 });
 
 /** Sends each event as a request with an idempotency key. */
-export const cartsWithIds = (system: ActorSystem): Carts => ({
-  ...cartsOf(system),
+export const createIdempotentCartClient = (system: ActorSystem): CartClient => ({
+  ...createCartClient(system),
   send: async (key, event) => {
     const { outcome } = await system.actor(cart, key).request(event, { id: randomUUID() });
     if (outcome !== 'handled') throw new BenchError(`a request to ${key} had the outcome ${outcome}`);
@@ -119,8 +122,8 @@ export const isochronQueue =
   (directory: string, storage: Storage): OpenQueue =>
   async (work) => {
     const job = defineJob({ name: 'echo', run: work });
-    const children = [jobs(job, { isolation: 'inline', workers: jobsAtOnce, keepMs: 3_600_000 })];
-    const pool = (await startSystem(await locate(directory, storage), children)).pool(job);
+    const children = [jobs(job, { isolation: 'inline', workers: jobConcurrency, keepMs: 3_600_000 })];
+    const pool = (await startSystem(await prepareStorage(directory, storage), children)).pool(job);
     return (id, input) => pool.run(input, { id });
   };
 
@@ -130,7 +133,7 @@ export const countStreams = async (directory: string, kinds: number): Promise<nu
   const definitions = Array.from({ length: kinds }, (_, i) => defineCart(`cart-${i}`));
   const children = definitions.map((definition) => keyed(definition));
   const system = await startSystem({ name: 'host', nats: { servers } }, children);
-  for (const definition of definitions) await cartsOf(system, definition).send('first', { type: 'add' });
+  for (const definition of definitions) await createCartClient(system, definition).send('first', { type: 'add' });
   const manager = await jetstreamManager(await connectJetStream({ servers, node: 'counter' }));
   return (await manager.getAccountInfo()).streams;
 };

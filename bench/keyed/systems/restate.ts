@@ -2,30 +2,30 @@
 import { writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { findPeers } from '../../report.ts';
-import type { Cart, Carts } from '../cart.ts';
+import { findComparisonManifest } from '../../report.ts';
+import type { Cart, CartClient } from '../cart.ts';
 import {
   canRunOffline,
   httpClient,
   kill,
-  missingPeer,
   modulePath,
   pickPorts,
   retry,
   startProcess,
+  whyPackageUnavailable,
 } from '../testbed.ts';
 
 /** The platform's package is used directly, because the wrapper package reports each installation to its makers. */
 const restateBinary = `@restatedev/restate-server-${process.platform}-${process.arch}/bin/restate-server`;
 
 /** Even without telemetry, the server asks GitHub for its latest release. It therefore runs only without a network. */
-export const missingRestate = (): string | undefined => {
+export const whyRestateUnavailable = (): string | undefined => {
   if (!canRunOffline()) return 'it needs a Linux network namespace, but `unshare` and `ip` could not create one';
   if (Number.parseInt(process.versions.node, 10) < 22) return 'its SDK needs Node.js 22 or later';
-  return missingPeer(restateBinary);
+  return whyPackageUnavailable(restateBinary);
 };
 
-const configOf = (nodePort: number, ingressPort: number, adminPort: number): string => `
+const renderConfig = (nodePort: number, ingressPort: number, adminPort: number): string => `
 disable-telemetry = true
 log-filter = "error"
 base-dir = "restate"
@@ -38,10 +38,13 @@ admin.bind-address = "127.0.0.1:${adminPort}"
 admin.disable-web-ui = true
 `;
 
-export const openRestate = async (directory: string): Promise<Carts & { restart(): Promise<void> }> => {
+export const openRestate = async (directory: string): Promise<CartClient & { restart(): Promise<void> }> => {
   const [nodePort = 0, ingressPort = 0, adminPort = 0, servicePort = 0] = await pickPorts(4);
-  writeFileSync(join(directory, 'restate.toml'), configOf(nodePort, ingressPort, adminPort));
-  startProcess(directory, createRequire(findPeers()).resolve(restateBinary), ['--config-file', 'restate.toml']);
+  writeFileSync(join(directory, 'restate.toml'), renderConfig(nodePort, ingressPort, adminPort));
+  startProcess(directory, createRequire(findComparisonManifest()).resolve(restateBinary), [
+    '--config-file',
+    'restate.toml',
+  ]);
   const startService = () =>
     startProcess(directory, process.execPath, [modulePath('systems/restateService'), String(servicePort)]);
   let service = startService();

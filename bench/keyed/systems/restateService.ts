@@ -1,7 +1,7 @@
 /** A child process that serves the cart to Restate as a virtual object. */
 import { createServer, type Http2ServerRequest, type Http2ServerResponse } from 'node:http2';
 import { type CartEvent, type StoredCart, startCart } from '../cart.ts';
-import { loadPeer } from '../testbed.ts';
+import { loadComparisonPackage } from '../testbed.ts';
 
 interface ObjectContext {
   get(key: string): Promise<StoredCart | null>;
@@ -17,7 +17,7 @@ interface Sdk {
 
 // By default, the SDK logs every invocation. It reads this variable when it is loaded.
 process.env.RESTATE_LOGGING = 'ERROR';
-const sdk = loadPeer<Sdk>('@restatedev/restate-sdk');
+const sdk = loadComparisonPackage<Sdk>('@restatedev/restate-sdk');
 
 const handlers = {
   send: async (context: ObjectContext, event: CartEvent) => {

@@ -1,12 +1,12 @@
 /** Durable Objects in workerd, on local SQLite files. This is Cloudflare's runtime, but not its replicated service. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { findPeers } from '../../report.ts';
-import type { Cart, Carts } from '../cart.ts';
-import { httpClient, loadPeer, pickPorts, retry, startProcess } from '../testbed.ts';
+import { findComparisonManifest } from '../../report.ts';
+import type { Cart, CartClient } from '../cart.ts';
+import { httpClient, loadComparisonPackage, pickPorts, retry, startProcess } from '../testbed.ts';
 
 /** Redefining the service `internet` with an empty allow list denies all outgoing connections. */
-const configOf = (port: number, compatibilityDate: string): string => `
+const renderConfig = (port: number, compatibilityDate: string): string => `
 using Schema = import "/workerd/workerd.capnp";
 
 const shop :Schema.Worker = (
@@ -27,15 +27,17 @@ const config :Schema.Config = (
 );
 `;
 
-export const openWorkerd = async (directory: string): Promise<Carts> => {
-  const { default: binary, compatibilityDate } = loadPeer<{ default: string; compatibilityDate: string }>('workerd');
+export const openWorkerd = async (directory: string): Promise<CartClient> => {
+  const { default: binary, compatibilityDate } = loadComparisonPackage<{ default: string; compatibilityDate: string }>(
+    'workerd',
+  );
   const [port = 0] = await pickPorts(1);
   const { build } = await import('rolldown');
   // The source is bundled, because the chunks in dist/ also import Node's modules.
-  const input = join(dirname(findPeers()), 'keyed', 'systems', 'workerdWorker.ts');
+  const input = join(dirname(findComparisonManifest()), 'keyed', 'systems', 'workerdWorker.ts');
   await build({ input, platform: 'browser', output: { file: join(directory, 'worker.js') } });
   mkdirSync(join(directory, 'objects'));
-  writeFileSync(join(directory, 'shop.capnp'), configOf(port, compatibilityDate));
+  writeFileSync(join(directory, 'shop.capnp'), renderConfig(port, compatibilityDate));
   startProcess(directory, binary, ['serve', 'shop.capnp']);
   const post = httpClient(port);
   await retry('workerd to start', () => post('/read/probe'));

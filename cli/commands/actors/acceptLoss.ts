@@ -8,7 +8,7 @@ import type { Arguments } from '../../arguments.ts';
 import { confirmRisk } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 const formatLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.summary}`;
@@ -16,9 +16,9 @@ const formatLoss = ({ actor, error }: DataLoss): string => `  ${actor}: ${error.
 export const run = async (context: Context, args: Arguments<'accept-loss'>): Promise<ExitCode | undefined> => {
   const { clock, output } = context;
   const { actor } = args;
-  const { place, login } = resolveStoreLocation(context, args.server);
+  const { place: serverUrl, login } = resolveStoreLocation(context, args.server);
   if (login === undefined) throw new UsageError('<server> must be a NATS URL, such as nats://127.0.0.1:4222');
-  const connection = await connectJetStream({ ...login, servers: place, node: 'accept-loss' }).catch(
+  const connection = await connectJetStream({ ...login, servers: serverUrl, node: 'accept-loss' }).catch(
     throwWithLoginAdvice,
   );
   try {
@@ -36,11 +36,11 @@ export const run = async (context: Context, args: Arguments<'accept-loss'>): Pro
       if (!(await confirmRisk(context, risk, 'Continue without this data?'))) return exitCodes.failure;
       losses = await findDataLosses({ ...options, actors: losses.map((loss) => loss.actor), accepts: true });
     }
-    const accepted = losses.map((loss) => ({ actor: loss.actor, ...loss.error.details }));
-    output.result({ accepted }, () =>
+    const acceptedLosses = losses.map((loss) => ({ actor: loss.actor, ...loss.error.details }));
+    output.result({ accepted: acceptedLosses }, () =>
       losses.length === 0
         ? `No lost data was found${actor === undefined ? '' : ` for '${actor}'`}.`
-        : `Accepted the loss in ${count(losses.length, 'stream')}. Running applications resume within a few seconds.`,
+        : `Accepted the loss in ${formatCount(losses.length, 'stream')}. Running applications resume within a few seconds.`,
     );
     return undefined;
   } finally {

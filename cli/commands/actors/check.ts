@@ -10,7 +10,7 @@ import { isActorName } from '../../../runtime/options/table.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { count, plain } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 export const run = async (context: Context, args: Arguments<'check'>): Promise<ExitCode> => {
@@ -23,33 +23,40 @@ export const run = async (context: Context, args: Arguments<'check'>): Promise<E
     );
   const allDefinitions = (await Promise.all(files.map(importDefinitions))).flat();
   const definitions = allDefinitions.filter(isDurable);
-  // Jobs have no stored state that could be incompatible.
-  const jobs = new Set(allDefinitions.filter(isJob).map(({ name }) => name));
-  const { place, login } = resolveStoreLocation(context, location);
-  const { checked, unknown } = await checkStore(definitions, place, login).catch(throwWithLoginAdvice);
-  const uncheckedNames = unknown.filter((name) => !jobs.has(name));
-  const hasIncompatible = checked.some(({ stuck }) => stuck.length > 0);
-  output.result({ ok: !hasIncompatible, actors: checked, notChecked: uncheckedNames }, () =>
+  // Jobs have no stored state that could be incompatible, so they are not reported as unchecked.
+  const jobNames = new Set(allDefinitions.filter(isJob).map(({ name }) => name));
+  const { place: storeLocation, login } = resolveStoreLocation(context, location);
+  const { checked: checkResults, unknown: unknownNames } = await checkStore(definitions, storeLocation, login).catch(
+    throwWithLoginAdvice,
+  );
+  const uncheckedNames = unknownNames.filter((name) => !jobNames.has(name));
+  const hasIncompatible = checkResults.some(({ stuck: incompatibleGroups }) => incompatibleGroups.length > 0);
+  output.result({ ok: !hasIncompatible, actors: checkResults, notChecked: uncheckedNames }, () =>
     [
-      ...checked.flatMap(formatCheckResult),
+      ...checkResults.flatMap(formatCheckResult),
       ...uncheckedNames.map((name) => `${plain(name)}: not checked, because no exported definition has this name`),
     ].join('\n'),
   );
   return hasIncompatible ? exitCodes.failure : exitCodes.ok;
 };
 
-const formatGroup = ({ count: total, why, keys }: IncompatibleActors): string =>
-  `${total}: ${plain(why)} (${keys.map(plain).join(', ')}${total > keys.length ? ', …' : ''})`;
+const formatGroup = ({ count: total, why: reason, keys }: IncompatibleActors): string =>
+  `${total}: ${plain(reason)} (${keys.map(plain).join(', ')}${total > keys.length ? ', …' : ''})`;
 
-const formatCheckResult = ({ actor, total, stuck, warnings = [] }: CheckResult): readonly string[] => {
+const formatCheckResult = ({
+  actor,
+  total,
+  stuck: incompatibleGroups,
+  warnings = [],
+}: CheckResult): readonly string[] => {
   if (total === 0) return [`${actor}: nothing is stored`];
-  const incompatibleCount = stuck.reduce((sum, group) => sum + group.count, 0);
-  const totalText = count(total, 'actor');
+  const incompatibleCount = incompatibleGroups.reduce((sum, group) => sum + group.count, 0);
+  const totalText = formatCount(total, 'actor');
   return [
     incompatibleCount === 0
       ? `${actor}: ${totalText} can be resumed`
       : `${actor}: ${incompatibleCount} of ${totalText} cannot be resumed`,
-    ...stuck.map((group) => `  ${formatGroup(group)}`),
+    ...incompatibleGroups.map((group) => `  ${formatGroup(group)}`),
     ...warnings.map((group) => `  warning for ${formatGroup(group)}`),
   ];
 };

@@ -1,4 +1,7 @@
-/** `isochron restart|stop|start|kill <id>` controls nodes and actors through their supervisors. */
+/**
+ * `isochron restart|stop|start|kill <id>` controls nodes and actors through their supervisors. Nodes are supervised by
+ * `host`, the process that `isochron up` runs. A bare id, such as `validator-1`, addresses a whole node.
+ */
 
 import { BusUnavailableError, NoRespondersError } from '../../../bus/errors.ts';
 import { askVerb } from '../../../bus/requester.ts';
@@ -30,15 +33,15 @@ import { hasStarted } from './startProgress.ts';
 
 type ControlAction = 'restart' | 'stop' | 'start' | 'kill';
 
-export const restart: Handler<'restart'> = (context, args) => control('restart', context, args);
-export const stop: Handler<'stop'> = (context, args) => control('stop', context, args);
-export const start: Handler<'start'> = (context, args) => control('start', context, args);
-export const kill: Handler<'kill'> = (context, args) => control('kill', context, args);
+export const restart: Handler<'restart'> = (context, args) => runControlAction('restart', context, args);
+export const stop: Handler<'stop'> = (context, args) => runControlAction('stop', context, args);
+export const start: Handler<'start'> = (context, args) => runControlAction('start', context, args);
+export const kill: Handler<'kill'> = (context, args) => runControlAction('kill', context, args);
 
 /** All four commands take ids, but only `restart` has every option. */
 type ControlArguments = Arguments<'stop'> & Partial<Arguments<'restart'>>;
 
-const control = async (action: ControlAction, context: Context, args: ControlArguments): Promise<ExitCode> => {
+const runControlAction = async (action: ControlAction, context: Context, args: ControlArguments): Promise<ExitCode> => {
   const addressesById = new Map(args.ids.map(parseActorAddress).map((address) => [address.id, address]));
   const addresses = [...addressesById.values()];
   // Only `down` may stop the whole cluster.
@@ -55,28 +58,28 @@ const control = async (action: ControlAction, context: Context, args: ControlArg
     throw new UsageError(`expected a node or an actor${action === 'restart' ? ', or --all' : ''}`);
   const connection = await connectOperator(context);
   const nodes = addresses.flatMap(({ id, isBare }) => (isBare ? [id] : []));
-  if (nodes.length > 0) await assertHost(connection, nodes, action);
+  if (nodes.length > 0) await assertSupervisedByHost(connection, nodes, action);
   // All ids are resolved first, so that a typo in one of them changes nothing.
   const targets = await Promise.all(addresses.map((address) => resolveTarget(connection, address)));
   if (!(await confirmTargets(action, context, targets))) {
     context.output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  let code: ExitCode = exitCodes.ok;
+  let exitCode: ExitCode = exitCodes.ok;
   for (const [index, target] of targets.entries()) {
     try {
       if (waitMs !== undefined && (action === 'start' || action === 'restart')) {
         const { id } = target;
         await startAndWait(action, context, connection, target, waitMs);
         context.output.confirmation({ id, action, done: true }, () => `${id} has ${action}ed`);
-      } else await applyAction(action, context, connection, target, index > 0);
+      } else await applyAction(action, context, connection, target, { hasEarlierTargets: index > 0 });
     } catch (error) {
       if (!(error instanceof IsochronError) || context.signal.aborted) throw error;
       reportError(error, context.output, context.env);
-      if (code === exitCodes.ok) code = exitCodeOf(error);
+      if (exitCode === exitCodes.ok) exitCode = exitCodeOf(error);
     }
   }
-  return code;
+  return exitCode;
 };
 
 /**
@@ -84,7 +87,7 @@ const control = async (action: ControlAction, context: Context, args: ControlArg
  * @throws ElsewhereError with the commands to run on the nodes' own machines
  * @throws UnknownIdError
  */
-const assertHost = async (
+const assertSupervisedByHost = async (
   { bus, nodes }: OperatorConnection,
   ids: readonly string[],
   action: ControlAction,
@@ -116,7 +119,9 @@ const tryFetchChild = (connection: OperatorConnection, address: ActorAddress): P
     throw error;
   });
 
-/** An unreachable node is not reported here, because the control request will fail in the same way. */
+/**
+ * Looks up the target's status. An unreachable node is not an error yet, because the control request will report it.
+ */
 const resolveTarget = async (connection: OperatorConnection, address: ActorAddress): Promise<Target> => ({
   ...address,
   status: (await tryFetchChild(connection, address))?.status,
@@ -153,13 +158,16 @@ const confirmTargets = async (
  */
 const recoveryTimeoutMs = 20_000;
 
-/** @param hasEarlierTargets whether an earlier id in this command may have taken the target down temporarily */
+/**
+ * Sends the control request, and retries it if an earlier target of this command may have taken this one down.
+ * @throws the last error if the target does not recover in time
+ */
 const applyAction = async (
   action: ControlAction,
   context: Context,
   connection: OperatorConnection,
   target: Target,
-  hasEarlierTargets: boolean,
+  { hasEarlierTargets }: { readonly hasEarlierTargets: boolean },
 ): Promise<void> => {
   const { clock, output, signal } = context;
   const { id, status } = target;
@@ -193,11 +201,11 @@ const sendControlRequest = async (
   target: ActorAddress,
 ): Promise<void> => {
   const { id } = target;
-  // Without this flush, a request that was never sent would count as successful below.
+  // A lost connection counts as success below, so this flush first proves that the connection was working.
   if (isNatsServer(id)) await connection.bus.flush();
   await requestForActor(connection, target, `supervisor.${action}`, { id, by: callerName() }).catch(
     (error: unknown) => {
-      // Restarting or killing the nats-server breaks the connection before the reply arrives.
+      // Restarting or killing the nats-server breaks the connection before the reply arrives, so that is not a failure.
       if (!isNatsServer(id) || action === 'start' || !(error instanceof BusUnavailableError)) throw error;
     },
   );
@@ -213,7 +221,10 @@ const successMessages: Readonly<Record<ControlAction, (id: string, startCommand:
 
 // ── --wait ──────────────────────────────────────────────────────────────────
 
-/** @throws IsochronError `START_FAILED` with the child's own error; WaitTimeoutError */
+/**
+ * Starts or restarts a child, and waits until its new incarnation is up.
+ * @throws IsochronError `START_FAILED` with the child's own error; WaitTimeoutError
+ */
 const startAndWait = async (
   action: 'start' | 'restart',
   { clock, signal }: Context,
@@ -221,19 +232,19 @@ const startAndWait = async (
   address: ActorAddress,
   waitMs: number,
 ): Promise<void> => {
-  const endMs = clock.elapsed() + waitMs;
+  const deadlineMs = clock.elapsed() + waitMs;
   const waitForChild = async (isDone: (child: TreeNode) => boolean): Promise<TreeNode> => {
     const fetchIfDone = async () => {
       const child = await tryFetchChild(connection, address);
       return child !== undefined && isDone(child) ? child : undefined;
     };
-    const timeoutMs = endMs - clock.elapsed();
+    const timeoutMs = deadlineMs - clock.elapsed();
     const child = await pollUntil(clock, fetchIfDone, { intervalMs: pollIntervalMs, timeoutMs, signal });
     if (child === undefined) throw new WaitTimeoutError(`${address.id} did not start`, waitMs);
     return child;
   };
   let previousChild = await fetchChild(connection, address);
-  // While a child is starting, the tree may show either its previous incarnation or its new one.
+  // A starting child may still show its previous incarnation number, so wait until the number is reliable.
   if (previousChild.status === 'starting') previousChild = await waitForChild(({ status }) => status !== 'starting');
   const needsRequest = previousChild.status !== finalStatus[action];
   if (needsRequest) await sendControlRequest(action, connection, address);
@@ -252,7 +263,7 @@ const restartAll = async (context: Context, waitMs: number | undefined): Promise
   const { output } = context;
   const connection = await connectOperator(context);
   const names = await orderWithLeaderLast(connection);
-  await assertHost(connection, names, 'restart');
+  await assertSupervisedByHost(connection, names, 'restart');
   for (const name of names) {
     const previousChild = await fetchProcessNode(connection, name);
     // Nodes that an operator has stopped are left stopped.
@@ -276,9 +287,9 @@ const fetchProcessNode = async ({ bus }: OperatorConnection, name: string): Prom
 
 /** Orders the nodes with the leader last, so that the restart causes only one election. */
 const orderWithLeaderLast = async ({ bus, nodes }: OperatorConnection): Promise<readonly string[]> => {
-  const { clusterHead } = await askVerb(bus, 'any', 'epoch.get', {});
+  const { clusterHead: leader } = await askVerb(bus, 'any', 'epoch.get', {});
   const names = nodes.map(({ name }) => name);
-  return [...names.filter((name) => name !== clusterHead), ...names.filter((name) => name === clusterHead)];
+  return [...names.filter((name) => name !== leader), ...names.filter((name) => name === leader)];
 };
 
 const waitUntilSynchronized = async (
@@ -289,6 +300,7 @@ const waitUntilSynchronized = async (
   const isSynchronized = async () => {
     const child = await fetchProcessNode(connection, id);
     if (child === undefined || child.incarnation <= incarnation) return false;
+    // A node that is still starting cannot reply, so an error only means that the poll continues.
     const epoch = await askVerb(connection.bus, id, 'epoch.get', {}, epochTimeout).catch(() => undefined);
     return epoch?.synchronized;
   };

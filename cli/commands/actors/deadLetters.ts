@@ -15,7 +15,7 @@ import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
-import { count, plain } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 import { formatDuration, timeText } from '../../times.ts';
 
 export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode | undefined> => {
@@ -23,18 +23,19 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
     return (await import('./storedDeadLetters.ts')).run(context, args);
   const { clock, output } = context;
   const connection = await connectOperator(context);
-  const isListWord = args.id === 'list' && connection.nodes.every(({ name }) => name !== 'list');
-  const id = isListWord ? undefined : args.id;
+  // `dead-letters list` lists everything, unless a node happens to be called `list`.
+  const isListAlias = args.id === 'list' && connection.nodes.every(({ name }) => name !== 'list');
+  const id = isListAlias ? undefined : args.id;
   const deadLetters = await gatherDeadLetters(connection, id, args.limit);
   if (id !== undefined && deadLetters.total === 0) await assertKnownId(connection, id);
-  const { silent, ...document } = deadLetters;
+  const { silent: unresponsiveWarnings, ...document } = deadLetters;
   output.result({ cluster: connection.cluster, ...document }, () =>
     deadLetters.letters.length === 0
       ? 'no dead letters'
       : tableLines(deadLetterColumns(clock.now()), deadLetters.letters, output).join('\n'),
   );
   if (!output.json) for (const line of omissionNotes(deadLetters)) output.message(line);
-  for (const line of silent) output.message(line);
+  for (const line of unresponsiveWarnings) output.message(line);
   return undefined;
 };
 
@@ -47,6 +48,7 @@ const assertKnownId = async (connection: Connection, text: string): Promise<void
   const address = parseActorAddress(text);
   const { id } = address;
   if (connection.nodes.some(({ name }) => name === id)) return;
+  // If the node does not respond, the id cannot be checked and is accepted.
   const tree = await requestForActor(connection, address, 'supervisor.tree', {}, interactiveTimeout).catch(
     () => undefined,
   );
@@ -58,7 +60,7 @@ const assertKnownId = async (connection: Connection, text: string): Promise<void
 export const omissionNotes = ({ total, dropped, letters }: ClusterDeadLetters): readonly string[] => {
   if (letters.length === 0 || letters.length >= total) return [];
   const droppedText = dropped === 0 ? '' : `; ${dropped} no longer retained`;
-  return [`showing ${count(letters.length, 'dead letter')} of ${total}${droppedText}`];
+  return [`showing ${formatCount(letters.length, 'dead letter')} of ${total}${droppedText}`];
 };
 
 // ── Querying the nodes ──────────────────────────────────────────────────────
@@ -80,7 +82,7 @@ export const gatherDeadLetters = async (
   const failures = results.flatMap((result, i) =>
     result.status === 'rejected' ? { node: targets[i] ?? '', error: result.reason as unknown } : [],
   );
-  // Nodes that run without `up` have no `host`.
+  // Only `isochron up` runs a `host` process, so its absence is not a failure.
   const unexpectedFailures = failures.filter(
     ({ node, error }) => node !== 'host' || errorCode(error) !== 'NO_RESPONDERS',
   );
@@ -106,9 +108,9 @@ interface NodeDeadLetter extends DeadLetter {
   readonly node: string;
 }
 
-type Reply = VerbReply<'supervisor.deadLetters'>;
+type DeadLettersReply = VerbReply<'supervisor.deadLetters'>;
 
-type NodeReply = { readonly node: string; readonly reply: Reply };
+type NodeReply = { readonly node: string; readonly reply: DeadLettersReply };
 
 const errorCode = (error: unknown): string => (error instanceof IsochronError ? error.code : String(error));
 
@@ -124,29 +126,35 @@ const queryTarget = async (connection: Connection, text: string, limit: number):
   const address = parseActorAddress(text);
   const { id } = address;
   const isNode = address.isBare && (id === 'host' || connection.nodes.some(({ name }) => name === id));
-  const to = isNode ? id : address.to;
+  const targetNode = isNode ? id : address.to;
   const request = isNode ? { limit } : { limit, id };
   return {
-    node: to,
-    reply: await requestForActor(connection, { ...address, to }, 'supervisor.deadLetters', request, interactiveTimeout),
+    node: targetNode,
+    reply: await requestForActor(
+      connection,
+      { ...address, to: targetNode },
+      'supervisor.deadLetters',
+      request,
+      interactiveTimeout,
+    ),
   };
 };
 
-const mergeReplies = (replies: readonly NodeReply[], silent: readonly string[]): ClusterDeadLetters => ({
+const mergeReplies = (replies: readonly NodeReply[], unresponsiveWarnings: readonly string[]): ClusterDeadLetters => ({
   total: replies.reduce((sum, { reply }) => sum + reply.total, 0),
   dropped: replies.reduce((sum, { reply }) => sum + reply.dropped, 0),
   letters: replies
-    .flatMap(({ node, reply }) => reply.letters.map((letter) => ({ node, ...letter })))
+    .flatMap(({ node, reply }) => reply.letters.map((deadLetter) => ({ node, ...deadLetter })))
     .sort((a, b) => a.atMs - b.atMs),
-  silent,
+  silent: unresponsiveWarnings,
 });
 
 /** Returns the table columns. Ages are relative to `nowMs`. */
 export const deadLetterColumns = (nowMs: number): readonly TableColumn<NodeDeadLetter>[] => [
   { title: 'TIME', text: ({ atMs }) => timeText(atMs) },
-  { title: 'AGO', text: ({ atMs }) => formatDuration(Math.max(0, nowMs - atMs)), align: 'right', optional: 2 },
-  { title: 'TO', text: ({ to }) => plain(to), minWidth: 16 },
-  { title: 'INCARNATION', text: ({ incarnation }) => String(incarnation), align: 'right', optional: 1 },
+  { title: 'AGO', text: ({ atMs }) => formatDuration(Math.max(0, nowMs - atMs)), align: 'right', dropPriority: 2 },
+  { title: 'TO', text: ({ to: targetNode }) => plain(targetNode), minWidth: 16 },
+  { title: 'INCARNATION', text: ({ incarnation }) => String(incarnation), align: 'right', dropPriority: 1 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
   { title: 'EVENT', text: ({ event }) => plain(JSON.stringify(event) ?? ''), minWidth: 20 },
 ];

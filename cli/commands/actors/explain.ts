@@ -6,7 +6,7 @@ import { isUnlimited } from '../../../runtime/supervisor/views.ts';
 import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import type { Paint } from '../../output.ts';
-import { count, plain } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 
 export const run = async (context: Context, args: Arguments<'explain'>): Promise<undefined> => {
   const addresses = args.ids.map(parseActorAddress);
@@ -46,5 +46,7 @@ const formatRestartBudget = (
 ): string => {
   if (escalates) return paint('red', 'exhausted: its supervisor would escalate to its own supervisor');
   if (restarts.length === 0) return '-';
-  return isUnlimited(remaining) ? 'no limit' : `${count(remaining, 'restart')} left before its supervisor escalates`;
+  return isUnlimited(remaining)
+    ? 'no limit'
+    : `${formatCount(remaining, 'restart')} left before its supervisor escalates`;
 };

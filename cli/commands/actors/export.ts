@@ -26,34 +26,38 @@ export const run = async (context: Context, args: Arguments<'export'>): Promise<
   if ([json, args.svg, args.mermaid].filter(Boolean).length > 1) {
     throw new UsageError('choose only one of --svg, --mermaid or --json');
   }
-  const subject = await loadExportSubject(context, args.what, args.name);
-  const text = await renderSubject(context, subject, args);
+  const statechart = await loadStatechart(context, args.what, args.name);
+  const text = await renderStatechart(context, statechart, args);
   const file = args.output;
   if (file === undefined) context.output.document(text);
   else writeFileSync(resolve(context.cwd, file), text);
 };
 
-const renderSubject = async (context: Context, subject: ExportSubject, args: Arguments<'export'>): Promise<string> => {
-  const { chart, definition, value } = subject;
+const renderStatechart = async (
+  context: Context,
+  statechart: LoadedStatechart,
+  args: Arguments<'export'>,
+): Promise<string> => {
+  const { chart, definition, value } = statechart;
   if (context.output.json) return `${JSON.stringify({ name: chart.name, definition, value })}\n`;
   if (args.mermaid) return `${renderMermaid(chart)}\n`;
-  return renderSvg(context, subject, args.theme);
+  return renderSvg(context, statechart, args.theme);
 };
 
 // ── Finding the statechart ──────────────────────────────────────────────────
 
-interface ExportSubject {
+interface LoadedStatechart {
   readonly chart: Statechart;
   readonly definition: unknown;
   /** The state value, if the statechart belongs to a running actor. */
   readonly value?: unknown;
 }
 
-const loadExportSubject = async (
+const loadStatechart = async (
   context: Context,
   source: string,
   name: string | undefined,
-): Promise<ExportSubject> => {
+): Promise<LoadedStatechart> => {
   const file = resolve(context.cwd, source);
   const isFile = existsSync(file) && statSync(file).isFile();
   if (isFile || /\.[cm]?[jt]sx?$/.test(source)) return loadMachineFromFile(file, name, context.clock);
@@ -61,7 +65,7 @@ const loadExportSubject = async (
   return source.includes('/') ? fetchActorMachine(context, source) : loadBuiltInMachine(source);
 };
 
-const loadBuiltInMachine = async (name: string): Promise<ExportSubject> => {
+const loadBuiltInMachine = async (name: string): Promise<LoadedStatechart> => {
   const { allMachines } = await import('../../allMachines.ts');
   const machine = Object.hasOwn(allMachines, name) ? allMachines[name] : undefined;
   const hint = `machines: ${Object.keys(allMachines).join(', ')}; or name a running actor, such as validator-1/election`;
@@ -69,7 +73,7 @@ const loadBuiltInMachine = async (name: string): Promise<ExportSubject> => {
   return { chart: readStatechart(machine.config, name), definition: toPlainDefinition(machine.config) };
 };
 
-const fetchActorMachine = async (context: Context, text: string): Promise<ExportSubject> => {
+const fetchActorMachine = async (context: Context, text: string): Promise<LoadedStatechart> => {
   const address = parseActorAddress(text);
   const { id } = address;
   const connection = await connectOperator(context);
@@ -114,10 +118,10 @@ const importInThread = async (file: string, clock: Clock): Promise<ModuleReply> 
   return reply;
 };
 
-type Failure = Extract<ModuleReply, { error: string }>;
+type ImportFailure = Extract<ModuleReply, { error: string }>;
 
 /** Returns the error location, such as `line 3`. For syntax errors, only `node --check` reports one. */
-const findErrorLocation = (file: string, { stack }: Failure): string => {
+const findErrorLocation = (file: string, { stack }: ImportFailure): string => {
   const text = stack.startsWith('SyntaxError')
     ? spawnSync(process.execPath, ['--check', file]).stderr.toString()
     : stack;
@@ -128,7 +132,7 @@ const findErrorLocation = (file: string, { stack }: Failure): string => {
 
 // ── Drawing ─────────────────────────────────────────────────────────────────
 
-/** Layout timeout. If ELK takes longer than this, it is stuck rather than slowed down by a busy machine. */
+/** Timeout for the ELK layout engine. It is long enough that only a stuck layout exceeds it, even on a busy machine. */
 const layoutTimeoutMs = 120_000;
 
 const computeLayout = async (chart: Statechart, clock: Clock): Promise<Layout> => {
@@ -143,12 +147,12 @@ const computeLayout = async (chart: Statechart, clock: Clock): Promise<Layout> =
 
 const renderSvg = async (
   { clock, output }: Context,
-  subject: ExportSubject,
+  statechart: LoadedStatechart,
   theme: 'light' | 'dark',
 ): Promise<string> => {
-  const layout = findSavedLayout(subject.chart) ?? (await computeLayout(subject.chart, clock));
+  const layout = findSavedLayout(statechart.chart) ?? (await computeLayout(statechart.chart, clock));
   if (layout.isSimple) output.message('the chart is too large to draw arrows, so its transitions are listed as text');
-  return chartSvg(layout, { theme, active: subject.value === undefined ? [] : activePaths(subject.value) });
+  return chartSvg(layout, { theme, active: statechart.value === undefined ? [] : activePaths(statechart.value) });
 };
 
 /** A reply from the ELK worker. */

@@ -23,8 +23,8 @@ import type { Arguments } from '../../arguments.ts';
 import { type Context, interactiveTimeout } from '../../context.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import type { Output, Paint } from '../../output.ts';
-import { activityOf, colourOf, lastExitText } from '../../render/cluster.ts';
-import { count, plain } from '../../render/text.ts';
+import { lastExitText, nodeActivity, statusColour } from '../../render/cluster.ts';
+import { formatCount, plain } from '../../render/text.ts';
 import { renderTree, type TreeItem } from '../../render/tree.ts';
 import { dateTimeText, formatDuration } from '../../times.ts';
 import { isObject, stateLines } from './stateOutline.ts';
@@ -59,8 +59,9 @@ const inspectNode = async (output: Output, connection: Connection, address: Acto
 const fetchNodeFields = async ({ bus, nodes }: Connection, name: string, tree: TreeNode | undefined) => {
   const role = nodes.find((node) => node.name === name)?.role ?? null;
   if (tree === undefined) return { role, activity: '' };
+  // The epoch only adds detail to the activity, so a failed request is ignored.
   const reply = await askVerb(bus, name, 'epoch.get', {}, interactiveTimeout).catch(() => undefined);
-  return { role, activity: activityOf({ name, tree, process: undefined, epoch: reply && { ...reply, atMs: 0 } }) };
+  return { role, activity: nodeActivity({ name, tree, process: undefined, epoch: reply && { ...reply, atMs: 0 } }) };
 };
 
 /** Returns the node's supervision tree, or undefined if the node does not respond. */
@@ -82,6 +83,7 @@ const fetchProcessNode = async (
     );
     if (processNode !== undefined) return processNode;
   } catch (error) {
+    // If `host` is absent or fails to reply, the node's own tree is enough.
     if (ownTree === undefined) throw error;
   }
   if (ownTree !== undefined) return ownTree;
@@ -112,20 +114,20 @@ const inspectActor = async (
   // A stopped actor has no snapshot or statechart, and a set of keyed actors has no single state.
   const isRunning = actor.status === 'running';
   const isKeyed = isRunning && key === undefined && actor.hasKeys === true;
-  const keys = isKeyed
+  const keysPage = isKeyed
     ? await requestForActor(connection, address, 'actor.keys', { id, limit: 1 }, interactiveTimeout)
     : undefined;
-  const hasState = isRunning && keys === undefined;
+  const hasState = isRunning && keysPage === undefined;
   const snapshot = hasState ? await fetchSnapshot(connection, address, key) : null;
-  const history = keys === undefined ? await fetchHistory(output, connection, address, key) : [];
+  const history = keysPage === undefined ? await fetchHistory(output, connection, address, key) : [];
   const definition = isRunning
     ? await requestForActor(connection, address, 'actor.definition', { id }, interactiveTimeout)
     : null;
-  const { children, ...withoutChildren } = actor;
+  const { children, ...actorFields } = actor;
   const displayedActor =
     key === undefined || snapshot === null ? actor : { ...actor, state: stateText(snapshot.value) };
   const document = {
-    unit: { ...withoutChildren, role: null, activity: actor.state, children: children.map((child) => child.id) },
+    unit: { ...actorFields, role: null, activity: actor.state, children: children.map((child) => child.id) },
     snapshot,
     definition: definition?.definition ?? null,
     ...(history.length > 0 && { history }),
@@ -133,14 +135,17 @@ const inspectActor = async (
   output.result(document, (paint) =>
     [
       ...statusLines(displayedActor, paint),
-      ...(keys === undefined
+      ...(keysPage === undefined
         ? []
-        : [labelledLine('keys', `${keys.total}; list them with: ${commandText(['ps', '--keyed', id])}`)]),
+        : [labelledLine('keys', `${keysPage.total}; list them with: ${commandText(['ps', '--keyed', id])}`)]),
       ...(snapshot === null ? [] : snapshotLines(snapshot, output, paint)),
       ...(snapshot !== null && actor.actor === 'keyRotation' ? keySourceLines(snapshot.context) : []),
       ...(history.length === 0
         ? []
-        : [heading('history', paint), ...history.slice(-stepsMax).map((step) => stepLine(step, key !== undefined))]),
+        : [
+            heading('history', paint),
+            ...history.slice(-historyStepsMax).map((step) => stepLine(step, key !== undefined)),
+          ]),
       ...(definition === null
         ? []
         : [heading('statechart', paint), ...stateLines(definition.definition, snapshot?.value, paint, output.width)]),
@@ -148,7 +153,7 @@ const inspectActor = async (
   );
 };
 
-/** Reads the state without activating a keyed actor. @throws `NO_STATE` for a key without a stored state */
+/** Reads the state without activating a keyed actor. ¶ @throws `NO_STATE` for a key without a stored state */
 const fetchSnapshot = (connection: Connection, address: ActorAddress, key: string | undefined) =>
   requestForActor(
     connection,
@@ -178,13 +183,14 @@ const fetchHistory = async (
     );
     return history.steps ?? [];
   } catch (error) {
+    // The history is optional: an application may not support the request, and the rest is still worth showing.
     if (error instanceof AskTimeoutError) output.warn(`the history could not be read: ${error.message}`);
     return [];
   }
 };
 
 /** Maximum number of history steps in text output. */
-const stepsMax = 20;
+const historyStepsMax = 20;
 
 const stepLine = ({ atMs, event, snapshot }: HistoryStep, withPayload: boolean): string => {
   const { type, ...data } = event ?? { type: 'started' };
@@ -219,7 +225,7 @@ const statusLines = (child: TreeNode, paint: Paint): readonly string[] => {
   return [
     paint('bold', plain(id)),
     labelledLine('actor', plain(actor)),
-    labelledLine('status', `${paint(colourOf(status), status)}${uptimeText}`),
+    labelledLine('status', `${paint(statusColour(status), status)}${uptimeText}`),
     ...(state === '' ? [] : [labelledLine('state', plain(state))]),
     labelledLine('restarts', `${restarts} (incarnation ${incarnation})`),
     ...(lastExit === undefined ? [] : [labelledLine('last exit', plain(lastExit))]),
@@ -234,21 +240,29 @@ const arrayItemsMax = 50;
 const textCharsMax = 100;
 
 const snapshotLines = (
-  { tags, context, operable, pending, unreadable }: VerbReply<'actor.snapshot'>,
+  {
+    tags,
+    context,
+    operable: operableEvents,
+    pending: pendingWork,
+    unreadable: unreadableReason,
+  }: VerbReply<'actor.snapshot'>,
   output: Output,
   paint: Paint,
 ): readonly string[] => [
   labelledLine('tags', tags.length === 0 ? '-' : tags.map(plain).join(', ')),
-  labelledLine('accepts', operable.length === 0 ? 'no external events' : operable.map(plain).join(', ')),
-  ...(unreadable === undefined ? [] : [labelledLine('problem', paint('yellow', `unreadable: ${plain(unreadable)}`))]),
-  ...(pending === undefined ? [] : pendingLines(pending, paint)),
+  labelledLine('accepts', operableEvents.length === 0 ? 'no external events' : operableEvents.map(plain).join(', ')),
+  ...(unreadableReason === undefined
+    ? []
+    : [labelledLine('problem', paint('yellow', `unreadable: ${plain(unreadableReason)}`))]),
+  ...(pendingWork === undefined ? [] : pendingLines(pendingWork, paint)),
   heading('context', paint),
   inspect(context, {
     depth: depthMax,
     maxArrayLength: arrayItemsMax,
     maxStringLength: textCharsMax,
     breakLength: Math.max(40, output.columns),
-    // Colours are used only if `paint` produces them.
+    // `paint` returns its text unchanged when colours are disabled.
     colors: paint('dim', 'x') !== 'x',
     sorted: false,
   }),
@@ -260,12 +274,12 @@ const timerLine = ({ dueMs, event, child }: PendingWork['timers'][number]): stri
 const childLine = ({ id, source, status, value, retry }: PendingWork['children'][number]): string => {
   const state = value === undefined ? '' : ` in the state ${stateText(value)}`;
   const retryText =
-    retry === undefined ? '' : ` at ${dateTimeText(retry.atMs)}, after ${count(retry.failures, 'failure')}`;
+    retry === undefined ? '' : ` at ${dateTimeText(retry.atMs)}, after ${formatCount(retry.failures, 'failure')}`;
   return [source, status + state + retryText, `(${id})`].map(plain).join('  ');
 };
 
-const pendingLines = ({ timers, children, omitted }: PendingWork, paint: Paint): readonly string[] => [
+const pendingLines = ({ timers, children, omitted: omittedCount }: PendingWork, paint: Paint): readonly string[] => [
   ...(timers.length === 0 ? [] : [heading('timers', paint), ...timers.map(timerLine)]),
   ...(children.length === 0 ? [] : [heading('tasks and child machines', paint), ...children.map(childLine)]),
-  ...(omitted === 0 ? [] : [`… and ${omitted} more`]),
+  ...(omittedCount === 0 ? [] : [`… and ${omittedCount} more`]),
 ];

@@ -3,7 +3,7 @@ import { UsageError } from '../../../cluster/errors.ts';
 import { migrateLayout } from '../../../runtime/durable/admin/migrateLayout.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
-import { count, plain } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 export const run = async (context: Context, args: Arguments<'migrate'>): Promise<undefined> => {
@@ -23,17 +23,21 @@ export const run = async (context: Context, args: Arguments<'migrate'>): Promise
     random,
     onResharded: (actor, shards) => {
       resharded.push({ actor, shards });
-      output.message(`${plain(actor)}: now has ${count(shards, 'shard')}`);
+      output.message(`${plain(actor)}: now has ${formatCount(shards, 'shard')}`);
     },
-    onMigrated: (actor, { record, past, letter }) => {
-      migrated.push({ actor, records: record, historySegments: past, deadLetters: letter });
-      const parts = [count(record, 'record'), count(past, 'history segment'), count(letter, 'dead letter')];
+    onMigrated: (actor, { record: records, past: historySegments, letter: deadLetters }) => {
+      migrated.push({ actor, records, historySegments, deadLetters });
+      const parts = [
+        formatCount(records, 'record'),
+        formatCount(historySegments, 'history segment'),
+        formatCount(deadLetters, 'dead letter'),
+      ];
       output.message(`${plain(actor)}: copied and verified ${parts.join(', ')}`);
     },
   }).catch(throwWithLoginAdvice);
   const { size: changedCount } = new Set([...migrated, ...resharded].map(({ actor }) => actor));
   output.result({ migrated, resharded }, () =>
-    changedCount === 0 ? 'There is nothing to migrate.' : `Migrated ${count(changedCount, 'definition')}.`,
+    changedCount === 0 ? 'There is nothing to migrate.' : `Migrated ${formatCount(changedCount, 'definition')}.`,
   );
   return undefined;
 };

@@ -11,12 +11,12 @@ import type { Paint } from '../../output.ts';
 import {
   allRows,
   childColumns,
-  colourOf,
   type DisplayedTree,
   explainUnresponsiveNodes,
   lastExitText,
   mergedTrees,
   nodeRows,
+  statusColour,
 } from '../../render/cluster.ts';
 import { tableLines } from '../../render/table.ts';
 import { plain } from '../../render/text.ts';
@@ -31,7 +31,7 @@ export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitC
   const { keyed } = args;
   if (keyed !== undefined) return listKeys(context, keyed, args);
   const { gatherer } = await connectObserver(context);
-  const gather = () => gatherer.gather({ trees: true });
+  const fetchView = () => gatherer.gather({ trees: true });
   const { id } = args;
   const selectRows = (view: ClusterView) => {
     if (id === undefined) return args.all ? allRows(view) : nodeRows(view);
@@ -49,10 +49,10 @@ export const ps = async (context: Context, args: Arguments<'ps'>): Promise<ExitC
   ];
   const toJson = (view: ClusterView) => ({ cluster: view.cluster, units: selectRows(view) });
   if (args.watch) {
-    await showRepeatedly(context, watchIntervalMs, { gather, toLines, toJson });
+    await showRepeatedly(context, watchIntervalMs, { gather: fetchView, toLines, toJson });
     return undefined;
   }
-  const view = await gather();
+  const view = await fetchView();
   output.result(toJson(view), () => toLines(view).join('\n'));
   for (const warning of explainUnresponsiveNodes(view)) output.message(warning);
   return undefined;
@@ -66,7 +66,8 @@ const listKeys = async (context: Context, actor: string, args: Arguments<'ps'>):
   const keys: string[] = [];
   for (let total = 1; keys.length < total; ) {
     const page = await requestForActor(connection, address, 'actor.keys', { ...filter, id, after: keys.at(-1) });
-    // Releases up to 0.5 ignore the filter, and a cleanup script would then get the keys of active actors.
+    // Releases up to 0.5 ignore the status filter. That is an error, because a cleanup script would otherwise get the
+    // keys of active actors.
     if (filter.status !== undefined && page.statuses === undefined)
       throw new UsageError(`${id} runs an earlier version of Isochron, which does not support --status`);
     total = page.keys.length === 0 ? 0 : page.total;
@@ -97,10 +98,10 @@ const withDescendants = (tree: DisplayedTree): readonly DisplayedTree[] => [
  * @throws UnknownIdError
  */
 const findSubtrees = (view: ClusterView, text: string): readonly DisplayedTree[] => {
-  const { id, to } = parseActorAddress(text);
+  const { id, to: nodeName } = parseActorAddress(text);
   const allChildren = mergedTrees(view).flatMap(withDescendants);
   const matches = allChildren.filter((child) => child.id === id);
-  if (matches.length > 0 || view.nodes.some(({ name, tree }) => tree === undefined && [id, to].includes(name)))
+  if (matches.length > 0 || view.nodes.some(({ name, tree }) => tree === undefined && [id, nodeName].includes(name)))
     return matches;
   throw new UnknownIdError(
     id,
@@ -134,7 +135,7 @@ const formatLabel = (tree: DisplayedTree, paint: Paint): string => {
   const name = plain(id.slice(id.lastIndexOf('/') + 1));
   const parts = [
     paint('bold', name),
-    paint(colourOf(status), status),
+    paint(statusColour(status), status),
     ...(state === '' || state === status ? [] : [plain(state)]),
     ...(restarts === 0 ? [] : [paint('yellow', `restarts ${restarts}`)]),
     ...(lastExit === undefined ? [] : [paint('dim', `last exit: ${plain(lastExit)}`)]),

@@ -1,4 +1,7 @@
-/** `isochron send <id> <EVENT>` sends an operable event, with a payload from the command line, a file or stdin. */
+/**
+ * `isochron send <id> <EVENT>` sends an event, with a payload from the command line, a file or stdin. The actor must
+ * list the event as `operable`, which allows operators to send it.
+ */
 import {
   type ActorAddress,
   type Connection,
@@ -21,7 +24,7 @@ import { handlesEvent } from './stateOutline.ts';
 
 type Preview = VerbReply<'actor.preview'>;
 
-/** The default maximum size of a NATS message. */
+/** The payload limit, which is the default maximum size of a NATS message. */
 const dataBytesMax = 1_048_576;
 
 export const run = async (context: Context, args: Arguments<'send'>): Promise<ExitCode | undefined> => {
@@ -87,6 +90,7 @@ const findStateIgnoringEvent = async (
     ]);
     return handlesEvent(definition, value, type) ? undefined : stateText(value);
   } catch {
+    // This check only adds a hint. If the actor is unreachable, sending the event reports that.
     return undefined;
   }
 };

@@ -5,7 +5,7 @@ import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { lastExitText } from '../../render/cluster.ts';
 
 /**
- * Returns true once the child is up or has run to completion, and false while the outcome is open.
+ * Returns true once the child is up or has run to completion, and false while it is still starting.
  * @param expectedIncarnation the incarnation that the command started
  * @throws IsochronError with the child's own error if it has exited
  */

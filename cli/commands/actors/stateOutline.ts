@@ -1,3 +1,4 @@
+/** Reads a statechart's JSON definition, to print its states as an outline and to find the events that they handle. */
 import { matchesEvent } from '../../../visualizer/chart/activity.ts';
 import type { Paint } from '../../output.ts';
 import { plain, wrapHanging } from '../../render/text.ts';
@@ -10,7 +11,7 @@ export const stateLines = (
   width = Number.POSITIVE_INFINITY,
 ): string[] => {
   const lines: string[] = [];
-  const walk = (parent: unknown, stateValue: unknown, depth: number): void => {
+  const visitStates = (parent: unknown, stateValue: unknown, depth: number): void => {
     const states = isObject(parent) ? parent.states : undefined;
     if (!isObject(states) || depth > nestingMax) return;
     for (const [name, state] of Object.entries(states)) {
@@ -24,10 +25,10 @@ export const stateLines = (
       const text = `${label}${eventsText}${description === '' ? '' : `  ${description}`}`;
       const firstLinePrefix = `${isActive ? paint('green', '▶') : ' '} ${indent}`;
       lines.push(...wrapHanging(text, width, firstLinePrefix, `${indent}${wrapIndent}`));
-      walk(state, isActive ? substateValue : undefined, depth + 1);
+      visitStates(state, isActive ? substateValue : undefined, depth + 1);
     }
   };
-  walk(definition, value, 0);
+  visitStates(definition, value, 0);
   return lines;
 };
 
@@ -43,9 +44,9 @@ export const handlesEvent = (definition: unknown, value: unknown, type: string, 
   });
 };
 
-type Json = Readonly<Record<string, unknown>>;
+type JsonObject = Readonly<Record<string, unknown>>;
 
-export const isObject = (value: unknown): value is Json =>
+export const isObject = (value: unknown): value is JsonObject =>
   typeof value === 'object' && value !== null && !Array.isArray(value);
 
 const objectKeys = (value: unknown): readonly string[] => (isObject(value) ? Object.keys(value) : []);
@@ -69,7 +70,7 @@ const lookUpActiveState = (
   return { isActive: Object.hasOwn(value, name), substateValue: value[name] };
 };
 
-const listTriggers = (state: Json): readonly string[] => [
+const listTriggers = (state: JsonObject): readonly string[] => [
   ...objectKeys(state.on),
   ...objectKeys(state.after).map((delay) => `after ${delay}`),
   ...(state.always === undefined ? [] : ['always']),

@@ -18,12 +18,12 @@ import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { resolveKeyedAddress } from '../../keyedAddress.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
-import { count, plain } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 import { timeText } from '../../times.ts';
 import { readJsonObject } from './send.ts';
 
-type Page = VerbReply<'actor.letters'>;
-type StoredDeadLetter = Page['letters'][number];
+type DeadLetterPage = VerbReply<'actor.letters'>;
+type StoredDeadLetter = DeadLetterPage['letters'][number];
 
 export const run = async (context: Context, args: Arguments<'dead-letters'>): Promise<ExitCode> => {
   const text = args.id;
@@ -35,8 +35,8 @@ export const run = async (context: Context, args: Arguments<'dead-letters'>): Pr
   const connection = await connectOperator(context);
   const client = new DeadLetterClient(connection, await resolveKeyedAddress(connection, text), args.key);
   const selection = resend ?? discard;
-  if (selection === undefined) return printPage(context, await client.page(0, args.limit));
-  const numbers = selection === 'all' ? client.all() : [parseDeadLetterNumber(selection)];
+  if (selection === undefined) return printPage(context, await client.fetchPage(0, args.limit));
+  const numbers = selection === 'all' ? client.listNumbers() : [parseDeadLetterNumber(selection)];
   return discard === undefined ? resendAll(context, client, numbers, event) : discardAll(context, client, numbers);
 };
 
@@ -56,32 +56,39 @@ class DeadLetterClient {
     this.#key = key;
   }
 
-  page(after: number, limit: number): Promise<Page> {
+  fetchPage(after: number, limit: number): Promise<DeadLetterPage> {
     const { id } = this.#address;
     return requestForActor(this.#connection, this.#address, 'actor.letters', { id, key: this.#key, after, limit });
   }
 
-  /** Yields the numbers of the dead letters that are stored now. A resent task that fails again adds a new one. */
-  async *all(): AsyncIterable<number> {
+  /**
+   * Yields the numbers of all stored dead letters. They are collected first, because a resent task that fails again
+   * adds a new dead letter, which must not be resent in the same run.
+   */
+  async *listNumbers(): AsyncIterable<number> {
     const numbers: number[] = [];
-    let page = await this.page(0, pageSize);
+    let page = await this.fetchPage(0, pageSize);
     const { total } = page;
     while (page.letters.length > 0 && numbers.length < total) {
       numbers.push(...page.letters.map(({ number }) => number));
-      page = await this.page(numbers.at(-1) ?? 0, pageSize);
+      page = await this.fetchPage(numbers.at(-1) ?? 0, pageSize);
     }
     yield* numbers;
   }
 
-  resend(letter: number, event: Readonly<Record<string, unknown>> | undefined) {
+  resend(deadLetterNumber: number, event: Readonly<Record<string, unknown>> | undefined) {
     const { id } = this.#address;
-    const request = { id, letter, event, by: callerName() };
+    const request = { id, letter: deadLetterNumber, event, by: callerName() };
     return requestForActor(this.#connection, this.#address, 'actor.resend', request, { timeoutMs: resendTimeoutMs });
   }
 
-  async discard(letter: number): Promise<true> {
+  async discard(deadLetterNumber: number): Promise<true> {
     const { id } = this.#address;
-    await requestForActor(this.#connection, this.#address, 'actor.discard', { id, letter, by: callerName() });
+    await requestForActor(this.#connection, this.#address, 'actor.discard', {
+      id,
+      letter: deadLetterNumber,
+      by: callerName(),
+    });
     return true;
   }
 }
@@ -90,13 +97,13 @@ const pageSize = 100;
 /** Timeout for resending one dead letter. It exceeds the time an application needs to detect that no owner responds. */
 const resendTimeoutMs = 30_000;
 
-const printPage = ({ output }: Context, page: Page): ExitCode => {
+const printPage = ({ output }: Context, page: DeadLetterPage): ExitCode => {
   output.result(page, () =>
     page.letters.length === 0 ? 'no stored dead letters' : tableLines(columns, page.letters, output).join('\n'),
   );
   const omittedCount = page.total - page.letters.length;
   if (!output.json && omittedCount > 0)
-    output.message(`showing ${count(page.letters.length, 'dead letter')} of ${page.total}`);
+    output.message(`showing ${formatCount(page.letters.length, 'dead letter')} of ${page.total}`);
   return exitCodes.ok;
 };
 
@@ -106,7 +113,7 @@ const columns: readonly TableColumn<StoredDeadLetter>[] = [
   { title: 'KEY', text: ({ key }) => plain(key), minWidth: 8 },
   { title: 'REASON', text: ({ reason }) => plain(reason), colour: () => 'yellow' },
   { title: 'EVENT', text: ({ event }) => plain(JSON.stringify(event) ?? ''), minWidth: 20 },
-  { title: 'ERROR', text: ({ error = '' }) => plain(toSingleLine(error)), optional: 1 },
+  { title: 'ERROR', text: ({ error = '' }) => plain(toSingleLine(error)), dropPriority: 1 },
 ];
 
 type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;
@@ -118,8 +125,8 @@ type DeadLetterNumbers = readonly number[] | AsyncIterable<number>;
 const ignoreIfRemoved =
   (numbers: DeadLetterNumbers) =>
   (error: unknown): undefined => {
-    const isGone = error instanceof IsochronError && error.code === 'NOT_FOUND';
-    if (!isGone || Array.isArray(numbers)) throw error;
+    const wasRemoved = error instanceof IsochronError && error.code === 'NOT_FOUND';
+    if (!wasRemoved || Array.isArray(numbers)) throw error;
   };
 
 const resendAll = async (
@@ -144,7 +151,10 @@ const resendAll = async (
     // No application is responding, so there is no point in trying the rest.
     if (outcome === 'unknown') break;
   }
-  output.result({ handled: handledCount, left: remainingCount }, () => `${count(handledCount, 'dead letter')} handled`);
+  output.result(
+    { handled: handledCount, left: remainingCount },
+    () => `${formatCount(handledCount, 'dead letter')} handled`,
+  );
   return remainingCount === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
@@ -160,10 +170,10 @@ const discardAll = async (
   client: DeadLetterClient,
   numbers: DeadLetterNumbers,
 ): Promise<ExitCode> => {
-  let removed = 0;
+  let discardedCount = 0;
   for await (const number of numbers) {
-    if (await client.discard(number).catch(ignoreIfRemoved(numbers))) removed++;
+    if (await client.discard(number).catch(ignoreIfRemoved(numbers))) discardedCount++;
   }
-  output.result({ removed }, () => `${count(removed, 'dead letter')} discarded`);
+  output.result({ removed: discardedCount }, () => `${formatCount(discardedCount, 'dead letter')} discarded`);
   return exitCodes.ok;
 };

@@ -1,4 +1,8 @@
-/** `isochron tail [subject]` streams broadcasts or actor events, one per line. */
+/**
+ * `isochron tail [subject]` streams broadcasts or actor events, one per line. In a NATS subject, `say` marks a
+ * broadcast, `tell` a message to one node, `ask` a request, and `live` an actor's event stream. A topic consists of a
+ * concern (a feature area) and a message name.
+ */
 import type { BusMessage } from '../../../bus/bus.ts';
 import { type ClusterObserver, connectObserver } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
@@ -18,10 +22,10 @@ import { timeText } from '../../times.ts';
 export const run = async (context: Context, args: Arguments<'tail'>): Promise<undefined> => {
   const target = parseTailSubject(args.subject);
   const observer = await connectObserver(context);
-  const printer = new Printer(context, args.count);
+  const printer = new LinePrinter(context, args.count);
   reportConnectionStatus(context, observer);
   if (target.mode === 'say') await tailBroadcasts(observer, target, printer);
-  else await tailLive(context, observer, target, printer);
+  else await tailActorEvents(context, observer, target, printer);
   await Promise.race([printer.finished, waitForAbort(context.signal)]);
 };
 
@@ -99,23 +103,23 @@ const unicastSubjectError = (mode: string): IsochronError => {
 // ── Lines ───────────────────────────────────────────────────────────────────
 
 /** Prints up to `--count` lines. */
-class Printer {
+class LinePrinter {
   readonly context: Context;
-  readonly #finish = deferred<void>();
+  readonly #completion = deferred<void>();
   /** Resolves after the last line. */
-  readonly finished = this.#finish.promise;
-  #remaining: number;
+  readonly finished = this.#completion.promise;
+  #remainingLines: number;
 
   constructor(context: Context, linesMax: number | undefined) {
     this.context = context;
-    this.#remaining = linesMax ?? Number.POSITIVE_INFINITY;
+    this.#remainingLines = linesMax ?? Number.POSITIVE_INFINITY;
   }
 
   print(document: unknown, text: () => string): void {
-    if (this.#remaining <= 0) return;
+    if (this.#remainingLines <= 0) return;
     this.context.output.result(document, text);
-    this.#remaining--;
-    if (this.#remaining <= 0) this.#finish.resolve();
+    this.#remainingLines--;
+    if (this.#remainingLines <= 0) this.#completion.resolve();
   }
 }
 
@@ -135,7 +139,7 @@ const reportConnectionStatus = ({ output, onExit }: Context, { connection }: Clu
 const tailBroadcasts = async (
   { connection, gatherer }: ClusterObserver,
   target: BroadcastTarget,
-  printer: Printer,
+  printer: LinePrinter,
 ): Promise<void> => {
   const members = await gatherer.members();
   const names = new Map(members.flatMap(({ mac, name }) => (mac === undefined ? [] : [[mac, name] as const])));
@@ -148,7 +152,7 @@ const tailBroadcasts = async (
   await connection.bus.flush();
 };
 
-const printBroadcast = (printer: Printer, message: BusMessage, findNodeName: NodeNameLookup): void => {
+const printBroadcast = (printer: LinePrinter, message: BusMessage, findNodeName: NodeNameLookup): void => {
   const { from, topic, format } = message;
   const atMs = printer.context.clock.now();
   const { paint } = printer.context.output;
@@ -188,11 +192,11 @@ const decodeContent = ({ payload }: BusMessage): DecodedContent => {
 
 // ── Actor events ────────────────────────────────────────────────────────────
 
-const tailLive = async (
+const tailActorEvents = async (
   context: Context,
   { connection }: ClusterObserver,
   target: LiveTarget,
-  printer: Printer,
+  printer: LinePrinter,
 ): Promise<void> => {
   const { output } = context;
   const { paint } = output;
@@ -202,7 +206,7 @@ const tailLive = async (
       const stateSuffix = state === undefined ? '' : ` ${paint('green', `→ ${state}`)}`;
       return `${paint('dim', timeText(atMs))} ${paint('cyan', plain(id))} ${eventText.trimEnd()}${stateSuffix}`;
     };
-    // In text output, the snapshot line already includes its event.
+    // Text output skips XState's event records, because the following snapshot record includes the same event.
     if (output.json || type !== '@xstate.event') printer.print(envelope, text);
   });
 };

@@ -14,11 +14,13 @@ import type { Screen } from '../../terminal.ts';
 const drawIntervalMs = 250;
 const gatherIntervalMs = 1_000;
 const widthWithoutTerminal = 200;
+/** Screen lines for the column titles, the key hints and the blank line above the hints. */
+const reservedLines = 3;
 
 export const top = async (context: Context): Promise<ExitCode | undefined> => {
-  const observation = await connectObserver(context);
-  if (context.output.interactive) return runFullScreen(context, createTopScreen(context, observation));
-  const view = await observation.gatherer.gather({ trees: true });
+  const observer = await connectObserver(context);
+  if (context.output.interactive) return runFullScreen(context, createTopScreen(context, observer));
+  const view = await observer.gatherer.gather({ trees: true });
   const { cluster } = view;
   context.output.result({ cluster, nodes: nodeRows(view), units: allRows(view) }, (paint) =>
     [
@@ -26,28 +28,28 @@ export const top = async (context: Context): Promise<ExitCode | undefined> => {
       '',
       ...clusterTable(view, { paint, width: widthWithoutTerminal, nowMs: view.atMs }),
       '',
-      ...rowLines(context, view, true),
+      ...rowLines(context, allRows(view)),
     ].join('\n'),
   );
   return exitCodes.ok;
 };
 
-const rowLines = ({ output }: Context, view: ClusterView, includesActors: boolean, width?: number): readonly string[] =>
-  tableLines(childColumns, includesActors ? allRows(view) : nodeRows(view), { paint: output.paint, width });
+const rowLines = ({ output }: Context, rows: ReturnType<typeof allRows>, width?: number): readonly string[] =>
+  tableLines(childColumns, rows, { paint: output.paint, width });
 
 const createTopScreen =
   (context: Context, { gatherer }: ClusterObserver) =>
-  (screen: Screen, end: AbortController): FullScreen => {
+  (screen: Screen, quitController: AbortController): FullScreen => {
     const { clock, output } = context;
     const { paint } = output;
-    let showsAll = true;
+    let showsActors = true;
     let view: ClusterView | undefined;
     let errorMessage: string | undefined;
 
     let firstVisibleRow = 0;
     let visibleRows = 1;
     const draw = (): void => {
-      const keyHints = `q quit   a ${showsAll ? 'nodes only' : 'all actors'}`;
+      const keyHints = `q quit   a ${showsActors ? 'nodes only' : 'all actors'}`;
       if (view === undefined) {
         screen.draw([plain(errorMessage ?? 'querying the nodes …'), paint('dim', keyHints)]);
         return;
@@ -59,8 +61,8 @@ const createTopScreen =
         ...clusterTable(view, { paint, width, nowMs: clock.now() }),
         '',
       ];
-      const [titles = '', ...rows] = rowLines(context, view, showsAll, width);
-      visibleRows = Math.max(1, height - headerLines.length - 3);
+      const [titles = '', ...rows] = rowLines(context, showsActors ? allRows(view) : nodeRows(view), width);
+      visibleRows = Math.max(1, height - headerLines.length - reservedLines);
       firstVisibleRow = Math.min(firstVisibleRow, Math.max(0, rows.length - visibleRows));
       const pageRows = rows.slice(firstVisibleRow, firstVisibleRow + visibleRows);
       const scrollHint = `   ↑↓ scroll   ${firstVisibleRow + 1}–${firstVisibleRow + pageRows.length} of ${rows.length}`;
@@ -86,21 +88,21 @@ const createTopScreen =
         end: Number.MAX_SAFE_INTEGER,
       };
       firstVisibleRow = Math.max(0, firstVisibleRow + (scrollSteps[key] ?? 0));
-      if (key === 'a') showsAll = !showsAll;
-      if (key === 'q' || key === 'Q') end.abort();
+      if (key === 'a') showsActors = !showsActors;
+      if (key === 'q' || key === 'Q') quitController.abort();
       else draw();
     };
     const run = async (): Promise<void> => {
       draw();
-      every(clock, drawIntervalMs, draw, end.signal);
-      while (!end.signal.aborted) {
+      every(clock, drawIntervalMs, draw, quitController.signal);
+      while (!quitController.signal.aborted) {
         try {
           view = await gatherer.gather({ trees: true });
           errorMessage = undefined;
         } catch (error) {
           errorMessage = messageOf(error);
         }
-        await sleepUnlessAborted(clock, gatherIntervalMs, end.signal);
+        await sleepUnlessAborted(clock, gatherIntervalMs, quitController.signal);
       }
     };
     return { onKey, run };

@@ -10,7 +10,7 @@ import { openItemSource } from '../../../runtime/durable/admin/stores.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { askNewPassphrase } from '../../passphrase.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 export const backup = async (context: Context, args: Arguments<'backup'>): Promise<undefined> => {
@@ -32,8 +32,8 @@ export const backup = async (context: Context, args: Arguments<'backup'>): Promi
     output.message('The backup is inside the cluster directory. Move it somewhere else.');
   output.result({ ...summary, encrypted: passphrase !== undefined }, () =>
     [
-      `Wrote ${count(summary.files, 'file')} of cluster ${summary.cluster} to ${file} (membership version ${summary.seq}).`,
-      encryptionNote(isForDeputies, passphrase !== undefined),
+      `Wrote ${formatCount(summary.files, 'file')} of cluster ${summary.cluster} to ${file} (membership version ${summary.seq}).`,
+      encryptionNote({ isForDeputies, hasPassphrase: passphrase !== undefined }),
     ].join('\n'),
   );
   return undefined;
@@ -49,27 +49,36 @@ const backupActors = async (context: Context, name: string, from: string): Promi
   const { clock, cwd, output } = context;
   const file = resolve(cwd, name);
   if (existsSync(file) && !(await isBackup(file))) throw refuseOverwriteError(file, 'this backup');
-  const { place, login } = resolveStoreLocation(context, from);
-  let consistent = true;
-  const onMissed = (): void => {
-    consistent = false;
+  const { place: storeLocation, login } = resolveStoreLocation(context, from);
+  let isConsistent = true;
+  const onPauseMissed = (): void => {
+    isConsistent = false;
     output.message(inconsistentBackupWarning);
   };
-  const storage = await openItemSource(place, login, { cut: { onMissed } }).catch(throwWithLoginAdvice);
+  // `cut` pauses the actors briefly, so that the backup is a consistent snapshot of all of them.
+  const storage = await openItemSource(storeLocation, login, { cut: { onMissed: onPauseMissed } }).catch(
+    throwWithLoginAdvice,
+  );
   try {
     const actors = await writeActorBackup(file, storage.items(), clock.now(), ({ actor, name: token, damage }) =>
       output.message(`Warning: the backup of ${actor} '${token}' is incomplete: ${damage}.`),
     );
     output.result(
-      { file, actors, ...(consistent ? {} : { consistent }) },
-      () => `Wrote ${count(actors, 'actor')} to ${file}. It is not encrypted.`,
+      { file, actors, ...(isConsistent ? {} : { consistent: isConsistent }) },
+      () => `Wrote ${formatCount(actors, 'actor')} to ${file}. It is not encrypted.`,
     );
   } finally {
     await storage.close();
   }
 };
 
-const encryptionNote = (isForDeputies: boolean, hasPassphrase: boolean): string => {
+const encryptionNote = ({
+  isForDeputies,
+  hasPassphrase,
+}: {
+  isForDeputies: boolean;
+  hasPassphrase: boolean;
+}): string => {
   if (hasPassphrase) return 'It cannot be restored without its passphrase.';
   return isForDeputies
     ? 'Its keys are encrypted, and only a quorum of deputies can decrypt them.'

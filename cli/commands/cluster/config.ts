@@ -1,3 +1,4 @@
+/** `isochron config` lists the effective cluster parameters, and where each value comes from. */
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
 import { readClusterFiles, readClusterMembership } from '../../../cluster/files/clusterFiles.ts';
 import { locateCluster } from '../../../cluster/findCluster.ts';
@@ -39,6 +40,7 @@ const loadEffectiveConfig = (context: Context, presetName: Preset | undefined): 
     return { dir: null, cluster: null, preset, parameters: presets[preset], overriddenNames: new Set() };
   }
   const files = readClusterFiles(dir);
+  // The membership is read only to validate it against the configuration.
   readClusterMembership(files);
   const { config, parameters } = files;
   const { cluster, preset } = config;
@@ -63,21 +65,24 @@ interface EffectiveConfig {
   readonly overriddenNames: ReadonlySet<string>;
 }
 
-const parameterSource = (name: keyof Parameters, { preset, parameters, overriddenNames }: EffectiveConfig): Source => {
+const parameterSource = (
+  name: keyof Parameters,
+  { preset, parameters, overriddenNames }: EffectiveConfig,
+): ParameterSource => {
   if (overriddenNames.has(name)) return 'isochron.json';
   if (name === 'matTtlMs' && parameters[name] !== presets[preset][name]) return 'computed';
   return presets[preset][name] === fieldParameters[name] ? 'default' : 'preset';
 };
 
-type Source = 'default' | 'preset' | 'isochron.json' | 'computed';
+type ParameterSource = 'default' | 'preset' | 'isochron.json' | 'computed';
 
-type Row = Readonly<Record<'name' | 'value' | 'source' | 'description', string>>;
+type ParameterRow = Readonly<Record<'name' | 'value' | 'source' | 'description', string>>;
 
 const columns = [
-  { title: 'PARAMETER', text: ({ name }: Row) => name },
-  { title: 'VALUE', text: ({ value }: Row) => value },
-  { title: 'SOURCE', text: ({ source }: Row) => source },
-  { title: 'DESCRIPTION', text: ({ description }: Row) => description },
+  { title: 'PARAMETER', text: ({ name }: ParameterRow) => name },
+  { title: 'VALUE', text: ({ value }: ParameterRow) => value },
+  { title: 'SOURCE', text: ({ source }: ParameterRow) => source },
+  { title: 'DESCRIPTION', text: ({ description }: ParameterRow) => description },
 ];
 
 type DescribedSchema = {
@@ -86,7 +91,7 @@ type DescribedSchema = {
 };
 
 /** Returns one row, or one row per field for a nested parameter. */
-const parameterRows = (name: string, value: unknown, schema: DescribedSchema, source = ''): readonly Row[] => {
+const parameterRows = (name: string, value: unknown, schema: DescribedSchema, source = ''): readonly ParameterRow[] => {
   const { description = '', shape } = schema;
   if (shape !== undefined)
     return Object.entries(shape).flatMap(([field, fieldSchema]) =>

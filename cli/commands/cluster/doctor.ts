@@ -23,19 +23,19 @@ import { type CheckResult, type CheckStatus, fail, ok, warn } from '../../doctor
 import { directoryChecks, locallyRunningNodes } from '../../doctor/directory.ts';
 import { localNodeChecks } from '../../doctor/localNode.ts';
 import { machineChecks } from '../../doctor/machine.ts';
-import { runningChecks } from '../../doctor/servers.ts';
-import { serverChecks } from '../../doctor/storage.ts';
+import { runningClusterChecks } from '../../doctor/servers.ts';
+import { standaloneServerChecks } from '../../doctor/storage.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import type { Colour } from '../../output.ts';
 import { wrappedTableLines } from '../../render/table.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 
-export const run = async (caller: Context, args: Arguments<'doctor'>): Promise<ExitCode | undefined> => {
-  const context = { ...caller, globals: { ...caller.globals, dir: args.dir ?? caller.globals.dir } };
+export const run = async (baseContext: Context, args: Arguments<'doctor'>): Promise<ExitCode | undefined> => {
+  const context = { ...baseContext, globals: { ...baseContext.globals, dir: args.dir ?? baseContext.globals.dir } };
   const bootstrap = args.bootstrap;
   const results =
     bootstrap === undefined ? await runAllChecks(context, args) : await checkBootstrap(context, args, bootstrap);
-  const checks = results.map((check) => ({ ...check, detail: context.output.hint(check.detail) }));
+  const checks = results.map((check) => ({ ...check, detail: context.output.rewriteCommands(check.detail) }));
   const isOk = checks.every(({ status }) => status !== 'fail');
   context.output.result({ ok: isOk, checks }, () =>
     [...wrappedTableLines(columns, mergeIdentical(checks), context.output), '', formatSummary(checks)].join('\n'),
@@ -46,19 +46,19 @@ export const run = async (caller: Context, args: Arguments<'doctor'>): Promise<E
 const runAllChecks = async (context: Context, args: Arguments<'doctor'>): Promise<readonly CheckResult[]> => {
   const nodeDir = findNodeDir(context);
   if (nodeDir !== undefined) return localNodeChecks(context, nodeDir);
-  const url = ownServerUrl(context);
+  const url = findStandaloneServerUrl(context);
   if (url !== undefined)
-    return [...(await machineChecks(context, 0)), ...(await serverChecks(context, url, args.monitor))];
+    return [...(await machineChecks(context, 0)), ...(await standaloneServerChecks(context, url, args.monitor))];
   return [...(await machineChecks(context, countLocalServers(context))), ...(await clusterChecks(context))];
 };
 
-/** Returns the URL of the named server if no cluster uses it. */
-const ownServerUrl = (context: Context): string | undefined => {
+/** Returns the NATS URL that the user specified, unless that server belongs to an Isochron cluster. */
+const findStandaloneServerUrl = (context: Context): string | undefined => {
   try {
     const cluster = tryFindCluster(context);
     return cluster instanceof NoClusterError ? cluster.url : undefined;
   } catch {
-    // `clusterChecks` reports why no cluster was found.
+    // The error is ignored here, because `clusterChecks` repeats the lookup and reports it.
     return undefined;
   }
 };
@@ -106,14 +106,14 @@ const clusterChecks = async (context: Context): Promise<readonly CheckResult[]> 
     return directoryChecks(resolve(context.cwd, dir), undefined, context.clock);
   }
   const { dir, nats, record } = cluster;
-  const attempt = await connectObserver(context).then(
+  const connectionResult = await connectObserver(context).then(
     (observer) => ({ observer }),
     (error: unknown) => ({ error }),
   );
-  const isReachable = 'observer' in attempt;
+  const isReachable = 'observer' in connectionResult;
   const runningResults = isReachable
-    ? await runningChecks(context, attempt.observer)
-    : [unreachableResult(attempt.error, cluster)];
+    ? await runningClusterChecks(context, connectionResult.observer)
+    : [unreachableResult(connectionResult.error, cluster)];
   const fileResults = await directoryChecks(dir, record !== undefined || isReachable ? nats : undefined, context.clock);
   return [
     ...fileResults,
@@ -135,7 +135,7 @@ const unreachableResult = (error: unknown, { record }: FoundCluster): CheckResul
 };
 
 /** Up to this many checks with identical results each get their own row. */
-const rowsMax = 5;
+const identicalRowsMax = 5;
 const listedNamesMax = 3;
 
 /** Merges identical results, because a large cluster has hundreds of them. `--json` still lists every check. */
@@ -149,7 +149,7 @@ const mergeIdentical = (checks: readonly CheckResult[]): readonly CheckResult[] 
   }
   return [...groups.values()].flatMap((group) => {
     const [first] = group;
-    if (first === undefined || group.length <= rowsMax) return group;
+    if (first === undefined || group.length <= identicalRowsMax) return group;
     const names = group.slice(0, listedNamesMax).map(({ name }) => name);
     return { ...first, name: `${names.join(', ')} and ${group.length - listedNamesMax} more` };
   });
@@ -157,7 +157,7 @@ const mergeIdentical = (checks: readonly CheckResult[]): readonly CheckResult[] 
 
 const formatSummary = (checks: readonly CheckResult[]): string => {
   const countWithStatus = (status: CheckStatus): number => checks.filter((check) => check.status === status).length;
-  return `${countWithStatus('ok')} ok, ${count(countWithStatus('warn'), 'warning')}, ${countWithStatus('fail')} failed`;
+  return `${countWithStatus('ok')} ok, ${formatCount(countWithStatus('warn'), 'warning')}, ${countWithStatus('fail')} failed`;
 };
 
 const colours: Readonly<Record<CheckStatus, Colour>> = { ok: 'green', warn: 'yellow', fail: 'red' };

@@ -48,7 +48,10 @@ const findRecord = (context: Context, dir: string | undefined): ClusterRecord | 
   }
 };
 
-/** @throws WaitTimeoutError */
+/**
+ * Polls until the cluster's process has exited.
+ * @throws WaitTimeoutError
+ */
 const waitForExit = async (
   record: ClusterRecord,
   timeoutMs: number,

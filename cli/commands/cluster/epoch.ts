@@ -57,30 +57,32 @@ const pollWithinOneEpoch = async ({ gatherer }: ClusterObserver): Promise<Cluste
 const showEpochs = async ({ output }: Context, observer: ClusterObserver): Promise<ExitCode> => {
   const view = await pollWithinOneEpoch(observer);
   const problems = disagreements(view);
-  const { head, term } = leaderOf(view);
-  const agree = problems.length === 0;
+  const { head: leader, term } = leaderOf(view);
+  const nodesAgree = problems.length === 0;
   const nodes = view.nodes.map((node) => toNodeJson(view, node));
-  const epoch = agree ? (view.nodes[0]?.epoch?.epoch ?? null) : null;
-  output.result({ cluster: view.cluster, agree, epoch, head, term, nodes, problems }, (paint) =>
+  const epoch = nodesAgree ? (view.nodes[0]?.epoch?.epoch ?? null) : null;
+  output.result({ cluster: view.cluster, agree: nodesAgree, epoch, head: leader, term, nodes, problems }, (paint) =>
     [
       ...tableLines(columns(view), view.nodes, output),
-      agree
+      nodesAgree
         ? paint('green', `all agree on epoch ${epoch}`)
         : paint('yellow', `the nodes do not agree: ${disagreements(view, false).map(plain).join('; ')}`),
     ].join('\n'),
   );
   for (const warning of explainUnresponsiveNodes(view)) output.message(warning);
-  const allSilent = view.nodes.every((node) => node.epoch === undefined);
-  if (allSilent) return noReplyExitCode(view);
-  return agree ? exitCodes.ok : exitCodes.inactive;
+  const noneResponded = view.nodes.every((node) => node.epoch === undefined);
+  if (noneResponded) return noReplyExitCode(view);
+  return nodesAgree ? exitCodes.ok : exitCodes.inactive;
 };
 
 const noReplyExitCode = ({ nodes }: ClusterView): ExitCode =>
-  nodes.some(({ trouble }) => trouble?.code === 'ASK_TIMEOUT') ? exitCodes.timeout : exitCodes.unavailable;
+  nodes.some(({ trouble: requestError }) => requestError?.code === 'ASK_TIMEOUT')
+    ? exitCodes.timeout
+    : exitCodes.unavailable;
 
 const toNodeJson = (view: ClusterView, node: NodeView) => {
-  const { name, role, epoch, trouble } = node;
-  if (epoch === undefined) return { node: name, role: role ?? null, error: trouble ?? null };
+  const { name, role, epoch, trouble: requestError } = node;
+  if (epoch === undefined) return { node: name, role: role ?? null, error: requestError ?? null };
   const { atMs, ...reply } = epoch;
   return {
     node: name,
@@ -99,7 +101,7 @@ const columns = (view: ClusterView): readonly TableColumn<NodeView>[] => [
     text: ({ epoch }) =>
       epoch === undefined ? '-' : `${Math.floor(100 * epochAndPhaseAt(epoch, epoch.atMs).phase)} %`,
     align: 'right',
-    optional: 2,
+    dropPriority: 2,
   },
   {
     title: 'SYNCHRONIZED',
@@ -107,13 +109,13 @@ const columns = (view: ClusterView): readonly TableColumn<NodeView>[] => [
     colour: ({ epoch }) => (epoch?.synchronized === true ? 'green' : 'red'),
   },
   { title: 'LEADER', text: ({ epoch }) => orDash(epoch?.clusterHead), minWidth: 12 },
-  { title: 'TERM', text: ({ epoch }) => orDash(epoch?.term), align: 'right', optional: 1 },
-  { title: 'CONFIG', text: ({ epoch }) => orDash(epoch?.configVersion), align: 'right', optional: 3 },
+  { title: 'TERM', text: ({ epoch }) => orDash(epoch?.term), align: 'right', dropPriority: 1 },
+  { title: 'CONFIG', text: ({ epoch }) => orDash(epoch?.configVersion), align: 'right', dropPriority: 3 },
   {
     title: 'OFFSET MS',
     text: ({ epoch }) => (epoch === undefined ? '-' : formatSignedMs(epoch.offsetMs)),
     align: 'right',
-    optional: 4,
+    dropPriority: 4,
   },
   { title: 'SKEW MS', text: (node) => skewText(view, node), align: 'right' },
 ];
@@ -121,7 +123,7 @@ const columns = (view: ClusterView): readonly TableColumn<NodeView>[] => [
 const synchronizedText = (node: NodeView): string => {
   const { epoch } = node;
   if (epoch !== undefined) return epoch.synchronized ? 'yes' : 'no';
-  // The process is running, but its `epoch` actor is not.
+  // The node reported no epoch. If its process is running anyway, only its `epoch` actor is down.
   return nodeStatusOf(node) === 'running' ? 'no' : nodeStatusOf(node);
 };
 

@@ -14,7 +14,7 @@ import { fieldParameters, type Parameters, type Preset, parseParameters } from '
 import { isName } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
-import { count, plain } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 import { parameterChanges } from './parameterChanges.ts';
 
 export const run = async (context: Context, args: Arguments<'init'>): Promise<undefined> => {
@@ -100,7 +100,7 @@ const describeCluster = (
   const validators = nodes.filter((name) => name.startsWith('validator-')).length;
   const urls = servers?.map(({ url }) => url).join(', ') ?? nats;
   return [
-    `Cluster ${cluster} (${preset}): ${count(validators, 'validator')}, ${count(nodes.length - validators, 'device')}, NATS at ${urls}`,
+    `Cluster ${cluster} (${preset}): ${formatCount(validators, 'validator')}, ${formatCount(nodes.length - validators, 'device')}, NATS at ${urls}`,
     `Written to ${dir}. Keep keys/system.nk and keys/admin.nk off the machines that run nodes.`,
     `Admin bundle for the web UI: ${clusterPaths(dir).adminBundle}. It also contains secret keys.`,
     ...(nats.startsWith('tls://') && servers === undefined
@@ -151,7 +151,7 @@ const formatPorts = (server: {
     `${server.websocketPort} for websockets`,
   ].join(', ');
 
-// ── `--mac device-1=02:00:5e:10:00:01` ──────────────────────────────────────
+// ── Parsing --mac ───────────────────────────────────────────────────────────
 
 /** The number of nodes in each role. */
 type NodeCounts = Readonly<Record<'validator' | 'device', number>>;

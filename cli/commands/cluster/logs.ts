@@ -24,7 +24,7 @@ import { assertKnownActors } from './logActorIds.ts';
 const followIntervalMs = 200;
 /** Remote nodes are polled over NATS, and less often than local files. */
 const remotePollIntervalMs = 1_000;
-const batchLines = 1_000;
+const linesPerBatch = 1_000;
 
 export const run = async (context: Context, args: Arguments<'logs'>): Promise<ExitCode | undefined> => {
   const { output, clock, signal } = context;
@@ -45,13 +45,16 @@ export const run = async (context: Context, args: Arguments<'logs'>): Promise<Ex
     sinceMs: sinceMs ?? Number.NEGATIVE_INFINITY,
   });
   const dateHeading = output.json ? () => [] : createDateHeadings(clock.now(), output.paint);
-  const show = async (lines: readonly LogLine[]): Promise<number> => {
+  const printLines = async (lines: readonly LogLine[]): Promise<number> => {
     const texts = lines.flatMap(({ text, timeMs }) => [...dateHeading(timeMs), formatLogLine(context, text)]);
-    if (texts.length > 0) await output.written(`${texts.join('\n')}\n`);
+    if (texts.length > 0) await output.writeAndFlush(`${texts.join('\n')}\n`);
     return lines.length;
   };
   const linesMax = args.lines ?? args.tail ?? (sinceMs === undefined ? logLinesDefault : undefined);
-  const shownCount = linesMax === undefined ? await showAll(context, reader, show) : await show(reader.read(linesMax));
+  const shownCount =
+    linesMax === undefined
+      ? await printInBatches(context, reader, printLines)
+      : await printLines(reader.read(linesMax));
   if (signal.aborted) return exitCodes.interrupted;
   if (!args.follow) {
     if (shownCount === 0) output.message(`no matching lines${remoteLogs === undefined ? ` in ${logs}` : ''}`);
@@ -60,7 +63,7 @@ export const run = async (context: Context, args: Arguments<'logs'>): Promise<Ex
   while (!signal.aborted) {
     await sleepUnlessAborted(clock, remoteLogs === undefined ? followIntervalMs : remotePollIntervalMs, signal);
     await remoteLogs?.fetch();
-    await show(reader.next());
+    await printLines(reader.next());
     // Stop following once the directory is gone. A temporary cluster's directory is deleted when `up` exits.
     if (existsSync(dir)) continue;
     output.message(`${dir} was removed: the cluster has stopped`);
@@ -79,7 +82,9 @@ const openRemoteLogs = async (
   ids: readonly string[],
 ): Promise<RemoteLogs | undefined> => {
   const { onExit, output } = context;
-  const requestedNodes = [...new Set(ids.map(parseActorAddress).map(({ id, isBare, to }) => (isBare ? id : to)))];
+  const requestedNodes = [
+    ...new Set(ids.map(parseActorAddress).map(({ id, isBare, to: nodeName }) => (isBare ? id : nodeName))),
+  ];
   const suggestJournal = (names: readonly string[], reason: string): void => {
     if (names.length > 0)
       output.message([`${reason}:`, ...names.map((name) => `  ${journalCommand(name)}`)].join('\n'));
@@ -115,23 +120,23 @@ const createDateHeadings = (nowMs: number, paint: Paint) => {
 };
 
 /** Prints the logs in batches, so that the first lines appear immediately. */
-const showAll = async (
+const printInBatches = async (
   { clock, signal }: Context,
   reader: LogReader,
-  show: (lines: readonly LogLine[]) => Promise<number>,
+  printLines: (lines: readonly LogLine[]) => Promise<number>,
 ): Promise<number> => {
-  let count = 0;
+  let printedCount = 0;
   let batch: LogLine[] = [];
   for (const line of reader.all()) {
     batch.push(line);
-    if (batch.length < batchLines) continue;
-    count += await show(batch);
+    if (batch.length < linesPerBatch) continue;
+    printedCount += await printLines(batch);
     batch = [];
     // Yielding lets Node.js handle signals.
     await sleepUnlessAborted(clock, 0, signal);
-    if (signal.aborted) return count;
+    if (signal.aborted) return printedCount;
   }
-  return count + (await show(batch));
+  return printedCount + (await printLines(batch));
 };
 
 /**
@@ -139,10 +144,11 @@ const showAll = async (
  * @throws UnknownIdError
  */
 const assertKnownId = (id: string, knownNodes: readonly string[]): void => {
-  const { isBare, to } = parseActorAddress(id);
-  if (!knownNodes.includes(isBare ? id : to)) throw new UnknownIdError(id, knownNodes);
+  const { isBare, to: nodeName } = parseActorAddress(id);
+  if (!knownNodes.includes(isBare ? id : nodeName)) throw new UnknownIdError(id, knownNodes);
 };
 
+/** Lists a directory, or returns nothing if it is missing or unreadable, so that the available logs are still shown. */
 const tryListDirectory = (directory: string): readonly string[] => {
   try {
     return readdirSync(directory);
@@ -151,7 +157,7 @@ const tryListDirectory = (directory: string): readonly string[] => {
   }
 };
 
-/** Redacts secrets, which logs written by earlier versions may contain. */
+/** Formats a log line for output. It also redacts secrets, in case the process that wrote the line did not. */
 const formatLogLine = ({ output }: Context, line: string): string => {
   const text = withoutSecrets(line);
   if (!output.json) return renderLog(text, output.paint);
@@ -182,6 +188,7 @@ export const renderLog = (json: string, paint: Paint): string => {
 const renderValue = (value: unknown): string =>
   plain(typeof value === 'string' && /^[^\s"=]+$/.test(value) ? value : JSON.stringify(value));
 
+/** Returns undefined for a line that is not a JSON object, such as part of a crash report. */
 const parseLogLine = (json: string): Record<string, unknown> | undefined => {
   try {
     const parsed: unknown = JSON.parse(json);

@@ -1,3 +1,4 @@
+/** `isochron ls` lists the clusters that are running on this machine. */
 import { readClusterName } from '../../../cluster/files/clusterFiles.ts';
 import { type ClusterRecord, ClusterRecords } from '../../../cluster/findCluster.ts';
 import type { Context } from '../../context.ts';
@@ -6,17 +7,20 @@ import { type TableColumn, tableLines } from '../../render/table.ts';
 export const ls = async ({ env, output }: Context): Promise<undefined> => {
   const rows = new ClusterRecords(env)
     .live()
-    .map(({ temporary: _, processStart: __, ...record }) => ({ cluster: readClusterName(record.dir), ...record }));
+    .map(({ temporary: _temporary, processStart: _processStart, ...record }) => ({
+      cluster: readClusterName(record.dir),
+      ...record,
+    }));
   output.result({ clusters: rows }, () =>
     rows.length === 0 ? 'No cluster is running on this machine.' : tableLines(columns, rows, output).join('\n'),
   );
 };
 
-type Row = Omit<ClusterRecord, 'temporary' | 'processStart'> & { readonly cluster: string | null };
+type ClusterRow = Omit<ClusterRecord, 'temporary' | 'processStart'> & { readonly cluster: string | null };
 
-const columns: readonly TableColumn<Row>[] = [
+const columns: readonly TableColumn<ClusterRow>[] = [
   { title: 'CLUSTER', text: ({ cluster }) => cluster ?? '-' },
   { title: 'SERVER', text: ({ inMemory, nats }) => nats ?? (inMemory ? 'in memory' : 'starting') },
-  { title: 'PID', text: ({ pid }) => String(pid), align: 'right', optional: 1 },
+  { title: 'PID', text: ({ pid }) => String(pid), align: 'right', dropPriority: 1 },
   { title: 'DIRECTORY', text: ({ dir }) => dir },
 ];

@@ -66,8 +66,8 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
     await recoverDevice({ ...context, dir, onWait: (reason) => context.output.message(reason) }, servers);
   if (signal.aborted) return exitCodes.ok;
   const files = await readNodeFiles(dir);
-  const opened = await openNodeRuntime(files, context, args, parent.isPresent);
-  const { askOwn, urls, world } = opened;
+  const nodeRuntime = await openNodeRuntime(files, context, args, parent.isPresent);
+  const { askOwn, urls, world } = nodeRuntime;
   const { log } = world;
   const exitCode = deferred<ExitCode>();
   installCrashHandlers((error) => {
@@ -77,7 +77,7 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
   const { cluster, delivery: ports, name, role } = files.config;
   const watchdog = startWatchdog({ clock, log, name, ...parent.watch });
   context.onExit(watchdog.stop);
-  const system = await createActors(files, opened, context, exitCode.resolve);
+  const system = await createActors(files, nodeRuntime, context, exitCode.resolve);
   signal.addEventListener('abort', () => void drainAndStop(world, system), { once: true });
   context.onExit(await serveNode({ files, world, system, askOwn, env }));
   if (ports !== undefined) {
@@ -92,7 +92,7 @@ export const run = async (context: Context, args: Arguments<'node'>): Promise<Ex
       // The parent expects heartbeats from now on, so the watchdog must already be sending them.
       await watchdog.watching;
       parent.ready();
-      await syncFolder(files, opened, system, context);
+      await syncFolder(files, nodeRuntime, system, context);
     },
     () => undefined,
   );
@@ -109,14 +109,14 @@ const openNodeRuntime = async (files: NodeFiles, context: Context, args: Argumen
   const initialServers = await resolveInitialServers(files, explicitUrls, hasParent, output);
   let server: OwnServer | undefined;
   const nats = async (): Promise<string> => {
-    // Under `up`, `host` runs the servers.
+    // A node started by `isochron up` does not start its server, because the parent process runs all servers.
     if (explicitUrls === undefined && !hasParent) server = await startServer(files, context);
-    return serversWithout(initialServers.urls, server?.foreignUrl).join(',');
+    return withoutForeignServer(initialServers.urls, server?.foreignUrl).join(',');
   };
-  const opened = await openNodeWorld({ files, clock, random, env, signal, udp: args.udp, nats });
-  context.onExit(opened.close);
+  const nodeRuntime = await openNodeWorld({ files, clock, random, env, signal, udp: args.udp, nats });
+  context.onExit(nodeRuntime.close);
   return {
-    ...opened,
+    ...nodeRuntime,
     ...initialServers,
     health: healthAddress(files.config.health, args.healthPort),
     server,
@@ -128,24 +128,24 @@ const createActors = async (
   files: NodeFiles,
   { askOwn, config, health, mayFind, onQuorumRegained, reconnect, server, urls, world }: NodeRuntime,
   { clock, onExit, signal }: Context,
-  end: (code: ExitCode) => void,
+  exitWith: (code: ExitCode) => void,
 ): Promise<System> => {
   const { role } = config;
-  const radio = world.config.hardware && (await import('../../../actors/radio/sampler.ts'));
+  const samplerModule = world.config.hardware && (await import('../../../actors/radio/sampler.ts'));
   const ledger = role === 'validator' && (await import('../../../actors/ledger/ledger.ts')).ledgerChildren(world);
-  const lag = measureLagOnDemand(clock);
-  onExit(lag.close);
+  const eventLoopLag = measureLagOnDemand(clock);
+  onExit(eventLoopLag.close);
   const monitors: ReturnType<typeof runMonitors>[] = [];
   const checks = (): readonly HealthCheck[] => [
     ...runNodeChecks(world, system, { dir: files.dir, server }),
-    ...monitors.flatMap((running) => running.checks()),
+    ...monitors.flatMap((monitor) => monitor.checks()),
   ];
   const system: System = createNode({
     world,
-    loopLagMs: lag.read,
+    loopLagMs: eventLoopLag.read,
     checks,
     role,
-    sampler: radio && anyDefinition(radio.sampler),
+    sampler: samplerModule && anyDefinition(samplerModule.sampler),
     signerIn: 'thread',
     samplerIn: world.config.hardware?.isolation ?? 'thread',
     ledger: ledger || undefined,
@@ -153,19 +153,21 @@ const createActors = async (
     beneath: server && [await server.child(world)],
     onExit: (reason) => {
       if (!signal.aborted) world.log.error('gave_up', { reason: reason.type });
-      end(signal.aborted ? exitCodes.ok : exitCodes.failure);
+      exitWith(signal.aborted ? exitCodes.ok : exitCodes.failure);
     },
   });
   if (role === 'validator') {
     const { monitorValidator } = await import('../../../cluster/checks/validator.ts');
     monitors.push(monitorValidator({ askOwn, system, world }, files, server));
   }
-  if (radio !== undefined) monitors.push(runMonitors([new RadioMonitor({ askOwn, system, world })], world.clock));
+  if (samplerModule !== undefined)
+    monitors.push(runMonitors([new RadioMonitor({ askOwn, system, world })], world.clock));
   for (const { close } of monitors) onExit(close);
   serveCounters(world);
   registerHealthResponder(world, system, checks);
   if (health !== undefined) onExit((await serveNodeHealth(world, health, checks)).close);
-  // Certificates are updated first, so that the server starts with any that have already arrived.
+  // Certificate updates are subscribed to before server updates, so that the server starts with the newest
+  // certificates.
   followCertificates(files, world, system);
   server?.follow(system);
   followTokenKey(files, world, system);
@@ -188,19 +190,19 @@ const syncFolder = async (
   try {
     if (role !== 'validator') throw new UsageError('only validators have credentials for JetStream');
     await waitUntilSynchronized(system, context);
-    const running = await openNodeFolder({ files, folder, servers: urls, world, system });
+    const folderSync = await openNodeFolder({ files, folder, servers: urls, world, system });
     context.onExit(() => {
       // Stop the actors first, because the supervision tree is still running after a crash.
       system.stop();
-      return running.stop();
+      return folderSync.stop();
     });
   } catch (error) {
     if (!context.signal.aborted) world.log.error('folder_not_synced', { path: folder.path, reason: messageOf(error) });
   }
 };
 
-/** Extra time for the other nodes to synchronise, in milliseconds. */
-const settleMs = 250;
+/** How long folder sync waits after this node has synchronised, so that the other nodes can synchronise too. */
+const folderSyncDelayMs = 250;
 
 /**
  * Waits until the node is synchronised. Loading the folder sync code blocks the event loop, so it must not happen
@@ -211,7 +213,7 @@ const waitUntilSynchronized = async (system: System, { clock, signal }: Context)
   const stopListening = system.facts.hear(clockFact, (clockState) => clockState.synchronized && synchronized.resolve());
   await synchronized.promise;
   stopListening();
-  await delay(clock, settleMs, signal);
+  await delay(clock, folderSyncDelayMs, signal);
 };
 
 const drainTimeoutMs = 500;
@@ -219,6 +221,7 @@ const drainTimeoutMs = 500;
 /** Stops accepting load-balanced requests and then stops the actors, so that no request is lost. */
 const drainAndStop = async ({ bus, clock }: World, system: System): Promise<void> => {
   bus.setReady(false);
+  // The node must stop even if the server is unreachable, so a failed flush is ignored.
   await deadline(clock, drainTimeoutMs, () => bus.flush()).catch(() => undefined);
   system.stop();
 };
@@ -230,7 +233,7 @@ const waitForMembership = async (dir: string, context: Context, args: Arguments<
   const { cluster, health, name } = readValidatedJson(nodePaths(dir).config, nodeConfigSchema);
   const address = healthAddress(health, args.healthPort);
   const reason = `unconfigured: waiting to be added to cluster ${cluster}`;
-  const probes =
+  const healthServer =
     address &&
     (await serveHealth({
       ...address,
@@ -242,7 +245,7 @@ const waitForMembership = async (dir: string, context: Context, args: Arguments<
   const command = `isochron membership add ${readJoinRequest(dir)}`;
   output.message(`waiting to be added; an administrator must run:\n  ${command}`);
   await joinCluster({ dir, clock, random, signal, onWait: (reason) => output.message(`waiting: ${reason}`) });
-  await probes?.close();
+  await healthServer?.close();
 };
 
 /** Starts the validator's nats-server, if it has one. While that server is unavailable, the node uses the others. */
@@ -278,7 +281,7 @@ const resolveInitialServers = async (
  * Omits the node's own server while another process is using its port. That process could be an unauthenticated
  * nats-server.
  */
-const serversWithout = (urls: readonly string[], foreignUrl: string | undefined): readonly string[] => {
+const withoutForeignServer = (urls: readonly string[], foreignUrl: string | undefined): readonly string[] => {
   const remainingUrls = urls.filter((url) => url !== foreignUrl);
   return remainingUrls.length === 0 ? urls : remainingUrls;
 };

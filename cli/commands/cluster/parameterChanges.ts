@@ -20,26 +20,26 @@ export const parameterChanges = (preset: Preset, settings: readonly string[]): P
     const [, name, field, text] = /^(\w+)(?:\.(\w+))?=(.*)$/s.exec(setting) ?? [];
     if (name === undefined || text === undefined)
       throw new UsageError(`--set: expected name=value, such as epochTolerance=2, got '${setting}'`);
-    const parentSchema = fieldSchemaOf(parametersSchema, name);
-    const schema = field === undefined ? parentSchema : fieldSchemaOf(parentSchema, field);
+    const parentSchema = findFieldSchema(parametersSchema, name);
+    const schema = field === undefined ? parentSchema : findFieldSchema(parentSchema, field);
     if (schema === undefined) {
       const configCommand = commandText(['config', '--preset', preset]);
       throw new UsageError(`--set: expected a parameter listed by ${configCommand}, got '${setting}'`);
     }
-    const value = readValue(field ?? name, text, schema);
+    const value = parseParameterValue(field ?? name, text, schema);
     const currentValue = (changes[name] ?? presets[preset][name as keyof Parameters]) as object;
     changes[name] = field === undefined ? value : { ...currentValue, [field]: value };
   }
   return changes;
 };
 
-const fieldSchemaOf = (schema: Schema | undefined, name: string): Schema | undefined =>
+const findFieldSchema = (schema: Schema | undefined, name: string): Schema | undefined =>
   schema?.shape !== undefined && Object.hasOwn(schema.shape, name) ? schema.shape[name] : undefined;
 
 /**
  * Parses the text as a duration, JSON, a list and a plain string, and returns the first result that the schema accepts.
  */
-const readValue = (name: string, text: string, schema: Schema): unknown => {
+const parseParameterValue = (name: string, text: string, schema: Schema): unknown => {
   const duration = name.endsWith('Ms') ? parseDuration(text) : undefined;
   const candidates = [duration, tryParseJson(text), tryParseJson(`[${text}]`), text, text.split(',')];
   return (
@@ -48,6 +48,7 @@ const readValue = (name: string, text: string, schema: Schema): unknown => {
   );
 };
 
+/** Returns undefined for invalid JSON, so that the caller can try the next interpretation. */
 const tryParseJson = (text: string): unknown => {
   try {
     return JSON.parse(text);

@@ -20,7 +20,7 @@ import { isServerUrl } from '../../../runtime/durable/admin/stores.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { askPassphrase } from '../../passphrase.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 import { resolveStoreLocation, throwWithLoginAdvice } from '../../storedActors.ts';
 
 export const restore = async (context: Context, args: Arguments<'restore'>): Promise<undefined> => {
@@ -31,8 +31,8 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
   const dir = resolve(cwd, args.to ?? basename(archive.dir));
   const files = restoreBackup(file, archive, dir);
   const restoredSnapshot = readClusterMembership(files).snapshot;
-  const isSealed = existsSync(clusterPaths(files.dir).sealed);
-  const membership = isSealed ? undefined : await fetchCurrentMembership(context, files);
+  const hasEncryptedKeys = existsSync(clusterPaths(files.dir).sealed);
+  const membership = hasEncryptedKeys ? undefined : await fetchCurrentMembership(context, files);
   const isNewer = membership?.connection !== undefined && saveNewestMembership(membership);
   const { snapshot } = membership?.present ?? { snapshot: restoredSnapshot };
   const isClusterReachable = membership?.connection !== undefined;
@@ -50,7 +50,7 @@ export const restore = async (context: Context, args: Arguments<'restore'>): Pro
     () =>
       [
         `Restored cluster ${archive.cluster} to ${files.dir} from the backup dated ${backupTimeText(archive)}.`,
-        ...(isSealed
+        ...(hasEncryptedKeys
           ? encryptedKeysNotice(context, files)
           : [membershipText, ...rotatedKeysAdvice(context, files, restoredSnapshot, snapshot)]),
       ].join('\n'),
@@ -65,16 +65,20 @@ const restoreActors = async (context: Context, file: string, args: Arguments<'re
     throw new UsageError(
       'specify where to restore the actors: a database file (isochron restore FILE shop.db) or a NATS server URL',
     );
-  const { place, login } = resolveStoreLocation(context, to);
+  const { place: storeLocation, login } = resolveStoreLocation(context, to);
   const server = login && { ...login, maxBytes: args.maxBytes };
-  const replaces = args.replace;
-  const actors = await restoreItems(() => readBackup(file), { place, login: server, replaces, clock, random }).catch(
-    throwWithLoginAdvice,
-  );
+  const replacesExisting = args.replace;
+  const actors = await restoreItems(() => readBackup(file), {
+    place: storeLocation,
+    login: server,
+    replaces: replacesExisting,
+    clock,
+    random,
+  }).catch(throwWithLoginAdvice);
   const displayedLocation = isServerUrl(to) ? withoutCredentials(to) : to;
   output.result(
     { place: displayedLocation, actors },
-    () => `Restored ${count(actors, 'actor')} to ${displayedLocation}.`,
+    () => `Restored ${formatCount(actors, 'actor')} to ${displayedLocation}.`,
   );
 };
 
@@ -115,16 +119,18 @@ const rotatedKeysAdvice = (
   restoredSnapshot: Snapshot,
   { adminProof, logins }: Snapshot,
 ): readonly string[] => {
-  const { key } = clusterPaths(dir);
+  const { key: keyPath } = clusterPaths(dir);
   const wasAdminRotated = (adminProof.generation ?? 0) > (restoredSnapshot.adminProof.generation ?? 0);
   if (wasAdminRotated)
     return [
       'The administrator keys were rotated after the backup. Obtain the current keys/admin.nk and keys/operator.nk, or generate new ones with the system key:',
       `  ${commandFor(context, dir, ['membership', 'hand-over'])}`,
     ];
-  const isReplaced =
-    logins !== undefined && existsSync(key('operator')) && readNkey(key('operator')).publicKey !== logins.operator;
-  return isReplaced
+  const wasOperatorRotated =
+    logins !== undefined &&
+    existsSync(keyPath('operator')) &&
+    readNkey(keyPath('operator')).publicKey !== logins.operator;
+  return wasOperatorRotated
     ? [
         'The operator and viewer keys were rotated after the backup. Obtain the current keys, or generate new ones:',
         `  ${commandFor(context, dir, ['membership', 'new-logins'])}`,

@@ -29,12 +29,12 @@ export const run = async (context: Context): Promise<ExitCode> => {
   const { dir, record } = findCluster(context);
   const files = readClusterFiles(dir);
   const view = await inspectServers(files, readClusterMembership(files).snapshot, clock, record !== undefined);
-  const { problems, servers, silence } = view;
+  const { problems, servers, silence: noResponseNote } = view;
   output.result({ cluster: files.config.cluster, ...view }, (paint) =>
     [
       ...tableLines(columns, servers, { paint }),
       ...problems.map((problem) => `problem  ${paint('yellow', plain(problem))}`),
-      ...(silence === null ? [] : [silence]),
+      ...(noResponseNote === null ? [] : [noResponseNote]),
     ].join('\n'),
   );
   if (servers.every(({ running }) => !running)) return exitCodes.inactive;

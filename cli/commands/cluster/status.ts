@@ -35,16 +35,16 @@ import { unreadableStatusPattern } from '../../../runtime/durable/record.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { askNodeForReport, commandOnNode, pollUntilSettled } from '../../healthReport.ts';
+import { fetchNodeReport, nodeCommandFormatter, pollUntilSettled } from '../../healthReport.ts';
 import type { Colour, Paint } from '../../output.ts';
 import {
   allRows,
   type ChildRow,
   childRow,
-  colourOf,
   healthColours,
   lastExitText,
   nodeRow,
+  statusColour,
 } from '../../render/cluster.ts';
 import { plain } from '../../render/text.ts';
 import { countStuckActors, deadLettersText, unreadableText } from '../../stuckActors.ts';
@@ -63,12 +63,12 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
   if (id === undefined && connection.dir === '') return showProcesses(context, args, observer);
   if (id === undefined) {
     const { dir, record } = connection;
-    const inspect = () =>
+    const inspectStorage = () =>
       inspectClusterStorage(dir, connection.login.server).then(
         (storage) => storage ?? unknownStorage(validatorsOnlyText),
         failedInspection,
       );
-    const report = await fetchHealthReport(context, args, inspect, async () => {
+    const report = await fetchHealthReport(context, args, inspectStorage, async () => {
       const view = await gatherer.gather({ trees: true, elections: true, elsewhere: true });
       return { ...healthReportOf({ ...view, hostProcess: record?.pid }), healthUrl: record?.health ?? null };
     });
@@ -83,11 +83,12 @@ export const run = async (context: Context, args: Arguments<'status'>): Promise<
 /** Reports a stopped cluster, using the same JSON fields as a running one where their values are known. */
 const showStopped = (
   { output }: Context,
-  { cluster, start }: ClusterStoppedError,
+  { cluster, start: startCommand }: ClusterStoppedError,
   id: string | undefined,
 ): ExitCode => {
   const idFields = id === undefined ? {} : { id, status: 'stopped' };
-  const text = (paint: Paint) => `${paint('bold', id ?? cluster)}  ${paint('dim', 'stopped')}\nstart it with: ${start}`;
+  const text = (paint: Paint) =>
+    `${paint('bold', id ?? cluster)}  ${paint('dim', 'stopped')}\nstart it with: ${startCommand}`;
   output.result({ cluster, health: 'stopped', active: false, ...idFields }, text);
   return exitCodes.inactive;
 };
@@ -97,7 +98,7 @@ const showProcesses = async (
   args: Arguments<'status'>,
   { connection, gatherer }: ClusterObserver,
 ): Promise<ExitCode> => {
-  const programs = connection.nodes.map(({ name }) => name);
+  const processNames = connection.nodes.map(({ name }) => name);
   const [view, storage] = await Promise.all([
     gatherer.gather({ trees: true }),
     connection.login.server === ''
@@ -113,8 +114,8 @@ const showProcesses = async (
   );
   unreadableProblems.push(...actors.flatMap(unreadableText));
   const problems = [...unreadableProblems, ...(storage ? confirmedStorageProblems(storage) : [])];
-  context.output.result({ programs, problems, actors, storage }, (paint) => {
-    const summary = `no cluster, but these processes are running actors: ${programs.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
+  context.output.result({ programs: processNames, problems, actors, storage }, (paint) => {
+    const summary = `no cluster, but these processes are running actors: ${processNames.map(plain).join(', ')}; list them with: ${commandText(['ps', '--all'])}`;
     const lines = unreadableProblems.map((problem) => labelledLine('problem', paint('yellow', plain(problem))));
     const notes = actors.flatMap(deadLettersText).map((note) => labelledLine('warning', plain(note)));
     return [summary, ...lines, ...notes, ...storageLines(storage, paint)].join('\n');
@@ -146,14 +147,14 @@ const fetchHealthReport = async <T extends HealthReport>(
   inspectStorage: () => Promise<StorageReport | undefined>,
   fetchReport: () => Promise<T>,
 ): Promise<T & Pick<StatusReport, 'storage'>> => {
-  const fetchBoth = async () => {
+  const fetchHealthAndStorage = async () => {
     const [report, storage] = await Promise.all([fetchReport(), inspectStorage()]);
     const storageProblems = storage === undefined ? [] : confirmedStorageProblems(storage);
     return { report, storage, storageProblems, settling: report.settling || storageProblems.length > 0 };
   };
   const { report, storage, storageProblems } = await pollUntilSettled(
     context,
-    fetchBoth,
+    fetchHealthAndStorage,
     (result) => !args.check || result.report.problems.length > 0,
   );
   return { ...report, storage, problems: [...report.problems, ...storageProblems] };
@@ -168,9 +169,9 @@ const showLocalNode = async (context: Context, args: Arguments<'status'>, dir: s
   if (args.id !== undefined)
     throw new UsageError(`${dir} is the directory of node ${config.name}; omit the id, or use the cluster directory`);
   try {
-    const inspect = () => inspectNodeStorage(dir, config).catch(failedInspection);
-    const report = await fetchHealthReport(context, args, inspect, () => askNodeForReport(dir, config));
-    return showReport(context, args, { ...report, healthUrl: null, node: config.name }, commandOnNode(dir));
+    const inspectStorage = () => inspectNodeStorage(dir, config).catch(failedInspection);
+    const report = await fetchHealthReport(context, args, inspectStorage, () => fetchNodeReport(dir, config));
+    return showReport(context, args, { ...report, healthUrl: null, node: config.name }, nodeCommandFormatter(dir));
   } catch (error) {
     if (error instanceof ClusterStoppedError) return showStopped(context, error, config.name);
     throw error;
@@ -197,12 +198,27 @@ const showReport = (
   report: StatusReport,
   formatCommand: (words: readonly string[]) => string,
 ): ExitCode => {
-  const { cluster, components, epoch, head, health, healthUrl, leadsMs, node, phase, problems, term } = report;
+  const {
+    cluster,
+    components,
+    epoch,
+    head: leader,
+    health,
+    healthUrl,
+    leadsMs: leadershipMs,
+    node,
+    phase,
+    problems,
+    term,
+  } = report;
   output.result({ ...report, active: health !== 'down' }, (paint) => {
-    const leadershipDuration = leadsMs === null ? '' : ` for ${formatDuration(leadsMs)}`;
+    const leadershipDuration = leadershipMs === null ? '' : ` for ${formatDuration(leadershipMs)}`;
     const lines = [
       `${paint('bold', cluster)}  ${paint(healthColours[health], health)}${node === undefined ? '' : `  as seen by ${node}`}`,
-      labelledLine('leader', head === null ? 'none' : `${head}${leadershipDuration}, term ${term}${roundText(term)}`),
+      labelledLine(
+        'leader',
+        leader === null ? 'none' : `${leader}${leadershipDuration}, term ${term}${roundText(term)}`,
+      ),
       labelledLine('epoch', epoch === null ? 'unknown' : `${epoch}, ${Math.floor((phase ?? 0) * 100)} % through`),
       labelledLine('synchronized', `${report.synchronized} of ${report.nodes} nodes`),
       ...(healthUrl === null ? [] : [labelledLine('probes', `${plain(healthUrl)}/readyz, /livez, /metrics`)]),
@@ -212,7 +228,7 @@ const showReport = (
       ...components.flatMap(({ findings }) =>
         findings.flatMap(({ status, cause, fix }) => [
           labelledLine('problem', paint(statusColours[status], plain(cause))),
-          labelledLine('  fix', plain(output.hint(fixText(fix, formatCommand)))),
+          labelledLine('  fix', plain(output.rewriteCommands(fixText(fix, formatCommand)))),
         ]),
       ),
       ...storageLines(report.storage, paint),
@@ -254,7 +270,7 @@ const showRow = ({ output }: Context, row: ChildRow, lastExit: string | null): E
   output.result({ ...row, active }, (paint) => {
     const parts = [
       paint('bold', row.id),
-      `${paint(colourOf(row.status), active ? 'active' : 'inactive')} (${row.status})`,
+      `${paint(statusColour(row.status), active ? 'active' : 'inactive')} (${row.status})`,
       ...(row.state === '' ? [] : [plain(row.state)]),
       `restarts ${row.restarts}`,
       ...(active ? [`up ${formatDuration(row.uptimeMs)}`] : []),

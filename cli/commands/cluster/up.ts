@@ -13,7 +13,7 @@ import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, reportError } from '../../exitCodes.ts';
 import { defaultTemporaryCluster } from '../../manifest/defaults.ts';
-import { clusterEndedError, type OpenedCluster, obtainServer, openCluster } from './upCluster.ts';
+import { clusterEndedError, type OpenedCluster, obtainServerBinary, openCluster } from './upCluster.ts';
 import { isDetached, notifyParent, upDetached } from './upDetached.ts';
 import { readyLine, readyMessage } from './upReady.ts';
 
@@ -23,12 +23,19 @@ const slowStartMs = 20_000;
 export const run = async (context: Context, args: Arguments<'up'>): Promise<ExitCode | undefined> => {
   const dir = args.dir ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
   const { for: forMs, healthPort } = args;
-  const temporary = temporaryClusterOptions(args, dir);
+  const temporaryOptions = temporaryClusterOptions(args, dir);
   const timeoutMs = args.timeout;
   if (args.detach) {
-    // A download must not count towards the startup timeout.
-    await obtainServer(context, true);
-    return upDetached(context, { dir, temporary, wait: args.wait, timeoutMs, forMs, healthPort });
+    // Obtain nats-server first, so that downloading it does not count towards the startup timeout.
+    await obtainServerBinary(context, { isRequired: true });
+    return upDetached(context, {
+      dir,
+      temporary: temporaryOptions,
+      wait: args.wait,
+      timeoutMs,
+      runDurationMs: forMs,
+      healthPort,
+    });
   }
   if (timeoutMs !== undefined && !args.wait)
     throw new UsageError('--timeout needs -d: without it, up stays in the foreground and waits indefinitely');
@@ -40,7 +47,8 @@ export const run = async (context: Context, args: Arguments<'up'>): Promise<Exit
     context.output.message(
       `Starting a temporary cluster. To run the cluster in this directory instead, use: ${commandText(['up', '.'])}`,
     );
-  const source = dir === undefined ? { ...defaultTemporaryCluster, ...temporary } : { dir: resolve(context.cwd, dir) };
+  const source =
+    dir === undefined ? { ...defaultTemporaryCluster, ...temporaryOptions } : { dir: resolve(context.cwd, dir) };
   // A background cluster needs a server, because other commands could not reach it otherwise.
   const needsServer = dir !== undefined || isDetached(context.env);
   const openedCluster = await openCluster(context, source, { healthPort, needsServer });
@@ -102,7 +110,7 @@ const runUntilStopped = async (
 /** Reports when the cluster has started and when it is ready, and then shows the live table on a terminal. */
 const reportStartup = async (
   context: Context,
-  { cluster, health, page, files }: OpenedCluster,
+  { cluster, health, webUiUrl, files }: OpenedCluster,
   signal: AbortSignal,
 ): Promise<void> => {
   const { clock, env, output } = context;
@@ -120,10 +128,10 @@ const reportStartup = async (
   );
   health.markAgreed();
   cluster.log.info('ready', { ...agreement, health: health.url });
-  const line = readyLine(cluster, page);
+  const line = readyLine(cluster, webUiUrl);
   notifyParent(env, { type: 'ready', line });
   output.confirmation(line, () =>
-    readyMessage(cluster, { agreement, health: health.url, page, files }, output, (words) =>
+    readyMessage(cluster, { agreement, health: health.url, webUiUrl, files }, output, (words) =>
       commandFor(context, cluster.dir, words),
     ),
   );

@@ -1,4 +1,7 @@
-/** Starts a whole cluster on this machine, for `isochron up` and `isochron tour`. */
+/**
+ * Starts a whole cluster on this machine, for `isochron up` and `isochron tour`. Each running cluster has a record in
+ * the user's state directory, through which other commands find it.
+ */
 import { existsSync } from 'node:fs';
 import { BusOptionError, NatsServerMissingError } from '../../../bus/errors.ts';
 import { commandText } from '../../../cluster/commandText.ts';
@@ -29,7 +32,7 @@ export interface OpenedCluster {
   readonly cluster: RunningCluster;
   readonly health: HostHealth;
   /** The address of the web UI, or null if it is not being served. */
-  readonly page: string | null;
+  readonly webUiUrl: string | null;
   /** The configuration of the cluster and the files of all its nodes. */
   readonly files: LoadedCluster;
 }
@@ -47,7 +50,7 @@ export const openCluster = async (
   { healthPort, needsServer }: OpenOptions,
 ): Promise<OpenedCluster> => {
   const { clock, env, output, random } = context;
-  const server = await obtainServer(context, needsServer);
+  const binaryOrError = await obtainServerBinary(context, { isRequired: needsServer });
   const records = new ClusterRecords(env);
   // As a side effect, reading the records deletes the temporary clusters and keys left behind by an `up` that was
   // killed with SIGKILL.
@@ -58,14 +61,15 @@ export const openCluster = async (
   warnAboutLongSocketPaths(context, files);
   const owner = { pid: process.pid, processStart: readProcessIdentity(process.pid)?.start };
   const record = { dir, nats: null, console: null, health: null, ...owner, temporary: 'preset' in source };
-  if (typeof server !== 'string') {
-    output.message(inMemoryNotice(server));
+  if (typeof binaryOrError !== 'string') {
+    output.message(inMemoryNotice(binaryOrError));
     const { startMemoryCluster } = await import('../../../cluster/host/memoryCluster.ts');
     const health = await serveHostHealth(context, files, healthPort);
     try {
-      register(context, records, { ...record, health: health.url, inMemory: true });
+      registerCluster(context, records, { ...record, health: health.url, inMemory: true });
     } catch (error) {
-      // This fallback must also work for a user without a writable home directory.
+      // An in-memory cluster must run even without a writable home directory, so a failed registration is only
+      // reported.
       output.message(`Other commands will not know about this cluster: ${messageOf(error)}`);
     }
     const cluster = startMemoryCluster({
@@ -78,20 +82,20 @@ export const openCluster = async (
     });
     context.onExit(() => cluster.stop());
     health.follow(cluster);
-    return { cluster, health, page: null, files };
+    return { cluster, health, webUiUrl: null, files };
   }
-  register(context, records, record);
+  registerCluster(context, records, record);
   const health = await serveHostHealth(context, files, healthPort);
   const cluster = await startNatsCluster({ loadedCluster: files, clock, random, env, metrics: health.metrics });
   context.onExit(() => cluster.stop());
-  const page = await serveWebUi(context, files, cluster);
+  const webUiUrl = await serveWebUi(context, files, cluster);
   // Other commands connect to the server in the record, so it is updated after every reconnect.
   const updateRecord = (): void => {
     try {
       records.update({
         ...record,
         nats: connectedServerUrl(cluster.bus, cluster.nats),
-        console: page,
+        console: webUiUrl,
         health: health.url,
       });
     } catch (error) {
@@ -103,10 +107,10 @@ export const openCluster = async (
     if (type === 'connected') updateRecord();
   });
   health.follow(cluster);
-  return { cluster, health, page, files };
+  return { cluster, health, webUiUrl, files };
 };
 
-const register = (context: Context, records: ClusterRecords, record: ClusterRecord): void => {
+const registerCluster = (context: Context, records: ClusterRecords, record: ClusterRecord): void => {
   records.claim(record);
   context.onExit(() => records.release(record.dir, record.pid));
 };
@@ -139,9 +143,9 @@ const requireDirectory = (dir: string): string => {
  * Returns the path of nats-server, or the error if it cannot be obtained and is not required.
  * @throws NatsServerMissingError, BusOptionError
  */
-export const obtainServer = async (
+export const obtainServerBinary = async (
   { env, output, signal }: Context,
-  isRequired: boolean,
+  { isRequired }: { readonly isRequired: boolean },
 ): Promise<string | IsochronError> => {
   try {
     return await ensureNatsServer({ env, signal, announce: (message) => output.message(message) });

@@ -25,6 +25,7 @@ export const isDetached = (env: Env): boolean => env[detachedVariable] === '1' &
 
 /** Sends a message to the `up -d` that started this process, if there is one and it is still waiting. */
 export const notifyParent = (env: Env, message: StartupMessage): void => {
+  // The callback discards send errors, because the parent may exit at any time without affecting the cluster.
   if (isDetached(env) && process.connected) process.send?.(message, undefined, undefined, () => undefined);
 };
 
@@ -34,7 +35,7 @@ interface DetachOptions {
   readonly temporary: Partial<TemporaryCluster>;
   readonly wait: boolean;
   readonly timeoutMs: number | undefined;
-  readonly forMs: number | undefined;
+  readonly runDurationMs: number | undefined;
   readonly healthPort: number | undefined;
 }
 
@@ -63,13 +64,13 @@ export const upDetached = async (context: Context, options: DetachOptions): Prom
 
 const spawnBackground = (
   { cwd, env, output }: Context,
-  { dir, temporary, forMs, healthPort }: DetachOptions,
+  { dir, temporary, runDurationMs, healthPort }: DetachOptions,
 ): ChildProcess => {
   const args = [
     'up',
     ...(dir === undefined ? [] : [dir]),
     ...Object.entries(temporary).flatMap(([option, value]) => [`--${option}`, String(value)]),
-    ...(forMs === undefined ? [] : ['--for', `${forMs}ms`]),
+    ...(runDurationMs === undefined ? [] : ['--for', `${runDurationMs}ms`]),
     ...(healthPort === undefined ? [] : ['--health-port', String(healthPort)]),
     ...(output.json ? ['--json'] : []),
     ...(output.quiet ? ['--quiet'] : []),
@@ -111,8 +112,8 @@ const reportDetachedStart = (context: Context, child: ChildProcess, message: Sta
   if (message.type === 'ready') {
     const { line } = message;
     const vizCommand = commandFor(context, line.dir, ['viz']);
-    const page = line.console === null ? '' : `${webUiLine(line.console, output, vizCommand)}\n`;
-    output.confirmation(line, () => `Ready: ${nodesText(line.nodes)}.\n${page}${backgroundNotice(pid, line)}`);
+    const webUiText = line.console === null ? '' : `${webUiLine(line.console, output, vizCommand)}\n`;
+    output.confirmation(line, () => `Ready: ${nodesText(line.nodes)}.\n${webUiText}${backgroundNotice(pid, line)}`);
   } else {
     const { dir, nats } = message;
     output.confirmation({ started: true, dir, nats, pid }, () => `Started.\n${backgroundNotice(pid, message)}`);

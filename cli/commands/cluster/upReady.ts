@@ -5,37 +5,40 @@ import { commandText } from '../../../cluster/commandText.ts';
 import type { LoadedCluster } from '../../../cluster/files/readCluster.ts';
 import type { Agreement, RunningCluster } from '../../../cluster/host/runningCluster.ts';
 import type { Output } from '../../output.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 
 export type ReadyLine = ReturnType<typeof readyLine>;
 
 /** The only line that `up --json` prints. `console` includes the viewer key, so that scripts can open the web UI. */
-export const readyLine = ({ dir, nats, nodes }: RunningCluster, page: string | null) =>
-  ({ ready: true, dir, nats, console: page, nodes }) as const;
+export const readyLine = ({ dir, nats, nodes }: RunningCluster, webUiUrl: string | null) =>
+  ({ ready: true, dir, nats, console: webUiUrl, nodes }) as const;
 
-export interface Readiness {
+export interface ReadyDetails {
   readonly agreement: Agreement;
   readonly health: string;
-  readonly page: string | null;
+  readonly webUiUrl: string | null;
   readonly files: LoadedCluster;
 }
 
-/** @param formatCommand formats arguments as a command line for another terminal */
+/**
+ * Describes the ready cluster, and suggests what to run next.
+ * @param formatCommand formats arguments as a command line for another terminal
+ */
 export const readyMessage = (
   cluster: RunningCluster,
-  { agreement, health, page, files }: Readiness,
+  { agreement, health, webUiUrl, files }: ReadyDetails,
   { interactive, paint }: Pick<Output, 'interactive' | 'paint'>,
   formatCommand: (words: readonly string[]) => string,
 ): string => {
-  const { epoch, head, term } = agreement;
+  const { epoch, head: leader, term } = agreement;
   return [
-    `${paint('green', 'Ready')}: ${nodesText(cluster.nodes)} agree on epoch ${epoch}; ${head} leads (term ${term}).`,
+    `${paint('green', 'Ready')}: ${nodesText(cluster.nodes)} agree on epoch ${epoch}; ${leader} leads (term ${term}).`,
     `Cluster ${cluster.cluster} in ${cluster.dir}; Ctrl-C stops it.`,
     `${cluster.nats === null ? 'In-memory bus' : `NATS at ${cluster.nats}`}, health at ${health}`,
     ...folderAndRadioLines(cluster, files),
-    ...(page === null ? [] : [webUiLine(page, { interactive, paint }, formatCommand(['viz']))]),
+    ...(webUiUrl === null ? [] : [webUiLine(webUiUrl, { interactive, paint }, formatCommand(['viz']))]),
     'Next, in another terminal:',
-    ...nextCommands(cluster, head, formatCommand).map((command) => `  ${paint('bold', command)}`),
+    ...nextCommands(cluster, leader, formatCommand).map((command) => `  ${paint('bold', command)}`),
   ].join('\n');
 };
 
@@ -56,28 +59,28 @@ const folderAndRadioLines = ({ nats }: RunningCluster, { nodes }: LoadedCluster)
  */
 const nextCommands = (
   { nats }: RunningCluster,
-  head: string,
+  leader: string,
   formatCommand: (words: readonly string[]) => string,
 ): readonly string[] =>
   nats === null
     ? [['doctor'], ['init', 'my-cluster'], ['config']].map((words) => commandText(words))
-    : [['ps'], ['top'], ['kill', head]].map(formatCommand);
+    : [['ps'], ['top'], ['kill', leader]].map(formatCommand);
 
 /**
  * Formats the web UI address. The key is included only on a terminal, because a service's output is stored in the
  * system journal.
  */
 export const webUiLine = (
-  page: string,
+  webUiUrl: string,
   { interactive, paint }: Pick<Output, 'interactive' | 'paint'>,
   vizCommand: string,
 ): string =>
   interactive
-    ? `Web UI: ${paint('bold', page)}`
-    : `Web UI: ${page.split('#', 1)[0]} (for the full URL with the access key, run: ${vizCommand})`;
+    ? `Web UI: ${paint('bold', webUiUrl)}`
+    : `Web UI: ${webUiUrl.split('#', 1)[0]} (for the full URL with the access key, run: ${vizCommand})`;
 
 /** Returns text such as `2 validators and 1 device`. */
 export const nodesText = (nodes: readonly string[]): string => {
   const validators = nodes.filter((name) => name.startsWith('validator-')).length;
-  return `${count(validators, 'validator')} and ${count(nodes.length - validators, 'device')}`;
+  return `${formatCount(validators, 'validator')} and ${formatCount(nodes.length - validators, 'device')}`;
 };

@@ -10,7 +10,7 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 
 /** The root of the checkout. `cliMainFile` is `<dir>/dist/cli/main.js`. */
 const checkoutDir = resolve(cliMainFile, '../../..');
@@ -37,18 +37,23 @@ export const run = async (context: Context, args: Arguments<'update'>): Promise<
   return exitCodes.ok;
 };
 
-const updateText = ({ behind, latest, version }: UpdateState): string =>
-  behind === 0
+const updateText = ({ behind: commitsBehind, latest: latestVersion, version }: UpdateState): string =>
+  commitsBehind === 0
     ? `${version} is the latest version`
-    : `${latest} is available; ${version} is ${count(behind, 'commit')} behind`;
+    : `${latestVersion} is available; ${version} is ${formatCount(commitsBehind, 'commit')} behind`;
 
 // ── The checkout ────────────────────────────────────────────────────────────
 
-const runProgram = async (dir: string, program: string, args: readonly string[], timeout: number): Promise<string> => {
+const runProgram = async (
+  dir: string,
+  program: string,
+  args: readonly string[],
+  timeoutMs: number,
+): Promise<string> => {
   // There is no terminal for a password prompt, so git must fail rather than wait.
   const env = { ...process.env, GIT_TERMINAL_PROMPT: '0' };
   try {
-    return (await promisify(execFile)(program, args, { cwd: dir, env, timeout })).stdout.trim();
+    return (await promisify(execFile)(program, args, { cwd: dir, env, timeout: timeoutMs })).stdout.trim();
   } catch (error) {
     const stderr = String((error as { readonly stderr?: unknown }).stderr ?? '').trim();
     throw updateError(`${program} ${args[0]}: ${stderr.split('\n').at(-1) || messageOf(error)}`, error);

@@ -31,12 +31,12 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { confirmAndReplace, loadAdministrator, sign } from '../membership/signedChange.ts';
+import { confirmAndReplace, loadAdministrator, signChange } from '../membership/signedChange.ts';
 
 interface OutdatedReport {
   /** Requests that the nats-server forbids. */
   readonly forbidden: readonly string[];
-  /** Nodes that run an earlier version. This includes `host` if the `up` process is outdated. */
+  /** Nodes that run an earlier version than this CLI. The list includes `host` if the `up` process is outdated. */
   readonly earlier: readonly string[];
 }
 
@@ -69,34 +69,45 @@ export const run = async (context: Context, args: Arguments<'upgrade'>): Promise
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const next = await upgrade(context, membership, membership.connection, initialReport);
-  const finalReport = next.length === 0 ? upToDate : await findOutdated(membership, membership.connection);
-  output.result({ cluster, ...finalReport, next }, () =>
-    next.length === 0 ? upToDateText(cluster) : ['Next:', ...next.map((line) => `  ${line}`)].join('\n'),
+  const nextSteps = await upgrade(context, membership, membership.connection, initialReport);
+  const finalReport = nextSteps.length === 0 ? upToDate : await findOutdated(membership, membership.connection);
+  output.result({ cluster, ...finalReport, next: nextSteps }, () =>
+    nextSteps.length === 0 ? upToDateText(cluster) : ['Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
   );
-  return next.length === 0 ? exitCodes.ok : exitCodes.failure;
+  return nextSteps.length === 0 ? exitCodes.ok : exitCodes.failure;
 };
 
 const upToDateText = (cluster: string): string => `Cluster ${cluster} is up to date.`;
 
-const outdatedText = ({ earlier, forbidden: [firstRequest, ...otherRequests] }: OutdatedReport): string =>
+const outdatedText = ({
+  earlier: outdatedNodes,
+  forbidden: [firstRequest, ...otherRequests],
+}: OutdatedReport): string =>
   [
     ...(firstRequest === undefined
       ? []
       : [
           `The nats-server still uses permissions from an earlier version: it forbids ${firstRequest} and ${otherRequests.length} more requests.`,
         ]),
-    ...(earlier.length === 0 ? [] : [`Running an earlier version: ${earlier.join(', ')}.`]),
+    ...(outdatedNodes.length === 0 ? [] : [`Running an earlier version: ${outdatedNodes.join(', ')}.`]),
   ].join('\n');
 
 /** Finds what is out of date. Node versions remain unknown while the server forbids the version request. */
-const findOutdated = async ({ present }: Membership, { bus, nodes }: OperatorConnection): Promise<OutdatedReport> => {
+const findOutdated = async (
+  { present: currentMembership }: Membership,
+  { bus, nodes }: OperatorConnection,
+): Promise<OutdatedReport> => {
   const names = [...nodes.flatMap(({ name, role }) => (role === 'client' ? [] : [name])), 'host'];
-  const [forbidden, pushResults] = await Promise.all([
+  const [forbiddenRequests, pushResults] = await Promise.all([
     findDeniedMethods(bus),
-    Promise.all(names.map((name) => pushToNode(bus, name, { envelope: present.envelope, by: callerName() }))),
+    Promise.all(names.map((name) => pushToNode(bus, name, { envelope: currentMembership.envelope, by: callerName() }))),
   ]);
-  return { forbidden, earlier: pushResults.flatMap(({ ignores = [], node }) => (ignores.length > 0 ? [node] : [])) };
+  return {
+    forbidden: forbiddenRequests,
+    earlier: pushResults.flatMap(({ ignores: unsupportedFields = [], node }) =>
+      unsupportedFields.length > 0 ? [node] : [],
+    ),
+  };
 };
 
 /** Performs the steps that are possible from this machine, and returns instructions for the rest. */
@@ -104,22 +115,27 @@ const upgrade = async (
   context: Context,
   membership: Membership,
   connection: OperatorConnection,
-  { forbidden }: OutdatedReport,
+  { forbidden: forbiddenRequests }: OutdatedReport,
 ): Promise<readonly string[]> => {
-  const { files, present } = membership;
+  const { files, present: currentMembership } = membership;
   const { clock, output } = context;
   const isRenewed =
-    forbidden.length > 0 && (await renewPermissions({ bus: connection.bus, clock }, files, present.snapshot));
+    forbiddenRequests.length > 0 &&
+    (await renewPermissions({ bus: connection.bus, clock }, files, currentMembership.snapshot));
   if (isRenewed) output.message('The nats-server permissions were updated.');
-  const { earlier, forbidden: stillForbidden } = await findOutdated(membership, connection);
-  if (earlier.includes('host')) return restartInstructions(context, files.dir, true);
+  const { earlier: outdatedNodes, forbidden: stillForbidden } = await findOutdated(membership, connection);
+  if (outdatedNodes.includes('host')) return restartInstructions(context, files.dir, { isRunning: true });
   return [
     ...(stillForbidden.length === 0 ? [] : serverInstructions(files)),
-    ...(earlier.length === 0 ? [] : nodeInstructions(earlier)),
+    ...(outdatedNodes.length === 0 ? [] : nodeInstructions(outdatedNodes)),
   ];
 };
 
-const restartInstructions = (context: Context, dir: string, isRunning: boolean): readonly string[] => [
+const restartInstructions = (
+  context: Context,
+  dir: string,
+  { isRunning }: { isRunning: boolean },
+): readonly string[] => [
   ...(isRunning
     ? [`${commandFor(context, dir, ['down'])}    # the cluster is unavailable until the next command succeeds`]
     : []),
@@ -147,15 +163,15 @@ const nodeInstructions = (names: readonly string[]): readonly string[] => [
  */
 const upgradeStopped = async (
   context: Context,
-  { files, present }: Membership,
-  onlyChecks: boolean,
+  { files, present: currentMembership }: Membership,
+  isCheckOnly: boolean,
 ): Promise<ExitCode> => {
-  const outdatedFiles = singleServerDrafts(files, present.snapshot).filter(
+  const outdatedFiles = singleServerDrafts(files, currentMembership.snapshot).filter(
     ({ file, content }) => readText(file) !== content,
   );
   const { output } = context;
   const { cluster } = files.config;
-  if (onlyChecks && outdatedFiles.length > 0) {
+  if (isCheckOnly && outdatedFiles.length > 0) {
     const command = commandFor(context, files.dir, ['upgrade']);
     output.result(
       { cluster, ...upToDate, next: [command] },
@@ -182,17 +198,23 @@ const upgradeStopped = async (
  */
 const renewCertificates = async (context: Context): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present } = membership;
-  const { authority, nodes } = clusterPaths(files.dir);
-  if (!existsSync(authority))
+  const { files, present: currentMembership } = membership;
+  const { authority: caFile, nodes } = clusterPaths(files.dir);
+  if (!existsSync(caFile))
     throw new UsageError(
       'this cluster has no certificate authority of its own; renew its certificates with the CA that issued them',
     );
   if (!existsSync(nodes))
     throw new UsageError(`cannot find the node directories (which contain the server keys) in ${nodes}`);
   const settings = reissueCertificates(files);
-  const signedMembership = sign(context, membership, loadAdministrator(context, {}, membership), {}, { settings });
-  const { members } = present.snapshot;
+  const signedMembership = signChange(
+    context,
+    membership,
+    loadAdministrator(context, {}, membership),
+    {},
+    { settings },
+  );
+  const { members } = currentMembership.snapshot;
   const names = members.map(({ name }) => name);
   const drafts = [...signedMembership.drafts, ...renewedCertificateDrafts(files, names, settings)];
   const renewedNames = Object.keys(settings.certificates ?? {});
@@ -225,11 +247,11 @@ const changeServers = async (context: Context, usesOwnServers: boolean): Promise
     ? await migrateToOwnServers(files, snapshot, urls.length === 0 ? undefined : urls, random)
     : revertToSingleServer(files, snapshot);
   const isLocal = isLoopback(hostAndPort(readClusterFiles(dir).config.nats.url).host);
-  const next = isLocal
-    ? restartInstructions(context, dir, record !== undefined)
+  const nextSteps = isLocal
+    ? restartInstructions(context, dir, { isRunning: record !== undefined })
     : copyInstructions(dir, nodes, usesOwnServers);
-  output.result({ cluster: files.config.cluster, nodes, next }, () =>
-    ['The files are ready. Next:', ...next.map((line) => `  ${line}`)].join('\n'),
+  output.result({ cluster: files.config.cluster, nodes, next: nextSteps }, () =>
+    ['The files are ready. Next:', ...nextSteps.map((line) => `  ${line}`)].join('\n'),
   );
   return exitCodes.ok;
 };

@@ -28,14 +28,14 @@ import { waitForAbort } from '../../terminal.ts';
 export const run = async (context: Context, args: Arguments<'viz'>): Promise<ExitCode | undefined> => {
   const [file, ...otherPaths] = args.file;
   const { port, input } = args;
-  const as = args.operator ? 'operator' : 'viewer';
+  const role = args.operator ? 'operator' : 'viewer';
   if (file !== undefined && statSync(resolve(context.cwd, file), { throwIfNoEntry: false })?.isDirectory())
-    return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], as, port }));
+    return printAndWait(context, await serveFolders(context, { paths: [file, ...otherPaths], as: role, port }));
   if (otherPaths.length > 0) throw new UsageError('viz accepts either one machine file or several synced folders');
   for (const option of ['name', 'input'] as const)
     if (file === undefined && args[option] !== undefined)
       throw new UsageError(`--${option} requires a file that exports a machine`);
-  if (file === undefined) return showRunningActors(context, { as, port });
+  if (file === undefined) return showRunningActors(context, { as: role, port });
   rejectDatabase(resolve(context.cwd, file));
   const machine = { file, name: args.name, input: input && parseJsonOption('--input', input) };
   return printAndWait(context, await serveApplications(context, { ...machine, port }));
@@ -65,9 +65,12 @@ interface AccessOptions {
   readonly port: number | undefined;
 }
 
-/** Shows a cluster or supervised applications. If there are none, it shows the applications that report to the web UI. */
+/**
+ * Serves the web UI for a cluster or for applications that use the actor runtime. If neither is running, it serves the
+ * inspector, to which any XState application can report.
+ */
 const showRunningActors = async (context: Context, access: AccessOptions): Promise<ExitCode | undefined> => {
-  const { as, port } = access;
+  const { as: role, port } = access;
   try {
     return await withServerOrApplications(
       context,
@@ -75,21 +78,27 @@ const showRunningActors = async (context: Context, access: AccessOptions): Promi
       async ({ hub }) => printAndWait(context, await serveStandalone(context, { getLocalHub: () => hub }, access)),
     );
   } catch (error) {
-    if (as === 'operator' || !(error instanceof ClusterUnavailableError)) throw error;
+    if (role === 'operator' || !(error instanceof ClusterUnavailableError)) throw error;
     context.output.message(error.message);
-    const page = allowsApplications(context, error)
-      ? await serveBeforeApplications(context, port)
+    const webUiUrl = allowsApplications(context, error)
+      ? await serveWhileAwaitingApplications(context, port)
       : await serveApplications(context, { port });
-    return printAndWait(context, page);
+    return printAndWait(context, webUiUrl);
   }
 };
 
-/** Serves the applications that report to the web UI, and adds the supervised ones when the first of them starts. */
-const serveBeforeApplications = async (context: Context, port: number | undefined): Promise<string> => {
+/** Serves the inspector now, and adds the applications that use the actor runtime as soon as the first one starts. */
+const serveWhileAwaitingApplications = async (context: Context, port: number | undefined): Promise<string> => {
   const { clock, env, onExit, output } = context;
   let hub: MemoryHub | undefined;
-  const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, getLocalHub: () => hub, programs, port });
+  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
+  const { url, close } = await serveWebUi({
+    clock,
+    cluster: undefined,
+    getLocalHub: () => hub,
+    programs: programHub,
+    port,
+  });
   onExit(close);
   connectLocalApplications(context, { waitForFirst: true }).then(
     (applications) => {
@@ -102,23 +111,26 @@ const serveBeforeApplications = async (context: Context, port: number | undefine
   return `${url}/`;
 };
 
-const showOverNats = async (context: Context, { as, port }: AccessOptions): Promise<ExitCode | undefined> => {
+const showOverNats = async (context: Context, { as: role, port }: AccessOptions): Promise<ExitCode | undefined> => {
   const cluster = tryFindCluster(context);
   if (cluster instanceof NoClusterError) {
     await listApplications(context, cluster);
     const server = resolveServerLogin(context, cluster.url);
-    return printAndWait(context, await serveStandalone(context, { server }, { as, port }));
+    return printAndWait(context, await serveStandalone(context, { server }, { as: role, port }));
   }
-  const existingUrl = port === undefined ? findWebUiUrl(cluster, as) : undefined;
+  const existingUrl = port === undefined ? findWebUiUrl(cluster, role) : undefined;
   if (existingUrl === undefined)
-    return printAndWait(context, await serveClusterWebUi(context, { files: readClusterFiles(cluster.dir), as, port }));
+    return printAndWait(
+      context,
+      await serveClusterWebUi(context, { files: readClusterFiles(cluster.dir), as: role, port }),
+    );
   context.output.result({ console: existingUrl }, () => existingUrl);
   return exitCodes.ok;
 };
 
 /** Prints the URL of a web UI that this process serves, and waits until it is interrupted. */
-const printAndWait = async ({ output, signal }: Context, page: string): Promise<undefined> => {
-  output.result({ console: page }, () => page);
+const printAndWait = async ({ output, signal }: Context, webUiUrl: string): Promise<undefined> => {
+  output.result({ console: webUiUrl }, () => webUiUrl);
   output.message('Press Ctrl-C to stop the web UI.');
   await waitForAbort(signal);
 };
@@ -127,9 +139,11 @@ const printAndWait = async ({ output, signal }: Context, page: string): Promise<
  * Returns the URL of the web UI that `up` serves, with the current key for the requested role, or undefined if it
  * serves none.
  */
-const findWebUiUrl = ({ dir, record }: FoundCluster, as: 'operator' | 'viewer'): string | undefined => {
-  const page = record?.console;
-  return page == null ? undefined : `${page.split('#', 1)[0]}#${as}=${readNkey(clusterPaths(dir).key(as)).seed}`;
+const findWebUiUrl = ({ dir, record }: FoundCluster, role: 'operator' | 'viewer'): string | undefined => {
+  const webUiUrl = record?.console;
+  return webUiUrl == null
+    ? undefined
+    : `${webUiUrl.split('#', 1)[0]}#${role}=${readNkey(clusterPaths(dir).key(role)).seed}`;
 };
 
 interface MachineOptions {
@@ -141,25 +155,25 @@ interface MachineOptions {
 
 const serveApplications = async (context: Context, { file, name, input, port }: MachineOptions): Promise<string> => {
   const { clock, env, random, onExit } = context;
-  const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const play =
-    file === undefined ? undefined : await simulateMachine(programs, { clock, random }, { file, name, input });
-  if (play !== undefined) onExit(play.end);
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs, port });
+  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
+  const simulation =
+    file === undefined ? undefined : await simulateMachine(programHub, { clock, random }, { file, name, input });
+  if (simulation !== undefined) onExit(simulation.end);
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs: programHub, port });
   onExit(close);
-  return play === undefined ? `${url}/` : `${url}/#view=programs&actor=${play.actor}`;
+  return simulation === undefined ? `${url}/` : `${url}/#view=programs&actor=${simulation.actor}`;
 };
 
 /** Serves the web UI for applications without a cluster, which are on a NATS server or behind local sockets. */
 const serveStandalone = async (
   { clock, env, onExit }: Context,
   source: { readonly server: ServerLogin } | { readonly getLocalHub: () => MemoryHub },
-  { as, port }: AccessOptions,
+  { as: role, port }: AccessOptions,
 ): Promise<string> => {
-  const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, ...source, programs, port });
+  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, ...source, programs: programHub, port });
   onExit(close);
-  return `${url}/#${as}=`;
+  return `${url}/#${role}=`;
 };
 
 interface FolderOptions {
@@ -170,11 +184,11 @@ interface FolderOptions {
 }
 
 /** @throws FileError if a path is not in a synced folder */
-const serveFolders = async (context: Context, { as, paths, port }: FolderOptions): Promise<string> => {
+const serveFolders = async (context: Context, { as: role, paths, port }: FolderOptions): Promise<string> => {
   const { clock, cwd, env, onExit, random } = context;
-  const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), as, clock, random });
-  const programs = createProgramHub({ clock, runs: createRunStore(env) });
-  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs, folders, port });
+  const folders = await openFolderHub({ folders: paths.map((path) => resolve(cwd, path)), as: role, clock, random });
+  const programHub = createProgramHub({ clock, runs: createRunStore(env) });
+  const { url, close } = await serveWebUi({ clock, cluster: undefined, programs: programHub, folders, port });
   onExit(close);
   return `${url}/#${folders.login}`;
 };

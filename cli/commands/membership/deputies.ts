@@ -1,5 +1,6 @@
 /**
- * `isochron deputies` splits the system key among custodians. This file also implements `--deputy` for other commands.
+ * `isochron deputies` splits the system key (the cluster's root key) among custodians, who are called deputies. Other
+ * commands recover the key from a quorum of their files with `--deputy`, which is also implemented here.
  */
 
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
@@ -26,13 +27,13 @@ export const withDeputies = async (
   const files = args.deputy.map((file) => resolve(context.cwd, file));
   if (files.length === 0) return context;
   const cluster = readClusterFiles(findCluster(context).dir);
-  const system = await recoverSystemKey(files, cluster.config, (file) => askPassphrase(context, basename(file)));
-  const decryptedKeys = unsealCustodianFiles(cluster, system);
+  const systemKey = await recoverSystemKey(files, cluster.config, (file) => askPassphrase(context, basename(file)));
+  const decryptedKeys = unsealCustodianFiles(cluster, systemKey);
   if (decryptedKeys.length > 0)
     context.output.message(
       `the keys in ${cluster.dir} are now decrypted; anyone who can read that directory can administer the cluster`,
     );
-  return { ...context, system };
+  return { ...context, system: systemKey };
 };
 
 /** Valid deputy names. They are restricted because they are also used as file names. */
@@ -45,36 +46,39 @@ export const run = async (baseContext: Context, args: Arguments<'deputies'>): Pr
   const invalidName = names.find((name, index) => !deputyNamePattern.test(name) || names.indexOf(name) < index);
   if (invalidName !== undefined)
     throw new UsageError(`expected distinct names made of letters, digits, dots and -, got '${invalidName}'`);
-  const { needed } = args;
-  if (names.length < needed) throw new UsageError(`expected at least ${needed} deputies, got ${names.length}`);
+  const { needed: threshold } = args;
+  if (names.length < threshold) throw new UsageError(`expected at least ${threshold} deputies, got ${names.length}`);
   const files = names.map((name) => resolve(cwd, `${name}.deputy`));
   const existingFile = files.find((file) => existsSync(file));
   if (existingFile !== undefined) throw new UsageError(`${existingFile} already exists; nothing was written`);
   const cluster = readClusterFiles(findCluster(context).dir);
-  const system = loadSystemKey({ ...cluster, system: context.system });
+  const systemKey = loadSystemKey({ ...cluster, system: context.system });
   const passphrases = [];
   for (const file of files) passphrases.push(await askNewPassphrase(context, basename(file)));
-  const texts = await createCustodianFiles({ ...cluster, system, needed, passphrases, nowMs: clock.now() }, random);
-  writeAllOrNone(files, texts);
-  output.result({ cluster: cluster.config.cluster, needed, files }, () =>
+  const fileContents = await createCustodianFiles(
+    { ...cluster, system: systemKey, needed: threshold, passphrases, nowMs: clock.now() },
+    random,
+  );
+  writeAllOrNone(files, fileContents);
+  output.result({ cluster: cluster.config.cluster, needed: threshold, files }, () =>
     [
-      `Any ${needed} of these files can replace the system key: ${files.map((file) => basename(file)).join(', ')}.`,
+      `Any ${threshold} of these files can replace the system key: ${files.map((file) => basename(file)).join(', ')}.`,
       `Give one file to each deputy, then delete the local copies. Test them with: ${commandText(['membership', 'renew', '--deputy', 'FILE', '--deputy', 'FILE'])}`,
       ...(existsSync(clusterPaths(cluster.dir).key('system'))
         ? ['After that, move keys/system.nk to offline storage.']
         : []),
-      `Earlier deputy files remain valid: any ${needed} files from the same set can still recover the key. Ask their holders to delete them.`,
+      `Earlier deputy files remain valid: any ${threshold} files from the same set can still recover the key. Ask their holders to delete them.`,
     ].join('\n'),
   );
   return undefined;
 };
 
 /** Writes all files or none. */
-const writeAllOrNone = (files: readonly string[], texts: readonly string[]): void => {
+const writeAllOrNone = (files: readonly string[], fileContents: readonly string[]): void => {
   const writtenFiles: string[] = [];
   try {
     for (const [index, file] of files.entries()) {
-      writeFileSync(file, texts[index] ?? '', { mode: 0o600, flag: 'wx', flush: true });
+      writeFileSync(file, fileContents[index] ?? '', { mode: 0o600, flag: 'wx', flush: true });
       writtenFiles.push(file);
     }
   } catch (error) {

@@ -9,7 +9,7 @@ import type { VerbReply } from '../../../protocol/verbs.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodeOf, exitCodes } from '../../exitCodes.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 import { type Device, readDevices } from './fleetFile.ts';
 
 export const run = async (context: Context, args: Arguments<'enrol'>): Promise<ExitCode | undefined> => {
@@ -18,20 +18,25 @@ export const run = async (context: Context, args: Arguments<'enrol'>): Promise<E
   const connection = await connectOperator(context);
   const validators = validatorNames(connection);
   // The validators are called in parallel, because each one computes its own secrets.
-  const outcomes = await Promise.all(validators.map((name) => enrolWith(connection, name, devices)));
-  const refused = new Map(outcomes.flatMap((outcome) => [...outcome.refused]));
-  for (const reason of refused.values()) output.warn(reason);
+  const outcomes = await Promise.all(validators.map((name) => enrolWithValidator(connection, name, devices)));
+  const rejections = new Map(outcomes.flatMap((outcome) => [...outcome.refused]));
+  for (const reason of rejections.values()) output.warn(reason);
   const successfulValidators = validators.filter((_, i) => outcomes[i]?.error === undefined);
-  const failed = validators.filter((name) => !successfulValidators.includes(name));
+  const failedValidators = validators.filter((name) => !successfulValidators.includes(name));
   for (const [i, { error }] of outcomes.entries())
     if (error !== undefined) output.warn(`${validators[i]} has not enrolled all devices: ${error.message}`);
-  const enrolledCount = successfulValidators.length === 0 ? 0 : devices.length - refused.size;
+  const enrolledCount = successfulValidators.length === 0 ? 0 : devices.length - rejections.size;
   output.result(
-    { devices: enrolledCount, validators: successfulValidators, failed, refused: [...refused.keys()] },
+    {
+      devices: enrolledCount,
+      validators: successfulValidators,
+      failed: failedValidators,
+      refused: [...rejections.keys()],
+    },
     () =>
       enrolledCount === 0
         ? 'no devices were enrolled'
-        : `${count(enrolledCount, 'device')} enrolled with ${successfulValidators.join(', ')}`,
+        : `${formatCount(enrolledCount, 'device')} enrolled with ${successfulValidators.join(', ')}`,
   );
   await warnIfEpochTooShort(context, connection, successfulValidators);
   const unreachableValidators = validators.filter((_, i) => isTransientError(outcomes[i]?.error));
@@ -42,33 +47,35 @@ export const run = async (context: Context, args: Arguments<'enrol'>): Promise<E
         : `run the command again when ${unreachableValidators.join(', ')} can be reached; enrolling a device twice is harmless`,
     );
   const isDone =
-    successfulValidators.length > 0 && failed.length === unreachableValidators.length && refused.size === 0;
+    successfulValidators.length > 0 &&
+    failedValidators.length === unreachableValidators.length &&
+    rejections.size === 0;
   return isDone ? exitCodes.ok : exitCodes.failure;
 };
 
 /** Enrols the devices with one validator. A rejected device does not prevent the others from being enrolled. */
-const enrolWith = async ({ bus }: OperatorConnection, validator: string, devices: readonly Device[]) => {
+const enrolWithValidator = async ({ bus }: OperatorConnection, validator: string, devices: readonly Device[]) => {
   /** Rejection reasons by MAC. */
-  const refused = new Map<string, string>();
+  const rejections = new Map<string, string>();
   /** Enrols a batch. The request is all-or-nothing, so if a device is rejected, the batch is retried without it. */
-  const enrol = async (batch: readonly Device[]): Promise<void> => {
+  const enrolBatch = async (batch: readonly Device[]): Promise<void> => {
     try {
       if (batch.length > 0)
-        await askVerb(bus, validator, 'keys.enrol', { devices: [...batch], by: callerName() }, timeout);
+        await askVerb(bus, validator, 'keys.enrol', { devices: [...batch], by: callerName() }, batchTimeout);
     } catch (error) {
       const mac = error instanceof IsochronError ? error.details.deviceMac : undefined;
       const remainingDevices = batch.filter(({ deviceMac }) => deviceMac !== mac);
       if (typeof mac !== 'string' || remainingDevices.length === batch.length) throw error;
-      refused.set(mac, (error as IsochronError).message);
-      await enrol(remainingDevices);
+      rejections.set(mac, (error as IsochronError).message);
+      await enrolBatch(remainingDevices);
     }
   };
   try {
     for (let start = 0; start < devices.length; start += enrolDevicesMax)
-      await enrol(devices.slice(start, start + enrolDevicesMax));
-    return { refused };
+      await enrolBatch(devices.slice(start, start + enrolDevicesMax));
+    return { refused: rejections };
   } catch (error) {
-    if (error instanceof IsochronError) return { refused, error };
+    if (error instanceof IsochronError) return { refused: rejections, error };
     throw error;
   }
 };
@@ -79,8 +86,8 @@ const isTransientError = (error: IsochronError | undefined): boolean => {
   return code === exitCodes.unavailable || code === exitCodes.timeout;
 };
 
-/** A validator computes and stores a secret for each device, which takes a moment. */
-const timeout = { timeoutMs: 10_000 };
+/** The timeout for one batch, which allows the validator to compute and store a secret for each device. */
+const batchTimeout = { timeoutMs: 10_000 };
 
 // ── Checking the epoch length ───────────────────────────────────────────────
 

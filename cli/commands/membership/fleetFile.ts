@@ -1,3 +1,4 @@
+/** Parses the device list of `isochron enrol`, which has a MAC address and an X25519 public key on each line. */
 import { FileError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { formatNameList } from '../../../cluster/status/view.ts';
@@ -11,7 +12,7 @@ export type Device = VerbRequest<'keys.enrol'>['devices'][number];
 /** Maximum file size. It fits about 800,000 devices, which is more than a cluster can serve in one epoch. */
 export const fleetBytesMax = 64 * 1_048_576;
 
-const deviceExpected = 'expected a MAC of 12 hex digits and an X25519 key of 64 hex digits';
+const invalidLineMessage = 'expected a MAC of 12 hex digits and an X25519 key of 64 hex digits';
 
 type NumberedDevice = Device & { readonly line: number };
 
@@ -24,10 +25,10 @@ export const readDevices = async (context: Context, file: string): Promise<reado
   const devicesByMac = new Map<string, NumberedDevice>();
   const duplicates: string[] = [];
   for (const device of parseDevices(source, text)) {
-    const previous = devicesByMac.get(device.deviceMac);
-    checkMac(source, device, previous);
-    if (previous === undefined) devicesByMac.set(device.deviceMac, device);
-    else duplicates.push(`line ${device.line} duplicates the device on line ${previous.line}`);
+    const previousEntry = devicesByMac.get(device.deviceMac);
+    checkMac(source, device, previousEntry);
+    if (previousEntry === undefined) devicesByMac.set(device.deviceMac, device);
+    else duplicates.push(`line ${device.line} duplicates the device on line ${previousEntry.line}`);
   }
   if (devicesByMac.size === 0)
     throw new FileError(source, '', 'expected a MAC address and a public key on each line, found none');
@@ -46,34 +47,38 @@ const looksLikeMacOrKey = (word: string): boolean => /(?:[0-9a-f]{2}[:.-]?){4}/i
  * email client has wrapped onto the next line.
  */
 export function* parseDevices(source: string, text: string): Generator<NumberedDevice> {
-  let pending: { readonly macs: readonly string[]; readonly line: number } | undefined;
-  const invalidLineError = (line: number): FileError => new FileError(source, `line ${line}`, deviceExpected);
+  let incompleteEntry: { readonly macs: readonly string[]; readonly line: number } | undefined;
+  const invalidLineError = (line: number): FileError => new FileError(source, `line ${line}`, invalidLineMessage);
   for (const [index, words] of text
     .split(/\r\n?|\n/)
     .map(wordsOf)
     .entries()) {
     if (words[0]?.startsWith('#') || !words.some(looksLikeMacOrKey)) continue;
-    const line = pending?.line ?? index + 1;
-    const macs = [...(pending?.macs ?? []), ...words.flatMap((word) => readMac(word) ?? [])];
+    const line = incompleteEntry?.line ?? index + 1;
+    const macs = [...(incompleteEntry?.macs ?? []), ...words.flatMap((word) => readMac(word) ?? [])];
     const [kexKey, ...extraKeys] = words.filter((word) => /^[0-9a-f]{64}$/i.test(word));
     const [deviceMac] = macs;
     if (deviceMac === undefined || macs.length > 1 || extraKeys.length > 0) throw invalidLineError(line);
-    pending = kexKey === undefined ? { macs, line } : undefined;
+    incompleteEntry = kexKey === undefined ? { macs, line } : undefined;
     if (kexKey !== undefined) yield { deviceMac, kexKey: kexKey.toLowerCase(), line };
   }
-  if (pending !== undefined) throw invalidLineError(pending.line);
+  if (incompleteEntry !== undefined) throw invalidLineError(incompleteEntry.line);
 }
 
 /**
  * Checks that a MAC is valid and is not listed with two different keys.
- * @param previous the earlier entry with this MAC, if any
+ * @param previousEntry the earlier entry with this MAC, if any
  * @throws FileError
  */
-const checkMac = (source: string, { deviceMac, kexKey, line }: NumberedDevice, previous?: NumberedDevice): void => {
+const checkMac = (
+  source: string,
+  { deviceMac, kexKey, line }: NumberedDevice,
+  previousEntry?: NumberedDevice,
+): void => {
   const mac = macWithColons(deviceMac);
   const problem = senderMacProblem(deviceMac);
   if (problem !== undefined)
     throw new FileError(source, `line ${line}`, `expected a unicast MAC address, got ${problem} ${mac}`);
-  if (previous === undefined || previous.kexKey === kexKey) return;
-  throw new FileError(source, `line ${line}`, `the key for ${mac} differs from the one on line ${previous.line}`);
+  if (previousEntry === undefined || previousEntry.kexKey === kexKey) return;
+  throw new FileError(source, `line ${line}`, `the key for ${mac} differs from the one on line ${previousEntry.line}`);
 };

@@ -21,14 +21,14 @@ import { isNkeyPublic } from '../../../protocol/nkeys.ts';
 import { isName, reservedNames } from '../../../protocol/roles.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
-import { caFileOf } from '../../loginOptions.ts';
+import { selectCaFile } from '../../loginOptions.ts';
 import { parseMacOption } from '../../manifest/values.ts';
 import { parameterChanges } from '../cluster/parameterChanges.ts';
 
 export const run = async (context: Context, args: Arguments<'join'>): Promise<undefined> => {
   const { cwd, output, random } = context;
   const dir = resolve(cwd, args.dir);
-  const ca = caFileOf(context.globals, args);
+  const ca = selectCaFile(context.globals, args);
   const config = await buildNodeConfig(context, args, dir);
   const mac = parseMacOption('--mac', args.mac);
   const joiningNode = {
@@ -95,7 +95,7 @@ const buildNodeConfig = async (context: Context, args: Arguments<'join'>, dir: s
     nats: {
       url,
       ...(servers.length > 1 ? { servers } : {}),
-      ...(caFileOf(context.globals, args) === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }),
+      ...(selectCaFile(context.globals, args) === undefined ? {} : { tls: { caFile: tlsFiles.caFile } }),
     },
     ...(bootstrap.length === 0 ? {} : { bootstrap }),
     ...(dnsServers.length === 0 ? {} : { dnsServers }),

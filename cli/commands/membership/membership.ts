@@ -20,7 +20,7 @@ import type { Arguments, Handler } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
-import { count, plain } from '../../render/text.ts';
+import { formatCount, plain } from '../../render/text.ts';
 
 export const run: Handler<'membership'> = async (context, args) => {
   const { action } = args;
@@ -34,8 +34,8 @@ export const run: Handler<'membership'> = async (context, args) => {
 const loadSubcommand = async ({ action, operand }: Arguments<'membership'>): Promise<Handler<'membership'>> => {
   if (actionsWithoutOperand.includes(action) && operand !== undefined)
     throw new UsageError(`membership ${action} takes no arguments, got '${operand}'`);
-  if (action === 'show') return show;
-  if (action === 'status') return status;
+  if (action === 'show') return showMembership;
+  if (action === 'status') return showStatus;
   return (await import('./membershipChange.ts')).changeActions[action];
 };
 
@@ -61,10 +61,10 @@ const warnIfBackupOutdated = (context: Context): void => {
 
 // ── Show ────────────────────────────────────────────────────────────────────
 
-const show = async ({ output, ...caller }: Context): Promise<undefined> => {
+const showMembership = async ({ output, ...caller }: Context): Promise<undefined> => {
   const membership = await openMembership(caller);
-  const { present, connection } = membership;
-  const { snapshot } = present;
+  const { present: currentMembership, connection } = membership;
+  const { snapshot } = currentMembership;
   if (saveNewestMembership(membership))
     output.message('The cluster directory had an older membership and has been updated.');
   const { adminProof, clusterId, expiresAtNs, issuedAtNs, issuerPeerId, members, revoked = [], seq } = snapshot;
@@ -88,7 +88,7 @@ const show = async ({ output, ...caller }: Context): Promise<undefined> => {
   };
   output.result(document, () =>
     [
-      `Membership version ${seq} of cluster ${clusterId}, issued ${document.issuedAt}: ${count(members.length, 'member')}, ${count(revoked.length, 'revoked key')}.`,
+      `Membership version ${seq} of cluster ${clusterId}, issued ${document.issuedAt}: ${formatCount(members.length, 'member')}, ${formatCount(revoked.length, 'revoked key')}.`,
       `The administrator authorisation is valid until ${document.adminUntil}.`,
       ...renewHint(adminProof.validToNs, caller.clock.now()),
       '',
@@ -101,17 +101,17 @@ const memberColumns: readonly TableColumn<Member>[] = [
   { title: 'NAME', text: ({ name }) => name },
   { title: 'ROLE', text: ({ role }) => role },
   { title: 'RANK', text: ({ rank }) => String(rank ?? '-'), align: 'right' },
-  { title: 'MAC', text: ({ mac }) => macText(mac), optional: 2 },
-  { title: 'KEY', text: ({ peerId }) => peerId, optional: 1 },
+  { title: 'MAC', text: ({ mac }) => macText(mac), dropPriority: 2 },
+  { title: 'KEY', text: ({ peerId }) => peerId, dropPriority: 1 },
 ];
 
 const nsPerDay = 86_400_000_000_000n;
 
-const warnDays = 30n;
+const expiryWarningDays = 30n;
 
-const renewHint = (endNs: bigint, nowMs: number): readonly string[] => {
-  const remainingNs = endNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
-  if (remainingNs >= warnDays * nsPerDay) return [];
+const renewHint = (expiresAtNs: bigint, nowMs: number): readonly string[] => {
+  const remainingNs = expiresAtNs - BigInt(Math.floor(nowMs)) * 1_000_000n;
+  if (remainingNs >= expiryWarningDays * nsPerDay) return [];
   const expiry = remainingNs > 0n ? 'expires soon' : 'has expired';
   return [
     `The administrator authorisation ${expiry}; renew it with keys/system.nk: ${commandText(['membership', 'renew'])}`,
@@ -121,18 +121,19 @@ const renewHint = (endNs: bigint, nowMs: number): readonly string[] => {
 // ── Status ──────────────────────────────────────────────────────────────────
 
 /** Exits 0 if every node is healthy and all have the same membership version. */
-const status = async ({ output, ...caller }: Context): Promise<ExitCode> => {
-  const { files, present, connection } = await openMembership(caller);
-  const members = present.snapshot.members.filter(({ role }) => role !== 'client');
+const showStatus = async ({ output, ...caller }: Context): Promise<ExitCode> => {
+  const { files, present: currentMembership, connection } = await openMembership(caller);
+  const members = currentMembership.snapshot.members.filter(({ role }) => role !== 'client');
   const [view, ...statuses] = await Promise.all([
     connection && gatherPresence({ bus: connection.bus, members }),
     ...members.map(({ name }) => fetchStatus(connection, name)),
   ]);
   const rows = statuses.map(
-    (ownStatus, index): Row => ({ name: members[index]?.name ?? '', ...ownStatus, seen: view?.members[index] }),
+    (ownStatus, index): MemberRow => ({ name: members[index]?.name ?? '', ...ownStatus, seen: view?.members[index] }),
   );
-  for (const hint of renewHint(present.snapshot.adminProof.validToNs, caller.clock.now())) output.message(hint);
-  const removedNodes = listRemovedNodes(files.dir, present.snapshot);
+  for (const hint of renewHint(currentMembership.snapshot.adminProof.validToNs, caller.clock.now()))
+    output.message(hint);
+  const removedNodes = listRemovedNodes(files.dir, currentMembership.snapshot);
   const names = removedNodes.map(({ name }) => name).join(', ');
   output.result({ cluster: files.config.cluster, nodes: [...rows, ...removedNodes] }, () =>
     [
@@ -145,7 +146,7 @@ const status = async ({ output, ...caller }: Context): Promise<ExitCode> => {
 };
 
 /** Returns the nodes that have a directory here but are no longer members. */
-const listRemovedNodes = (dir: string, { members, seq }: Snapshot): readonly Row[] => {
+const listRemovedNodes = (dir: string, { members, seq }: Snapshot): readonly MemberRow[] => {
   const { node, nodes } = clusterPaths(dir);
   const memberNames = new Set(members.map(({ name }) => name));
   const reason = `membership version ${seq} does not list it`;
@@ -154,7 +155,7 @@ const listRemovedNodes = (dir: string, { members, seq }: Snapshot): readonly Row
     .map((name) => ({ name, state: 'unconfigured', reason, seen: undefined }));
 };
 
-const fetchStatus = async (connection: OperatorConnection | undefined, name: string): Promise<OwnStatus> => {
+const fetchStatus = async (connection: OperatorConnection | undefined, name: string): Promise<SelfReportedStatus> => {
   if (connection === undefined) return { state: 'silent', reason: 'the cluster is not running' };
   return askVerb(connection.bus, name, 'membership.status', {}).catch((error: unknown) => {
     if (!(error instanceof IsochronError)) throw error;
@@ -164,10 +165,10 @@ const fetchStatus = async (connection: OperatorConnection | undefined, name: str
 
 type Status = VerbReply<'membership.status'>;
 
-type OwnStatus = Status | { readonly state: 'silent' | 'unconfigured'; readonly reason: string };
+type SelfReportedStatus = Status | { readonly state: 'silent' | 'unconfigured'; readonly reason: string };
 
 /** A node's own status, combined with how the other nodes see it. */
-type Row = OwnStatus & { readonly name: string; readonly seen: MemberPresence | undefined };
+type MemberRow = SelfReportedStatus & { readonly name: string; readonly seen: MemberPresence | undefined };
 
 const presenceLabels: Readonly<Record<MemberPresence['state'], string>> = {
   here: 'online',
@@ -180,17 +181,19 @@ const presenceLabels: Readonly<Record<MemberPresence['state'], string>> = {
 const colours = { healthy: 'green', degraded: 'yellow', unconfigured: 'red', silent: 'red' } as const;
 
 /** Formats the majority view and any dissenting observers: `unreachable (validator-2 sees it as online)`. */
-const presenceText = ({ seen }: Row): string => {
-  if (seen === undefined) return '-';
-  const dissenters = Object.entries(seen.seenBy).filter(([, state]) => state !== seen.state && state !== 'unknown');
+const presenceText = ({ seen: presence }: MemberRow): string => {
+  if (presence === undefined) return '-';
+  const dissenters = Object.entries(presence.seenBy).filter(
+    ([, state]) => state !== presence.state && state !== 'unknown',
+  );
   const dissent = dissenters
     .map(([observer, state]) => `${plain(observer)} sees it as ${presenceLabels[state]}`)
     .join(', ');
-  const majority = presenceLabels[seen.state];
+  const majority = presenceLabels[presence.state];
   return dissent === '' ? majority : `${majority} (${dissent})`;
 };
 
-const statusColumns: readonly TableColumn<Row>[] = [
+const statusColumns: readonly TableColumn<MemberRow>[] = [
   { title: 'NAME', text: ({ name }) => name },
   { title: 'STATE', text: ({ state }) => state, colour: ({ state }) => colours[state] },
   { title: 'REACHES', text: (row) => ('online' in row ? `${row.online}/${row.members}` : '-'), align: 'right' },

@@ -1,4 +1,10 @@
-/** Subcommands that sign a new membership: `membership add|remove|revoke|push|renew|hand-over|new-logins`. */
+/**
+ * Subcommands that sign a new membership: `membership add|remove|revoke|push|renew|hand-over|new-logins`.
+ *
+ * Validators know two secrets that may have to be rotated with a change: their shares of the token key, which signs
+ * admission tokens, and the route secret, with which their nats-servers authenticate each other. A draft is a file that
+ * is written only after the user has confirmed the change.
+ */
 
 import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -44,11 +50,11 @@ import {
   findOutdatedNodes,
   loadAdministrator,
   rejectIfOutdated,
-  sign,
+  signChange,
 } from './signedChange.ts';
 
-/** @throws UsageError */
-const assertNew = (name: string, { members }: Snapshot): void => {
+/** Checks the name of a new member. ¶ @throws UsageError if the name is invalid, reserved or already in use */
+const assertNameAvailable = (name: string, { members }: Snapshot): void => {
   if (!isName(name) || reservedNames.has(name))
     throw new UsageError(
       `expected a name of up to 32 characters from a-z, 0-9 and -, other than ${[...reservedNames].join(', ')}; got '${name}'`,
@@ -62,7 +68,7 @@ const requireOperand = ({ action, operand }: Arguments<'membership'>, expected: 
   return operand;
 };
 
-/** The operand is a node name or a join request. */
+/** The arguments of `membership add`, whose operand is a node name or a join request. */
 type AddArguments = Arguments<'membership'> & { readonly operand: string };
 
 export const add = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
@@ -89,8 +95,8 @@ const addFromJoinRequest = (context: Context, membership: Membership, admin: Adm
   const advice = 'create it with membership add <name> --role validator';
   if (member.role === 'validator') throw new UsageError(`a validator needs a share of the token key: ${advice}`);
   const { snapshot } = membership.present;
-  assertNew(member.name, snapshot);
-  return confirmAndReplace(context, membership, sign(context, membership, admin, withMember(snapshot, member)));
+  assertNameAvailable(member.name, snapshot);
+  return confirmAndReplace(context, membership, signChange(context, membership, admin, withMember(snapshot, member)));
 };
 
 /**
@@ -98,21 +104,24 @@ const addFromJoinRequest = (context: Context, membership: Membership, admin: Adm
  * @throws UsageError
  */
 const addWithNewKeys = async (context: Context, membership: Membership, admin: Administrator, args: AddArguments) => {
-  const { files, present } = membership;
+  const { files, present: currentMembership } = membership;
   const { operand: name, role } = args;
   if (role === undefined) throw new UsageError('membership add needs --role validator or --role device');
-  assertNew(name, present.snapshot);
+  assertNameAvailable(name, currentMembership.snapshot);
   const macHex = parseMacOption('--mac', args.mac);
   const mac = macHex === undefined ? undefined : fromHex(macHex);
-  const nodeKeys = loadOrGenerateKeys(files, present.snapshot, { name, role, mac }, context.random);
+  const nodeKeys = loadOrGenerateKeys(files, currentMembership.snapshot, { name, role, mac }, context.random);
   const server = role === 'validator' ? await planServer(context, args, membership, name) : undefined;
-  const change = withMember(present.snapshot, { ...toPublicMember(nodeKeys), addresses: server?.addresses ?? [] });
+  const change = withMember(currentMembership.snapshot, {
+    ...toPublicMember(nodeKeys),
+    addresses: server?.addresses ?? [],
+  });
   if (role === 'validator') await rejectIfOutdated(membership, 'token_shares');
   const tokenKey =
     role === 'validator'
       ? await dealShares(membership, change.members, context.random, { keepsRoutes: true })
       : undefined;
-  const nextMembership = sign(context, membership, admin, change, { tokenKey });
+  const nextMembership = signChange(context, membership, admin, change, { tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const dir = clusterPaths(files.dir).node(name);
   const isRemote = !isLoopback(hostAndPort(server?.url ?? files.config.nats.url).host);
@@ -141,7 +150,7 @@ const planServer = async (
   membership: Membership,
   name: string,
 ) => {
-  const { files, present } = membership;
+  const { files, present: currentMembership } = membership;
   const requestedUrl = args.server;
   const url = requestedUrl === undefined ? undefined : normalizeServerUrl(requestedUrl);
   if (
@@ -151,7 +160,7 @@ const planServer = async (
     throw new UsageError(
       `--server: expected a tls://host:port URL that the other machines can reach, got '${requestedUrl}'`,
     );
-  const server = await planNewServer(files, present.snapshot, name, url, random);
+  const server = await planNewServer(files, currentMembership.snapshot, name, url, random);
   if (server !== undefined || files.config.nats.servers === undefined) return server;
   output.message(`${name} will not have its own nats-server; to give it one, use --server tls://host:port`);
   return undefined;
@@ -160,29 +169,32 @@ const planServer = async (
 const removeOrRevoke = async (
   context: Context,
   args: Arguments<'membership'>,
-  isRevoked: boolean,
+  { isRevoked }: { readonly isRevoked: boolean },
 ): Promise<ExitCode> => {
   const name = requireOperand(args, 'a member name');
   const membership = await openMembership(context);
-  const { files, present } = membership;
-  const fields = (isRevoked ? withRevokedMember : withoutMember)(present.snapshot, name);
+  const { files, present: currentMembership } = membership;
+  const fields = (isRevoked ? withRevokedMember : withoutMember)(currentMembership.snapshot, name);
   const admin = loadAdministrator(context, args, membership);
-  if (present.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
-    return confirmAndReplace(context, membership, sign(context, membership, admin, fields));
+  if (currentMembership.snapshot.members.every((member) => member.name !== name || member.role !== 'validator'))
+    return confirmAndReplace(context, membership, signChange(context, membership, admin, fields));
   // A departing validator still has its token key share, so the others need a new key.
   const outdatedNodes = (await findOutdatedNodes(membership, 'routes')).filter(
     (node) => node !== 'host' && node !== name,
   );
   if (outdatedNodes.length > 0) {
     const followUp = `${outdatedNodes.join(', ')}: restart with this version, then rotate the secrets that ${name} knows with ${commandText(['mat', 'redeal', files.dir])}`;
-    return confirmAndReplace(context, membership, { ...sign(context, membership, admin, fields), next: [followUp] });
+    return confirmAndReplace(context, membership, {
+      ...signChange(context, membership, admin, fields),
+      next: [followUp],
+    });
   }
   const { members } = fields;
   // Decide whether the other servers disconnect the departing server immediately. They wait if JetStream must first
   // move data off it.
-  const disconnectsImmediately = isRevoked ? hasMajority(files, members) : !hasJetStream(files, name);
+  const disconnectsImmediately = isRevoked ? keepsJetStreamQuorum(files, members) : !hasJetStream(files, name);
   const tokenKey = await dealShares(membership, members, context.random, { keepsRoutes: !disconnectsImmediately });
-  const signedMembership = sign(context, membership, admin, fields, { tokenKey });
+  const signedMembership = signChange(context, membership, admin, fields, { tokenKey });
   const { servers, url } = files.config.nats;
   const knowsRouteSecret = !disconnectsImmediately && servers !== undefined && !isLoopback(hostAndPort(url).host);
   const nextSteps = knowsRouteSecret ? [routeSecretHint(name, files.dir)] : [];
@@ -193,34 +205,34 @@ const hasJetStream = ({ config }: ClusterFiles, name: string): boolean =>
   initialValidatorNames(config.nats.servers?.length ?? 0).includes(name);
 
 /** Returns whether JetStream keeps its quorum if the servers of all non-members are disconnected at once. */
-const hasMajority = ({ config }: ClusterFiles, members: readonly Pick<Member, 'name'>[]): boolean => {
+const keepsJetStreamQuorum = ({ config }: ClusterFiles, members: readonly Pick<Member, 'name'>[]): boolean => {
   const jetStreamNodes = initialValidatorNames(config.nats.servers?.length ?? 0);
-  return (
-    2 * jetStreamNodes.filter((name) => members.some((member) => member.name === name)).length > jetStreamNodes.length
-  );
+  const remainingNodes = jetStreamNodes.filter((name) => members.some((member) => member.name === name));
+  return remainingNodes.length > jetStreamNodes.length / 2;
 };
 
 const routeSecretHint = (name: string, dir: string): string =>
   `${commandText(['mat', 'redeal', dir])}    # once a validator has logged jetstream_server_removed, because ${name} still knows the route secret`;
 
 const removeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
-  removeOrRevoke(context, args, false);
+  removeOrRevoke(context, args, { isRevoked: false });
 
 const revokeMember = (context: Context, args: Arguments<'membership'>): Promise<ExitCode> =>
-  removeOrRevoke(context, args, true);
+  removeOrRevoke(context, args, { isRevoked: true });
 
 /**
  * Distributes a membership that was signed elsewhere.
  * @throws MembershipError if it is not a valid successor of the current one
  */
-const pushSigned = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
+const pushSignedMembership = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const file = resolve(context.cwd, requireOperand(args, 'a signed membership file'));
   const membership = await openMembership(context);
-  const { files, present } = membership;
+  const { files, present: currentMembership } = membership;
   const nextMembership = readMembership(file, files.config, checkedSigningTime(context, membership));
-  assertBuiltOn(nextMembership.snapshot, present.snapshot);
-  // The result is ignored, because pushing the current membership again is allowed. A conflicting one throws.
-  isSuccessor(nextMembership.snapshot, present.snapshot);
+  assertBuiltOn(nextMembership.snapshot, currentMembership.snapshot);
+  // `isSuccessor` is called because it throws for a conflicting membership. Its result is ignored, because pushing the
+  // current membership again is allowed.
+  isSuccessor(nextMembership.snapshot, currentMembership.snapshot);
   return confirmAndReplace(context, membership, {
     ...nextMembership,
     envelope: envelopeSchema.parse(nextMembership.envelope),
@@ -235,10 +247,11 @@ const pushSigned = async (context: Context, args: Arguments<'membership'>): Prom
  */
 const renew = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const nextMembership = sign(context, membership, loadAdministrator(context, args, membership), {});
-  const { files, present } = membership;
-  const expiresAtNs = expiryOf(present.snapshot);
-  if (expiryOf(nextMembership.snapshot) > expiresAtNs) return confirmAndReplace(context, membership, nextMembership);
+  const nextMembership = signChange(context, membership, loadAdministrator(context, args, membership), {});
+  const { files, present: currentMembership } = membership;
+  const expiresAtNs = effectiveExpiryNs(currentMembership.snapshot);
+  if (effectiveExpiryNs(nextMembership.snapshot) > expiresAtNs)
+    return confirmAndReplace(context, membership, nextMembership);
   const unchangedText = `the membership still expires on ${new Date(Number(expiresAtNs / nsPerMs)).toISOString().slice(0, 10)}, and nothing was signed`;
   const systemKeyFile = clusterPaths(files.dir).key('system');
   if (!existsSync(systemKeyFile))
@@ -251,7 +264,7 @@ const renew = async (context: Context, args: Arguments<'membership'>): Promise<E
 const nsPerMs = 1_000_000n;
 
 /** Returns when the membership or the administrator authorisation expires, whichever is earlier. */
-const expiryOf = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
+const effectiveExpiryNs = ({ adminProof, expiresAtNs }: Snapshot): bigint =>
   expiresAtNs === undefined || expiresAtNs > adminProof.validToNs ? adminProof.validToNs : expiresAtNs;
 
 /**
@@ -264,8 +277,8 @@ const generateLoginKeys = async (
   changedField: ExtensionField,
 ): Promise<LoginKeys> => {
   await rejectIfOutdated(membership, changedField);
-  const bytes = (length: number): Uint8Array => random.bytes(length);
-  return { operator: generateNkey(bytes), viewer: generateNkey(bytes) };
+  const randomBytes = (length: number): Uint8Array => random.bytes(length);
+  return { operator: generateNkey(randomBytes), viewer: generateNkey(randomBytes) };
 };
 
 /** Rotates the operator and viewer keys. The servers then reject the old ones. */
@@ -273,7 +286,7 @@ const rotateLogins = async (context: Context, args: Arguments<'membership'>): Pr
   const membership = await openMembership(context);
   const admin = loadAdministrator(context, args, membership);
   const userKeys = await generateLoginKeys(context, membership, 'logins');
-  return confirmAndReplace(context, membership, sign(context, membership, admin, {}, { people: userKeys }));
+  return confirmAndReplace(context, membership, signChange(context, membership, admin, {}, { people: userKeys }));
 };
 
 /**
@@ -283,21 +296,25 @@ const rotateLogins = async (context: Context, args: Arguments<'membership'>): Pr
  */
 const handOverCluster = async (context: Context, args: Arguments<'membership'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present } = membership;
+  const { files, present: currentMembership } = membership;
   const earlierFile = args.operand;
   const userKeys = await generateLoginKeys(context, membership, 'routes');
   const admin = generateNkey((length) => context.random.bytes(length));
   const { members, revoked = [] } =
     earlierFile === undefined
-      ? present.snapshot
+      ? currentMembership.snapshot
       : readMembership(resolve(context.cwd, earlierFile), files.config).snapshot;
   const tokenKey = await dealShares(membership, members, context.random);
   const change = { members, revoked: revoked.slice(-revokedKeysMax) };
-  const nextMembership = sign(context, membership, admin, change, { isHandOver: true, people: userKeys, tokenKey });
-  const key = secretFile(clusterPaths(files.dir).key('admin'), `${admin.seed}\n`);
+  const nextMembership = signChange(context, membership, admin, change, {
+    isHandOver: true,
+    people: userKeys,
+    tokenKey,
+  });
+  const adminKeyDraft = secretFile(clusterPaths(files.dir).key('admin'), `${admin.seed}\n`);
   const code = await confirmAndReplace(context, membership, {
     ...nextMembership,
-    drafts: [key, ...nextMembership.drafts],
+    drafts: [adminKeyDraft, ...nextMembership.drafts],
   });
   if (code === exitCodes.ok && membership.connection !== undefined) await warnAboutHolders(context);
   return code;
@@ -309,6 +326,7 @@ const revokedKeysMax = 2_000;
 /** Warns about holder keys that need a new signature, because a former administrator could have signed a forged one. */
 const warnAboutHolders = async (context: Context): Promise<void> => {
   const { holdersToConfirm } = await import('../../delivery/status.ts');
+  // The hand-over has already succeeded, so if the holders cannot be listed, the warning just omits their names.
   const names = await holdersToConfirm(context).catch(() => undefined);
   if (names?.length === 0) return;
   const holdersText = names === undefined ? 'Secret holders' : `These secret holders (${names.join(', ')})`;
@@ -321,7 +339,7 @@ export const changeActions = {
   add,
   remove: removeMember,
   revoke: revokeMember,
-  push: pushSigned,
+  push: pushSignedMembership,
   renew,
   'new-logins': rotateLogins,
   'hand-over': handOverCluster,

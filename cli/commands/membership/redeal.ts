@@ -1,3 +1,6 @@
+/**
+ * `isochron mat redeal` rotates the threshold key that signs admission tokens, and gives each validator a new share.
+ */
 import { type RedealResult, redealCluster } from '../../../cluster/files/nextMembership.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { openMembership, replaceMembership } from '../../../cluster/membership/members.ts';
@@ -16,8 +19,8 @@ import {
 export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<ExitCode | undefined> => {
   const { globals, output, random } = context;
   const { dir } = findCluster({ ...context, globals: { ...globals, dir: args.operand ?? globals.dir } });
-  const caller = { ...context, globals: { ...globals, dir } };
-  const membership = await openMembership(caller);
+  const clusterContext = { ...context, globals: { ...globals, dir } };
+  const membership = await openMembership(clusterContext);
   await rejectIfOutdated(membership, 'routes');
   const redealOptions = { ...membership, nowMs: checkedSigningTime(context, membership), threshold: args.threshold };
   const { next: nextMembership, redealt: redealResult } = await redealCluster(redealOptions, random);
@@ -25,27 +28,27 @@ export const redeal = async (context: Context, args: Arguments<'mat'>): Promise<
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { nodes } = await replaceMembership(caller, membership, nextMembership);
-  const running = membership.connection !== undefined;
-  output.result({ ...redealResult, running, nodes: pushResultsJson(nodes) }, () =>
-    redealText(context, redealResult, pushResultLines(nodes, running)),
+  const { nodes: pushResults } = await replaceMembership(clusterContext, membership, nextMembership);
+  const isRunning = membership.connection !== undefined;
+  output.result({ ...redealResult, running: isRunning, nodes: pushResultsJson(pushResults) }, () =>
+    redealText(context, redealResult, pushResultLines(pushResults, isRunning)),
   );
-  return pushExitCode(nodes);
+  return pushExitCode(pushResults);
 };
 
 const redealText = (
   context: Context,
-  { cluster, dir, overlapMs, restart, threshold, validators }: RedealResult,
+  { cluster, dir, overlapMs, restart: nodesToRestart, threshold, validators }: RedealResult,
   pushLines: readonly string[],
 ): string =>
   [
     `Cluster ${cluster} has a new group key: ${threshold} of ${validators} validators must sign each token.`,
     ...pushLines,
-    ...(restart.length === 0
+    ...(nodesToRestart.length === 0
       ? ['Each validator receives its new key share with the membership.']
       : [
           `Restart the validators within ${overlapMs / 1_000} s; until then, tokens signed with either key are valid.`,
           'Next:',
-          ...restart.map((name) => `  ${commandFor(context, dir, ['restart', name])}`),
+          ...nodesToRestart.map((name) => `  ${commandFor(context, dir, ['restart', name])}`),
         ]),
   ].join('\n');

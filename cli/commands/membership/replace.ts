@@ -25,7 +25,13 @@ import type { Member } from '../../../protocol/membership/types.ts';
 import type { Arguments } from '../../arguments.ts';
 import type { Context } from '../../context.ts';
 import type { ExitCode } from '../../exitCodes.ts';
-import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOutdated, sign } from './signedChange.ts';
+import {
+  confirmAndReplace,
+  loadAdministrator,
+  type MembershipChange,
+  rejectIfOutdated,
+  signChange,
+} from './signedChange.ts';
 
 /**
  * Rebuilds a node's directory. Its existing keys are reused if they are available, because the ledger identifies the
@@ -33,8 +39,8 @@ import { confirmAndReplace, loadAdministrator, type MembershipChange, rejectIfOu
  */
 export const replaceNode = async (context: Context, args: Arguments<'replace'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present } = membership;
-  const { snapshot } = present;
+  const { files, present: currentMembership } = membership;
+  const { snapshot } = currentMembership;
   const admin = loadAdministrator(context, args, membership);
   const member = memberNamed(snapshot, args.node);
   const { addresses, mac, name, role } = member;
@@ -49,7 +55,7 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
     role === 'validator'
       ? await dealShares(membership, change.members, context.random, { keepsRoutes: !isRevoked })
       : undefined;
-  const signedMembership = sign(context, membership, admin, change, { tokenKey });
+  const signedMembership = signChange(context, membership, admin, change, { tokenKey });
   const node = { ...nodeKeys, groupShare: tokenKey?.shares.get(name) };
   const formerDrafts = formerKeyDrafts(files, node, context.clock.now());
   const drafts = [...signedMembership.drafts, ...newNodeDrafts(files, node, relocation?.server), ...formerDrafts];
@@ -68,17 +74,17 @@ export const replaceNode = async (context: Context, args: Arguments<'replace'>):
 /** Changes the address of a validator's nats-server. */
 export const moveServer = async (context: Context, args: Arguments<'move'>): Promise<ExitCode> => {
   const membership = await openMembership(context);
-  const { files, present } = membership;
+  const { files, present: currentMembership } = membership;
   const admin = loadAdministrator(context, args, membership);
-  const member = memberNamed(present.snapshot, args.node);
+  const member = memberNamed(currentMembership.snapshot, args.node);
   const relocation = await relocateServer(context, membership, member, args.address);
-  if (relocation === undefined) throw new UsageError(whyNotMovable(member, files.config));
+  if (relocation === undefined) throw new UsageError(explainUnmovable(member, files.config));
   const { addresses } = relocation.server;
-  const signedMembership = sign(
+  const signedMembership = signChange(
     context,
     membership,
     admin,
-    withUpdatedMember(present.snapshot, { ...member, addresses }),
+    withUpdatedMember(currentMembership.snapshot, { ...member, addresses }),
   );
   const dir = clusterPaths(files.dir).node(member.name);
   const drafts = [...signedMembership.drafts, ...relocation.server.drafts];
@@ -93,14 +99,17 @@ export const moveServer = async (context: Context, args: Arguments<'move'>): Pro
   });
 };
 
-const whyNotMovable = ({ name, role }: Member, { nats }: ClusterConfigJson): string =>
+const explainUnmovable = ({ name, role }: Member, { nats }: ClusterConfigJson): string =>
   role === 'validator' && nats.servers === undefined
     ? `all nodes in this cluster share one nats-server at ${nats.url}: change that URL in isochron.json here and in each node directory`
     : `${name} has no nats-server, so it has no address to change: copy its directory to the new machine and start it there`;
 
 interface ServerRelocation {
   readonly server: NewServer;
-  /** Returns updated drafts of the files that contain the old address, building on the pending drafts. */
+  /**
+   * Returns the files that mention the old address, rewritten with the new one. `pendingDrafts` are the unwritten file
+   * changes to build on.
+   */
   readonly drafts: (pendingDrafts: readonly FileDraft[]) => readonly FileDraft[];
 }
 
@@ -110,17 +119,19 @@ interface ServerRelocation {
  */
 const relocateServer = async (
   { random }: Context,
-  { files, present }: Membership,
+  { files, present: currentMembership }: Membership,
   { name, role }: Member,
   address: string | undefined,
 ): Promise<ServerRelocation | undefined> => {
   if (role !== 'validator') return undefined;
   const file = readServerFile(clusterPaths(files.dir).node(name));
-  const currentServer = await planNewServer(files, present.snapshot, name, undefined, random);
+  const currentServer = await planNewServer(files, currentMembership.snapshot, name, undefined, random);
   if (currentServer === undefined) return undefined;
   const url = address === undefined ? currentServer.url : parseServerAddress(address, currentServer.url);
   const server =
-    url === currentServer.url ? currentServer : await planNewServer(files, present.snapshot, name, url, random);
+    url === currentServer.url
+      ? currentServer
+      : await planNewServer(files, currentMembership.snapshot, name, url, random);
   if (server === undefined) return undefined;
   const endpoints = [planServer(currentServer.url, file), planServer(url)] as const;
   return {

@@ -27,14 +27,14 @@ import type { Arguments } from '../../arguments.ts';
 import { confirm } from '../../confirm.ts';
 import type { Context } from '../../context.ts';
 import { type ExitCode, exitCodes } from '../../exitCodes.ts';
-import { count } from '../../render/text.ts';
+import { formatCount } from '../../render/text.ts';
 
-/** Returns the validators (and `host`) whose version would ignore a change to this field. */
+/** Returns the validators whose version would ignore a change to this field, and `host` if the `up` process would. */
 export const findOutdatedNodes = async (
-  { connection, present }: Membership,
+  { connection, present: currentMembership }: Membership,
   changedField: ExtensionField,
 ): Promise<readonly string[]> =>
-  connection === undefined ? [] : listOutdatedNodes(connection.bus, present, callerName(), changedField);
+  connection === undefined ? [] : listOutdatedNodes(connection.bus, currentMembership, callerName(), changedField);
 
 /** @throws UsageError while nodes are running that cannot apply the change */
 export const rejectIfOutdated = async (membership: Membership, changedField: ExtensionField): Promise<void> => {
@@ -45,7 +45,10 @@ export const rejectIfOutdated = async (membership: Membership, changedField: Ext
   );
 };
 
-/** Nodes support `logins` and `token_shares` since 0.3, and `routes` since 0.4. */
+/**
+ * What goes wrong if a node ignores each field. Nodes support `logins` and `token_shares` since 0.3, and `routes` since
+ * 0.4.
+ */
 const incompatibilities: Readonly<Record<ExtensionField, string>> = {
   logins: 'would not accept the new operator and viewer keys',
   token_shares: 'would not find its new share of the token key',
@@ -56,15 +59,18 @@ const incompatibilities: Readonly<Record<ExtensionField, string>> = {
  * Returns the signing time in Unix ms, after checking that the local clock is plausible.
  * @throws ClockOffError
  */
-export const checkedSigningTime = ({ clock, output }: Context, { present, time }: Membership): number => {
-  const nowMs = signingTime(clock.now(), time);
-  const lastMs = Number(present.snapshot.issuedAtNs / 1_000_000n);
-  if (time === undefined && lastMs > nowMs + issuerClockSkewMs)
-    output.message(new ClockOffError(nowMs, nowMs - lastMs, 'the last membership change').message);
+export const checkedSigningTime = (
+  { clock, output }: Context,
+  { present: currentMembership, time: clusterTime }: Membership,
+): number => {
+  const nowMs = signingTime(clock.now(), clusterTime);
+  const lastIssuedAtMs = Number(currentMembership.snapshot.issuedAtNs / 1_000_000n);
+  if (clusterTime === undefined && lastIssuedAtMs > nowMs + issuerClockSkewMs)
+    output.message(new ClockOffError(nowMs, nowMs - lastIssuedAtMs, 'the last membership change').message);
   return nowMs;
 };
 
-export const sign = (
+export const signChange = (
   context: Context,
   membership: Membership,
   admin: Administrator,
@@ -73,9 +79,9 @@ export const sign = (
     Pick<Parameters<typeof signNextMembership>[0], 'isHandOver' | 'people' | 'settings' | 'tokenKey'>
   > = {},
 ): SignedMembership => {
-  const { files, present } = membership;
+  const { files, present: currentMembership } = membership;
   return signNextMembership(
-    { files, present, admin, nowMs: checkedSigningTime(context, membership), ...extraOptions },
+    { files, present: currentMembership, admin, nowMs: checkedSigningTime(context, membership), ...extraOptions },
     change,
   );
 };
@@ -112,7 +118,7 @@ const formatDifference = ({
   ...added.map(({ name, role }) => `  + ${name} (${role})`),
   ...removed.map(({ name, role }) => `  - ${name} (${role})`),
   ...changed.map(({ name, fields }) => `  ~ ${name}: ${fields.join(', ')}`),
-  ...(revoked.length === 0 ? [] : [`  ! ${count(revoked.length, 'key')} permanently revoked`]),
+  ...(revoked.length === 0 ? [] : [`  ! ${formatCount(revoked.length, 'key')} permanently revoked`]),
   ...(hasNewGroupKey ? ['  ~ the key that signs admission tokens'] : []),
   ...(hasNewLogins ? ['  ~ the operator and viewer keys'] : []),
 ];
@@ -142,9 +148,9 @@ export const confirmAndReplace = async (
   change: MembershipChange,
 ): Promise<ExitCode> => {
   const { output } = context;
-  const { connection, files, present } = membership;
-  const difference = diffMemberships(present.snapshot, change.snapshot);
-  const lines = [...formatDifference(difference), ...adminLines(present.snapshot, change.snapshot)];
+  const { connection, files, present: currentMembership } = membership;
+  const difference = diffMemberships(currentMembership.snapshot, change.snapshot);
+  const lines = [...formatDifference(difference), ...adminLines(currentMembership.snapshot, change.snapshot)];
   const { seq } = change.snapshot;
   const shownLines = lines.length === 0 ? ['  no changes to the members'] : lines;
   output.message([`Membership version ${seq} of cluster ${files.config.cluster}:`, ...shownLines].join('\n'));
@@ -152,44 +158,49 @@ export const confirmAndReplace = async (
     output.message('cancelled; nothing was changed');
     return exitCodes.failure;
   }
-  const { hasHost, hasOldServer, nodes } = await replaceMembership(context, membership, change);
+  const { hasHost, hasOldServer, nodes: pushResults } = await replaceMembership(context, membership, change);
   const names = {
     added: difference.added.map(({ name }) => name),
     removed: difference.removed.map(({ name }) => name),
   };
-  // Removed and re-keyed nodes are notified too, but they may be disconnected before they can reply.
+  // Removed and re-keyed nodes may be disconnected before they can reply, so they are not reported as unreachable.
   const rekeyedNodes = difference.changed.filter(({ fields }) => fields.includes('peer_id')).map(({ name }) => name);
   const departingNodes = new Set([...names.removed, ...rekeyedNodes]);
-  const reportedResults = nodes.filter(
+  const reportedResults = pushResults.filter(
     ({ node, error }) => error === null || !isUnreachable(error) || !departingNodes.has(node),
   );
-  const running = connection !== undefined;
-  output.result({ cluster: files.config.cluster, seq, running, ...names, nodes: pushResultsJson(nodes) }, () =>
-    [
-      ...pushResultLines(reportedResults, running),
-      ...(change.notes ?? []),
-      ...nextStepLines(
-        { ...change, next: [...(change.next ?? []), ...(hasOldServer ? [serverHint(files.dir)] : [])] },
-        hasHost,
-      ).map((line) => output.hint(line)),
-      ...recoveryLines(context, files.dir, present.snapshot, change.snapshot),
-    ].join('\n'),
+  const isRunning = connection !== undefined;
+  output.result(
+    { cluster: files.config.cluster, seq, running: isRunning, ...names, nodes: pushResultsJson(pushResults) },
+    () =>
+      [
+        ...pushResultLines(reportedResults, isRunning),
+        ...(change.notes ?? []),
+        ...nextStepLines(
+          { ...change, next: [...(change.next ?? []), ...(hasOldServer ? [serverHint(files.dir)] : [])] },
+          hasHost,
+        ).map((line) => output.rewriteCommands(line)),
+        ...recoveryLines(context, files.dir, currentMembership.snapshot, change.snapshot),
+      ].join('\n'),
   );
-  return pushExitCode(nodes);
+  return pushExitCode(pushResults);
 };
 
-export const pushResultsJson = (nodes: readonly PushResult[]) =>
-  nodes.map(({ node, taken, error }) => ({ node, taken, error }));
+export const pushResultsJson = (pushResults: readonly PushResult[]) =>
+  pushResults.map(({ node, taken, error }) => ({ node, taken, error }));
 
 /** Describes how many nodes have the new membership, and why the others do not. */
-export const pushResultLines = (nodes: readonly PushResult[], isRunning: boolean): readonly string[] => [
-  resultLine(nodes, isRunning),
-  ...pushProblemLines(nodes),
+export const pushResultLines = (pushResults: readonly PushResult[], isRunning: boolean): readonly string[] => [
+  resultLine(pushResults, isRunning),
+  ...pushProblemLines(pushResults),
 ];
 
-/** An unreachable node is not a failure, because it fetches the membership when it reconnects. */
-export const pushExitCode = (nodes: readonly PushResult[]): ExitCode =>
-  nodes.some(({ error }) => error !== null && !isUnreachable(error)) ? exitCodes.failure : exitCodes.ok;
+/**
+ * Returns the exit code of a push. An unreachable node is not a failure, because it fetches the membership when it
+ * reconnects.
+ */
+export const pushExitCode = (pushResults: readonly PushResult[]): ExitCode =>
+  pushResults.some(({ error }) => error !== null && !isUnreachable(error)) ? exitCodes.failure : exitCodes.ok;
 
 const isUnreachable = ({ code }: { readonly code: string }): boolean =>
   code === 'NO_RESPONDERS' || code === 'ASK_TIMEOUT';
@@ -197,7 +208,7 @@ const isUnreachable = ({ code }: { readonly code: string }): boolean =>
 const resultLine = (pushResults: readonly PushResult[], isRunning: boolean): string => {
   if (!isRunning) return 'The cluster is not running. Its nodes will load the new membership when they start.';
   const updatedCount = pushResults.filter(({ error }) => error === null).length;
-  return `${updatedCount} of ${count(pushResults.length, 'node')} have the new membership.`;
+  return `${updatedCount} of ${formatCount(pushResults.length, 'node')} have the new membership.`;
 };
 
 const pushProblemLines = (pushResults: readonly PushResult[]): readonly string[] => {
@@ -217,11 +228,11 @@ const serverHint = (dir: string): string =>
   `copy ${clusterPaths(dir).natsConf} to the server's machine, and reload it there: nats-server --signal reload`;
 
 const nextStepLines = (
-  { closingLine, next = [], nodeToStart }: MembershipChange,
+  { closingLine, next: nextSteps = [], nodeToStart }: MembershipChange,
   hasHost: boolean,
 ): readonly string[] => {
   if (closingLine !== undefined) return [closingLine];
   const startNotice = nodeToStart !== undefined && hasHost ? [`${nodeToStart.name} is starting now.`] : [];
-  const commands = nodeToStart === undefined || hasHost ? next : [nodeToStart.command, ...next];
+  const commands = nodeToStart === undefined || hasHost ? nextSteps : [nodeToStart.command, ...nextSteps];
   return [...startNotice, ...(commands.length === 0 ? [] : ['Next:', ...commands.map((line) => `  ${line}`)])];
 };

@@ -6,7 +6,7 @@ import { parseArgs } from 'node:util';
 import { type ExitCode, exitCodes } from '../../../cli/exitCodes.ts';
 import { Output } from '../../../cli/output.ts';
 import { type TableColumn, tableLines } from '../../../cli/render/table.ts';
-import { count, progressBar } from '../../../cli/render/text.ts';
+import { formatCount, progressBar } from '../../../cli/render/text.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
@@ -141,7 +141,7 @@ const showPlan = (output: Output, plan: ChaosPlan, planHash: string): void => {
   output.result(
     document,
     () =>
-      `Plan ${planHash.slice(0, 16)} of seed ${seed}: ${faults.length} faults in ${durationMs / 1_000} s, on ${count(validators, 'validator')}, ${count(devices, 'device')} (${preset})`,
+      `Plan ${planHash.slice(0, 16)} of seed ${seed}: ${faults.length} faults in ${durationMs / 1_000} s, on ${formatCount(validators, 'validator')}, ${formatCount(devices, 'device')} (${preset})`,
   );
 };
 

@@ -183,9 +183,9 @@ describe('the output of sim', () => {
       `█████████${'░'.repeat(15)}  0 of 4 runs  1 500× real time  1 violation`,
       `seed 2 violated an invariant; shrinking the scenario: ${shortest.faults.length} faults left`,
     ]);
-    expect(progress.failed.map(([seed]) => seed)).toEqual([2]);
+    expect(progress.shrinkingRuns.map(([seed]) => seed)).toEqual([2]);
     progress.end(2);
-    expect(progress.failed).toEqual([]);
+    expect(progress.shrinkingRuns).toEqual([]);
   });
 });
 

@@ -132,7 +132,7 @@ interface Row {
 const columns: readonly TableColumn<Row>[] = [
   { title: 'ID', text: ({ id }) => id, minWidth: 4 },
   { title: 'STATE', text: ({ state }) => state, colour: () => 'green' },
-  { title: 'N', text: ({ n }) => String(n), align: 'right', optional: 1 },
+  { title: 'N', text: ({ n }) => String(n), align: 'right', dropPriority: 1 },
 ];
 const rows: readonly Row[] = [
   { id: 'validator-1', state: 'leading', n: 7 },

@@ -182,7 +182,7 @@ describe('the live table', () => {
     const led = { clusterHead: 'validator-1', term: 513 };
     view = viewOf([{ ...first!, epoch: epochOf(led) }, dead, { ...device!, epoch: epochOf(led) }]);
     await clock.advance(600);
-    table.note('something else');
+    table.addEvents('something else');
     await clock.advance(250);
     const events = terminal.text().split('\n\n')[1];
     expect(events).toMatch(
@@ -230,7 +230,7 @@ describe('the live table', () => {
     const { clock, terminal, table } = live(async () => viewOf());
     terminal.rows = 8;
     table.start();
-    for (let i = 0; i < 5; i++) table.note(`event ${i}`);
+    for (let i = 0; i < 5; i++) table.addEvents(`event ${i}`);
     await clock.advance(500);
     expect(terminal.text().split('\n')).toHaveLength(7);
     expect(terminal.text()).not.toContain('event 3');

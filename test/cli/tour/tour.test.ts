@@ -41,7 +41,7 @@ test('a step whose expectation is never met fails after three attempts, and the 
 test('a failed attempt repairs what it has disturbed before the step is repeated', async () => {
   const { failed, lines, commands } = await play(
     stepOf('election', async (scene) => {
-      const restart = await scene.disturb(['stop', 'validator-1'], ['start', 'validator-1']);
+      const restart = await scene.injectFault(['stop', 'validator-1'], ['start', 'validator-1']);
       await scene.poll('a new leader', async () => scene.attempt === 2);
       await restart();
       return 'It worked.';

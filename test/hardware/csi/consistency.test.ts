@@ -1,6 +1,6 @@
 /** Tests that inconsistent headers are reported rather than misread, and that errors name the real cause. */
 import { describe, expect, it } from 'vitest';
-import { Picture } from '../../../cli/capture/picture.ts';
+import { SvgPlot } from '../../../cli/capture/picture.ts';
 import { extractFrames } from '../../../hardware/saved/savedFrames.ts';
 import {
   atherosRecord,
@@ -111,7 +111,7 @@ describe('an ESP32 table', () => {
   });
 
   it('with several training fields is plotted with a note on which tones are shown', async () => {
-    const picture = new Picture();
+    const picture = new SvgPlot();
     for (const frame of (await read(toolLine({ pairs: 192, secondary: 1, isWide: true }))).frames) picture.add(frame);
     expect(picture.svg('walk')).toMatch(/legacy field only: \d+ of \d+ tones/);
   });

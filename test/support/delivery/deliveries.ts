@@ -1,7 +1,7 @@
 /** A simulated cluster that serves share deliveries, with helpers for its holders and administrator. */
 import '../../../actors/delivery/service.ts';
 import { deliverySchema, deliveryTablesName } from '../../../actors/delivery/storage/schema.ts';
-import { deliveryServerOf } from '../../../cli/delivery/connection.ts';
+import { selectDeliveryServer } from '../../../cli/delivery/connection.ts';
 import { DeliveryClient, type DeliveryClientOptions } from '../../../client/delivery/client.ts';
 import { Dealer } from '../../../client/delivery/dealer.ts';
 import type { DeliveryKey } from '../../../client/delivery/key.ts';
@@ -26,7 +26,7 @@ const random = createRandom();
 
 export class DeliveryCluster {
   readonly cluster: SimulatedCluster;
-  readonly server: ReturnType<typeof deliveryServerOf>;
+  readonly server: ReturnType<typeof selectDeliveryServer>;
 
   readonly #secrets = new Map<string, Uint8Array>();
   readonly #openTables: (node: string) => OpenTables;
@@ -36,7 +36,7 @@ export class DeliveryCluster {
     this.#openTables = openTables;
     const { membership, system } = cluster.material;
     const expected = { systemKey: system.publicKey, clusterId: 'sim' };
-    this.server = deliveryServerOf(verifySnapshot(membership, expected));
+    this.server = selectDeliveryServer(verifySnapshot(membership, expected));
   }
 
   static async start(): Promise<DeliveryCluster> {

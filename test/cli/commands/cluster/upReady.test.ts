@@ -21,7 +21,7 @@ describe('the ready message', () => {
   const linesOf = (nats: string | null, interactive = true, files = withNodes({})): readonly string[] =>
     readyMessage(
       cluster(nats),
-      { agreement, health: 'http://127.0.0.1:9464', page: nats && 'http://127.0.0.1:4290/#key=SU', files },
+      { agreement, health: 'http://127.0.0.1:9464', webUiUrl: nats && 'http://127.0.0.1:4290/#key=SU', files },
       { interactive, paint: unpainted },
       (words) => `npx isochron ${words.join(' ')} --dir /c`,
     ).split('\n');
