@@ -272,14 +272,14 @@ const executeCommand = async (
   { spec, args }: ParsedCommand,
   globals: GlobalArguments,
   output: Output,
-  { env, cwd, stdin, signal, onCommandStart: onCall }: ProcessEnvironment,
+  { env, cwd, stdin, signal, onCommandStart }: ProcessEnvironment,
 ): Promise<ExitCode> => {
   const [{ createClock }, { createRandom }] = await Promise.all([
     import('../runtime/clock/clock.ts'),
     import('../runtime/world/random.ts'),
   ]);
   const runsUntilSignal = spec.runsUntilSignal === true;
-  onCall?.(runsUntilSignal);
+  onCommandStart?.(runsUntilSignal);
   const cleanups: (() => void | Promise<void>)[] = [];
   const context: Context = {
     clock: createClock(),

@@ -71,10 +71,23 @@ const verifyTrace = async ({ cwd, output, onExit }: Context, file: string, actor
 /** How long each record is shown during playback. */
 const playIntervalMs = 200;
 
+/** Returns the node states at `index`, and as many surrounding records as fit on the screen. */
+const traceViewAt = (trace: LoadedTrace, index: number, screen: Screen) => {
+  const { header, records } = trace;
+  const recordCount = records.length;
+  const states = statesAt(trace, index);
+  const visibleCount = entriesThatFit(states.nodes.length, screen);
+  const centredStart = index - Math.floor(visibleCount / 2);
+  const firstVisibleIndex = Math.max(0, Math.min(centredStart, recordCount - visibleCount));
+  const visibleRecords = records.slice(firstVisibleIndex, firstVisibleIndex + visibleCount);
+  const truncationError = trace.truncationError?.message;
+  return { header, index, recordCount, states, visibleRecords, firstVisibleIndex, truncationError };
+};
+
 const createReplayScreen =
   ({ clock, output }: Context, trace: LoadedTrace) =>
   (screen: Screen, quitController: AbortController): FullScreen => {
-    const { header, records, truncationError: truncated } = trace;
+    const { records } = trace;
     const recordCount = records.length;
     let index = 0;
     let isPlaying = false;
@@ -82,29 +95,9 @@ const createReplayScreen =
     let promptInput: string | undefined;
     let note: string | undefined;
     const draw = (): void => {
-      const { width, height } = screen;
-      const states = statesAt(trace, index);
-      const visibleEntries = entriesThatFit(states.nodes.length, { width, height });
-      const firstVisibleIndex = Math.max(
-        0,
-        Math.min(index - Math.floor(visibleEntries / 2), recordCount - visibleEntries),
-      );
-      const visibleRecords = records.slice(firstVisibleIndex, firstVisibleIndex + visibleEntries);
       const prompt =
         promptInput === undefined ? note : `go to: ${promptInput}█   (such as 2m30s or 1:02:30, then Enter)`;
-      const truncationError = truncated?.message;
-      const viewState = {
-        header,
-        index,
-        recordCount,
-        states,
-        visibleRecords,
-        firstVisibleIndex,
-        isPlaying,
-        prompt,
-        truncationError,
-      };
-      screen.draw(replayLines(viewState, { width, height }, output.paint));
+      screen.draw(replayLines({ ...traceViewAt(trace, index, screen), isPlaying, prompt }, screen, output.paint));
     };
     const goToIndex = (targetIndex: number): void => {
       index = Math.max(0, Math.min(recordCount - 1, targetIndex));

@@ -22,7 +22,7 @@ const slowStartMs = 20_000;
 
 export const run = async (context: Context, args: Arguments<'up'>): Promise<ExitCode | undefined> => {
   const dir = args.dir ?? context.globals.dir ?? (context.env.ISOCHRON_DIR || undefined);
-  const { for: forMs, healthPort } = args;
+  const { for: runDurationMs, healthPort } = args;
   const temporaryOptions = temporaryClusterOptions(args, dir);
   const timeoutMs = args.timeout;
   if (args.detach) {
@@ -33,7 +33,7 @@ export const run = async (context: Context, args: Arguments<'up'>): Promise<Exit
       temporary: temporaryOptions,
       wait: args.wait,
       timeoutMs,
-      runDurationMs: forMs,
+      runDurationMs,
       healthPort,
     });
   }
@@ -52,7 +52,7 @@ export const run = async (context: Context, args: Arguments<'up'>): Promise<Exit
   // A background cluster needs a server, because other commands could not reach it otherwise.
   const needsServer = dir !== undefined || isDetached(context.env);
   const openedCluster = await openCluster(context, source, { healthPort, needsServer });
-  return runUntilStopped(context, openedCluster, forMs);
+  return runUntilStopped(context, openedCluster, runDurationMs);
 };
 
 /**
@@ -78,7 +78,7 @@ const temporaryClusterOptions = (args: Arguments<'up'>, dir: string | undefined)
 const runUntilStopped = async (
   context: Context,
   openedCluster: OpenedCluster,
-  forMs: number | undefined,
+  runDurationMs: number | undefined,
 ): Promise<undefined> => {
   const { cluster } = openedCluster;
   const { clock, output, signal } = context;
@@ -95,7 +95,7 @@ const runUntilStopped = async (
   });
   const reportingAbort = new AbortController();
   const startupReport = reportStartup(context, openedCluster, reportingAbort.signal).then(() => {
-    if (forMs !== undefined) clock.after(forMs, () => stopRequested.resolve('stop'));
+    if (runDurationMs !== undefined) clock.after(runDurationMs, () => stopRequested.resolve('stop'));
   });
   startupReport.catch(() => undefined);
   const outcome = await Promise.race([stopRequested.promise, cluster.ended, cluster.failed]);
