@@ -6,6 +6,7 @@ import { isClusterDir } from '../../../cluster/files/clusterFiles.ts';
 import type { TemporaryCluster } from '../../../cluster/files/makeCluster.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { type RunningCluster, waitForAgreement } from '../../../cluster/host/runningCluster.ts';
+import { StartFailedError } from '../../../runtime/core/errors.ts';
 import { describeExit } from '../../../runtime/supervisor/model.ts';
 import { installCrashHandlers } from '../../../runtime/system/strayErrors.ts';
 import { deferred } from '../../../timing/promises.ts';
@@ -86,18 +87,24 @@ const runUntilStopped = async (
   signal.addEventListener('abort', () => stopRequested.resolve('stop'), { once: true });
   if (signal.aborted) stopRequested.resolve('stop');
   // Report uncaught errors without exiting, because exiting would also stop all node and server processes.
-  installCrashHandlers((error) => {
+  const reportStrayError = (error: unknown): void => {
     cluster.log.error('stray_error', {
       reason: messageOf(error),
       stack: error instanceof Error ? error.stack : undefined,
     });
     reportError(error, output);
-  });
+  };
+  installCrashHandlers(reportStrayError);
   const reportingAbort = new AbortController();
-  const startupReport = reportStartup(context, openedCluster, reportingAbort.signal).then(() => {
-    if (runDurationMs !== undefined) clock.after(runDurationMs, () => stopRequested.resolve('stop'));
-  });
-  startupReport.catch(() => undefined);
+  void reportStartup(context, openedCluster, reportingAbort.signal)
+    .catch((error: unknown) => {
+      // Stopping the cluster aborts the report, and a failed start is reported below through `cluster.ended`.
+      if (!reportingAbort.signal.aborted && !(error instanceof StartFailedError)) reportStrayError(error);
+    })
+    .finally(() => {
+      if (runDurationMs !== undefined && !reportingAbort.signal.aborted)
+        clock.after(runDurationMs, () => stopRequested.resolve('stop'));
+    });
   const outcome = await Promise.race([stopRequested.promise, cluster.ended, cluster.failed]);
   reportingAbort.abort();
   if (output.interactive) output.message('Stopping …');

@@ -1,5 +1,6 @@
-/** Tests what other commands say about a cluster that runs in memory. */
+/** Tests `isochron up` with a cluster that runs in memory, and what other commands say about that cluster. */
 // @module-tag slow
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { createSharedCli } from '../../../support/cli.ts';
@@ -30,4 +31,19 @@ test('an in-memory cluster runs even if it cannot be registered', async () => {
     code: 0,
     stderr: expect.stringContaining('will not know about this cluster'),
   });
+});
+
+test('up reports an error in its startup report, and still stops after --for', async () => {
+  const preloadFile = join(cli.root, 'failReadyLine.cjs');
+  writeFileSync(
+    preloadFile,
+    `const write = process.stdout.write.bind(process.stdout);
+    process.stdout.write = (text, ...rest) => {
+      if (text.includes('"ready"')) throw new Error('cannot print the ready line');
+      return write(text, ...rest);
+    };`,
+  );
+  const env = { ...withoutServer, NODE_OPTIONS: `--require ${JSON.stringify(preloadFile)}` };
+  const up = cli.start([...upArguments, '--for', '1ms'], env);
+  expect(await up.ended).toMatchObject({ code: 0, stderr: expect.stringContaining('cannot print the ready line') });
 });
