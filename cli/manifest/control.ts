@@ -36,7 +36,10 @@ export const controlCommands = [
     options: [
       keyOption,
       { name: 'data', summary: 'event payload: a JSON object, @file, or - for stdin', value: text('json|@file|-') },
-      { name: 'dry-run', summary: 'preview the transition without sending the event; works for any event' },
+      {
+        name: 'dry-run',
+        summary: 'preview the transition without sending the event; works for any event, but not for keyed actors',
+      },
     ],
     examples: {
       'isochron send validator-2/election operator.stepDown': 'make the leader step down',

@@ -130,3 +130,18 @@ test('the web UI shows a live statechart, even after the application restarts', 
   restartedSystem.actor(till).send({ type: 'pay' });
   await waitForState('paid');
 });
+
+test('send --dry-run says that it cannot preview an event for a key', { tags: 'slow' }, async () => {
+  const { cli } = setUp();
+  await startShop();
+  expect(await cli.call('send', 'order', 'pay', '--key', 'A-17', '--dry-run')).toMatchObject({
+    code: 2,
+    stdout: '',
+    stderr: expect.stringContaining('--dry-run does not support keyed actors'),
+  });
+  expect(await cli.call('send', 'local/till', 'pay', '--key', 'A-17', '--dry-run')).toMatchObject({
+    code: 0,
+    stdout: expect.stringContaining("would move local/till to 'paid'"),
+    stderr: expect.stringContaining('--key is ignored'),
+  });
+});

@@ -7,6 +7,7 @@ import {
   type Connection,
   callerName,
   connectOperator,
+  findInTree,
   parseActorAddress,
   requestForActor,
 } from '../../../cluster/connect.ts';
@@ -38,7 +39,10 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
   const connection = await connectOperator(context);
   const address = key === undefined ? parsedAddress : await resolveKeyedAddress(connection, text);
   const { id } = address;
-  if (args.dryRun) return preview(context, connection, address, event);
+  if (args.dryRun) {
+    if (key !== undefined) await checkKeyedPreview(context, connection, address);
+    return preview(context, connection, address, event);
+  }
   const ignoredInState = key === undefined ? await findStateIgnoringEvent(connection, address, type) : undefined;
   await requestForActor(connection, address, 'actor.send', { id, key, event, by: callerName() });
   const recipient = key === undefined ? id : `${id} (key ${plain(key)})`;
@@ -51,6 +55,21 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
       `the actor was in the state '${plain(ignoredInState)}', which does not handle ${plain(type)}`,
     );
   return exitCodes.ok;
+};
+
+/**
+ * Handles `--dry-run` with `--key`, which `actor.preview` does not support. An actor without keys is still previewed,
+ * with a warning.
+ * @throws UsageError for a keyed actor
+ */
+const checkKeyedPreview = async ({ output }: Context, connection: Connection, address: ActorAddress): Promise<void> => {
+  const tree = await requestForActor(connection, address, 'supervisor.tree', {});
+  const actor = findInTree(tree, address.id);
+  if (actor?.hasKeys)
+    throw new UsageError(
+      '--dry-run does not support keyed actors, and nothing was sent; to see the current state, use isochron inspect with --key',
+    );
+  if (actor !== undefined) output.warn('--key is ignored with --dry-run');
 };
 
 /** Shows what the event would do. Any event can be previewed, even one that is not operable. */
