@@ -1,9 +1,13 @@
-/** `isochron send <id> <EVENT>` sends an operable event, with a payload from the command line, a file or stdin. */
+/**
+ * `isochron send <id> <EVENT>` sends an event, with a payload from the command line, a file or stdin. The actor must
+ * list the event as `operable`, which allows operators to send it.
+ */
 import {
   type ActorAddress,
   type Connection,
   callerName,
   connectOperator,
+  findInTree,
   parseActorAddress,
   requestForActor,
 } from '../../../cluster/connect.ts';
@@ -21,7 +25,7 @@ import { handlesEvent } from './stateOutline.ts';
 
 type Preview = VerbReply<'actor.preview'>;
 
-/** The default maximum size of a NATS message. */
+/** The payload limit, which is the default maximum size of a NATS message. */
 const dataBytesMax = 1_048_576;
 
 export const run = async (context: Context, args: Arguments<'send'>): Promise<ExitCode | undefined> => {
@@ -35,7 +39,10 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
   const connection = await connectOperator(context);
   const address = key === undefined ? parsedAddress : await resolveKeyedAddress(connection, text);
   const { id } = address;
-  if (args.dryRun) return preview(context, connection, address, event);
+  if (args.dryRun) {
+    if (key !== undefined) await checkKeyedPreview(context, connection, address);
+    return preview(context, connection, address, event);
+  }
   const ignoredInState = key === undefined ? await findStateIgnoringEvent(connection, address, type) : undefined;
   await requestForActor(connection, address, 'actor.send', { id, key, event, by: callerName() });
   const recipient = key === undefined ? id : `${id} (key ${plain(key)})`;
@@ -48,6 +55,21 @@ export const run = async (context: Context, args: Arguments<'send'>): Promise<Ex
       `the actor was in the state '${plain(ignoredInState)}', which does not handle ${plain(type)}`,
     );
   return exitCodes.ok;
+};
+
+/**
+ * Handles `--dry-run` with `--key`, which `actor.preview` does not support. An actor without keys is still previewed,
+ * with a warning.
+ * @throws UsageError for a keyed actor
+ */
+const checkKeyedPreview = async ({ output }: Context, connection: Connection, address: ActorAddress): Promise<void> => {
+  const tree = await requestForActor(connection, address, 'supervisor.tree', {});
+  const actor = findInTree(tree, address.id);
+  if (actor?.hasKeys)
+    throw new UsageError(
+      '--dry-run does not support keyed actors, and nothing was sent; to see the current state, use isochron inspect with --key',
+    );
+  if (actor !== undefined) output.warn('--key is ignored with --dry-run');
 };
 
 /** Shows what the event would do. Any event can be previewed, even one that is not operable. */
@@ -87,6 +109,7 @@ const findStateIgnoringEvent = async (
     ]);
     return handlesEvent(definition, value, type) ? undefined : stateText(value);
   } catch {
+    // This check only adds a hint. If the actor is unreachable, sending the event reports that.
     return undefined;
   }
 };
