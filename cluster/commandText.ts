@@ -13,8 +13,7 @@ const octalEscape = (text: string): string =>
 
 /**
  * Quotes a word for a POSIX shell if needed. Control characters are written as `$'\033'`, so the result is safe to
- * print. Nothing else uses that syntax, so a shell that lacks it, such as an older dash, sees a wrong name but executes
- * nothing.
+ * print. A shell without that syntax, such as an older dash, misreads the word but cannot execute any part of it.
  */
 export const shellQuote = (word: string): string => {
   if (safeWordPattern.test(word)) return word;

@@ -1,7 +1,4 @@
-/**
- * Connects a CLI command to its cluster as the operator, and routes requests about an `<id>` to the responsible
- * process.
- */
+/** Connects a CLI command to its cluster as the operator, or to applications that run without a cluster. */
 import { existsSync } from 'node:fs';
 import { hostname, userInfo } from 'node:os';
 import type { AskOptions, Bus } from '../bus/bus.ts';
@@ -58,7 +55,7 @@ export interface OperatorConnection {
   readonly record: ClusterRecord | undefined;
   /** Members in the membership file, validators first. */
   readonly nodes: readonly { readonly name: string; readonly role: MemberRole }[];
-  /** For commands that open their own NATS connection. `server` is empty for applications without NATS. */
+  /** The credentials for commands that open their own NATS connection. `server` is empty without NATS. */
   readonly login: { readonly server: string; readonly seed: string };
   /** Closes the connection. `main` calls it when the command finishes, but it may be called earlier. */
   close(): Promise<void>;
@@ -170,16 +167,16 @@ export const listApplications = async (caller: Caller, { url }: NoClusterError):
     const names = await findProcesses(connection).finally(() => connection.close());
     if (names.length > 0) return names;
   } catch (error) {
-    // Nothing is subscribed to service discovery on a server without applications.
+    // "No responders" only means that the server has no applications, which the default reason already says.
     if (!/no responders/i.test(errorText(error))) reason = loginFailureText(error);
   }
-  // NATS_URL may be set for other tools, so it does not turn a missing cluster into a usage error.
+  // Only `--nats` and ISOCHRON_NATS make a missing cluster a usage error. NATS_URL may be set for other tools.
   if (caller.globals.nats !== undefined || caller.env.ISOCHRON_NATS) throw new NoClusterError(url, reason);
-  const [inMemory] = new ClusterRecords(caller.env).inMemory();
+  const [inMemoryRecord] = new ClusterRecords(caller.env).inMemory();
   const localProblem =
-    inMemory === undefined
+    inMemoryRecord === undefined
       ? `no cluster is running here; start one with: ${commandText(['up'])}`
-      : new InMemoryClusterError(inMemory).message;
+      : new InMemoryClusterError(inMemoryRecord).message;
   throw new ClusterUnavailableError(`${reason}. Also, ${localProblem}`);
 };
 
@@ -194,12 +191,13 @@ const authenticate = async (
   const { connectNats } = await import('../bus/nats/transport.ts');
   const { config } = readClusterFiles(dir);
   const { servers = [], tls: tlsFiles } = config.nats;
-  // The cluster record may still hold the address that `up` started with, even if the server has moved since.
+  // If the URL belongs to one of the cluster's servers, the others serve as fallbacks. The URL in the record of `up`
+  // counts too, because it is not updated when that server moves.
   const isClusterServer = servers.includes(nats) || (servers.length > 0 && nats === record?.nats);
-  const { formerOperator, key, sealed } = clusterPaths(dir);
-  if (existsSync(sealed) && !existsSync(key('operator')))
+  const { formerOperator, key, sealed: sealedKeysFile } = clusterPaths(dir);
+  if (existsSync(sealedKeysFile) && !existsSync(key('operator')))
     throw new FileError(
-      sealed,
+      sealedKeysFile,
       '',
       'the keys in this directory are sealed; open them with two deputy files: --deputy FILE --deputy FILE',
     );
@@ -264,9 +262,9 @@ export interface ClusterObserver {
 export const connectObserver = async (caller: Caller): Promise<ClusterObserver> => {
   const connection = await connectOperator(caller);
   const { bus, dir, nodes } = connection;
-  const findMissingNodes = async (missing: readonly NodeView[]) =>
-    (await import('./status/partitions.ts')).probeOtherServers(caller, connection, missing);
-  const gathererOptions = dir === '' ? {} : { lookElsewhere: findMissingNodes };
+  const findMissingNodes = async (missingNodes: readonly NodeView[]) =>
+    (await import('./status/partitions.ts')).probeOtherServers(caller, connection, missingNodes);
+  const gathererOptions = dir === '' ? {} : { probeOtherServers: findMissingNodes };
   return { connection, gatherer: new Gatherer({ bus, clock: caller.clock, members: nodes, ...gathererOptions }) };
 };
 
@@ -276,7 +274,7 @@ export interface ActorAddress {
   readonly id: string;
   /** The node that handles the request, or `host`. */
   readonly to: string;
-  /** A bare ID, without a slash, refers to a child of `host`. */
+  /** Whether the ID has no slash, such as `validator-1`, and thus refers to a process that `host` supervises. */
   readonly isBare: boolean;
 }
 
@@ -355,7 +353,7 @@ const explainError = async (
 /** The tree is fetched only to explain an error, so the timeout is short. */
 const treeTimeout = { timeoutMs: 1_000 };
 
-/** Returns undefined if there is no reply, for example when `up` is not running. */
+/** Fetches a process's supervision tree. Returns undefined without a reply, for example when `up` is not running. */
 const fetchTree = (bus: Connection['bus'], to: string): Promise<TreeNode | undefined> =>
   askVerb(bus, to, 'supervisor.tree', {}, treeTimeout).catch(() => undefined);
 

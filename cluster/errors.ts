@@ -88,7 +88,7 @@ const closestKnownId = (id: string, knownIds: readonly string[]): string | undef
     .map((candidate) => ({ candidate, distance: editDistance(shortId, candidate) }))
     .filter(({ distance }) => distance <= Math.ceil(name.length / charsPerTypo))
     .sort((a, b) => a.distance - b.distance);
-  // An actor's name may have been given without its node.
+  // An ID that only lacks its node prefix is a better suggestion than one with a similar spelling.
   return knownIds.find((candidate) => candidate.endsWith(`/${id}`)) ?? closest?.candidate;
 };
 

@@ -1,4 +1,7 @@
-/** Decides whether a command applies to the user's inspectable applications instead of a cluster or a NATS server. */
+/**
+ * Decides whether a command applies to a cluster or NATS server, or to local applications. Those are the user's own
+ * processes that were started with `ISOCHRON_INSPECT`, which commands reach through Unix sockets.
+ */
 import { isInspectionRequested } from '../runtime/world/inspection.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from './errors.ts';
 import type { Caller } from './findCluster.ts';

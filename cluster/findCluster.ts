@@ -47,7 +47,7 @@ export interface Caller {
   readonly env: Env;
   readonly cwd: string;
   readonly globals: GlobalOptions;
-  /** The system key, if custodians have reconstructed it. */
+  /** The cluster's root signing key, if it was reconstructed from the shares passed with `--deputy`. */
   readonly system?: Nkey | undefined;
   /**
    * Registers a cleanup function, such as one that closes a connection. Cleanups run in reverse order, however the
@@ -61,7 +61,7 @@ export interface FoundCluster {
   readonly dir: string;
   /** The URL of its NATS server, which may not be running. */
   readonly nats: string;
-  /** Undefined when no `up` on this machine runs the cluster. */
+  /** The record of the local `isochron up` process that runs the cluster, if there is one. */
   readonly record: ClusterRecord | undefined;
 }
 
@@ -93,8 +93,8 @@ export const locateCluster = (
   };
   const explicitDir = globals.dir ?? (globals.nats === undefined ? env.ISOCHRON_DIR || undefined : undefined);
   if (explicitDir !== undefined) return clusterAt(resolveDirOption(records, resolve(cwd, explicitDir), explicitDir));
-  const running = findRunningByUrl(records, url || env.NATS_URL || '');
-  if (running !== undefined) return running;
+  const clusterAtUrl = findRunningByUrl(records, url || env.NATS_URL || '');
+  if (clusterAtUrl !== undefined) return clusterAtUrl;
   const enclosingDir = findEnclosingCluster(cwd);
   if (enclosingDir !== undefined) return clusterAt(enclosingDir);
   if (url) throw new NoClusterError(url);
@@ -160,13 +160,14 @@ const listClusterDirs = (cwd: string): readonly string[] => {
   try {
     return readdirSync(cwd).filter((name) => isClusterDir(join(cwd, name)));
   } catch {
+    // An unreadable folder only costs the suggestion.
     return [];
   }
 };
 
 const soleRunningCluster = (records: ClusterRecords, cwd: string): FoundCluster => {
-  const running = records.running();
-  const [soleRecord] = running;
+  const runningRecords = records.running();
+  const [soleRecord] = runningRecords;
   if (soleRecord?.nats == null) {
     const [inMemory] = records.inMemory();
     if (inMemory !== undefined) throw new InMemoryClusterError(inMemory);
@@ -177,8 +178,8 @@ const soleRunningCluster = (records: ClusterRecords, cwd: string): FoundCluster 
         : `to use the one in ${subdirectory}/, pass --dir ${shellQuote(subdirectory)}`;
     throw new ClusterUnavailableError(`no cluster is running here; ${remedy}`);
   }
-  if (running.length > 1) {
-    const clusters = running.map(({ dir }) => dir);
+  if (runningRecords.length > 1) {
+    const clusters = runningRecords.map(({ dir }) => dir);
     const message = `${clusters.length} clusters are running; choose with --dir: ${clusters.join(', ')}`;
     throw new IsochronError('CLUSTER_AMBIGUOUS', 400, message, { details: { clusters } });
   }
@@ -195,6 +196,7 @@ const isFoundWithoutDir = (
     const globals = { dir: undefined, nats: undefined, yes: false };
     return records.live().length <= 1 && findCluster({ cwd, env, globals }, records).dir === dir;
   } catch {
+    // The command would fail in the same way, so it needs `--dir`.
     return false;
   }
 };
@@ -314,6 +316,7 @@ export class ClusterRecords {
         .filter((name) => name.endsWith('.json'))
         .map((name) => join(this.#directory, name));
     } catch {
+      // The directory does not exist until the first `up` creates it.
       return [];
     }
   }
@@ -355,8 +358,8 @@ export class ClusterRecords {
 }
 
 const alreadyRunningError = (dir: string, pid: number): IsochronError => {
-  const stop = commandText(['down', '--dir', dir]);
-  const message = `${dir} is already up (process ${pid}); stop it with: ${stop}`;
+  const stopCommand = commandText(['down', '--dir', dir]);
+  const message = `${dir} is already up (process ${pid}); stop it with: ${stopCommand}`;
   return new IsochronError('ALREADY_RUNNING', 409, message, { details: { dir, pid } });
 };
 
@@ -378,8 +381,8 @@ export const isRecordedProcessAlive = ({ pid, processStart }: Pick<ClusterRecord
   const identity = readProcessIdentity(pid);
   if (identity === undefined) return false;
   if (processStart !== undefined) return identity.start === processStart;
-  // A record without a start time was written before version 0.5, so it is not ours. Identify its process by the
-  // command line.
+  // Releases before 0.5 recorded no start time. Such a record cannot belong to this process, and is considered live if
+  // the process's command line looks like `isochron up`.
   return pid !== process.pid && identity.args.includes('up') && identity.args.some((arg) => cliScriptPattern.test(arg));
 };
 
@@ -432,6 +435,7 @@ const readRecord = (file: string): ClusterRecord | undefined => {
     const json: unknown = JSON.parse(readFileSync(file, 'utf8'));
     return isRecord(json) ? json : undefined;
   } catch {
+    // A missing or damaged record is treated as a cluster that is not running.
     return undefined;
   }
 };

@@ -1,6 +1,6 @@
 /**
- * Connects a command to the user's inspectable applications. An in-memory hub takes the place of the NATS server, so the
- * command uses the same subjects and RPC methods as it does over NATS.
+ * Connects a command to the user's applications that run with `ISOCHRON_INSPECT`, through their Unix sockets. An
+ * in-memory message hub takes the place of the NATS server, so the command uses the same subjects and RPC methods.
  */
 import type { Socket } from 'node:net';
 import { discoveryRoot } from '../bus/discovery.ts';
@@ -34,9 +34,9 @@ export const connectLocalApplications = async (
   const { clock, env } = caller;
   const hub = new MemoryHub({ clock });
   const links = new Map<string, ApplicationSocket & { readonly socket: Socket }>();
-  const exit = new AbortController();
+  const exitController = new AbortController();
   caller.onExit(() => {
-    exit.abort();
+    exitController.abort();
     for (const { socket } of links.values()) socket.destroy();
   });
 
@@ -48,7 +48,7 @@ export const connectLocalApplications = async (
       const socket = links.get(name)?.path === path ? undefined : await connectSocket(application);
       if (socket === undefined) continue;
       if (links.has(name)) duplicates.push(application);
-      if (links.has(name) || exit.signal.aborted) {
+      if (links.has(name) || exitController.signal.aborted) {
         socket.destroy();
         continue;
       }
@@ -60,8 +60,8 @@ export const connectLocalApplications = async (
   };
   const rescanWhile = async (shouldContinue: () => boolean): Promise<void> => {
     while (shouldContinue()) {
-      await sleepUnlessAborted(clock, rescanIntervalMs, exit.signal);
-      if (exit.signal.aborted) return;
+      await sleepUnlessAborted(clock, rescanIntervalMs, exitController.signal);
+      if (exitController.signal.aborted) return;
       await scan();
     }
   };

@@ -19,17 +19,17 @@ export interface MachinesFound<T extends NamedExport> {
 
 /** Finds the machines among a module's exports, including those of exported actors and `defineActor` definitions. */
 export const findExportedMachines = (exports: object): MachinesFound<NamedExport & { readonly machine: Machine }> => {
-  const found = new Map<Machine, string[]>();
+  const namesByMachine = new Map<Machine, string[]>();
   for (const [name, value] of Object.entries(exports)) {
     const machine = extractMachine(value);
-    if (machine !== undefined) found.set(machine, [...(found.get(machine) ?? []), name]);
+    if (machine !== undefined) namesByMachine.set(machine, [...(namesByMachine.get(machine) ?? []), name]);
   }
-  const machines = [...found].filter(([machine]) => 'getInitialSnapshot' in machine);
+  const machines = [...namesByMachine].filter(([machine]) => 'getInitialSnapshot' in machine);
   return {
-    hasOldMachines: machines.length < found.size,
-    machines: machines.map(([machine, exported]) => {
+    hasOldMachines: machines.length < namesByMachine.size,
+    machines: machines.map(([machine, exportNames]) => {
       const { id } = machine;
-      return { machine, names: typeof id === 'string' && id !== '(machine)' ? [id, ...exported] : exported };
+      return { machine, names: typeof id === 'string' && id !== '(machine)' ? [id, ...exportNames] : exportNames };
     }),
   };
 };
@@ -56,12 +56,12 @@ export const selectMachine = <T extends NamedExport>(
   const noMachineMessage = 'exports no XState machine; write `export const machine = createMachine(…)`';
   const oldVersionMessage = 'exports XState 4 machines; isochron requires XState 5';
   if (machines.length === 0) throw new FileError(file, '', hasOldMachines ? oldVersionMessage : noMachineMessage);
-  const [chosen, other] = machines.filter(({ names }) => name === undefined || names.includes(name));
+  const [match, secondMatch] = machines.filter(({ names }) => name === undefined || names.includes(name));
   const availableNames = machines.map(({ names }) => names[0]).join(', ');
-  if (chosen === undefined) throw new FileError(file, '', `exports no machine '${name}'; available: ${availableNames}`);
-  if (other !== undefined)
+  if (match === undefined) throw new FileError(file, '', `exports no machine '${name}'; available: ${availableNames}`);
+  if (secondMatch !== undefined)
     throw new FileError(file, '', `exports several machines; choose one with --name: ${availableNames}`);
-  return chosen;
+  return match;
 };
 
 /** Explains why a module could not be imported and how to fix it. */

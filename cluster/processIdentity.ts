@@ -16,8 +16,9 @@ const psTimeoutMs = 5_000;
 /** Reads the identity from /proc. The start time is in ticks since boot, so setting the clock does not change it. */
 const readIdentityFromProc = (pid: number): ProcessIdentity | undefined => {
   const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-  // The program name is in parentheses and may contain spaces and parentheses itself.
+  // The fields are read after the last parenthesis, because the program name may contain spaces and parentheses.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  // A zombie process has already exited.
   if (fields[stateFieldIndex] === 'Z') return undefined;
   const bootFile = '/proc/sys/kernel/random/boot_id';
   const bootId = existsSync(bootFile) ? readFileSync(bootFile, 'utf8').trim() : '';
@@ -27,7 +28,9 @@ const readIdentityFromProc = (pid: number): ProcessIdentity | undefined => {
   };
 };
 
-/** For systems without /proc, such as macOS. `lstart` has five words: `Sat Dec 26 06:43:40 2026`. */
+/**
+ * Reads the identity with `ps`, on systems without /proc. The start time has five words: `Sat Dec 26 06:43:40 2026`.
+ */
 export const readIdentityFromPs = (pid: number): ProcessIdentity | undefined => {
   const text = execFileSync('/bin/ps', ['-ww', '-o', 'state=', '-o', 'lstart=', '-o', 'args=', '-p', String(pid)], {
     // The text must not depend on the locale or time zone of the caller.

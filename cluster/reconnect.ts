@@ -50,8 +50,8 @@ export const rediscoverServers = async (
     await sleepUnlessAborted(clock, discoveryIntervalMs, signal);
     if (!isDisconnected()) continue;
     const discoveredServers = await discoverServers();
-    const isNew = discoveredServers.some((url) => !knownServers.includes(url));
-    if (!isNew || !isDisconnected() || signal.aborted) continue;
+    const hasNewServer = discoveredServers.some((url) => !knownServers.includes(url));
+    if (!hasNewServer || !isDisconnected() || signal.aborted) continue;
     knownServers = discoveredServers;
     log.info('servers_found', { servers: discoveredServers.map(withoutCredentials).join(', ') });
     reconnect(discoveredServers);
@@ -68,11 +68,12 @@ const probeRetryMs = 2_000;
 /** Number of consecutive failures after which the node reconnects. */
 const failuresMax = 3;
 /**
- * A negative reply counts only if it arrives within this time. The other member may need 2 s to ping this node back.
+ * A peer's report that it cannot reach this node is trusted only if it arrives within this time, which includes the 2 s
+ * that the peer waits for its ping. A later report may just mean that the peer is overloaded.
  */
 const negativeReplyWithinMs = 3_000;
 const probeTimeoutMs = 5_000;
-/** An event loop that was blocked for this long may have missed a ping. */
+/** A failed probe is ignored if this node's event loop was blocked for this long, since it may have missed the ping. */
 const eventLoopLagMs = 1_000;
 const lagCheckIntervalMs = 500;
 /** Minimum interval between reconnects. If one reconnect does not help, more would only disturb the other members. */
@@ -112,8 +113,9 @@ export const monitorReachability = async (context: ProbeContext, signal: AbortSi
     const startMs = clock.elapsed();
     const outcome = await probe(context, name);
     const isIsolated = outcome === 'noResponders' && isServerUp !== undefined;
-    const isSuspect = (outcome === 'unreachable' || outcome === 'timeout' || isIsolated) && !wasBlockedSince(startMs);
-    failures = isSuspect ? failures + 1 : 0;
+    const isProbeFailed =
+      (outcome === 'unreachable' || outcome === 'timeout' || isIsolated) && !wasBlockedSince(startMs);
+    failures = isProbeFailed ? failures + 1 : 0;
     // A member that replied but could not reach this node is probed again. One that did not reply may be hung, so move
     // on to the next.
     if (outcome !== 'unreachable') peerIndex++;
@@ -143,9 +145,15 @@ type ProbeResult = 'reachable' | 'unreachable' | 'timeout' | 'noResponders' | 'u
 const probe = async ({ bus, clock }: Pick<ProbeContext, 'bus' | 'clock'>, name: string): Promise<ProbeResult> => {
   const startMs = clock.elapsed();
   try {
-    const { heard } = await askVerb(bus, name, 'presence.ping', { back: true }, { timeoutMs: probeTimeoutMs });
-    if (heard === undefined) return 'unknown';
-    if (heard) return 'reachable';
+    const { heard: wasPingAnswered } = await askVerb(
+      bus,
+      name,
+      'presence.ping',
+      { back: true },
+      { timeoutMs: probeTimeoutMs },
+    );
+    if (wasPingAnswered === undefined) return 'unknown';
+    if (wasPingAnswered) return 'reachable';
     return clock.elapsed() - startMs > negativeReplyWithinMs ? 'unknown' : 'unreachable';
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
@@ -205,7 +213,7 @@ interface NodeConnection {
   readonly system: System;
   /** The servers that the bus currently tries. */
   readonly servers: readonly string[];
-  /** False if the user specified the servers explicitly. */
+  /** Whether to discover further servers. This is false if the user specified the servers explicitly. */
   readonly mayFind: boolean;
   readonly reconnect: ConnectionContext['reconnect'];
   readonly onQuorumRegained: (listener: (server: string) => void) => void;
@@ -213,10 +221,10 @@ interface NodeConnection {
   readonly hasServer: boolean;
 }
 
-const greetingTimeoutMs = 2_000;
+const serverInfoTimeoutMs = 2_000;
 
 export const maintainConnection = (connection: NodeConnection, signal: AbortSignal): void => {
-  const { config, hasServer, mayFind, onQuorumRegained, reconnect, system, world } = connection;
+  const { config, hasServer, mayFind: allowsDiscovery, onQuorumRegained, reconnect, system, world } = connection;
   const { bus, clock, log, random } = world;
   let { servers } = connection;
   const discoverServers = async (): Promise<readonly string[]> => {
@@ -228,9 +236,9 @@ export const maintainConnection = (connection: NodeConnection, signal: AbortSign
       role === 'validator' && name !== config.name ? [name] : [],
     );
   const context = { bus, clock, log, reconnect };
-  if (mayFind) void rediscoverServers({ ...context, servers, discoverServers }, signal);
+  if (allowsDiscovery) void rediscoverServers({ ...context, servers, discoverServers }, signal);
   const probeServer = async (url: string): Promise<boolean> =>
-    (await probeServerInfo(url, clock, greetingTimeoutMs)) !== undefined;
+    (await probeServerInfo(url, clock, serverInfoTimeoutMs)) !== undefined;
   const isServerUp = hasServer ? probeServer : undefined;
   void monitorReachability({ ...context, isServerUp, random, peerNames, servers: () => servers }, signal);
   onQuorumRegained(

@@ -99,14 +99,14 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     files,
     clock,
     log,
-    refusals: rejectionLog,
+    rejectionLog,
   });
   const store = await openNodeStore(options, log);
   const nats = await options.nats();
   const tables = new NodeTables(paths.tables, clock, log);
   const metrics = createMetrics(nodeMetrics);
   const natsBus = await connectNats({
-    ...buildBusOptions(files, { clock, random, metrics, refusals: rejectionLog }),
+    ...buildBusOptions(files, { clock, random, metrics, rejectionLog }),
     servers: nats,
     seed: files.natsSeed,
     whenAway: 'wait',
@@ -139,6 +139,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   };
   const close = async (): Promise<void> => {
     jetStream?.close();
+    // The store must be closed even if the server is unreachable and the drain fails.
     await bus.drain().catch(() => undefined);
     await udpTransport?.close();
     rejectionLog.end();
@@ -162,13 +163,13 @@ const storeLockRetryMs = 50;
 /** Opens the store. If a damaged one was moved away, a new one is created and the node resyncs from the others. */
 const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Log): Promise<Store> => {
   const { serviceToken, store: file } = nodePaths(files.dir);
-  // The service token is created on the first run, so it shows that the node has run before.
-  const isLost = !existsSync(file) && existsSync(serviceToken);
+  // A missing store was lost if the node has run before, which the service token from its first run shows.
+  const isStoreLost = !existsSync(file) && existsSync(serviceToken);
   const endMs = clock.elapsed() + storeLockTimeoutMs;
   for (let attempt = 1; ; attempt++) {
     try {
       const store = openStore(file, { onDamage: (key, reason) => log.error('store_entry_damaged', { key, reason }) });
-      if (isLost) log.warn('store_begun_anew', { file });
+      if (isStoreLost) log.warn('store_begun_anew', { file });
       return store;
     } catch (error) {
       const isLocked = error instanceof StoreError && error.code === 'STORE_LOCKED';
@@ -188,8 +189,8 @@ const createJetStream = (
   if (config.role !== 'validator') return undefined;
   const servers = jetStreamServers(config, dir, splitServerUrls(nats));
   const login = { servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) };
-  // The delivery service chooses its storage before any server is reachable, so the server count comes from the node's
-  // configuration.
+  // The replica count comes from the configuration, because the delivery service needs it before any server is
+  // reachable. Two replicas would tolerate no failure, so the count is one or three.
   const replicas = servers.length < 3 ? 1 : 3;
   return new SharedJetStream({ ...login, replicas, onQuorumChange }, clock);
 };
@@ -198,13 +199,13 @@ interface UdpContext {
   readonly files: NodeFiles;
   readonly clock: Clock;
   readonly log: Log;
-  readonly refusals: BurstLog;
+  readonly rejectionLog: BurstLog;
 }
 
 /** @throws UsageError, AirUnavailableError */
 const openUdpTransport = async (
   addressText: string | undefined,
-  { files, clock, log, refusals: rejectionLog }: UdpContext,
+  { files, clock, log, rejectionLog }: UdpContext,
 ): Promise<Air | undefined> => {
   if (addressText === undefined) return undefined;
   const address = parseUdpAddress(addressText);
@@ -279,10 +280,7 @@ const resolveHardwareConfig = ({ config, dir }: NodeFiles, env: Env): HardwareCo
 /** Returns the bus options that are common to NATS and the in-memory bus. */
 export const buildBusOptions = (
   { config: { cluster, name: node, role }, snapshot }: NodeFiles,
-  {
-    refusals: rejectionLog,
-    ...services
-  }: Pick<NodeWorld, 'clock' | 'random' | 'metrics'> & { readonly refusals: BurstLog },
+  { rejectionLog, ...services }: Pick<NodeWorld, 'clock' | 'random' | 'metrics'> & { readonly rejectionLog: BurstLog },
 ): BusOptions => ({
   cluster,
   node,

@@ -1,6 +1,6 @@
 /**
- * Checks that a share holder who contacts this validator can get a share, either from this validator or from the one
- * that stores the shares.
+ * The health check of the secret-sharing service: can a share holder who contacts this validator get a share? One
+ * validator, the primary, stores the shares, and the others redirect requests to it.
  */
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -11,7 +11,7 @@ import { messageOf } from '../errors.ts';
 import { isStoppedOrFailed, showLogFix, startChildFix } from '../status/health.ts';
 import { checkResultBuilders, DebouncedFault, findChild, type Monitor, type MonitoredNode } from './monitor.ts';
 
-/** Another validator takes over the lease within this time. */
+/** The grace period before an outage is reported. Another validator replaces a failed primary within this time. */
 const failoverMs = 10_000;
 const probeTimeoutMs = 5_000;
 

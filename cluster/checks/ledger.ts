@@ -29,25 +29,25 @@ const statusFix = (advice: string): Fix => ({ advice, command: ['ledger', 'statu
 
 export class LedgerMonitor implements Monitor {
   readonly #node: MonitoredNode;
-  readonly #notVoting: DebouncedFault;
-  readonly #noQuorum: DebouncedFault;
-  readonly #notCommitting: DebouncedFault;
+  readonly #notVotingFault: DebouncedFault;
+  readonly #noQuorumFault: DebouncedFault;
+  readonly #notCommittingFault: DebouncedFault;
   #status: LedgerStatus | undefined;
   /** Why the last probe failed. */
   #probeError = '';
   /**
-   * Error code of the last failed proposal at the current height. It is cleared only by a new block, because failures
-   * also stop when a pending change, such as a revocation, expires uncommitted.
+   * The error code of the last failed proposal at the current height. The leader keeps it until a block is committed.
+   * An absence of new failures proves nothing, because the leader also stops proposing when a pending change expires.
    */
   #proposalError: string | null = null;
 
   constructor(node: MonitoredNode) {
     const { clock, config } = node.world;
     this.#node = node;
-    this.#notVoting = new DebouncedFault(clock, catchUpGraceMs);
-    this.#noQuorum = new DebouncedFault(clock, reconnectGraceMs);
-    // The leader proposes once in each epoch, so this allows for one retry.
-    this.#notCommitting = new DebouncedFault(clock, config.parameters.epochDurationMs + roundMs);
+    this.#notVotingFault = new DebouncedFault(clock, catchUpGraceMs);
+    this.#noQuorumFault = new DebouncedFault(clock, reconnectGraceMs);
+    // The leader proposes once per epoch, so this grace period lets a failed proposal be retried before it is reported.
+    this.#notCommittingFault = new DebouncedFault(clock, config.parameters.epochDurationMs + roundMs);
   }
 
   async probe(): Promise<void> {
@@ -57,9 +57,9 @@ export class LedgerMonitor implements Monitor {
       this.#status = undefined;
       this.#probeError = messageOf(error);
     }
-    this.#notVoting.observe(this.#status?.votes !== true && this.#status?.state !== 'stopped');
-    this.#noQuorum.observe(!this.#quorumStatus().hasQuorum);
-    this.#notCommitting.observe(this.#isLeader && this.#proposalError !== null);
+    this.#notVotingFault.observe(this.#status?.votes !== true && this.#status?.state !== 'stopped');
+    this.#noQuorumFault.observe(!this.#quorumStatus().hasQuorum);
+    this.#notCommittingFault.observe(this.#isLeader && this.#proposalError !== null);
   }
 
   async #fetchStatus(): Promise<void> {
@@ -69,12 +69,12 @@ export class LedgerMonitor implements Monitor {
     const status = await askVerb(localBus, name, 'ledger.status', {});
     if (status.height !== this.#status?.height || !this.#isLeader) {
       this.#proposalError = null;
-      this.#notCommitting.observe(false);
+      this.#notCommittingFault.observe(false);
     }
     this.#status = status;
     if (!this.#isLeader) return;
     const { context, value } = await askVerb(localBus, name, 'actor.snapshot', { id: `${name}/ledger` });
-    // During a round the context still has the result of the previous one.
+    // The error is read only between voting rounds. During a round, the context still holds the previous round's error.
     if (!['leading.idle', 'leading.retrying'].includes(stateText(value))) return;
     this.#proposalError = proposerContextSchema.parse(context).reason ?? this.#proposalError;
   }
@@ -87,24 +87,24 @@ export class LedgerMonitor implements Monitor {
     const { system, world } = this.#node;
     const validatorNames = (system.facts.get(membersFact)?.validators ?? []).map(({ name }) => name);
     const connectedNames = new Set([world.identity.name, ...(system.facts.get(presenceFact)?.connected ?? [])]);
-    const missing = validatorNames.filter((name) => !connectedNames.has(name)).sort();
+    const unreachableNames = validatorNames.filter((name) => !connectedNames.has(name)).sort();
     const quorum = ledgerQuorum(validatorNames.length);
     return {
-      count: validatorNames.length,
-      missing,
+      validatorCount: validatorNames.length,
+      unreachableNames,
       quorum,
-      hasQuorum: validatorNames.length - missing.length >= quorum,
+      hasQuorum: validatorNames.length - unreachableNames.length >= quorum,
     };
   }
 
   check(): HealthCheck {
     const outage = this.#diagnoseOutage();
     if (outage !== undefined) return this.#notVotingResult(outage.cause, outage.fix);
-    const { count, hasQuorum, missing, quorum } = this.#quorumStatus();
+    const { validatorCount, hasQuorum, unreachableNames, quorum } = this.#quorumStatus();
     if (!hasQuorum) {
-      if (!this.#noQuorum.isConfirmed) return unknown(`waiting for ${formatNameList(missing)}`);
-      const reason = `the ledger cannot commit blocks: it needs ${quorum} of ${count} validators and cannot reach ${formatNameList(missing)}`;
-      return problem('failed', reason, statusFix(`start or reconnect ${formatNameList(missing)}, then check`));
+      if (!this.#noQuorumFault.isConfirmed) return unknown(`waiting for ${formatNameList(unreachableNames)}`);
+      const reason = `the ledger cannot commit blocks: it needs ${quorum} of ${validatorCount} validators and cannot reach ${formatNameList(unreachableNames)}`;
+      return problem('failed', reason, statusFix(`start or reconnect ${formatNameList(unreachableNames)}, then check`));
     }
     return this.#checkProgress();
   }
@@ -131,7 +131,7 @@ export class LedgerMonitor implements Monitor {
 
   #checkProgress(): HealthCheck {
     const status = this.#status;
-    if (this.#notVoting.isConfirmed) {
+    if (this.#notVotingFault.isConfirmed) {
       const { name } = this.#node.world.identity;
       if (status === undefined) return this.#notVotingResult(this.#probeError, showLogFix(name));
       if (status.reason === null)
@@ -144,8 +144,8 @@ export class LedgerMonitor implements Monitor {
       const reason = 'the ledger cannot commit blocks: too many of its validators were removed or have new keys';
       return problem('failed', reason, { advice: 'authorise the current validators', command: ['ledger', 'recover'] });
     }
-    if (!this.#isLeader || !this.#notCommitting.isPresent) return ok(`height ${status.height}`);
-    if (!this.#notCommitting.isConfirmed) return unknown(`retrying block ${status.height + 1}`);
+    if (!this.#isLeader || !this.#notCommittingFault.isPresent) return ok(`height ${status.height}`);
+    if (!this.#notCommittingFault.isConfirmed) return unknown(`retrying block ${status.height + 1}`);
     const reason = `the ledger is stalled at height ${status.height}: the leader's proposals fail (${this.#proposalError})`;
     return problem('failed', reason, statusFix('bring validators that are not voting back online; see'));
   }
@@ -155,8 +155,9 @@ export class LedgerMonitor implements Monitor {
    * otherwise a warning.
    */
   #notVotingResult(cause: string, fix: Fix): HealthCheck {
-    const { count, missing, quorum } = this.#quorumStatus();
-    return this.#isLeader || count - missing.length - 1 < quorum
+    const { validatorCount, unreachableNames, quorum } = this.#quorumStatus();
+    const otherVoterCount = validatorCount - unreachableNames.length - 1;
+    return this.#isLeader || otherVoterCount < quorum
       ? problem('failed', `not voting, so the ledger cannot commit blocks: ${cause}`, fix)
       : problem('warning', `not voting on ledger blocks: ${cause}`, fix);
   }

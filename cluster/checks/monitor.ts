@@ -12,7 +12,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
 
 export interface Monitor {
-  /** Never rejects: a failure becomes the result of `check`. */
+  /** Tests the component and caches the result for `check`. It never rejects, because a failure is a result too. */
   probe(): Promise<void>;
   check(): HealthCheck;
   close?(): Promise<void>;
@@ -21,6 +21,7 @@ export interface Monitor {
 export interface MonitoredNode {
   readonly world: Pick<NodeWorld, 'bus' | 'clock' | 'config' | 'identity'>;
   readonly system: Pick<System, 'facts' | 'memory' | 'tree'>;
+  /** Sends a request to this node's own actors, without going through NATS. */
   readonly askOwn: BusCore['askOwn'];
 }
 
@@ -51,7 +52,10 @@ export const runMonitors = (monitors: readonly Monitor[], clock: Clock) => {
   };
 };
 
-/** Builds check results that leave the node ready, because a load balancer cannot route around a cluster-wide fault. */
+/**
+ * Returns constructors for the results of the named check. Even a failure leaves `ready` true, because taking one node
+ * out of a load balancer does not help against a cluster-wide fault.
+ */
 export const checkResultBuilders = (name: string) => ({
   ok: (detail?: string): HealthCheck => ({ name, ready: true, ...(detail !== undefined && { detail }) }),
   unknown: (detail: string): HealthCheck => ({ name, ready: true, status: 'unknown', detail }),

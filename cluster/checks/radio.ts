@@ -1,4 +1,7 @@
-/** Checks that a node's radio delivers measurements. Without them, keys silently fall back to public bits. */
+/**
+ * Checks that a node's radio delivers channel measurements, which the sampler actor collects in windows of frames.
+ * Without them, keys are silently derived from public bits instead of the channel.
+ */
 import { askVerb } from '../../bus/requester.ts';
 import { errorText } from '../../protocol/errors.ts';
 import type { Fix, HealthCheck } from '../../protocol/health.ts';
@@ -11,7 +14,7 @@ const { ok, problem, unknown } = checkResultBuilders('radio');
 
 /** How long a radio may deliver nothing. It covers a restart of the sampler, or of the node at the other end. */
 const silenceGraceMs = 6_000;
-/** Number of epochs for which windows may be unusable. The sampler waits up to one epoch before it retries. */
+/** The number of epochs for which unusable measurements are tolerated. The sampler waits up to one epoch to retry. */
 const faultGraceEpochs = 2;
 const statusTimeoutMs = 2_000;
 
@@ -22,7 +25,7 @@ export class RadioMonitor implements Monitor {
   readonly #silence: DebouncedFault;
   readonly #unusableWindows: DebouncedFault;
   #lastFrameCount = 0;
-  /** The latest fault. The sampler does not report it while it is retrying. */
+  /** The latest fault. It is remembered here because the sampler's status omits it while the sampler is retrying. */
   #lastFault: string | null = null;
   #result = unknown('no window has been measured yet');
 
@@ -60,12 +63,12 @@ export class RadioMonitor implements Monitor {
     );
   }
 
-  #evaluate({ epoch, frames, reason, trouble }: HardwareStatus): HealthCheck {
-    this.#lastFault = reason === null ? null : (trouble ?? this.#lastFault);
+  #evaluate({ epoch, frames, reason, trouble: fault }: HardwareStatus): HealthCheck {
+    this.#lastFault = reason === null ? null : (fault ?? this.#lastFault);
     const isSilent =
       this.#lastFault === 'deviceLost' || (this.#lastFault === 'tooFewFrames' && frames <= this.#lastFrameCount);
     this.#lastFrameCount = frames;
-    // Frames from unknown senders also count in `frames`, so they do not end a confirmed failure.
+    // A rising frame count does not clear a confirmed failure, because it includes frames from unknown senders.
     this.#silence.observe(isSilent || (this.#silence.isConfirmed && this.#lastFault === 'tooFewFrames'));
     this.#unusableWindows.observe(reason !== null);
     if (this.#silence.isConfirmed) return problem('failed', `the radio delivers nothing: ${reason}`, radioFix);

@@ -21,7 +21,7 @@ import { checkResultBuilders, DebouncedFault, type Monitor } from './monitor.ts'
 /** Grace period for a lost route, which servers redial every second. */
 const redialGraceMs = 4_000;
 const reconnectMs = 1_000;
-/** The backoff after a failed query. It matters because a server logs every rejected connection. */
+/** The backoff after a failed query, which keeps rejected connections from flooding the server's log. */
 const queryBackoff = { minMs: reconnectMs, maxMs: 30_000 };
 
 const { ok, problem, unknown } = checkResultBuilders('routes');
@@ -79,11 +79,11 @@ export class RoutesMonitor implements Monitor {
     const servers = ownServers();
     for (const url of this.#connections.keys())
       if (!servers.some((server) => server.url === url)) await this.#disconnect(url);
-    // The server of a removed validator is being shut down.
+    // Skips the server of a removed validator, which is being shut down and needs no routes.
     const memberServers = servers.filter(({ name }) => expectedNames.includes(name));
     try {
       const results = await Promise.all(memberServers.map((server) => this.#findMissingRoutes(server, expectedNames)));
-      const incompleteServers = results.filter(({ missing }) => missing.length > 0);
+      const incompleteServers = results.filter(({ unroutedPeers }) => unroutedPeers.length > 0);
       this.#missingRoutesFault.observe(incompleteServers.length > 0);
       this.#result =
         memberServers.length === 0
@@ -97,14 +97,14 @@ export class RoutesMonitor implements Monitor {
   }
 
   #toCheckResult(
-    incompleteServers: readonly { readonly name: string; readonly missing: readonly string[] }[],
-    { length }: readonly string[],
+    incompleteServers: readonly { readonly name: string; readonly unroutedPeers: readonly string[] }[],
+    { length: serverCount }: readonly string[],
   ): HealthCheck {
     if (incompleteServers.length === 0)
-      return length === 1 ? singleServerCheck : ok(`full mesh of ${length} nats-servers`);
+      return serverCount === 1 ? singleServerCheck : ok(`full mesh of ${serverCount} nats-servers`);
     if (!this.#missingRoutesFault.isConfirmed) return unknown('the nats-servers are connecting');
-    const reasons = incompleteServers.map(({ name, missing }) => {
-      const reason = `no NATS route to ${formatNameList(missing)}`;
+    const reasons = incompleteServers.map(({ name, unroutedPeers }) => {
+      const reason = `no NATS route to ${formatNameList(unroutedPeers)}`;
       return this.#options.includesServerName ? `${name}: ${reason}` : reason;
     });
     const advice = 'start the missing nats-server, or open the route port (6222 by default) in both directions; see';
@@ -123,7 +123,7 @@ export class RoutesMonitor implements Monitor {
       );
       if (stats === undefined) throw new Error(`${url} sent no statistics`);
       const isRouted = (peer: string) => stats.routes.some((route) => isServerNamed(serverName(cluster, peer), route));
-      return { name, missing: expectedNames.filter((peer) => peer !== name && !isRouted(peer)) };
+      return { name, unroutedPeers: expectedNames.filter((peer) => peer !== name && !isRouted(peer)) };
     } catch (error) {
       await this.#disconnect(url);
       throw error;
@@ -131,8 +131,8 @@ export class RoutesMonitor implements Monitor {
   }
 
   async #getConnection(url: string): Promise<Connection> {
-    const existing = this.#connections.get(url);
-    if (existing?.isClosed() === false) return existing;
+    const openConnection = this.#connections.get(url);
+    if (openConnection?.isClosed() === false) return openConnection;
     const { files, seed } = this.#options;
     const tls = resolveTlsFiles(files.dir, files.config.nats.tls);
     const credentials: ServerLogin = { servers: url, seed: deriveSystemAccountKey(seed).seed, ...(tls && { tls }) };

@@ -28,13 +28,16 @@ const createRoutesMonitors = (
   const { url } = server;
   const initialServerCount = countInitialServers(files, url);
   const membership = () => currentSnapshot(system)?.snapshot ?? files.snapshot;
-  // While the server is not running, another process may be listening on its port.
+  // The server is queried only while it is running, because another process may otherwise be listening on its port.
   const ownServers = () => (server.missing === undefined ? [{ name, url }] : []);
   const options = { files, initialServerCount, ownServers, membership, seed: files.natsSeed, clock: world.clock };
   return [new RoutesMonitor({ ...options, includesServerName: false })];
 };
 
-/** Returns the number of initial servers. A validator that joined later lists those servers plus its own. */
+/**
+ * Returns the number of servers that the cluster was created with. An original validator has a route to each of the
+ * others, and the configuration of a validator that joined later lists all of them plus its own.
+ */
 const countInitialServers = ({ config, dir }: NodeFiles, url: string): number => {
   const count = (readServerFile(dir)?.routes.others.length ?? 0) + 1;
   if (initialValidatorNames(count).includes(config.name)) return count;

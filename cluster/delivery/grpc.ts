@@ -34,14 +34,14 @@ type RequestTracker = Pick<Connections, 'beginRequest'>;
 const serverOptions = {
   'grpc.max_receive_message_length': deliveryMessageBytesMax,
   'grpc.max_concurrent_streams': 64,
-  // gRPC notifies the client before it closes an idle connection, which `Connections` does not do.
+  // Lets gRPC close idle connections itself, because it notifies the client first, unlike `Connections`.
   'grpc.max_connection_idle_ms': 20_000,
   // Keepalives detect when the client of a long-running call has disappeared.
   'grpc.keepalive_time_ms': 30_000,
   'grpc.keepalive_timeout_ms': 10_000,
 };
 
-/** Creates a gRPC server that does not listen itself. Pass each connection to `take`. */
+/** Creates a gRPC server that does not listen itself. Pass each connection to `accept`. */
 export const createGrpcServer = (forward: ForwardDelivery, health: DeliveryHealth, connections: RequestTracker) => {
   const server = new Server(serverOptions);
   const service = fromJSON(grpcDescriptor(), grpcOptions)[grpcService] as unknown as ServiceDefinition;
@@ -54,10 +54,10 @@ export const createGrpcServer = (forward: ForwardDelivery, health: DeliveryHealt
     fromJSON(grpcHealthDescriptor())[grpcHealthService] as ServiceDefinition,
     createHealthHandlers(health, connections),
   );
-  // TLS, if enabled, is terminated before the connection gets here.
+  // The credentials are insecure because TLS, if enabled, is terminated before the connection gets here.
   const injector = server.createConnectionInjector(ServerCredentials.createInsecure());
   return {
-    take: (socket: Parameters<typeof injector.injectConnection>[0]): void => injector.injectConnection(socket),
+    accept: (socket: Parameters<typeof injector.injectConnection>[0]): void => injector.injectConnection(socket),
     close: (): void => server.forceShutdown(),
   };
 };

@@ -1,4 +1,4 @@
-/** The load balancer health check: whether a holder who contacts this node would get a share now. */
+/** The health check for load balancers: whether a client that requests its secret share here would get it now. */
 import { deliveringFact } from '../../actors/facts.ts';
 import { askVerb } from '../../bus/requester.ts';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -24,7 +24,7 @@ interface HealthContext extends ForwardingContext {
 
 export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): DeliveryHealth => {
   const { bus, clock } = world;
-  let cached: { readonly answer: Promise<boolean>; readonly untilMs: number } | undefined;
+  let cachedProbe: { readonly result: Promise<boolean>; readonly expiresAtMs: number } | undefined;
   const probe = async (): Promise<boolean> => {
     try {
       await askOwn('delivery.ready', {});
@@ -37,9 +37,9 @@ export const createDeliveryHealth = ({ askOwn, system, world }: HealthContext): 
   };
   const isServing = async (): Promise<boolean> => {
     if (system.facts.get(deliveringFact) !== true) return false;
-    if (cached === undefined || clock.elapsed() > cached.untilMs)
-      cached = { answer: probe(), untilMs: clock.elapsed() + cacheMs };
-    return cached.answer;
+    if (cachedProbe === undefined || clock.elapsed() > cachedProbe.expiresAtMs)
+      cachedProbe = { result: probe(), expiresAtMs: clock.elapsed() + cacheMs };
+    return cachedProbe.result;
   };
   const onChange: DeliveryHealth['onChange'] = (listener) => {
     const abortController = new AbortController();

@@ -17,7 +17,7 @@ export const createRestServer = (forward: ForwardDelivery, health: DeliveryHealt
     routes: createRoutes(forward, health),
     parsePath,
     bodyBytesMax: deliveryMessageBytesMax,
-    // The default headers would close the connection, which holders reuse.
+    // Omits the default headers, which would close the connection, because share holders reuse their connections.
     serverHeaders: {},
     checkRequest: async ({ body, request: { url = '' } }, route) => {
       if (url === restPaths.health) return;

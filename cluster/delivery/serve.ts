@@ -50,7 +50,7 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
       const server = createSocketServer(options.files.dir, ports, alpn, (socket) => {
         // Add our own error listener, because HTTP/2 removes its listener when the session ends.
         socket.on('error', () => socket.destroy());
-        protocolServer.take(socket);
+        protocolServer.accept(socket);
       });
       const limits = { clock: world.clock, connectionsMax, requestMsMax, responseMsMax };
       const connections = new Connections(server, limits);
@@ -58,9 +58,9 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
       const url = await listenOnPort(server, host, listenPort);
       world.log.info('delivery_served', { protocol, url: ports.certFile === undefined ? url : url.replace(':', 's:') });
       const updateGauge = (): void => world.metrics.gauge('delivery_connections', connections.size, { protocol });
-      const stopCounting = world.metrics.beforeRead(updateGauge);
+      const unregisterGauge = world.metrics.beforeRead(updateGauge);
       closers.push(async () => {
-        stopCounting();
+        unregisterGauge();
         protocolServer.close();
         await connections.close();
       });
@@ -69,9 +69,9 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
     }
   };
   await openPort('rest', port, async (connections) => {
-    const rest = createRestServer(forward, health);
-    connections.watch(rest);
-    return { take: (socket) => void rest.emit('connection', socket), close: () => void rest.close() };
+    const restServer = createRestServer(forward, health);
+    connections.watch(restServer);
+    return { accept: (socket) => void restServer.emit('connection', socket), close: () => void restServer.close() };
   });
   await openPort('grpc', grpcPort, async (connections) =>
     (await import('./grpc.ts')).createGrpcServer(forward, health, connections),
@@ -82,7 +82,7 @@ export const serveDelivery = async (options: DeliveryPortOptions): Promise<() =>
 };
 
 interface ProtocolServer {
-  readonly take: (socket: Socket) => void;
+  readonly accept: (socket: Socket) => void;
   readonly close: () => void;
 }
 

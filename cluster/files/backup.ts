@@ -37,9 +37,9 @@ import {
 } from './write.ts';
 
 const format = 'isochron-backup';
-/** Cluster files are smaller than this, so larger files are skipped. */
+/** The maximum size of a file in a backup. No cluster file is this large, so larger files are skipped. */
 const fileBytesMax = 4 * 1_048_576;
-/** Limits decompression, because a forged file could expand to any size. */
+/** The maximum size of a decompressed backup, which guards against decompression bombs. */
 const decompressedBytesMax = 1_024 * 1_048_576;
 
 const relativePathSchema = z.string().refine((text) => !text.split('/').some((part) => ['', '.', '..'].includes(part)));
@@ -84,7 +84,7 @@ interface CollectedFiles {
 
 const collectFiles = (dir: string, isIncluded: (file: string) => boolean = () => true): CollectedFiles => {
   const files: Backup['files'] = [];
-  const leftOut: string[] = [];
+  const skippedFiles: string[] = [];
   const firstPathByHash = new Map<string, string>();
   const addFolder = (folder: string): void => {
     for (const name of readdirSync(join(dir, folder)).sort()) {
@@ -94,12 +94,12 @@ const collectFiles = (dir: string, isIncluded: (file: string) => boolean = () =>
       if (stats?.isDirectory()) addFolder(file);
       if (stats?.isFile() !== true || !isIncluded(file)) continue;
       const bytes = stats.size > fileBytesMax ? undefined : readFileSync(join(dir, file));
-      if (bytes === undefined || isBackup(bytes)) leftOut.push(file);
+      if (bytes === undefined || isBackup(bytes)) skippedFiles.push(file);
       else files.push(toDeduplicatedEntry(file, stats.mode & 0o777, bytes, firstPathByHash));
     }
   };
   addFolder('');
-  return { files, leftOut };
+  return { files, leftOut: skippedFiles };
 };
 
 const toDeduplicatedEntry = (file: string, mode: number, bytes: Uint8Array, firstPathByHash: Map<string, string>) => {
@@ -168,6 +168,7 @@ const isBackup = (bytes: Uint8Array): boolean => {
   try {
     return fromUtf8(gunzipSync(bytes, { maxOutputLength: decompressedBytesMax })).startsWith(`{"format":"${format}"`);
   } catch {
+    // A file that cannot be decompressed is not a backup.
     return false;
   }
 };
@@ -193,22 +194,24 @@ interface BackupOptions {
  */
 export const writeBackup = (cluster: ClusterFiles, options: BackupOptions, random: Random): BackupResult => {
   const { dir, config } = cluster;
-  const { file, isForDeputies, nowMs, passphrase } = options;
+  const { file, isForDeputies: isForCustodians, nowMs, passphrase } = options;
   assertSafeToOverwrite(file);
-  const { leftOut, ...content } = isForDeputies ? collectCustodianFiles(cluster, random) : collectFiles(dir);
+  const { leftOut: skippedFiles, ...content } = isForCustodians
+    ? collectCustodianFiles(cluster, random)
+    : collectFiles(dir);
   const { seq } = readClusterMembership(cluster).snapshot;
-  const madeAt = new Date(nowMs).toISOString();
-  const backup: Backup = { format, version: 1, cluster: config.cluster, dir, madeAt, seq, ...content };
-  const compressed = gzipSync(utf8(JSON.stringify(backup)));
+  const createdAt = new Date(nowMs).toISOString();
+  const backup: Backup = { format, version: 1, cluster: config.cluster, dir, madeAt: createdAt, seq, ...content };
+  const compressedBytes = gzipSync(utf8(JSON.stringify(backup)));
   writeFileAtomic(
-    secretFile(file, passphrase === undefined ? compressed : encryptBackup(passphrase, compressed, random)),
+    secretFile(file, passphrase === undefined ? compressedBytes : encryptBackup(passphrase, compressedBytes, random)),
   );
-  recordBackup(dir, { file, madeAt, seq });
-  return { file, cluster: config.cluster, madeAt, seq, files: content.files.length, leftOut };
+  recordBackup(dir, { file, madeAt: createdAt, seq });
+  return { file, cluster: config.cluster, madeAt: createdAt, seq, files: content.files.length, leftOut: skippedFiles };
 };
 
-const encryptBackup = (passphrase: string, compressed: Uint8Array, random: Random): Uint8Array => {
-  const bytes = encryptWithPassphrase(passphrase, compressed, (length) => random.bytes(length));
+const encryptBackup = (passphrase: string, compressedBytes: Uint8Array, random: Random): Uint8Array => {
+  const bytes = encryptWithPassphrase(passphrase, compressedBytes, (length) => random.bytes(length));
   return Buffer.concat([utf8(`isochron-backup-1 ${toHex(sha256(bytes))}\n`), bytes]);
 };
 
@@ -232,11 +235,11 @@ export const openBackup = async (file: string, askPassphrase: () => Promise<stri
   const header = matchEncryptedHeader(bytes);
   const body = header === null ? bytes : bytes.subarray(encryptedHeaderBytes);
   if (header !== null && toHex(sha256(body)) !== header[1]) throw damagedError();
-  const compressed = header === null ? body : decryptWithPassphrase(await askPassphrase(), body);
-  if (!gzipMagic.every((byte, index) => compressed[index] === byte)) throw invalidBackupError(file);
+  const compressedBytes = header === null ? body : decryptWithPassphrase(await askPassphrase(), body);
+  if (!gzipMagic.every((byte, index) => compressedBytes[index] === byte)) throw invalidBackupError(file);
   let text: string;
   try {
-    text = fromUtf8(gunzipSync(compressed, { maxOutputLength: decompressedBytesMax }));
+    text = fromUtf8(gunzipSync(compressedBytes, { maxOutputLength: decompressedBytesMax }));
   } catch (error) {
     throw damagedError(error);
   }
@@ -276,6 +279,7 @@ export const findOutdatedBackup = (dir: string, { seq }: { readonly seq: number 
     const lastBackup = lastBackupSchema.parse(JSON.parse(readFileSync(lastBackupPath(dir), 'utf8')));
     return lastBackup.seq < seq ? lastBackup : undefined;
   } catch {
+    // Without a readable record of the last backup, there is nothing to compare.
     return undefined;
   }
 };
@@ -310,14 +314,14 @@ const prepareRestoredFiles = (
   { originalDir, dir }: { readonly originalDir: string; readonly dir: string },
 ): readonly FileDraft[] => {
   const contents = new Map<string, Uint8Array>();
-  return files.map(({ path: name, mode, content, same }) => {
-    const bytes = content === undefined ? contents.get(same ?? '') : fromBase64(content);
+  return files.map(({ path: name, mode, content, same: duplicateOf }) => {
+    const bytes = content === undefined ? contents.get(duplicateOf ?? '') : fromBase64(content);
     if (bytes === undefined) throw invalidBackupError(file);
     contents.set(name, bytes);
     const targetPath = join(dir, name);
     // Only `nats.conf` contains absolute paths, so rewrite them for the new directory.
-    const isConf = targetPath === clusterPaths(dir).natsConf;
-    const relocatedBytes = isConf ? utf8(fromUtf8(bytes).replaceAll(`"${originalDir}/`, `"${dir}/`)) : bytes;
+    const isNatsConf = targetPath === clusterPaths(dir).natsConf;
+    const relocatedBytes = isNatsConf ? utf8(fromUtf8(bytes).replaceAll(`"${originalDir}/`, `"${dir}/`)) : bytes;
     return { file: targetPath, content: relocatedBytes, mode, isShared: true };
   });
 };

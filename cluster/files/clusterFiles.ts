@@ -1,11 +1,8 @@
 /**
- * Reads and validates a cluster directory and `isochron.json`. Every file is checked before anything starts, for
- * unknown fields, wrong types, inconsistent parameters and mismatched keys.
- *
- * `isochron init` writes `isochron.json`, `keys/`, `membership.json` and `nodes/<name>/`. The formats of the keys,
- * membership and group key shares are in docs/wire.md. `parameters` may contain `presenceIntervalMs` and
- * `presenceWindowMs`, which are ignored. `keyEngine`, `storeMemoryMb` and `storeFileMb` were added after 0.1,
- * and `actors` after 0.5.
+ * The layout of a cluster directory, and functions that read and validate its files. Every file is checked before
+ * anything starts, for unknown fields, wrong types, inconsistent parameters and mismatched keys. `isochron init` writes
+ * `isochron.json`, `keys/`, `membership.json` and `nodes/<name>/`. The formats of the keys, membership and group key
+ * shares are in docs/wire.md.
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -31,17 +28,17 @@ import { applyPendingChange } from './write.ts';
 export const clusterPaths = (dir: string) => ({
   config: join(dir, 'isochron.json'),
   keys: join(dir, 'keys'),
-  key: (name: ClusterKey) => join(dir, 'keys', `${name}.nk`),
+  key: (id: ClusterKey) => join(dir, 'keys', `${id}.nk`),
   /** The previous operator key, which is retained until the servers know the new one. */
   formerOperator: join(dir, 'keys', 'operator.before.nk'),
-  /** The sealed keys from a custodian backup, until enough custodians open them. */
+  /** The encrypted keys of a restored backup, until enough recovery-key custodians decrypt them (`deputies.ts`). */
   sealed: join(dir, 'keys', 'for-deputies.sealed'),
   membership: join(dir, 'membership.json'),
   natsConf: join(dir, 'nats.conf'),
   nodes: join(dir, 'nodes'),
-  node: (name: string) => join(dir, 'nodes', name),
+  node: (id: string) => join(dir, 'nodes', id),
   logs: join(dir, 'logs'),
-  log: (name: string) => join(dir, 'logs', `${name}.ndjson`),
+  log: (id: string) => join(dir, 'logs', `${id}.ndjson`),
   adminBundle: join(dir, 'admin-bundle.txt'),
   dns: join(dir, 'dns.txt'),
   authority: join(dir, 'ca.pem'),
@@ -52,16 +49,16 @@ const clusterKeys = ['system', 'admin', 'host', 'operator', 'viewer'] as const;
 export type ClusterKey = (typeof clusterKeys)[number];
 
 /** A string schema that reports the same message for every kind of failure. */
-const stringMatching = (expected: string, isValid: (text: string) => boolean) =>
-  z.string(expected).refine(isValid, expected);
-const nonEmptyString = (expected: string) => z.string(expected).min(1, expected);
-const portSchemaWithMin = (min: number, expected = `expected a port, ${min} to 65535`) =>
-  z.int(expected).min(min, expected).max(65_535, expected);
+const stringMatching = (expectation: string, isValid: (text: string) => boolean) =>
+  z.string(expectation).refine(isValid, expectation);
+const nonEmptyString = (expectation: string) => z.string(expectation).min(1, expectation);
+const portSchemaWithMin = (min: number, expectation = `expected a port, ${min} to 65535`) =>
+  z.int(expectation).min(min, expectation).max(65_535, expectation);
 
-const name = stringMatching('expected [a-z0-9-]{1,32}', isName);
+const nameSchema = stringMatching('expected [a-z0-9-]{1,32}', isName);
 export const port = portSchemaWithMin(1);
 /** Port 0 selects any free port. */
-const listeningPort = portSchemaWithMin(0);
+const listeningPortSchema = portSchemaWithMin(0);
 export const natsUrlExpected = 'expected nats://host:port or tls://host:port, with a port from 1 to 65535';
 /** Matches a host name, an IPv4 address or a bracketed IPv6 address, with an optional port. */
 const natsUrlPattern = /^(?:nats|tls):\/\/(?:[^\s/@:[\]?#,;]+|\[[0-9a-fA-F:.]+\])(?::(\d{1,5}))?$/;
@@ -82,7 +79,7 @@ export const natsUrl = z
 export const normalizeServerUrl = (text: string): string | undefined =>
   natsUrl.safeParse(withoutInvisible(text).trim()).data;
 export const publicKey = stringMatching('expected a public user nkey (U…)', isNkeyPublic);
-const preset = z.enum(['lab', 'field'], 'expected "lab" or "field"');
+const presetSchema = z.enum(['lab', 'field'], 'expected "lab" or "field"');
 export const bootstrapExpected = 'expected a domain, or a multiaddr such as /dns4/v1.example.com/tcp/4222';
 const bootstrapMax = 16;
 export const dnsServerExpected = 'expected the IP address of a DNS server, with or without a port';
@@ -90,8 +87,8 @@ const isDnsServer = (text: string): boolean => isIP(text) !== 0 || /^(?:[\d.]+|\
 export const dnsServer = stringMatching(dnsServerExpected, isDnsServer).check(noOctalAddress);
 
 const commonFields = {
-  cluster: name.describe('The cluster name. It is written by `init` and must not be changed.'),
-  preset: preset.describe('The preset that supplies the default parameters.'),
+  cluster: nameSchema.describe('The cluster name. It is written by `init` and must not be changed.'),
+  preset: presetSchema.describe('The preset that supplies the default parameters.'),
   parameters: z
     .record(z.string(), z.unknown(), 'expected an object of parameters that differ from the preset')
     .default({})
@@ -117,12 +114,12 @@ const commonFields = {
     .describe('DNS servers used to resolve the `bootstrap` domains, instead of the system resolver.'),
 };
 
-const tlsFile = nonEmptyString('expected a path');
+const tlsFileSchema = nonEmptyString('expected a path');
 const tlsSchema = z
   .strictObject({
-    caFile: tlsFile.optional().describe('The certificate authority that signed the server certificate.'),
-    certFile: tlsFile.optional().describe('The client certificate, for servers that require one.'),
-    keyFile: tlsFile.optional().describe('The private key for `certFile`.'),
+    caFile: tlsFileSchema.optional().describe('The certificate authority that signed the server certificate.'),
+    certFile: tlsFileSchema.optional().describe('The client certificate, for servers that require one.'),
+    keyFile: tlsFileSchema.optional().describe('The private key for `certFile`.'),
   })
   .describe('Paths of PEM files, relative to this file.');
 
@@ -132,7 +129,7 @@ const addressSchema = stringMatching('expected an address', (text) => /^[^\s,;/]
 const healthSchema = z
   .strictObject({
     host: addressSchema.optional().describe('Default: 127.0.0.1.'),
-    port: listeningPort.describe('The port to listen on, or 0 for any free port.'),
+    port: listeningPortSchema.describe('The port to listen on, or 0 for any free port.'),
   })
   .describe('The address on which `/livez`, `/readyz` and `/metrics` are served (docs/health.md).');
 export type HealthJson = z.infer<typeof healthSchema>;
@@ -144,7 +141,7 @@ const serviceSchema = z
       .enum(['127.0.0.1', '::1', 'localhost'], loopbackExpected)
       .optional()
       .describe('`127.0.0.1` (default), `::1` or `localhost`.'),
-    port: listeningPort.describe('The port to listen on, or 0 for any free port.'),
+    port: listeningPortSchema.describe('The port to listen on, or 0 for any free port.'),
   })
   .describe('A TCP port for local applications, in addition to the Unix socket in this directory (docs/client.md).');
 
@@ -152,10 +149,10 @@ const isLoopback = (host: string): boolean => host === '127.0.0.1' || host === '
 const deliverySchema = z
   .strictObject({
     host: addressSchema.optional().describe('Default: 127.0.0.1. Any non-loopback address requires TLS.'),
-    port: listeningPort.optional().describe('The REST port.'),
-    grpcPort: listeningPort.optional().describe('The gRPC port.'),
-    certFile: tlsFile.optional().describe('The PEM certificate for these ports.'),
-    keyFile: tlsFile.optional().describe('The private key for `certFile`.'),
+    port: listeningPortSchema.optional().describe('The REST port.'),
+    grpcPort: listeningPortSchema.optional().describe('The gRPC port.'),
+    certFile: tlsFileSchema.optional().describe('The PEM certificate for these ports.'),
+    keyFile: tlsFileSchema.optional().describe('The private key for `certFile`.'),
   })
   .refine(({ certFile, keyFile }) => (certFile === undefined) === (keyFile === undefined), {
     error: 'expected both certFile and keyFile, or neither',
@@ -173,7 +170,7 @@ const hardwareSchema = z
     source: nonEmptyString('expected a file, rtl_tcp://host:port or sim:').describe(
       'A device, a pipe, an ES module, `rtl_tcp://host:port` or `sim:`. Paths are relative to this file.',
     ),
-    peer: name.optional().describe('The node that sends the frames, if the source does not identify the sender.'),
+    peer: nameSchema.optional().describe('The node that sends the frames, if the source does not identify the sender.'),
   })
   .describe('Radio settings (docs/hardware.md).');
 
@@ -193,7 +190,7 @@ export const clusterConfigSchema = z.strictObject({
     url: firstUrlSchema,
     servers: serversSchema,
     nodeUrls: z
-      .record(name, natsUrl, 'expected an object that maps node names to URLs')
+      .record(nameSchema, natsUrl, 'expected an object that maps node names to URLs')
       .optional()
       .describe('Server URLs by node name. They override `url` for nodes that connect through a tunnel or proxy.'),
     websocketPort: port.optional().describe('The WebSocket port for browsers. Default: the port in `url` plus 1,000.'),
@@ -207,7 +204,7 @@ export type ClusterConfigJson = z.infer<typeof clusterConfigSchema>;
 /** The schema of a node's `isochron.json`. A node directory is self-contained and can be copied to another machine. */
 export const nodeConfigSchema = z.strictObject({
   ...commonFields,
-  name: name.describe('The node name, as listed in the membership.'),
+  name: nameSchema.describe('The node name, as listed in the membership.'),
   role: z.enum(['validator', 'device'], 'expected "validator" or "device"').describe('`validator` or `device`.'),
   nats: z.strictObject({ url: firstUrlSchema, servers: serversSchema, tls: tlsSchema.optional() }),
   health: healthSchema.optional(),
@@ -228,7 +225,7 @@ export const nodeConfigSchema = z.strictObject({
   folder: z
     .strictObject({
       path: nonEmptyString('expected the path of a folder').describe('An existing folder, relative to this file.'),
-      share: name.optional().describe('The sync group that the folder belongs to. Default: `files`.'),
+      share: nameSchema.optional().describe('The sync group that the folder belongs to. Default: `files`.'),
     })
     .optional()
     .describe('A folder that this validator syncs through the cluster (docs/replication.md).'),
@@ -345,11 +342,11 @@ export const readMembership = (
 ): VerifiedMembership => {
   const text = readText(file);
   const { cluster: clusterId, systemKey } = config;
-  const expected = nowMs === undefined ? { clusterId, systemKey } : { clusterId, systemKey, nowMs };
-  const cacheKey = JSON.stringify(expected);
+  const expectation = nowMs === undefined ? { clusterId, systemKey } : { clusterId, systemKey, nowMs };
+  const cacheKey = JSON.stringify(expectation);
   if (membershipCache?.key === cacheKey && membershipCache.text === text) return membershipCache.membership;
   const envelope = parseJsonText(file, text);
-  const membership = { envelope, snapshot: withFileErrors(file, () => verifySnapshot(envelope, expected)) };
+  const membership = { envelope, snapshot: withFileErrors(file, () => verifySnapshot(envelope, expectation)) };
   membershipCache = { key: cacheKey, text, membership };
   return membership;
 };
@@ -375,15 +372,15 @@ export const checkEpochDuration = (
   { epochDurationMs }: Pick<Parameters, 'epochDurationMs'>,
 ): void => {
   if (deltaTMs === epochDurationMs) return;
-  const expected = `expected ${deltaTMs}, as set in the membership (delta_t_ms), got ${epochDurationMs}`;
-  throw new FileError(file, 'epochDurationMs', expected);
+  const expectation = `expected ${deltaTMs}, as set in the membership (delta_t_ms), got ${epochDurationMs}`;
+  throw new FileError(file, 'epochDurationMs', expectation);
 };
 
 /** Resolves a configuration's TLS files to absolute paths. */
 export const resolveTlsFiles = (dir: string, files: z.infer<typeof tlsSchema> | undefined): BusTls | undefined => {
   if (files === undefined) return undefined;
   return Object.fromEntries(
-    Object.entries(files).flatMap(([name, file]) => (file === undefined ? [] : [[name, resolve(dir, file)]])),
+    Object.entries(files).flatMap(([field, file]) => (file === undefined ? [] : [[field, resolve(dir, file)]])),
   );
 };
 

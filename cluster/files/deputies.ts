@@ -52,18 +52,18 @@ interface CustodianOptions {
  * @throws ShareError for an impossible number of custodians
  */
 export const createCustodianFiles = async (options: CustodianOptions, random: Random): Promise<readonly string[]> => {
-  const { config, needed, nowMs, passphrases, system } = options;
+  const { config, needed: threshold, nowMs, passphrases, system: systemKeyPair } = options;
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
-  const shares = await splitSecret(decodeNkeySeed(system.seed), passphrases.length, needed, randomBytes);
+  const shares = await splitSecret(decodeNkeySeed(systemKeyPair.seed), passphrases.length, threshold, randomBytes);
   return shares.map((share, index) => {
     const text = shareToText(share);
     const passphrase = passphrases[index];
     const custodian: Custodian = {
-      about: `A share of the system key of cluster ${config.cluster}; any ${needed} of ${passphrases.length} can act for it: isochron membership renew --deputy FILE --deputy FILE`,
+      about: `A share of the system key of cluster ${config.cluster}; any ${threshold} of ${passphrases.length} can act for it: isochron membership renew --deputy FILE --deputy FILE`,
       cluster: config.cluster,
       systemKey: config.systemKey,
       madeAt: new Date(nowMs).toISOString(),
-      needed,
+      needed: threshold,
       ...(passphrase === undefined
         ? { share: text }
         : { locked: toBase64(encryptWithPassphrase(passphrase, utf8(text), randomBytes)) }),
@@ -99,11 +99,11 @@ export const recoverSystemKey = async (
   if (firstCustodian === undefined || new Set(files).size < firstCustodian.needed)
     throw new UsageError(`expected files from ${firstCustodian?.needed ?? 2} deputies, got ${new Set(files).size}`);
   const shares = [];
-  for (const { file, locked, share } of custodians) {
+  for (const { file, locked: encryptedShare, share } of custodians) {
     let text = share ?? '';
-    if (locked !== undefined) {
+    if (encryptedShare !== undefined) {
       const passphrase = await askPassphrase(file);
-      const ciphertext = withFileErrors(file, () => fromBase64(locked, 'locked'));
+      const ciphertext = withFileErrors(file, () => fromBase64(encryptedShare, 'locked'));
       text = fromUtf8(decryptWithPassphrase(passphrase, ciphertext));
     }
     shares.push(withFileErrors(file, () => shareFromText(text)));

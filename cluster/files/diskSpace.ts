@@ -16,6 +16,7 @@ export const readDiskSpace = (path: string): DiskSpace => {
     const blockSize = detectBlockSize(path, stats);
     return stats.blocks > 0 ? { total: stats.blocks * blockSize, free: stats.bavail * blockSize } : unknownSpace;
   } catch {
+    // A disk that cannot be measured must not be reported as full.
     return unknownSpace;
   }
 };

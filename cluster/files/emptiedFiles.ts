@@ -23,7 +23,7 @@ export const isBrokenJson = (file: string): boolean => {
     return false;
   } catch (error) {
     if (!(error instanceof FileError)) throw error;
-    // A file that cannot be read, for example for lack of permission, may well be intact.
+    // A read error, such as a denied permission, does not count as damage, because the content may be intact.
     return !(error.cause instanceof Error && 'syscall' in error.cause);
   }
 };

@@ -1,6 +1,6 @@
 /**
- * Renames a device's corrupt store so that it can start with a new one. `emptiedFiles.ts` explains why only devices do
- * this.
+ * Renames a device's corrupt SQLite store so that the device can start with a new one. Validators must not do this,
+ * because with an empty store they could claim a term or cast a ledger vote a second time.
  */
 import { existsSync, renameSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';

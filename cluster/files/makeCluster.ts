@@ -1,6 +1,7 @@
 /**
  * Creates the keys and directory of a new cluster, for `init` and for the temporary cluster of `up`. The directory is
- * written atomically, and only the owner can read the secrets.
+ * written atomically, and only the owner can read the secrets. A draft is a file's path, content and mode, prepared but
+ * not yet written.
  */
 import { mkdtempSync, readdirSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -72,8 +73,8 @@ export interface CreatedCluster {
 /** @throws ParameterError; TargetNotEmptyError; FileError; system errors if writing fails */
 export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random): Promise<CreatedCluster> => {
   const { dir, preset, nats } = plan;
-  // This default is not in the presets, because clusters created by releases up to 0.3 may have clients that depend on
-  // `false`.
+  // Only new clusters default to `onlySealedSecrets`. Putting it in the presets would also change clusters created by
+  // releases up to 0.3, whose clients may still send unencrypted secrets.
   const parameters = { onlySealedSecrets: true, ...plan.parameters };
   const cluster = plan.cluster ?? toClusterName(basename(dir));
   const randomBytes = (length: number): Uint8Array => random.bytes(length);
@@ -85,7 +86,7 @@ export const makeCluster = async (plan: NewCluster, clock: Clock, random: Random
     devices: plan.devices,
     threshold: plan.threshold,
     macs: plan.macs,
-    // A loopback address is of no use to other machines.
+    // Loopback addresses are left out of the membership, because other machines cannot use them.
     addresses: nats.servers?.map((server) =>
       isLoopback(hostAndPort(server.url).host) ? [] : serverMultiaddrs(server),
     ),
@@ -209,7 +210,7 @@ const prepareClusterFiles = (cluster: ClusterToWrite): readonly FileDraft[] => {
     secretFile(paths.natsConf, natsConfText(cluster)),
     secretFile(paths.adminBundle, `${buildAdminBundle(cluster)}\n`),
     readableFile(paths.dns, sampleDnsRecords(cluster)),
-    // In a git repository, `git add .` must not add the keys.
+    // The directory ignores itself, so that `git add .` in an enclosing repository does not add the keys.
     readableFile(join(dir, '.gitignore'), '*\n'),
     readableFile(paths.config, jsonText(clusterConfig(cluster))),
   ];

@@ -3,6 +3,9 @@
  * validator's `server.json`, which holds the operator credentials and the route secret. A removed validator knows the
  * old route secret, so the membership carries a new one, encrypted for each remaining validator. It is also written to
  * the files, because releases 0.1 to 0.3 read only those.
+ *
+ * A draft is a file that is prepared but not yet written. The route secret authenticates the nats-servers to each
+ * other.
  */
 import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -117,7 +120,7 @@ const serverFileDrafts = (
       const draft = serverDraft(nodeDir, withRouteSecret(parseServerFile(file, text), membership, secret));
       return draft.content === text ? [] : [draft];
     } catch (error) {
-      // A damaged file must not stop a revocation. The next start reports it.
+      // A damaged `server.json` is skipped so that it cannot block a revocation. The node's next start reports it.
       if (error instanceof FileError) return [];
       throw error;
     }
@@ -152,13 +155,13 @@ export const membershipDrafts = (
 export const singleServerDrafts = (files: ClusterFiles, snapshot: Snapshot): readonly FileDraft[] => {
   const { key, natsConf } = clusterPaths(files.dir);
   const userKeys = snapshot.logins === undefined ? [key('operator'), key('viewer')] : [];
-  const isComplete = [natsConf, key('host'), ...userKeys].every((file) => existsSync(file));
-  if (files.config.nats.servers !== undefined || !isComplete) return [];
+  const hasRequiredFiles = [natsConf, key('host'), ...userKeys].every((file) => existsSync(file));
+  if (files.config.nats.servers !== undefined || !hasRequiredFiles) return [];
   const host = readNkey(key('host'));
   const { operator, viewer } = readLoginPublicKeys(files.dir);
   const publicKeys = { operator, viewer, host: host.publicKey, store: hostStoreKey(host.seed).publicKey };
   const text = natsConfig(singleServerConfig(files, serverUsers(snapshot, publicKeys), host.seed));
-  // A running server rejects a reload that changes the timeout. Files from 0.1 have no timeout, so do not add one.
+  // Files written by 0.1 have no handshake timeout. None is added, because a running server would reject the reload.
   const timeoutPattern = /^ *handshake_timeout: .*\n/m;
   return [secretFile(natsConf, timeoutPattern.test(readText(natsConf)) ? text : text.replace(timeoutPattern, ''))];
 };

@@ -47,7 +47,7 @@ const importModule = async <Exports>(
 };
 
 /**
- * Loads a key engine and returns its derivation after a trial run.
+ * Loads a key engine (a user's module that derives device keys), tests it, and returns its derivation function.
  * @throws FileError if the module cannot be loaded or returns invalid keys
  */
 export const loadKeyEngine = async (configFile: string, path: string | undefined): Promise<NodeWorld['deriveKeys']> => {
@@ -73,7 +73,8 @@ const findPackage = (importer: string): string | undefined => {
 };
 
 /**
- * Checks that a module imports this installation, which recognises neither the effects nor the errors of another one.
+ * Checks that a user's module imports the running copy of Isochron. Effects and errors created by a second copy would
+ * not be recognised.
  * @throws FileError
  */
 export const assertSameInstallation = (file: string): void => {

@@ -45,7 +45,7 @@ export const moveIfAbsent = (from: string, to: string): boolean => {
     return true;
   } catch (error) {
     if (systemCodeOf(error) === 'EEXIST' || lstatSync(to, { throwIfNoEntry: false }) !== undefined) return false;
-    // The file system may not support hard links. Any other problem will make this move fail too.
+    // Falls back to a rename, in case the file system has no hard links. Any other problem makes the rename fail too.
     moveFile(from, to);
     return true;
   }

@@ -5,6 +5,8 @@
  * A node on a new disk reuses its keys if there is a copy. The ledger identifies validators by key, and with fewer than
  * four it needs every one of them to commit a block. The node still gets a new rank, because it may have forgotten
  * terms that it claimed, and JetStream does not readmit a server that has lost its log.
+ *
+ * A rank is a validator's election priority. A draft is a file that is prepared but not yet written.
  */
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
@@ -62,7 +64,7 @@ export const loadOrGenerateKeys = (
       role,
       rank,
       mac: mac ?? generateLocalMac(role, rank ?? snapshot.members.length + 1, usedMacs),
-      // The group key is re-dealt to all validators separately.
+      // The node gets no share of the token key here, because all validators receive new shares in a separate step.
       groupShare: undefined,
     },
     (length) => random.bytes(length),

@@ -1,4 +1,8 @@
-/** Signs the next membership of a cluster directory as its administrator. */
+/**
+ * Signs the next membership of a cluster directory as its administrator. A membership is a signed, numbered snapshot of
+ * the member list. It includes the administrator's proof, which is an authorisation signed with the system key. The
+ * token key is the threshold key for admission tokens, and dealing it gives each validator a share.
+ */
 import { existsSync } from 'node:fs';
 import { fromBase64, fromUtf8, toHex } from '../../protocol/bytes.ts';
 import type { IsochronError } from '../../protocol/errors.ts';
@@ -80,24 +84,25 @@ interface SigningRequest {
  * @throws MembershipError if a handover has revoked this administrator
  */
 export const signNextMembership = (request: SigningRequest, change: Partial<SnapshotFields>): SignedMembership => {
-  const { admin, files, nowMs, people: userKeys, present: current, settings, tokenKey } = request;
+  const { admin, files, nowMs, people: userKeys, present: currentMembership, settings, tokenKey } = request;
   const paths = clusterPaths(files.dir);
   const changedFields = {
     ...change,
     ...(tokenKey && { groupKey: tokenKey.groupKey, tokenShares: tokenKey.tokenShares }),
     ...credentialFields(request, change),
-    settings: { ...collectSettings(files, current), ...settings },
+    settings: { ...collectSettings(files, currentMembership), ...settings },
   };
-  const fields = nextSnapshot(current.snapshot, nowMs, changedFields);
+  const fields = nextSnapshot(currentMembership.snapshot, nowMs, changedFields);
   const newProof = renewAdminProof(request, fields.issuedAtNs);
-  const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, current.envelope);
+  const proof = newProof ?? admin.proof ?? extractAdminProof(paths.membership, currentMembership.envelope);
   const envelope = signSnapshot(fields, proof, nkeySigner(admin.seed));
   const expectations = { systemKey: files.config.systemKey, clusterId: files.config.cluster, nowMs };
   const snapshot = checkNextMembership(paths, admin.file, () =>
-    verifySuccessor(envelope, expectations, current.snapshot),
+    verifySuccessor(envelope, expectations, currentMembership.snapshot),
   );
-  // While the cluster is stopped, no node can reject the change before it replaces the files.
-  isSuccessor(snapshot, current.snapshot);
+  // Throws if the nodes would reject this snapshot. A stopped cluster has no node that could do so before the files are
+  // replaced.
+  isSuccessor(snapshot, currentMembership.snapshot);
   const bundleChanges = {
     ...(newProof === undefined ? {} : { adminSeed: admin.seed, adminProof: newProof }),
     ...(userKeys === undefined ? {} : { operatorSeed: userKeys.operator.seed }),
@@ -116,15 +121,15 @@ const collectSettings = (
   { config: { parameters, preset }, dir }: ClusterFiles,
   { snapshot }: VerifiedMembership,
 ): Settings => {
-  const { authority, node } = clusterPaths(dir);
-  if (!existsSync(authority)) return { preset, parameters };
+  const { authority: caFile, node } = clusterPaths(dir);
+  if (!existsSync(caFile)) return { preset, parameters };
   const certificates = snapshot.members.flatMap(({ name, role }) => {
     const file = nodePaths(node(name)).tls('certFile');
-    // A node directory may have been moved to its own machine.
+    // If a node's directory has been moved to its own machine, its certificate comes from the current membership.
     const text = existsSync(file) ? readText(file) : snapshot.settings?.certificates?.[name];
     return role === 'validator' && text !== undefined ? [[name, text] as const] : [];
   });
-  return { preset, parameters, ca: readText(authority), certificates: Object.fromEntries(certificates) };
+  return { preset, parameters, ca: readText(caFile), certificates: Object.fromEntries(certificates) };
 };
 
 /**
@@ -132,11 +137,11 @@ const collectSettings = (
  * is unaware of this change cannot accidentally restore them.
  */
 const credentialFields = (
-  { files, people: userKeys, present: current }: SigningRequest,
+  { files, people: userKeys, present: currentMembership }: SigningRequest,
   change: Partial<SnapshotFields>,
 ): Partial<SnapshotFields> => {
   if (userKeys === undefined) return {};
-  const { logins, revoked = [] } = current.snapshot;
+  const { logins, revoked = [] } = currentMembership.snapshot;
   const replacedKeys = [...Object.values(logins ?? {}), ...Object.values(readLoginPublicKeys(files.dir))];
   return {
     logins: { operator: userKeys.operator.publicKey, viewer: userKeys.viewer.publicKey },
@@ -179,13 +184,13 @@ export const loadSystemKey = (files: ClusterFiles): Nkey => {
  * directory, which may have been replaced.
  */
 const renewAdminProof = (
-  { admin, files, isHandOver = false, present: current }: SigningRequest,
+  { admin, files, isHandOver = false, present: currentMembership }: SigningRequest,
   fromNs: bigint,
 ): Envelope | undefined => {
   const { key } = clusterPaths(files.dir);
   const isLocalAdmin = (): boolean => existsSync(key('admin')) && readNkey(key('admin')).publicKey === admin.publicKey;
   if (!isHandOver && !(hasSystemKey(files) && isLocalAdmin())) return undefined;
-  const { generation = 0, validFromNs: sinceNs } = current.snapshot.adminProof;
+  const { generation = 0, validFromNs: sinceNs } = currentMembership.snapshot.adminProof;
   const { cluster } = files.config;
   const authorisation = {
     cluster,
@@ -279,14 +284,14 @@ interface RedealRequest {
  * @throws FileError without the admin key; GroupKeyError for an impossible threshold
  */
 export const redealCluster = async (
-  { files, present: current, nowMs, threshold }: RedealRequest,
+  { files, present: currentMembership, nowMs, threshold }: RedealRequest,
   random: Random,
 ): Promise<{ readonly redealt: RedealResult; readonly next: SignedMembership }> => {
   const { dir, config, parameters } = files;
-  const { snapshot } = current;
+  const { snapshot } = currentMembership;
   const admin = readNkey(clusterPaths(dir).key('admin'));
-  const tokenKey = await dealShares({ files, present: current }, snapshot.members, random, { threshold });
-  const next = signNextMembership({ files, present: current, admin, nowMs, tokenKey }, {});
+  const tokenKey = await dealShares({ files, present: currentMembership }, snapshot.members, random, { threshold });
+  const next = signNextMembership({ files, present: currentMembership, admin, nowMs, tokenKey }, {});
   const validators = validatorsOf(snapshot.members).map(({ name }) => name);
   const redealResult = {
     cluster: config.cluster,
@@ -297,7 +302,7 @@ export const redealCluster = async (
     thresholdBefore: tokenKey.thresholdBefore ?? null,
     validators: validators.length,
     overlapMs: groupKeyOverlapEpochs(parameters) * snapshot.deltaTMs,
-    // Only nodes that started with a threshold above one run the threshold-signing actor.
+    // Raising the threshold from 1 needs a restart, because nodes that started with 1 run no threshold-signing actor.
     restart: tokenKey.threshold > 1 && tokenKey.thresholdBefore === 1 ? validators : [],
   };
   return { redealt: redealResult, next };

@@ -1,6 +1,7 @@
 /**
  * Reads and validates a node directory before anything starts. Keys are checked against the membership up front,
- * because all other nodes would reject a node with the wrong key.
+ * because all other nodes would reject a node with the wrong key. The membership is the cluster's signed list of nodes
+ * and their public keys.
  */
 import { existsSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
@@ -62,13 +63,13 @@ export interface NodeFiles {
   readonly snapshot: Snapshot;
   /** `membership.json` as it was read. */
   readonly envelope: unknown;
-  /** Secrets that only the identity and the bus may receive. */
+  /** The node's private keys, which are passed only to its identity and its bus connection. */
   readonly natsSeed: string;
   readonly memberSeed: string;
   readonly kexSecret: string;
   /** The validated content of `mat.share`. Only validators have one. */
   readonly groupShare: Uint8Array | undefined;
-  /** The key engine's derivation, if one is configured. */
+  /** The key derivation function of the user's `keyEngine` module, if one is configured. */
   readonly deriveKeys: NodeWorld['deriveKeys'];
   /** The supervisor of the user's actors, if this node runs any. */
   readonly application: ChildDefinition | undefined;
@@ -83,7 +84,7 @@ const clusterSecretFiles = ['system.nk', 'admin.nk'];
  */
 export const readNodeFiles = async (dir: string, configOverride?: NodeConfigJson): Promise<NodeFiles> => {
   const resolvedDir = realDir(dir);
-  // An interrupted cluster-wide change may have pending files for this node.
+  // Completes any interrupted atomic write first. A write to the enclosing cluster may include this node's files.
   if (basename(dirname(resolvedDir)) === 'nodes') applyPendingChange(dirname(dirname(resolvedDir)));
   applyPendingChange(resolvedDir);
   const paths = nodePaths(resolvedDir);

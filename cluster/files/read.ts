@@ -156,9 +156,9 @@ export const readValidatedJson = <T>(file: string, schema: z.ZodType<T>): T =>
  * @throws FileError
  */
 export const validateFileJson = <T>(file: string, json: unknown, schema: z.ZodType<T>): T => {
-  const parsed = schema.safeParse(json);
-  if (parsed.success) return parsed.data;
-  const issue = parsed.error.issues[0];
+  const parseResult = schema.safeParse(json);
+  if (parseResult.success) return parseResult.data;
+  const issue = parseResult.error.issues[0];
   const unknownField = issue?.code === 'unrecognized_keys' ? issue.keys[0] : undefined;
   const path = [...(issue?.path ?? []), ...(unknownField === undefined ? [] : [unknownField])].join('.');
   const expected = unknownField === undefined ? rewordZodMessage(issue?.message ?? 'invalid') : 'unknown field';

@@ -55,7 +55,7 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
   rejectUnknownNodes(files, members);
   const nodes: NodeFiles[] = [];
   const changedConfigs: NodeConfigFile[] = [];
-  // A member created by `join` on its own machine has no directory here.
+  // Skips devices without a directory here, such as those that `isochron join` created on their own machines.
   for (const { name, role } of members.filter(
     (member) => member.role === 'validator' || existsSync(paths.node(member.name)),
   )) {
@@ -78,7 +78,10 @@ export const loadCluster = async (dir: string): Promise<LoadedCluster> => {
   };
 };
 
-/** The nodes inherit the cluster's radio, but would resolve a relative module path against another directory. */
+/**
+ * Makes the path of the cluster's radio module absolute. The nodes inherit this setting, and would resolve a relative
+ * path against their own directories.
+ */
 const withAbsoluteSourceModule = (files: ClusterFiles): ClusterFiles => {
   const { config, dir } = files;
   if (config.hardware === undefined || !isSourceModule(config.hardware.source)) return files;

@@ -1,4 +1,7 @@
-/** Deals a new key for signing admission tokens. Each validator finds its share in the membership. */
+/**
+ * Generates a new threshold key for signing admission tokens, and deals (splits) it into one share per validator. The
+ * signed membership carries the encrypted shares, together with the secret for the routes between the nats-servers.
+ */
 import { existsSync } from 'node:fs';
 import { fromHex, toHex } from '../../protocol/bytes.ts';
 import type { Member } from '../../protocol/membership/types.ts';
@@ -31,7 +34,9 @@ export interface DealtShares extends DealtTokenKey {
 }
 
 interface DealOptions {
-  /** Default: see `adjustThreshold`. */
+  /**
+   * The number of validators that must sign together. By default, `adjustThreshold` derives it from the current one.
+   */
   readonly threshold?: number | undefined;
   /** Whether to keep the route secret. It must change if a validator that knows it has left. */
   readonly keepsRoutes?: boolean;
@@ -39,12 +44,15 @@ interface DealOptions {
 
 /** @throws GroupKeyError for an impossible threshold */
 export const dealShares = async (
-  { files: { dir }, present }: { readonly files: Pick<ClusterFiles, 'dir'>; readonly present: VerifiedMembership },
+  {
+    files: { dir },
+    present: currentMembership,
+  }: { readonly files: Pick<ClusterFiles, 'dir'>; readonly present: VerifiedMembership },
   members: readonly Member[],
   random: Random,
   { threshold: requestedThreshold, keepsRoutes = false }: DealOptions = {},
 ): Promise<DealtShares> => {
-  const currentSecret = keepsRoutes ? readRouteSecret(dir, present.snapshot) : undefined;
+  const currentSecret = keepsRoutes ? readRouteSecret(dir, currentMembership.snapshot) : undefined;
   const routeSecret = currentSecret ?? toHex(random.bytes(routeSecretBytes));
   const validators = validatorsOf(members);
   const localValidators = validators.filter(({ name }) => existsSync(clusterPaths(dir).node(name)));

@@ -19,6 +19,7 @@ import { dirname, join, relative } from 'node:path';
 import { syncFolder } from '../../storage/sqlite/bulkFile.ts';
 import { FileError, systemCodeOf } from '../errors.ts';
 
+/** A file that has been prepared but not yet written. */
 export interface FileDraft {
   readonly file: string;
   readonly content: string | Uint8Array;
@@ -74,8 +75,8 @@ export const writeFilesAtomic = (dir: string, drafts: readonly FileDraft[]): voi
   const stagingDir = mkdtempSync(join(dir, stagingDirPrefix));
   removeAbandonedStagingDirs(dir, stagingDir);
   try {
-    stage(stagingDir, dir, drafts);
-    commit(stagingDir, dir);
+    stageFiles(stagingDir, dir, drafts);
+    commitChange(stagingDir, dir);
   } catch (error) {
     rmSync(stagingDir, { recursive: true, force: true });
     throw error;
@@ -83,7 +84,7 @@ export const writeFilesAtomic = (dir: string, drafts: readonly FileDraft[]): voi
   applyPendingChange(dir);
 };
 
-const stage = (stagingDir: string, dir: string, drafts: readonly FileDraft[]): void => {
+const stageFiles = (stagingDir: string, dir: string, drafts: readonly FileDraft[]): void => {
   const stagedFileByContent = new Map<FileDraft['content'], string>();
   for (const { file, content, mode, isShared } of drafts) {
     const stagedFile = join(stagingDir, encodeURIComponent(relative(dir, file)));
@@ -106,7 +107,7 @@ const tryLink = (existingFile: string, file: string): boolean => {
 };
 
 /** Commits the change, after which it survives any crash. An earlier interrupted change is completed first. */
-const commit = (stagingDir: string, dir: string): void => {
+const commitChange = (stagingDir: string, dir: string): void => {
   while (!tryCommit(stagingDir, pendingChangeDir(dir))) applyPendingChange(dir);
   syncFolder(dir);
 };
@@ -153,7 +154,7 @@ const ignoreErrorCode = <T>(code: string, work: () => T): T | undefined => {
 
 const moveInto = (from: string, file: string): void => {
   const isSameFile = statSync(from).ino === statSync(file, { throwIfNoEntry: false })?.ino;
-  // Renaming one hard link onto another link to the same file does nothing.
+  // Renaming a hard link onto another link to the same file does nothing, so the staged link is removed explicitly.
   if (isSameFile) {
     rmSync(from);
     return;

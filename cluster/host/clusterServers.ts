@@ -1,6 +1,6 @@
 /**
- * Runs the nats-servers of `up` as children of `host`: one per validator, or a single server for the whole cluster. A
- * server restarts on the same ports, so that its clients can reconnect.
+ * Runs the nats-servers of `isochron up` under `host`, its root supervisor: one per validator, or a single server for
+ * the whole cluster. A server restarts on the same ports, so that its clients can reconnect.
  */
 import type { ServerConfig } from '../../bus/nats/serverConfig.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
@@ -91,7 +91,7 @@ export const startServers = async (
           log.writeEntry(level, 'server_log', { line: text });
         };
         runningServer = await startNatsServer({ ...plan, config, clock, onLog });
-        // The membership may have changed while the server was starting.
+        // Reloads the configuration, because the membership may have changed while the server was starting.
         runningServer.reload(config);
         return runningServer;
       };
@@ -163,7 +163,7 @@ export const manageServers = (
   });
   let membership = loadedCluster.snapshot;
   const routesMonitor = monitorRoutes(loadedCluster, servers, () => membership, system, clock);
-  const follow = (snapshot: Snapshot): void => {
+  const updateMembership = (snapshot: Snapshot): void => {
     membership = snapshot;
     const members = new Set(snapshot.members.map(({ name }) => name));
     const routeSecret = membershipRouteSecret(loadedCluster.dir, snapshot);
@@ -172,10 +172,10 @@ export const manageServers = (
       if (!hasJetStream(config) && !members.has(config.routes?.server ?? ''))
         void removeServer(config.routes?.server ?? '');
     }
-    jetStream?.follow(snapshot);
+    jetStream?.updateMembership(snapshot);
   };
   /** Starts or restarts the server of a validator that has joined, if that validator has one. */
-  const join = async (node: NodeFiles): Promise<void> => {
+  const startServerForNode = async (node: NodeFiles): Promise<void> => {
     const runningServer = findServer(node.config.name);
     const plan = planValidatorServer(loadedCluster, node, runningServer?.id ?? unusedServerId(system));
     if (runningServer !== undefined) {
@@ -193,7 +193,7 @@ export const manageServers = (
     await routesMonitor.close();
     await jetStream?.stop();
   };
-  return { follow, join, stop, checks: routesMonitor.checks };
+  return { updateMembership, startServerForNode, stop, checks: routesMonitor.checks };
 };
 
 /**

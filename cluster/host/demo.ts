@@ -25,7 +25,7 @@ export const addDemo = (
   nodes: readonly string[],
   { validators, devices }: { readonly validators: number; readonly devices: number },
 ): void => {
-  // Every radio link has a device at one end.
+  // Every radio link has a device at one end, so a cluster without devices gets no radios.
   const hasRadios = devices > 0 && nodes.length <= radioNodesMax;
   const folderNodes: readonly string[] = validators < demoFolderNodes.length ? [] : demoFolderNodes;
   for (const name of nodes) {

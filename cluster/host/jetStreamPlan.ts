@@ -1,5 +1,8 @@
 /**
- * Decides which nats-servers should be JetStream peers, and under which names. `jetStreamServers.ts` applies the plan.
+ * Decides which nats-servers should be JetStream peers (members of its Raft group), and under which names.
+ * `jetStreamServers.ts` applies the plan. Only the original validators, which the cluster was created with, run
+ * JetStream. When too few of them remain, one runs spare servers to hold the missing replicas. JetStream never readmits
+ * a removed name, so new names are derived from validator ranks, which only increase.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -74,12 +77,16 @@ export interface KnownServer {
 export const spareStoreDir = (server: string): string => join('spare', server, 'jetstream');
 
 /** Lists every server that this cluster may ever have had. */
-export const possibleServers = (members: Members, cluster: string, initialCount: number): readonly KnownServer[] => {
+export const listPossibleServers = (
+  members: Members,
+  cluster: string,
+  initialCount: number,
+): readonly KnownServer[] => {
   const rankMax = rankMaxOf(members);
-  const numbers = Array.from({ length: sparesPerValidator * (rankMax + 1) }, (_, index) => index);
-  const rejoinRanks = numbers.filter((rank) => rank > initialCount && rank <= rankMax);
+  const suffixNumbers = Array.from({ length: sparesPerValidator * (rankMax + 1) }, (_, index) => index);
+  const rejoinRanks = suffixNumbers.filter((rank) => rank > initialCount && rank <= rankMax);
   return initialValidatorNames(initialCount).flatMap((validator) => {
-    const describeServer = (suffix: string, isSpare = false): KnownServer => {
+    const describeServer = (suffix: string, { isSpare = false } = {}): KnownServer => {
       const server = `${validator}${suffix}`;
       const name = serverName(cluster, server);
       const store = isSpare ? spareStoreDir(server) : `jetstream${suffix}`;
@@ -88,7 +95,7 @@ export const possibleServers = (members: Members, cluster: string, initialCount:
     return [
       describeServer(''),
       ...rejoinRanks.map((rejoinRank) => describeServer(`-${rejoinRank}`)),
-      ...numbers.map((number) => describeServer(`-spare-${number}`, true)),
+      ...suffixNumbers.map((number) => describeServer(`-spare-${number}`, { isSpare: true })),
     ];
   });
 };
@@ -97,7 +104,7 @@ export const possibleServers = (members: Members, cluster: string, initialCount:
 export const planPeerChanges = (
   snapshot: Members,
   knownServers: readonly KnownServer[],
-  { answering, ids = new Set() }: Peers,
+  { answering: respondingNames, ids = new Set() }: Peers,
   initialCount: number,
 ) => {
   const members = snapshot.members.filter(({ name }) => initialValidatorNames(initialCount).includes(name));
@@ -111,9 +118,9 @@ export const planPeerChanges = (
   const spares = spareCandidates.filter(({ id }) => ids.has(id)).slice(0, missingCount);
   // Spare servers with this number or a higher one have never been used.
   const firstUnusedNumber = sparesPerValidator * rankMaxOf(snapshot);
-  const isFree = ({ id, server, validator }: KnownServer): boolean =>
+  const isUnusedSpare = ({ id, server, validator }: KnownServer): boolean =>
     validator === firstValidator && !ids.has(id) && Number(/\d+$/.exec(server)) >= firstUnusedNumber;
-  const runningServers = servers.filter(({ name }) => answering.has(name));
+  const runningServers = servers.filter(({ name }) => respondingNames.has(name));
   const activeValidators = new Set(runningServers.map(({ validator }) => validator));
   // A validator that was added again keeps only its running server. While it is down, all of its servers are kept.
   const retainedServers = [
@@ -128,11 +135,11 @@ export const planPeerChanges = (
     validators,
     spares: new Set(spares.map(({ server }) => server)),
     /** The spare server to start next. */
-    nextSpare: spares.length < missingCount ? spareCandidates.find(isFree) : undefined,
+    nextSpare: spares.length < missingCount ? spareCandidates.find(isUnusedSpare) : undefined,
     leavingServers: new Map(knownServers.filter(({ id }) => !retainedIds.has(id)).map((server) => [server.id, server])),
-    isReady: [...ids].filter((id) => retainedIds.has(id)).length >= replicas,
+    hasEnoughPeers: [...ids].filter((id) => retainedIds.has(id)).length >= replicas,
     /** Whether the servers of all remaining original validators are responding. */
-    isComplete: activeValidators.size === validators.size,
-    unresponsiveServers: knownServers.filter(({ name }) => !answering.has(name)),
+    areValidatorsResponding: activeValidators.size === validators.size,
+    unresponsiveServers: knownServers.filter(({ name }) => !respondingNames.has(name)),
   };
 };

@@ -23,9 +23,9 @@ import {
   initialServerCount,
   isJetStreamPeer,
   type KnownServer,
+  listPossibleServers,
   type Members,
   planPeerChanges,
-  possibleServers,
   replicasMax,
   spareStoreDir,
 } from './jetStreamPlan.ts';
@@ -122,7 +122,7 @@ export class JetStreamServers {
     this.#scheduleStep(0);
   }
 
-  /** Returns undefined for a cluster with a single server. */
+  /** Starts managing the JetStream peers. Returns undefined for a cluster with a single server, which has no peers. */
   static start(options: JetStreamServersOptions): JetStreamServers | undefined {
     const config = options
       .ownServers()
@@ -134,7 +134,7 @@ export class JetStreamServers {
     return this.#options.ownServers().filter(({ config }) => hasJetStream(config));
   }
 
-  follow(snapshot: Members): void {
+  updateMembership(snapshot: Members): void {
     this.#snapshot = snapshot;
     for (const { buildConfig, reload } of this.#extraServers.values()) {
       const config = buildConfig();
@@ -169,7 +169,7 @@ export class JetStreamServers {
     if (!this.#isClosed && reason !== this.#lastFailureReason)
       this.#options.log.warn('jetstream_servers_unknown', { reason });
     this.#lastFailureReason = reason;
-    // These connections may lead to a server that is no longer a JetStream peer.
+    // The next step reconnects, because these connections may lead to a server that is no longer a JetStream peer.
     await this.#disconnect();
     return waitingIntervalMs;
   }
@@ -185,11 +185,11 @@ export class JetStreamServers {
     const previousPeers = this.#peers;
     const peers = await findPeers(await this.#connectionFor(deriveSystemAccountKey(this.#options.hostSeed).seed));
     this.#peers = peers;
-    const knownServers = possibleServers(snapshot, this.#cluster, this.#initialServerCount);
+    const knownServers = listPossibleServers(snapshot, this.#cluster, this.#initialServerCount);
     const plan = planPeerChanges(snapshot, knownServers, peers, this.#initialServerCount);
     const hostServer = this.#ownServers.find(({ config }) => config.routes?.server === plan.firstValidator);
     if (peers.ids === undefined) {
-      const needsReplacements = this.#isLeaderless() && plan.isComplete;
+      const needsReplacements = this.#isLeaderless() && plan.areValidatorsResponding;
       if (hostServer !== undefined && needsReplacements)
         await this.#startReplacementServers(hostServer, plan.unresponsiveServers);
       return busyIntervalMs;
@@ -199,7 +199,7 @@ export class JetStreamServers {
       await this.#startExtraServer(hostServer, plan.nextSpare.server, plan.nextSpare.store);
       return busyIntervalMs;
     }
-    if (!plan.isReady) return waitingIntervalMs;
+    if (!plan.hasEnoughPeers) return waitingIntervalMs;
     if (!this.#areReplicasMoved || [...peers.ids].some((id) => plan.leavingServers.has(id)))
       return this.#removeLeavingPeer(plan.leavingServers, peers, previousPeers);
     await this.#stopExtraServers(plan.spares);
@@ -268,7 +268,10 @@ export class JetStreamServers {
     }
   }
 
-  /** @param store the store directory, relative to the directory of the first server */
+  /**
+   * Starts a spare or replacement server next to a validator's own server.
+   * @param store the store directory, relative to that validator's directory
+   */
   async #startExtraServer({ directory: hostDirectory }: OwnedServer, name: string, store: string): Promise<void> {
     if (this.#extraServers.has(name) || this.#isClosed) return;
     const directory = join(hostDirectory, 'spare', name);

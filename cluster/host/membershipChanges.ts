@@ -1,6 +1,6 @@
 /**
- * Applies membership changes to a running `host`: it starts the nodes of new members and stops those of removed
- * members.
+ * Applies membership changes to `host`, the supervisor process of `isochron up`: it starts the nodes of new members and
+ * stops those of removed members. A snapshot is one signed version of the membership.
  */
 import { existsSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
@@ -47,25 +47,31 @@ interface FollowOptions {
  */
 export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: FollowOptions): void => {
   const expectations = { systemKey: loadedCluster.config.systemKey, clusterId: loadedCluster.config.cluster };
-  let current = loadedCluster.snapshot;
+  let currentSnapshot = loadedCluster.snapshot;
   const applySnapshot: SnapshotReceiver['take'] = (envelope, from) => {
     const timedExpectations = { ...expectations, nowMs: clock.now() };
-    // This machine's clock may be years behind. A snapshot that a node offers has already been checked against the
-    // cluster time.
-    const next =
+    // A snapshot offered by a node is accepted even if it seems to come from the future. That node has checked it
+    // against the cluster time, whereas this machine's clock may be years behind.
+    const nextSnapshot =
       from === 'admin'
-        ? verifySuccessor(envelope, timedExpectations, current)
+        ? verifySuccessor(envelope, timedExpectations, currentSnapshot)
         : verifyAllowingSlowClock(envelope, timedExpectations);
-    if (from === 'admin') assertBuiltOn(next, current);
-    if (!isSuccessor(next, current)) return false;
+    if (from === 'admin') assertBuiltOn(nextSnapshot, currentSnapshot);
+    if (!isSuccessor(nextSnapshot, currentSnapshot)) return false;
     // The snapshot is stored before it takes effect, because the next start and the next change read it from the files.
-    storeMembership(loadedCluster.dir, next, envelope, log);
-    const previous = current;
-    current = next;
-    onChange(next, previous);
+    storeMembership(loadedCluster.dir, nextSnapshot, envelope, log);
+    const previous = currentSnapshot;
+    currentSnapshot = nextSnapshot;
+    onChange(nextSnapshot, previous);
     return true;
   };
-  const receiver: SnapshotReceiver = { bus, log, present: () => current, take: applySnapshot, holders: new Map() };
+  const receiver: SnapshotReceiver = {
+    bus,
+    log,
+    present: () => currentSnapshot,
+    take: applySnapshot,
+    holders: new Map(),
+  };
   bus.answer('membership.push', (request) =>
     handlePush(receiver, request as BusRequest<VerbRequest<'membership.push'>>),
   );
@@ -75,9 +81,9 @@ export const followMembership = ({ loadedCluster, bus, clock, log, onChange }: F
 };
 
 /** @throws StoreError; the old membership then stays in effect, and the nodes offer the new one again */
-const storeMembership = (dir: string, next: Snapshot, envelope: unknown, log: Log): void => {
+const storeMembership = (dir: string, nextSnapshot: Snapshot, envelope: unknown, log: Log): void => {
   try {
-    writeFilesAtomic(dir, membershipDrafts(dir, next, envelopeSchema.parse(envelope)));
+    writeFilesAtomic(dir, membershipDrafts(dir, nextSnapshot, envelopeSchema.parse(envelope)));
   } catch (error) {
     throw new StoreError(
       systemCodeOf(error) === 'ENOSPC' ? 'STORE_FULL' : 'STORE_FAILED',
@@ -86,12 +92,12 @@ const storeMembership = (dir: string, next: Snapshot, envelope: unknown, log: Lo
       error,
     );
   }
-  for (const { name } of next.members) {
+  for (const { name } of nextSnapshot.members) {
     const nodeDir = clusterPaths(dir).node(name);
     try {
-      if (existsSync(nodeDir)) installCertificates(nodeDir, name, next.settings);
+      if (existsSync(nodeDir)) installCertificates(nodeDir, name, nextSnapshot.settings);
     } catch (error) {
-      // The change must still take effect, because a revoked member must lose its credentials.
+      // The error is only logged, because the change must still take effect: a revoked member must lose its access.
       log.error('certificates_not_stored', { name, ...errorLogFields(error) });
     }
   }

@@ -119,7 +119,7 @@ class InlineNode implements ChildHandle {
     const metrics = createMetrics(nodeMetrics);
     const log = silentLog;
     const rejectionLog = createBurstLog(log, clock, burstWindowMs);
-    const bus = hub.connect(buildBusOptions(files, { clock, random, metrics, refusals: rejectionLog }));
+    const bus = hub.connect(buildBusOptions(files, { clock, random, metrics, rejectionLog }));
     const identity = buildNodeIdentity(files);
     const config = buildNodeConfig(files, clock, env);
     const { deriveKeys } = files;
@@ -140,7 +140,7 @@ class InlineNode implements ChildHandle {
     });
     serveCounters(world);
     this.#service = isServed ? serveNode({ files, world, system: this.#system, askOwn }) : undefined;
-    // `onExit` reports a failed start.
+    // The rejection is ignored, because a failed start is also reported through `onExit`.
     this.#system.start().then(
       () => hooks.started(),
       () => undefined,

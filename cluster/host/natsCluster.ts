@@ -1,4 +1,7 @@
-/** Runs a cluster on NATS: a nats-server per validator and an OS process per node, all supervised by `host`. */
+/**
+ * Runs a cluster on NATS: a nats-server per validator and an OS process per node. All are supervised by `host`, the
+ * root supervisor in the `isochron up` process.
+ */
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
@@ -101,14 +104,20 @@ const runCluster = (context: ClusterContext): NatsCluster => {
   const stoppedNodes = new StoppedNodes(loadedCluster.dir);
   const proxies = new Map<string, ServiceProxy>();
   const defineProcess = nodeProcessFactory(context, nats, stoppedNodes, proxies);
-  const { programs, nodes, stopped, started, failed } = defineNodes(loadedCluster, stoppedNodes, defineProcess);
+  const {
+    programs,
+    nodes,
+    stopped: stoppedNames,
+    started,
+    failed,
+  } = defineNodes(loadedCluster, stoppedNodes, defineProcess);
   const defineServerProcess = (server: StartedServer): ProgramDefinition =>
     defineNatsProcess({
       ...server,
       bus,
       clock,
       hungAfterMs,
-      onHung: (heldMs) => logs.get(server.id).writeEntry('error', 'process_silent', { heldMs }),
+      onHung: (silentMs) => logs.get(server.id).writeEntry('error', 'process_silent', { heldMs: silentMs }),
       isLastServer: () => isOnlyServer(server.id),
     });
   const system = createHostSystem({
@@ -135,11 +144,11 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     clock,
     log,
     onChange: (snapshot, previous) => {
-      serverManager.follow(snapshot);
+      serverManager.updateMembership(snapshot);
       stopRemovedNodes(system, stoppedNodes, snapshot, previous);
       for (const [name, proxy] of proxies) if (!snapshot.members.some((member) => member.name === name)) proxy.close();
       void startJoinedNodes(
-        { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer: serverManager.join },
+        { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer: serverManager.startServerForNode },
         snapshot,
         previous,
       );
@@ -151,6 +160,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     log.info('ended', { reason: describeExit(reason) });
     for (const proxy of proxies.values()) proxy.close();
     await serverManager.stop();
+    // The servers have already stopped, so draining the connection may fail.
     await bus.drain().catch(() => undefined);
     await logs.close();
     return reason;
@@ -160,7 +170,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     cluster: loadedCluster.config.cluster,
     nats,
     nodes,
-    stopped,
+    stopped: stoppedNames,
     bus,
     log,
     tree: () => ({ ...system.tree(), checks: [...serverManager.checks()] }),
@@ -182,7 +192,7 @@ const defineNodes = (
   defineProcess: ReturnType<typeof nodeProcessFactory>,
 ) => {
   const names = loadedCluster.nodes.map(({ config }) => config.name);
-  const stopped = names.filter((name) => stoppedNodes.has(name));
+  const stoppedNames = names.filter((name) => stoppedNodes.has(name));
   const nodes = names.filter((name) => !stoppedNodes.has(name));
   const readyNodes = new Set<string>();
   const allReady = deferred<void>();
@@ -194,13 +204,13 @@ const defineNodes = (
         readyNodes.add(node.config.name);
         if (nodes.every((name) => readyNodes.has(name))) allReady.resolve();
       },
-      // Once a node has been ready, later failures only restart it.
+      // Only a failure before the node was first ready fails the cluster's start. Later failures just restart the node.
       onFailedStart: (reason) => {
         if (nodes.includes(node.config.name) && !readyNodes.has(node.config.name)) firstFailure.resolve(reason);
       },
     }),
   );
-  return { programs, nodes, stopped, started: allReady.promise, failed: firstFailure.promise };
+  return { programs, nodes, stopped: stoppedNames, started: allReady.promise, failed: firstFailure.promise };
 };
 
 const nodeProcessFactory = (

@@ -19,7 +19,7 @@ import type { Clock } from '../../timing/clock.ts';
 import { systemCodeOf } from '../errors.ts';
 import { secretFile, writeFileAtomic } from '../files/write.ts';
 import { findNatsServer } from '../install/findNatsServer.ts';
-import { confText, ServerReloader } from './serverReloader.ts';
+import { renderNatsConf, ServerReloader } from './serverReloader.ts';
 
 /** The startup timeout. JetStream needs several seconds to recover a full store. */
 const startTimeoutMs = 15_000;
@@ -68,10 +68,10 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
   const configFile = join(directory, 'nats.conf');
   const writeConfig = (content: string | Uint8Array): void => writeFileAtomic(secretFile(configFile, content));
   const previousContent = existsSync(configFile) ? readFileSync(configFile) : undefined;
-  const text = typeof config === 'string' ? config : confText(config);
+  const text = typeof config === 'string' ? config : renderNatsConf(config);
   // An unchanged configuration is not rewritten, so that the server can start even on a full disk.
   if (previousContent?.toString() !== text) writeConfig(text);
-  if (typeof config !== 'string' && config.storeDirectory !== undefined) moveOldStreams(config.storeDirectory);
+  if (typeof config !== 'string' && config.storeDirectory !== undefined) migrateLegacyStreams(config.storeDirectory);
   const serverProcess = new WatchedProcess(binary, ['-c', configFile], options);
   try {
     const listeningServer = await serverProcess.ready;
@@ -93,9 +93,9 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
     const nameSuffix = typeof config === 'string' ? undefined : config.routes?.life;
     // A running server cannot be renamed. If the name changes, the server is stopped and its supervisor restarts it.
     const reload = (newConfig: ServerConfig): void => {
-      // After the server has exited, the file may belong to its successor and the PID to another process.
+      // An exited server is not reloaded: its file may now belong to its successor, and its PID to another process.
       if (hasExited) return;
-      if (newConfig.routes?.life === nameSuffix) reloader.change(newConfig);
+      if (newConfig.routes?.life === nameSuffix) reloader.scheduleReload(newConfig);
       else void serverProcess.stop();
     };
     return { ...listeningServer, configFile, exited: serverProcess.exited, reload, stop: () => serverProcess.stop() };
@@ -110,7 +110,7 @@ export const startNatsServer = async (options: ManagedServerOptions): Promise<Ma
 /**
  * Version 0.1 stored JetStream data in the nodes' account. This moves those streams to the current JetStream account.
  */
-const moveOldStreams = (storeDirectory: string): void => {
+const migrateLegacyStreams = (storeDirectory: string): void => {
   const oldDirectory = join(storeDirectory, 'jetstream', '$G');
   const newDirectory = join(storeDirectory, 'jetstream', storeAccount);
   if (existsSync(oldDirectory) && !existsSync(newDirectory)) renameSync(oldDirectory, newDirectory);
@@ -189,7 +189,7 @@ class WatchedProcess {
     this.#child.stdin?.on('error', () => undefined);
   }
 
-  /** The shell reports death by a signal as exit code 128 plus the signal number. */
+  /** Converts the wrapper shell's exit status. The shell reports a fatal signal as 128 plus the signal's number. */
   #exitReason(code: number | null, signal: string | null): ExitReason {
     if (this.#isStopping) return { type: 'shutdown' };
     const signalName = Object.entries(constants.signals).find(
@@ -206,7 +206,7 @@ class WatchedProcess {
       });
       let isReady = false;
       const resolveIfReady = (): void => {
-        const address = this.#log.listening();
+        const address = this.#log.listenAddress();
         if (!isReady || this.#pid === undefined || address === undefined) return;
         clock.cancel(timer);
         resolve({ ...address, pid: this.#pid });
@@ -216,7 +216,7 @@ class WatchedProcess {
         resolveIfReady();
       });
       forEachLine(this.#child.stderr, (line) => {
-        isReady = this.#log.read(line) || isReady;
+        isReady = this.#log.parseLine(line) || isReady;
         resolveIfReady();
         onLog?.(line);
       });
@@ -251,7 +251,7 @@ class ServerLog {
   #hasTls = false;
 
   /** Returns true if this line announces that the server is ready. */
-  read(line: string): boolean {
+  parseLine(line: string): boolean {
     this.#recentLines.push(line);
     if (this.#recentLines.length > recentLinesMax) this.#recentLines.shift();
     const [, host, port] = /Listening for client connections on (.*):(\d+)\s*$/.exec(line) ?? [];
@@ -262,7 +262,7 @@ class ServerLog {
     return line.includes('Server is ready');
   }
 
-  listening(): Omit<ListeningServer, 'pid'> | undefined {
+  listenAddress(): Omit<ListeningServer, 'pid'> | undefined {
     if (this.#clientAddress === undefined) return undefined;
     const { host, port } = this.#clientAddress;
     return { url: `${this.#hasTls ? 'tls' : 'nats'}://${host}:${port}`, port, websocketPort: this.#websocketPort };

@@ -20,7 +20,7 @@ const withNodeLabel = <F extends { readonly series: readonly { readonly labels: 
   series: family.series.map((series) => ({ ...series, labels: { ...series.labels, node } })),
 });
 
-/** A node that does not reply has no series, which is how Prometheus represents an unknown value. */
+/** Fetches the nodes' metrics. A node that does not reply gets no series, which Prometheus treats as unknown. */
 export const fetchNodeCounters = async (bus: Asker, nodes: readonly string[]): Promise<readonly MetricFamily[]> => {
   const fetchFrom = async (node: string): Promise<readonly MetricFamily[]> => {
     const { families } = await askVerb(bus, node, 'health.counters', {}, { timeoutMs });
@@ -30,7 +30,7 @@ export const fetchNodeCounters = async (bus: Asker, nodes: readonly string[]): P
   return outcomes.flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []));
 };
 
-/** The Prometheus text format requires all series of a metric to be in one group. */
+/** Merges metrics with the same name, because the Prometheus text format requires their series to be in one group. */
 const mergeFamilies = (families: readonly MetricFamily[]): readonly MetricFamily[] => {
   const familiesByName = new Map<string, MetricFamily>();
   for (const family of families) {

@@ -1,6 +1,6 @@
 /**
- * What a node process reports about itself: to the `up` that started it, to health probes (docs/health.md), and in its
- * log.
+ * The health checks of a node process, and the HTTP probes that serve them (docs/health.md). A check with
+ * `ready: false` fails the readiness probe, and a ready check with a `reason` is a warning.
  */
 import { clockFact, membersFact, presenceFact } from '../../actors/facts.ts';
 import { lateKeysReason } from '../../actors/identity/fleet.ts';
@@ -115,9 +115,9 @@ export const serveNodeHealth = async (
     setHealthGauges(metrics, summarizeChecks(results));
     return results;
   };
-  const about = { cluster: identity.cluster, node: identity.name, version };
+  const processInfo = { cluster: identity.cluster, node: identity.name, version };
   registerBusMetrics(bus, metrics);
-  const health = await serveHealth({ ...address, clock, metrics, checks, about });
+  const health = await serveHealth({ ...address, clock, metrics, checks, about: processInfo });
   log.info('health_served', { url: health.url });
   return health;
 };
@@ -142,7 +142,7 @@ export const runNodeChecks = (
   { dir, server }: NodeResources,
 ): readonly HealthCheck[] => {
   const members = system.facts.get(membersFact);
-  // A node without a data directory owns none of the files that its process has open.
+  // Deleted or replaced database files are checked only for a node with a data directory, since others own no files.
   const fileLoss = dir === undefined ? undefined : findAnyFileLoss();
   const commonChecks = [
     checkTree(system.tree()),
@@ -150,12 +150,12 @@ export const runNodeChecks = (
     ...checkDuplicateNames(system),
     ...checkStoppedActors(world, system),
     checkDisk(world.store.failure ?? fileLoss, dir),
-    // The node works without its server, but the cluster can then tolerate one fewer server failure.
+    // A stopped server is reported although the node works without it, because the cluster has lost redundancy.
     ...(server === undefined
       ? []
       : [checkResult('nats-server', server.missing && `its nats-server is not running: ${server.missing}`)]),
   ];
-  // A node that is not a member would fail all other checks too, which adds no information.
+  // A node that is not a member skips the remaining checks, which would all fail for that same reason.
   if (members === null) return commonChecks;
   const epoch = checkEpoch(system.facts.get(clockFact)?.synchronized);
   if (world.identity.role !== 'validator') return [...commonChecks, epoch];
@@ -171,8 +171,8 @@ export const runNodeChecks = (
 };
 
 /**
- * Checks for late keys. This is only a warning, because all validators have the same devices and would all become
- * unready at once.
+ * Warns if devices receive their keys late. The node stays ready, because all validators see the same devices
+ * and would otherwise become unready together.
  */
 const checkKeys = (system: NodeSystem): Check => {
   const reason = lateKeysReason(system);
@@ -202,14 +202,14 @@ const checkMember = ({ memory }: NodeSystem, members: Members | null | undefined
   return checkResult('member', `unconfigured: membership snapshot ${seq} does not list this node`);
 };
 
-/** What a node cannot do without each of these actors. No other check notices that they are stopped. */
+/** The consequence of stopping each of these actors. They are checked here because no other check covers them. */
 const stoppedActorEffects: Readonly<Record<string, string>> = {
   membership: 'membership changes are not applied',
   presence: 'the reachability of members is not tracked',
   resync: 'the clock cannot be resynchronized',
   keyRotation: 'keys are not rotated',
 };
-/** On a validator, the signing check reports a stopped `identity` supervisor. */
+/** Devices also report a stopped `identity` supervisor, which the signing check covers on validators. */
 const stoppedDeviceActorEffects = { ...stoppedActorEffects, identity: 'keys are not rotated' };
 
 const checkStoppedActors = ({ identity }: HealthCheckWorld, system: NodeSystem): readonly HealthCheck[] => {
@@ -259,7 +259,7 @@ const checkSigning = (
       `cannot sign tokens: ${stoppedActor.id} is ${stoppedActor.status}`,
       startChildFix(stoppedActor.id),
     );
-  // A node that started with a threshold of 1 has no signer.
+  // A node that started with a threshold of 1 has no `signer` actor, so it must restart to use a higher threshold.
   if (threshold > 1 && !actors.some(({ id }) => id.endsWith('/signer'))) {
     const restartFix = { advice: 'restart each validator in turn', command: ['restart', identity.name] };
     return signingFailure(

@@ -1,7 +1,7 @@
 /**
- * Runs a node as a child of `host`: an OS process with an IPC channel, a log file and a heartbeat pipe. The supervisor
- * considers it started as soon as the process is spawned, because children start sequentially and a slow node would
- * delay all others. `up` waits for `onReady` instead.
+ * Runs a node under `host`, the root supervisor of `isochron up`: an OS process with an IPC channel, a log file and a
+ * heartbeat pipe. The supervisor considers the node started as soon as the process is spawned, because children start
+ * sequentially and a slow node would delay all others. `up` waits for `onReady` instead.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFileSync, rmSync } from 'node:fs';
@@ -98,7 +98,7 @@ class NodeProcess implements ChildHandle {
   stop(): void {
     this.#state = 'stopping';
     this.#options.stoppedNodes?.setStopped(this.id, true);
-    // From now on, the supervisor's shutdown timeout applies.
+    // Heartbeat monitoring ends here, because the supervisor's shutdown timeout now handles a hung process.
     this.#unwatch();
     this.#child.kill('SIGTERM');
   }
@@ -120,9 +120,9 @@ class NodeProcess implements ChildHandle {
   }
 
   /** Handles a blocked event loop that the watchdog has reported, or missing heartbeats. */
-  #onHung({ by, activity, heldMs }: Hang): void {
-    const fields = { ...activity, heldMs: Math.round(heldMs) };
-    this.#options.log.writeEntry('error', by === 'loop' ? 'loop_hung' : 'process_silent', fields);
+  #onHung({ by: detector, activity, heldMs: blockedMs }: Hang): void {
+    const fields = { ...activity, heldMs: Math.round(blockedMs) };
+    this.#options.log.writeEntry('error', detector === 'loop' ? 'loop_hung' : 'process_silent', fields);
     this.#killReason ??= { type: 'hung', at: activity };
     this.kill();
   }

@@ -90,7 +90,9 @@ export class OwnServer {
     return this.#serverJson.url;
   }
 
-  /** This server's URL while another process is listening there. */
+  /**
+   * The server's URL while the server is unavailable. Another process may be listening there, so it must be avoided.
+   */
   get foreignUrl(): string | undefined {
     return this.missing === undefined ? undefined : this.#serverJson.url;
   }
@@ -99,6 +101,7 @@ export class OwnServer {
     this.#isClosed = true;
     this.#waitAbort.abort();
     await this.#jetStream?.stop();
+    // A server that failed to start needs no stopping.
     const server = await this.#server.catch(() => undefined);
     await server?.stop();
   }
@@ -107,7 +110,7 @@ export class OwnServer {
   async child({ bus, log }: NodeWorld): Promise<ChildDefinition> {
     this.#log = log;
     if (this.missing !== undefined) log.warn('nats_server_missing', { reason: this.missing });
-    this.#followJetStream(log);
+    this.#manageJetStreamPeers(log);
     const definition = defineNatsProcess({
       id: natsServerName,
       firstIncarnation: this.#server,
@@ -136,9 +139,10 @@ export class OwnServer {
       this.#snapshot = membership.snapshot;
       if (membership.snapshot.seq > this.#files.snapshot.seq) this.#warnOutdatedConfig();
       this.#updateServerFile();
-      this.#jetStream?.follow(membership.snapshot);
+      this.#jetStream?.updateMembership(membership.snapshot);
+      // The server's supervisor reports a failed start, and the restart uses the new configuration.
       void this.#server.then(
-        (server) => server.reload(this.#config()),
+        (server) => server.reload(this.#buildConfig()),
         () => undefined,
       );
     });
@@ -156,7 +160,7 @@ export class OwnServer {
   }
 
   /** Starts managing the JetStream peers once the server has started. */
-  #followJetStream(log: Log): void {
+  #manageJetStreamPeers(log: Log): void {
     const {
       dir: directory,
       config: { nats },
@@ -166,7 +170,7 @@ export class OwnServer {
     const startManaging = (): void => {
       if (this.#isClosed) return;
       this.#jetStream = JetStreamServers.start({
-        ownServers: () => [{ directory, url: this.#serverJson.url, config: this.#config() }],
+        ownServers: () => [{ directory, url: this.#serverJson.url, config: this.#buildConfig() }],
         snapshot: this.#snapshot,
         clock: this.#clock,
         log,
@@ -179,8 +183,8 @@ export class OwnServer {
   }
 
   /**
-   * Updates `server.json`, including the operator and viewer keys, because versions 0.1 and 0.2 sign memberships
-   * without them.
+   * Copies the membership's route secret and operator and viewer keys to `server.json`. They must be stored, because a
+   * later membership signed by version 0.1 or 0.2 would omit the keys.
    */
   #updateServerFile(): void {
     const updatedFile = updatedServerFile(this.#serverJson, this.#snapshot, { ...this.#files.config, ...this.#files });
@@ -223,9 +227,9 @@ export class OwnServer {
     const { cluster, name } = this.#files.config;
     const info = await probeServerInfo(this.#serverJson.url, this.#clock, probeTimeoutMs);
     const isExternal = info?.server_name.startsWith(serverName(cluster, name)) === true;
-    const isNew = this.#unavailability?.reason !== reason || this.#unavailability.isExternal !== isExternal;
+    const hasChanged = this.#unavailability?.reason !== reason || this.#unavailability.isExternal !== isExternal;
     this.#unavailability = { reason, isExternal };
-    if (isNew && !isExternal) this.#log?.warn('nats_server_missing', { reason });
+    if (hasChanged && !isExternal) this.#log?.warn('nats_server_missing', { reason });
   }
 
   async #waitForRetry(error: unknown, signal: AbortSignal): Promise<void> {
@@ -238,7 +242,7 @@ export class OwnServer {
   #startNow(): Promise<ManagedServer> {
     return startNatsServer({
       directory: this.#files.dir,
-      config: this.#config(),
+      config: this.#buildConfig(),
       clock: this.#clock,
       onLog: (line) => {
         const { level, text } = parseLogLine(line);
@@ -247,7 +251,7 @@ export class OwnServer {
     });
   }
 
-  #config(): ServerConfig {
+  #buildConfig(): ServerConfig {
     return validatorServerConfig(this.#files, this.#serverJson, this.#snapshot, this.#files.natsSeed);
   }
 }

@@ -11,7 +11,8 @@ import type { PlannedServers } from '../files/servers/serverPlan.ts';
  * gain.
  */
 export const serversMax = 5;
-const portsPerServer = 3;
+/** Each server has a client port, a WebSocket port and a route port. */
+export const portsPerServer = 3;
 
 /**
  * Plans one server per validator on this machine.
@@ -33,7 +34,7 @@ export const planLocalServers = async (
   return { url, websocketPort, ...(count > 1 || scheme === 'tls' ? { servers } : {}) };
 };
 
-/** The range lies above the well-known ports and below the ephemeral ports. */
+/** The range from which random ports are chosen. It lies above the well-known ports and below the ephemeral ports. */
 const firstPort = 20_000;
 const lastPort = 29_999;
 /** The number of random ports to try. */

@@ -1,4 +1,7 @@
-/** The interface of a running cluster, on NATS or in memory, with its readiness check and health probes. */
+/**
+ * The interface of a cluster that `isochron up` runs, on NATS or in memory, and the wait for its nodes to agree on a
+ * leader. `host` is the supervisor of all its processes.
+ */
 import { setMaxListeners } from 'node:events';
 import { nodeMetrics } from '../../actors/metricsTable.ts';
 import type { Bus } from '../../bus/bus.ts';
@@ -83,7 +86,7 @@ export const waitForAgreement = async (
   clock: Clock,
   signal: AbortSignal,
 ): Promise<Agreement> => {
-  // Each request adds an abort listener, and Node warns about a leak above ten listeners.
+  // Lifts the listener limit, because each request adds an abort listener and Node warns about a leak above ten.
   setMaxListeners(0, signal);
   for (;;) {
     signal.throwIfAborted();
@@ -139,7 +142,7 @@ export const serveHostHealth = async (
     if (!isAgreed) return [tree, noAgreementCheck];
     const { cluster, gatherer } = healthSource;
     const nodes = cluster.tree().children.flatMap(({ id }) => (isNatsServer(id) ? [] : id));
-    // The checks run before every scrape, so the counters are current too.
+    // The nodes' counters are refreshed here, because the checks run before every Prometheus scrape.
     const refreshCounters = async (): Promise<void> => {
       nodeCounters = await fetchNodeCounters(cluster.bus, nodes);
     };
@@ -150,10 +153,10 @@ export const serveHostHealth = async (
     setHealthGauges(metrics, healthReportOf(view).components);
     return [tree, { name: 'agreement', ready: true }, checkNodes(view)];
   };
-  const about = { cluster: config.cluster, node: 'host', version };
+  const processInfo = { cluster: config.cluster, node: 'host', version };
   const address = healthAddress(config.health, port) ?? { port: 0 };
   const exportedMetrics = withNodeCounters(metrics, () => nodeCounters);
-  const { url, close } = await serveHealth({ ...address, clock, metrics: exportedMetrics, checks, about });
+  const { url, close } = await serveHealth({ ...address, clock, metrics: exportedMetrics, checks, about: processInfo });
   onExit(close);
   return {
     url,
@@ -178,7 +181,7 @@ const checkNodes = (view: ClusterView): Check => {
   return { name: 'nodes', ready: isReady, ...(problems.length > 0 && { reason: problems.join('; ') }) };
 };
 
-/** Removes all passing checks, which also removes their warnings. */
+/** Keeps only a node's failed checks. A warning is a passing check with a reason, so warnings are removed. */
 const withoutWarnings = (node: NodeView): NodeView =>
   node.tree === undefined
     ? node

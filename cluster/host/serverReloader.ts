@@ -9,7 +9,7 @@ import { Timeout } from '../../timing/timeout.ts';
 /**
  * Returns the text of `nats.conf`. It includes a digest of the certificates, so that new certificates trigger a reload.
  */
-export const confText = (config: ServerConfig): string => {
+export const renderNatsConf = (config: ServerConfig): string => {
   const { caFile = '', certFile = '' } = config.tls ?? {};
   const certificates = [caFile, certFile].filter((file) => existsSync(file)).map((file) => readFileSync(file));
   const digestComment =
@@ -55,9 +55,9 @@ const routeRenewalIndex = ({ routes, users }: ServerConfig): number | undefined 
   const validators = users.filter(({ role }) => role === 'validator').map(({ name }) => name);
   if (routes === undefined || validators.length === 0) return undefined;
   const lastIndex = validators.length - 1;
-  const turn = validators.indexOf(routes.server);
-  if (turn < 0) return lastIndex;
-  return turn === lastIndex ? undefined : turn;
+  const renewalIndex = validators.indexOf(routes.server);
+  if (renewalIndex < 0) return lastIndex;
+  return renewalIndex === lastIndex ? undefined : renewalIndex;
 };
 
 /**
@@ -78,7 +78,7 @@ export class ServerReloader {
   readonly #applyConfig: (text: string) => boolean;
   #configText: string;
   #config: ServerConfig | undefined;
-  #isRouteStale = false;
+  #needsRouteRenewal = false;
   #areRoutesDropped = false;
   readonly #nextStep: Timeout;
 
@@ -86,21 +86,23 @@ export class ServerReloader {
     this.#nextStep = new Timeout(clock);
     this.#applyConfig = applyConfig;
     this.#config = typeof initialConfig === 'string' ? undefined : initialConfig;
-    this.#configText = typeof initialConfig === 'string' ? initialConfig : confText(initialConfig);
+    this.#configText = typeof initialConfig === 'string' ? initialConfig : renderNatsConf(initialConfig);
   }
 
   /** Schedules a reload. Of several changes in quick succession, only the last one is applied. */
-  change(newConfig: ServerConfig): void {
+  scheduleReload(newConfig: ServerConfig): void {
     const hasUser = (natsKey: string): boolean => newConfig.users.some((user) => user.natsKey === natsKey);
     const hasRemovedUser = this.#config?.users.some(({ natsKey }) => !hasUser(natsKey)) === true;
     const hasNewSecret = this.#config?.routes?.secret !== newConfig.routes?.secret;
-    const turn = routeRenewalIndex(newConfig);
-    this.#isRouteStale ||= (hasRemovedUser || hasNewSecret) && turn !== undefined;
+    const renewalIndex = routeRenewalIndex(newConfig);
+    this.#needsRouteRenewal ||= (hasRemovedUser || hasNewSecret) && renewalIndex !== undefined;
     this.#areRoutesDropped = false;
     this.#config = newConfig;
     this.#nextStep.start(reloadAfterMs, () => {
-      if (this.#reload() && this.#isRouteStale)
-        this.#nextStep.start(renewRoutesAfterMs + (turn ?? 0) * routeRenewalStaggerMs, () => this.#renewRoutes());
+      if (this.#reload() && this.#needsRouteRenewal)
+        this.#nextStep.start(renewRoutesAfterMs + (renewalIndex ?? 0) * routeRenewalStaggerMs, () =>
+          this.#renewRoutes(),
+        );
     });
   }
 
@@ -113,7 +115,7 @@ export class ServerReloader {
     if (!this.#reload()) return;
     this.#nextStep.start(routesDroppedMs, () => {
       this.#areRoutesDropped = false;
-      if (this.#reload()) this.#isRouteStale = false;
+      if (this.#reload()) this.#needsRouteRenewal = false;
     });
   }
 
@@ -121,10 +123,10 @@ export class ServerReloader {
   #reload(): boolean {
     const config = this.#config;
     if (config === undefined) return true;
-    const text = confText(this.#areRoutesDropped ? withoutPeerRoutes(config) : config);
+    const text = renderNatsConf(this.#areRoutesDropped ? withoutPeerRoutes(config) : config);
     const isApplied = text === this.#configText || this.#applyConfig(text);
     if (isApplied) this.#configText = text;
-    else this.#nextStep.start(retryAfterMs, () => this.change(config));
+    else this.#nextStep.start(retryAfterMs, () => this.scheduleReload(config));
     return isApplied;
   }
 }

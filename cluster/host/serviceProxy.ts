@@ -31,7 +31,7 @@ export const openServiceProxy = (
   const openListener = async (
     url: string,
     listen: (server: Server) => Promise<string>,
-    isRetry = false,
+    { isRetry = false } = {},
   ): Promise<void> => {
     const server = createServer((client) => forward(client, nodeSocket));
     const close = (): void => void server.close();
@@ -43,7 +43,7 @@ export const openServiceProxy = (
       if (!isRetry) log.writeEntry('warn', 'service_unavailable', { url, reason: messageOf(error) });
       if (!isPortTaken(error)) return;
       await sleepUnlessAborted(clock, portRetryMs, abortController.signal);
-      if (!abortController.signal.aborted) await openListener(url, listen, true);
+      if (!abortController.signal.aborted) await openListener(url, listen, { isRetry: true });
     }
   };
   void openListener(serviceSocket, (server) => listenOnSocket(server, serviceSocket));
@@ -63,7 +63,7 @@ const forward = (client: Socket, nodeSocket: string): void => {
     upstream.pipe(client);
   });
   upstream.on('error', () => (isOpen ? client.destroy() : respondUnavailable(client)));
-  // Some clients never close their end of the connection.
+  // The proxy closes the client's socket itself, because some clients never close their end.
   upstream.on('close', () => isOpen && client.destroySoon());
   client.on('error', () => upstream.destroy());
   client.on('close', () => upstream.destroy());

@@ -1,6 +1,6 @@
 /**
- * Supervises a nats-server as a child of `host`, or of a validator that runs without `up`. The server has no watchdog,
- * so it is probed, and counts as hung if it stops replying.
+ * Runs a nats-server as a supervised child, either in `isochron up` or in a validator that runs on its own. The server
+ * sends no heartbeats, so it is probed, and is killed and restarted if it stops replying.
  */
 import type { Bus } from '../../bus/bus.ts';
 import type { ServerConfig } from '../../bus/nats/serverConfig.ts';
@@ -101,7 +101,7 @@ class SupervisedNatsServer implements ChildHandle {
   readonly id: string;
   readonly #options: NatsProcessOptions;
   readonly #hooks: ChildHooks;
-  readonly #monitoring = new AbortController();
+  readonly #probeAbort = new AbortController();
   /** Undefined while the server is starting. */
   #server: ManagedServer | undefined;
   /** Why the server is being stopped. Undefined while it should keep running. */
@@ -139,11 +139,11 @@ class SupervisedNatsServer implements ChildHandle {
   }
 
   #requestStop(reason: 'stopped' | 'killed' | 'hung'): void {
-    // SIGKILL has already been sent.
+    // SIGKILL has already been sent, so the first reason stands.
     if (this.#stopReason === 'killed' || this.#stopReason === 'hung') return;
     this.#stopReason = reason;
-    // From now on, the supervisor's shutdown timeout applies.
-    this.#monitoring.abort();
+    // Probing ends here, because the supervisor's shutdown timeout now handles a hung server.
+    this.#probeAbort.abort();
     if (this.#server === undefined) this.#options.cancelStart?.();
     else this.#terminate(this.#server);
   }
@@ -156,7 +156,7 @@ class SupervisedNatsServer implements ChildHandle {
   #onServerStarted(server: ManagedServer): void {
     this.#server = server;
     void server.exited.then((reason) => {
-      this.#monitoring.abort();
+      this.#probeAbort.abort();
       this.#hooks.exited(this.#stopReason === 'hung' ? { type: 'hung' } : reason);
     });
     // `stop` or `kill` was called before the server was ready.
@@ -164,14 +164,14 @@ class SupervisedNatsServer implements ChildHandle {
       this.#terminate(server);
       return;
     }
-    void this.#watch(server);
+    void this.#probeLiveness(server);
     if (this.#options.cancelStart === undefined) this.#hooks.started();
   }
 
   /** Probes the server repeatedly, and treats each reply as a heartbeat. */
-  async #watch(server: ManagedServer): Promise<void> {
+  async #probeLiveness(server: ManagedServer): Promise<void> {
     const { clock, hungAfterMs = hungAfterMsDefault, bus, onHung } = this.#options;
-    const { signal } = this.#monitoring;
+    const { signal } = this.#probeAbort;
     const liveness = new LivenessMonitor({ clock, hungAfterMs }, (silentMs) => {
       onHung(Math.round(silentMs));
       this.#requestStop('hung');

@@ -69,11 +69,11 @@ const download = async (name: string, { source, ...options }: UnpackOptions): Pr
     ).catch((error: unknown) => error);
   if ((await tryApt('download', name)) === undefined) return;
 
-  // The machine's package lists may be empty, or list a version that the mirror has deleted.
+  // Retries with fresh package lists, because the machine's may be empty or list a version that no longer exists.
   mkdirSync(join(cwd, 'lists', 'partial'), { recursive: true });
   settings.push(`Dir::State::Lists=${cwd}/lists`);
   const updateError = await tryApt('update');
-  // One broken third-party source fails the update, although the package may be available.
+  // The download is tried even if the update failed, because a single broken third-party source is enough for that.
   const downloadError = await tryApt('download', name);
   if (downloadError !== undefined) throw updateError ?? downloadError;
 };

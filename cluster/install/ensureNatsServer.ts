@@ -55,7 +55,7 @@ export const ensureNatsServer = async (
     } catch (error) {
       signal?.throwIfAborted();
       failures.push(messageOf(error));
-      // The package manager would fail for the user too, for example on a release that lacks the package.
+      // The package manager would fail for the user too, so the error suggests a command that does not need it.
       if (!(error instanceof UnusableCacheError)) command = installCommand(env, []);
     }
   }
@@ -87,7 +87,7 @@ const unpackIntoCache = async (options: ToolOptions): Promise<void> => {
     if (!isWorkingNatsServer(binary)) throw new Error('the downloaded binary does not run on this machine');
     renameSync(binary, cachedNatsServer(options.env));
   } finally {
-    // An interrupted apt may still be writing.
+    // The removal is retried, because an interrupted apt may still be writing to the directory.
     rmSync(cwd, { recursive: true, force: true, maxRetries: 5 });
   }
 };
@@ -114,7 +114,10 @@ const requireExecutableMount = (directory: string): void => {
   if (!isExecutable(probeFile)) throw new UnusableCacheError(`${dirname(directory)} does not allow executables`);
 };
 
-/** Ages are measured from the new directory, so that both times come from the file system's clock. */
+/**
+ * Removes the downloads of killed processes. The new directory's timestamp serves as the current time, so that both
+ * times come from the file system's clock.
+ */
 const removeAbandonedDownloads = (newDirectory: string): void => {
   const cache = dirname(newDirectory);
   const cutoffMs = statSync(newDirectory).mtimeMs - abandonedAfterMs;

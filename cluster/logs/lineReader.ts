@@ -1,4 +1,7 @@
-/** Reads the lines of a log file forwards or backwards, in chunks, so that memory use is bounded. */
+/**
+ * Reads the lines of a log file forwards or backwards, in chunks, so that memory use is bounded. A file is complete
+ * once it has been rotated, because nothing is appended to it afterwards.
+ */
 import { closeSync, openSync, readSync } from 'node:fs';
 import { FileError, systemCodeOf } from '../errors.ts';
 
@@ -12,11 +15,11 @@ export interface LogFile {
  * Returns the complete lines starting at `offset`, and the offset after them. For a rotated file it includes an
  * unterminated last line, because the file no longer grows.
  */
-export const readLinesFrom = ({ bytes, path }: LogFile, offset: number, isCurrent: boolean) => {
+export const readLinesFrom = ({ bytes, path }: LogFile, offset: number, options: { readonly isComplete: boolean }) => {
   // A file that has shrunk was truncated, so all of its lines are new.
   let end = offset <= bytes ? offset : 0;
   const lines: string[] = [];
-  for (const line of readLinesBetween(path, end, bytes, !isCurrent)) {
+  for (const line of readLinesBetween(path, end, bytes, options)) {
     lines.push(line.text);
     end = line.end;
   }
@@ -40,7 +43,7 @@ export function* readLinesBetween(
   path: string,
   start: number,
   end: number,
-  isComplete: boolean,
+  { isComplete }: { readonly isComplete: boolean },
 ): Generator<LineWithOffset> {
   const fd = openIfExists(path);
   if (fd === undefined) return;
@@ -86,7 +89,10 @@ const checkLineLength = (path: string, bytes: number): void => {
 const reverseChunkBytes = 65_536;
 
 /** Yields a file's lines in reverse. Text after the last newline counts as a line only if the file is complete. */
-export function* readLinesReversed({ path, bytes }: LogFile, isComplete: boolean): Generator<LineWithOffset> {
+export function* readLinesReversed(
+  { path, bytes }: LogFile,
+  { isComplete }: { readonly isComplete: boolean },
+): Generator<LineWithOffset> {
   const fd = openIfExists(path);
   if (fd === undefined) return;
   try {

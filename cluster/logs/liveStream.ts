@@ -1,6 +1,6 @@
 /**
- * Streams the events and states of one actor, or of all actors on a node (`live.watch`). Leases are renewed because
- * they expire and do not survive a node restart.
+ * Streams the events and states of one actor, or of all actors on a node. A node publishes them only while a watcher
+ * holds a lease (`live.watch`). Leases are renewed because they expire and do not survive a node restart.
  */
 import { liveEnvelopeSchema } from '../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
@@ -48,17 +48,17 @@ export const watchActors = async (
   { node, actor }: LiveTarget,
   onStep: (step: LiveStep) => void,
 ): Promise<void> => {
-  const requestLease = (path: string, joins = false) =>
+  const requestLease = (path: string, { isFirstRequest = false } = {}) =>
     requestForActor(connection, parseActorAddress(`${node}/${path}`), 'live.watch', {
       actor: path,
       ttlMs: leaseMs,
-      joins,
+      joins: isFirstRequest,
     });
   onExit(
     connection.bus.watch(node, actor ?? '*', (path, envelope) => onStep(parseLiveStep(`${node}/${path}`, envelope))),
   );
   const actorPaths = actor === undefined ? await listActors(connection, node) : [actor];
-  const results = await Promise.allSettled(actorPaths.map((path) => requestLease(path, true)));
+  const results = await Promise.allSettled(actorPaths.map((path) => requestLease(path, { isFirstRequest: true })));
   const failures = results.flatMap((result, i) =>
     result.status === 'rejected' ? [{ path: actorPaths[i], reason: result.reason }] : [],
   );
@@ -88,9 +88,9 @@ const listActors = async (connection: OperatorConnection, node: string): Promise
 };
 
 const parseLiveStep = (id: string, envelope: unknown): LiveStep => {
-  const parsed = liveEnvelopeSchema.safeParse(envelope);
-  if (!parsed.success)
+  const parseResult = liveEnvelopeSchema.safeParse(envelope);
+  if (!parseResult.success)
     return { id, atMs: Number.NaN, type: 'unreadable', event: undefined, state: undefined, envelope };
-  const { atMs, type, event, snapshot } = parsed.data;
+  const { atMs, type, event, snapshot } = parseResult.data;
   return { id, atMs, type, event, state: snapshot === undefined ? undefined : stateText(snapshot.value), envelope };
 };

@@ -65,7 +65,7 @@ export class LogReader {
       const isCurrent = i === files.length - 1;
       const start = findOffsetByTime(file, sinceMs);
       if (isCurrent) this.#positions.set(node, { inode: file.inode, offset: start });
-      for (const { text, end } of readLinesBetween(file.path, start, file.bytes, !isCurrent)) {
+      for (const { text, end } of readLinesBetween(file.path, start, file.bytes, { isComplete: !isCurrent })) {
         if (isCurrent) this.#positions.set(node, { inode: file.inode, offset: end });
         const fields = parseFields(text);
         lastMs = parseTime(fields, lastMs);
@@ -78,8 +78,8 @@ export class LogReader {
   #readLastLines(node: string, files: readonly LogFile[], linesMax: number): readonly LogLine[] {
     const newestFirst: LogLine[] = [];
     let newerMs = Number.POSITIVE_INFINITY;
-    for (const [age, file] of files.entries()) {
-      for (const { text, end } of readLinesReversed(file, age > 0)) {
+    for (const [rotationIndex, file] of files.entries()) {
+      for (const { text, end } of readLinesReversed(file, { isComplete: rotationIndex > 0 })) {
         if (!this.#positions.has(node)) this.#positions.set(node, { inode: file.inode, offset: end });
         if (newestFirst.length >= linesMax) return newestFirst.reverse();
         const fields = parseFields(text);
@@ -101,7 +101,7 @@ export class LogReader {
     const unreadFiles = lastReadIndex < 0 ? files : files.slice(0, lastReadIndex + 1);
     return unreadFiles.toReversed().flatMap((file) => {
       const offset = file.inode === position?.inode ? position.offset : 0;
-      const { lines, end } = readLinesFrom(file, offset, file === currentFile);
+      const { lines, end } = readLinesFrom(file, offset, { isComplete: file !== currentFile });
       this.#positions.set(node, { inode: file.inode, offset: end });
       return this.#filterLines(node, lines);
     });
@@ -141,6 +141,7 @@ const listDirectory = (directory: string): readonly string[] => {
   try {
     return readdirSync(directory).sort();
   } catch {
+    // The folder does not exist until the cluster has run once.
     return [];
   }
 };
@@ -163,15 +164,16 @@ const parseFields = (text: string): LogFields | undefined => {
     const parsed: unknown = JSON.parse(text);
     return typeof parsed === 'object' && parsed !== null && !Array.isArray(parsed) ? parsed : undefined;
   } catch {
+    // Not every line is JSON: a crashing process writes plain text.
     return undefined;
   }
 };
 
-/** A line is about the actor that wrote it, and about the child that it names, as when a supervisor reports an exit. */
-const isAboutActor = ({ action, actor, strategy, unit }: LogFields, node: string, id: string): boolean => {
-  if (id === `${node}/${String(actor)}` || id === unit) return true;
-  if (actor !== 'chain' || unit !== undefined) return false;
-  // The children of `chain` share one ledger object, which outlives them and logs under their supervisor's name.
+/** Whether a line was written by the actor or names it as a child, as a supervisor's exit report does. */
+const isAboutActor = ({ action, actor, strategy, unit: childId }: LogFields, node: string, id: string): boolean => {
+  if (id === `${node}/${String(actor)}` || id === childId) return true;
+  if (actor !== 'chain' || childId !== undefined) return false;
+  // The ledger actors all log under the name of their supervisor, `chain`, so the action identifies the actor.
   const names = String(action).startsWith('sync_') ? ['sync', `${String(strategy)}Sync`] : ['ledger'];
   return names.some((name) => id === `${node}/${name}`);
 };
@@ -210,7 +212,7 @@ const findOffsetByTime = ({ path, bytes }: LogFile, sinceMs: number): number => 
 
 /** Returns the first timestamp between two offsets. */
 const readFirstTimestamp = (path: string, start: number, end: number): number => {
-  for (const { text } of readLinesBetween(path, start, end, false)) {
+  for (const { text } of readLinesBetween(path, start, end, { isComplete: false })) {
     const timeMs = parseTime(parseFields(text), Number.NaN);
     if (!Number.isNaN(timeMs)) return timeMs;
   }

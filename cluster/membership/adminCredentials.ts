@@ -58,7 +58,7 @@ const pushNewKey = async (
 ): Promise<OperatorConnection> => {
   const push = { envelope, present: snapshot, next: snapshot, by: callerName() };
   const { hasHost } = await pushMembership(connection.bus, push);
-  // The single server runs without `up` and still has the old `nats.conf`.
+  // A single server that runs without `up` does not learn the new key from a push, so the old connection is kept.
   if (!hasHost && config.nats.servers === undefined) return connection;
   await connection.close();
   return reconnectWithNewKey(caller);

@@ -32,9 +32,9 @@ interface DiscoveryOptions {
 }
 
 /** Resolves all sources. It never throws, and reports failed lookups in `problems`. */
-export const findServers = async ({ from, dnsServers }: DiscoveryOptions) => {
+export const findServers = async ({ from: sources, dnsServers }: DiscoveryOptions) => {
   const finder = new ServerFinder(dnsServers);
-  for (const source of from) await finder.add(source);
+  for (const source of sources) await finder.add(source);
   return { nodes: groupByNode(finder.addresses), problems: finder.problems };
 };
 
@@ -73,10 +73,11 @@ class ServerFinder {
   /** Returns undefined if the DNS server does not reply. */
   async #lookupRecords(name: string): Promise<readonly (ServerAddress | DnsaddrReferral)[] | undefined> {
     try {
-      // A long TXT record is split into several strings.
+      // DNS splits a long TXT record into several strings, which are joined before parsing.
       const records = (await this.#resolver.resolveTxt(name)).map((strings) => parseTxtRecord(strings.join('')));
-      for (const { message } of records.flatMap(({ wrong }) => wrong)) this.problems.push(`${name}: ${message}`);
-      return records.flatMap(({ found }) => found);
+      for (const { message } of records.flatMap(({ wrong: errors }) => errors))
+        this.problems.push(`${name}: ${message}`);
+      return records.flatMap(({ found: entries }) => entries);
     } catch (error) {
       const code = systemCodeOf(error);
       if (code === 'ENOTFOUND' || code === 'ENODATA') return [];

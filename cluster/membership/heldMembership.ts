@@ -1,4 +1,7 @@
-/** Fetches the membership that nodes hold and pushes a new one to them. It is used by the CLI and the web UI. */
+/**
+ * Fetches the membership from running nodes and pushes a new one to them, for the CLI and the web UI. A snapshot is one
+ * version of the member list, and an envelope is its signed form. `host` is the `isochron up` process.
+ */
 import { z } from 'zod';
 import type { Bus } from '../../bus/bus.ts';
 import { askVerb } from '../../bus/requester.ts';
@@ -121,11 +124,19 @@ export interface MembershipPush {
 export const pushToNode = async (
   bus: Requester,
   node: string,
-  { envelope, by }: Pick<MembershipPush, 'envelope' | 'by'>,
+  { envelope, by: sender }: Pick<MembershipPush, 'envelope' | 'by'>,
 ): Promise<PushResult> => {
   try {
-    const { taken, knows = [] } = await askVerb(bus, node, 'membership.push', { envelope, by });
-    return { node, taken, error: null, ignores: extensionFields.filter((field) => !knows.includes(field)) };
+    const { taken: isAccepted, knows: supportedFields = [] } = await askVerb(bus, node, 'membership.push', {
+      envelope,
+      by: sender,
+    });
+    return {
+      node,
+      taken: isAccepted,
+      error: null,
+      ignores: extensionFields.filter((field) => !supportedFields.includes(field)),
+    };
   } catch (error) {
     if (!(error instanceof IsochronError)) throw error;
     const { code, message } = error;
@@ -139,12 +150,14 @@ export const pushToNode = async (
 export const listOutdatedNodes = async (
   bus: Requester,
   { envelope, snapshot }: VerifiedMembership,
-  by: string,
+  sender: string,
   changedField: ExtensionField,
 ): Promise<readonly string[]> => {
   const validators = validatorNamesOf(snapshot);
-  const results = await Promise.all(['host', ...validators].map((name) => pushToNode(bus, name, { envelope, by })));
-  return results.flatMap(({ ignores, node }) => (ignores?.includes(changedField) ? [node] : []));
+  const results = await Promise.all(
+    ['host', ...validators].map((name) => pushToNode(bus, name, { envelope, by: sender })),
+  );
+  return results.flatMap(({ ignores: ignoredFields, node }) => (ignoredFields?.includes(changedField) ? [node] : []));
 };
 
 const matContextSchema = z.object({ threshold: z.int().min(1) });
@@ -181,7 +194,7 @@ const findConnectionError = async (bus: Requester, node: string): Promise<Isochr
   return undefined;
 };
 
-/** Timeout for the connection check. A node that times out is only slow, so it still receives the membership. */
+/** The timeout of the connection check. A timeout means that the node is connected but slow, so the push proceeds. */
 const connectedTimeoutMs = 1_000;
 
 /**
@@ -190,15 +203,15 @@ const connectedTimeoutMs = 1_000;
  */
 export const pushMembership = async (
   bus: Requester,
-  { envelope, present, next, by }: MembershipPush,
+  { envelope, present: currentMembership, next, by: sender }: MembershipPush,
 ): Promise<{ readonly nodes: readonly PushResult[]; readonly hasHost: boolean; readonly isRefused: boolean }> => {
   const push = async (node: string): Promise<PushResult> => {
     const error = await findConnectionError(bus, node);
-    if (error === undefined) return pushToNode(bus, node, { envelope, by });
+    if (error === undefined) return pushToNode(bus, node, { envelope, by: sender });
     return { node, taken: false, error: { code: error.code, message: error.message } };
   };
   const remainingNames = new Set(next.members.map(({ name }) => name));
-  const names = present.members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
+  const names = currentMembership.members.flatMap(({ name, role }) => (role === 'client' ? [] : [name]));
   const removedNodeResults = await Promise.all(names.filter((name) => !remainingNames.has(name)).map(push));
   const nodes = [
     ...removedNodeResults,

@@ -37,7 +37,7 @@ export const isAwaitingMembership = (dir: string): boolean => {
 /** @throws FileError */
 export const readJoinRequest = (dir: string): string => readText(joinRequestFile(dir)).trim();
 
-/** Attempts back off, because a node may wait for days. */
+/** The backoff between join attempts. A node may wait for days until an administrator adds it. */
 const joinBackoff = { minMs: 1_000, maxMs: 5_000 };
 const requestTimeoutMs = 3_000;
 
@@ -59,7 +59,7 @@ interface JoinContext {
 export const joinCluster = async (context: JoinContext): Promise<void> => {
   const { dir } = context;
   const config = readValidatedJson(nodePaths(dir).config, nodeConfigSchema);
-  const fetchedMembership = await awaitMembership(context, config, { knowsAuthority: false });
+  const fetchedMembership = await awaitMembership(context, config, { hasCaCertificate: false });
   if (fetchedMembership !== undefined) writeMembership(dir, config, fetchedMembership);
 };
 
@@ -78,12 +78,12 @@ export const recoverDevice = async (context: JoinContext, servers?: string): Pro
   if (!isBrokenJson(membership)) return;
   onWait(`${membership} is empty or damaged; fetching it from a validator`);
   const nats = servers === undefined ? config.nats : { ...config.nats, servers: [...splitServerUrls(servers)] };
-  const fetchedMembership = await awaitMembership(context, { ...config, nats }, { knowsAuthority: true });
+  const fetchedMembership = await awaitMembership(context, { ...config, nats }, { hasCaCertificate: true });
   if (fetchedMembership !== undefined) restoreMembership(membership, fetchedMembership.envelope);
 };
 
 /** Whether the node can check the servers' certificates. A joining node learns their CA from the membership. */
-type TlsTrust = { readonly knowsAuthority: boolean };
+type TlsTrust = { readonly hasCaCertificate: boolean };
 
 /** Retries until a validator sends a membership that lists this node. Returns undefined if the signal aborts. */
 const awaitMembership = async (
@@ -116,7 +116,7 @@ const describeJoinFailure = (error: IsochronError): string => {
 const fetchOwnMembership = async (
   { clock, dir, random }: JoinContext,
   config: NodeConfigJson,
-  { knowsAuthority }: TlsTrust,
+  { hasCaCertificate }: TlsTrust,
 ): Promise<VerifiedMembership> => {
   const problems: string[] = [];
   const servers = await resolveServers(config, undefined, (problem) => problems.push(problem));
@@ -124,7 +124,7 @@ const fetchOwnMembership = async (
   const { cluster, name, role, systemKey } = config;
   // Certificates cannot be verified yet, because the CA arrives with the signed membership.
   const skipsVerification =
-    !knowsAuthority && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
+    !hasCaCertificate && config.nats.tls === undefined && servers.some((url) => url.startsWith('tls:'));
   const tlsOptions = skipsVerification
     ? { tls: { rejectUnauthorized: false } as const }
     : tlsOption(dir, config.nats.tls);

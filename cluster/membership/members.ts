@@ -1,6 +1,6 @@
 /**
- * Opens a cluster's membership for an administrator, using the newest version from its files and nodes, and replaces
- * it.
+ * Reads and replaces a cluster's membership (its signed member list) for an administrator. The current version is the
+ * newest one among the cluster directory and the running nodes.
  */
 import { existsSync } from 'node:fs';
 import { IsochronError } from '../../protocol/errors.ts';
@@ -39,7 +39,7 @@ export interface Membership {
   readonly files: ClusterFiles;
   /** The newest valid membership. */
   readonly present: VerifiedMembership;
-  /** Undefined if the cluster is not running. */
+  /** The operator's connection, or undefined if the cluster is not running. */
   readonly connection: OperatorConnection | undefined;
   readonly time: ClusterTime | undefined;
 }
@@ -64,8 +64,11 @@ export const openMembership = async (caller: Caller): Promise<Membership> => {
 };
 
 /** Writes the newest membership to the directory if it has an older one, and returns whether it did. */
-export const saveNewestMembership = ({ files, present }: Pick<Membership, 'files' | 'present'>): boolean => {
-  const { envelope, snapshot } = present;
+export const saveNewestMembership = ({
+  files,
+  present: currentMembership,
+}: Pick<Membership, 'files' | 'present'>): boolean => {
+  const { envelope, snapshot } = currentMembership;
   if (compareSnapshots(snapshot, readClusterMembership(files).snapshot) <= 0) return false;
   const drafts = membershipDrafts(files.dir, snapshot, envelopeSchema.parse(envelope));
   writeFilesAtomic(files.dir, [...drafts, ...singleServerDrafts(files, snapshot)]);
@@ -74,7 +77,7 @@ export const saveNewestMembership = ({ files, present }: Pick<Membership, 'files
 
 export interface ReplaceResult {
   readonly nodes: readonly PushResult[];
-  /** Whether `host` runs this machine's nodes. */
+  /** Whether an `isochron up` process runs this machine's nodes. */
   readonly hasHost: boolean;
   /** Whether the single server runs on another machine and needs the updated `nats.conf`. */
   readonly hasOldServer: boolean;
@@ -87,13 +90,13 @@ export interface ReplaceResult {
  */
 export const ensurePermission = async (
   caller: Caller,
-  { connection, files, present }: Omit<Membership, 'time'>,
+  { connection, files, present: currentMembership }: Omit<Membership, 'time'>,
   method: Verb,
 ): Promise<void> => {
   if (connection === undefined || files.config.nats.servers !== undefined) return;
   const { bus } = connection;
   if ((await findDeniedMethods(bus, [method])).length === 0) return;
-  if (await renewPermissions({ bus, clock: caller.clock }, files, present.snapshot)) return;
+  if (await renewPermissions({ bus, clock: caller.clock }, files, currentMembership.snapshot)) return;
   throw new ServerOutdatedError(commandFor(caller, files.dir, ['upgrade']));
 };
 
@@ -103,12 +106,13 @@ export const ensurePermission = async (
  */
 export const replaceMembership = async (
   caller: Caller,
-  { connection, files, present }: Membership,
+  { connection, files, present: currentMembership }: Membership,
   { drafts, envelope, routeSecret, snapshot }: SignedMembership,
 ): Promise<ReplaceResult> => {
-  await ensurePermission(caller, { connection, files, present }, 'membership.push');
+  await ensurePermission(caller, { connection, files, present: currentMembership }, 'membership.push');
   const serverDrafts = singleServerDrafts(files, snapshot);
-  const hasNewSecret = routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, present.snapshot);
+  const hasNewSecret =
+    routeSecret !== undefined && routeSecret !== readRouteSecret(files.dir, currentMembership.snapshot);
   const allDrafts = [
     ...drafts,
     ...membershipDrafts(files.dir, snapshot, envelope, drafts, routeSecret),
@@ -117,7 +121,7 @@ export const replaceMembership = async (
   const undo = prepareUndo(files.dir, allDrafts);
   writeFilesAtomic(files.dir, allDrafts);
   if (connection === undefined) return { nodes: [], hasHost: false, hasOldServer: false };
-  const push = { envelope, present: present.snapshot, next: snapshot, by: callerName() };
+  const push = { envelope, present: currentMembership.snapshot, next: snapshot, by: callerName() };
   const { hasHost, isRefused, nodes } = await pushMembership(connection.bus, push);
   if (isRefused) {
     undo();
@@ -129,10 +133,10 @@ export const replaceMembership = async (
   const { servers: serverUrls } = files.config.nats;
   const remainingKeys = new Set(snapshot.members.map(({ natsKey }) => natsKey));
   const hasRemovedUser =
-    isOperatorKeyReplaced || present.snapshot.members.some(({ natsKey }) => !remainingKeys.has(natsKey));
+    isOperatorKeyReplaced || currentMembership.snapshot.members.some(({ natsKey }) => !remainingKeys.has(natsKey));
   if (serverUrls !== undefined && (hasRemovedUser || hasNewSecret)) {
-    // Validators added later also have servers, which are not in that list.
-    const serverCount = Math.max(serverUrls.length, validatorNamesOf(present.snapshot).length);
+    // Waits until the servers have renewed their routes. Validators added later have servers that `serverUrls` omits.
+    const serverCount = Math.max(serverUrls.length, validatorNamesOf(currentMembership.snapshot).length);
     await delay(caller.clock, routeRecoveryMs(serverCount));
   }
   return { nodes: isOperatorKeyReplaced ? await retryWithNewKey(caller, push, nodes) : nodes, hasHost, hasOldServer };

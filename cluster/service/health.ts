@@ -18,7 +18,7 @@ export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promis
   const ask: Bus['ask'] = async (to, verb, request, options) => {
     if (to === identity.name) return askOwn(verb, request);
     try {
-      // Without a connection, a request would wait for the reconnect and look like a timeout of the other node.
+      // Fails at once while disconnected. The request would otherwise time out, and the other node would be blamed.
       if (bus.status().type !== 'connected') throw new BusUnavailableError('this node has no NATS connection');
       return await bus.ask(to, verb === 'supervisor.tree' ? 'health.get' : verb, request, options);
     } catch (error) {
@@ -26,8 +26,8 @@ export const gatherHealthReport = async (node: ServedNode, clock: Clock): Promis
     }
   };
   const members = facts.get(membersFact)?.all.map(({ name, role }) => ({ name, role })) ?? [];
-  const self = { name: identity.name, role: identity.role === 'validator' ? 'validator' : 'device' } as const;
-  const listNodes = async () => (members.some(({ name }) => name === self.name) ? members : [self]);
+  const ownMember = { name: identity.name, role: identity.role === 'validator' ? 'validator' : 'device' } as const;
+  const listNodes = async () => (members.some(({ name }) => name === ownMember.name) ? members : [ownMember]);
   const gatherer = new Gatherer({ bus: { ask, cluster: bus.cluster }, clock, find: listNodes });
   const report = healthReportOf(await gatherer.gather({ trees: true, elections: true }));
   return {

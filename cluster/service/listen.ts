@@ -33,7 +33,7 @@ export const listenOnSocket = (server: Server, path: string): Promise<string> =>
     if (problem !== undefined) return reject(new Error(problem));
     rmSync(path, { force: true });
     server.on('error', reject);
-    // The directory permissions control who may connect.
+    // The socket is writable by all, because the permissions of its directory control who may connect.
     server.listen({ path, writableAll: true }, () => resolve(path));
   });
 

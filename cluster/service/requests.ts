@@ -46,13 +46,13 @@ export const isOwnUser = async ({ remotePort = 0, localPort = 0 }: Socket): Prom
  * @throws BadRequestError that identifies the field
  */
 export const parseValidatedJson = <T>(schema: z.ZodType<T>, body: Uint8Array): T => {
-  const parsed = schema.safeParse(parseJsonBody(body));
-  if (parsed.success) return parsed.data;
-  const issue = parsed.error.issues[0];
+  const parseResult = schema.safeParse(parseJsonBody(body));
+  if (parseResult.success) return parseResult.data;
+  const issue = parseResult.error.issues[0];
   throw new BadRequestError(
     issue?.path.join('.') || 'body',
     rewordZodMessage(issue?.message ?? 'invalid'),
-    parsed.error,
+    parseResult.error,
   );
 };
 
@@ -85,7 +85,7 @@ export class OriginError extends IsochronError {
 }
 
 /** Another user of this machine tried to access this user's inspected applications. */
-export class UserError extends IsochronError {
+export class ForeignUserError extends IsochronError {
   constructor() {
     super(
       'USER_DENIED',

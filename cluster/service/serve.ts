@@ -32,7 +32,7 @@ export interface NodeServiceOptions {
   readonly world: NodeWorld;
   readonly system: Pick<System, 'facts' | 'memory'>;
   readonly askOwn: ServedNode['askOwn'];
-  /** The environment, needed only if another process holds the service addresses. */
+  /** The environment variables, which tell whether `up` or systemd already listens on the service's addresses. */
   readonly env?: Readonly<Record<string, string | undefined>>;
 }
 
@@ -59,7 +59,7 @@ export const serveNode = async (options: NodeServiceOptions): Promise<() => Prom
   const openListener = async (
     address: string,
     listen: (server: Server) => Promise<string>,
-    isRetry = false,
+    { isRetry = false } = {},
   ): Promise<string | undefined> => {
     try {
       const listener = createListener(options, loadOrCreateToken(paths.serviceToken, world.random));
@@ -71,7 +71,7 @@ export const serveNode = async (options: NodeServiceOptions): Promise<() => Prom
       if (!isRetry) world.log.warn('service_unavailable', { url: address, reason: messageOf(error) });
       if (isPortTaken(error))
         void sleepUnlessAborted(world.clock, portRetryMs, abortController.signal).then(async () => {
-          if (!abortController.signal.aborted) await openListener(address, listen, true);
+          if (!abortController.signal.aborted) await openListener(address, listen, { isRetry: true });
         });
       return undefined;
     }

@@ -5,7 +5,7 @@
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 
 export interface ActorProblem {
-  /** The severity, where 4 is the worst. */
+  /** The severity: 1 for a recent restart, 2 for a backlog, 3 for a blocked actor and 4 for one that is down. */
   readonly rank: 1 | 2 | 3 | 4;
   /** The text that follows the actor's name, such as `is blocked: 3 messages queued`. */
   readonly text: string;
@@ -19,9 +19,9 @@ const blockedAfterMs = 10_000;
 const backlogMin = 100;
 /** Minimum size at which a growing mailbox is reported. Smaller mailboxes fluctuate all the time. */
 const growingMailboxMin = 20;
-/** How long a restart is reported. */
+/** How long after a restart the actor is still listed as restarted. */
 const restartNoticeMs = 600_000;
-/** How long a restart after a deliberate kill is reported. It is expected, so the period is short. */
+/** The same period for a restart after a deliberate kill. It is shorter, because such a restart is expected. */
 const killNoticeMs = 60_000;
 /** Exit reasons that are intentional and need no report. */
 const intentionalExits: readonly string[] = ['normal', 'shutdown'];

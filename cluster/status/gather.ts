@@ -1,6 +1,7 @@
 /**
- * Collects the state of the whole cluster. It asks `host` for its processes, and asks all nodes in parallel for their
- * tree, epoch and election state. Requests have a short timeout, so an unresponsive node causes little delay.
+ * Collects the state of the whole cluster. It asks `host` (the `isochron up` process) for its children, and asks all
+ * nodes in parallel for their supervision tree, epoch and election state. Requests have a short timeout, so an
+ * unresponsive node causes little delay. The address `any` reaches any one ready validator.
  */
 
 import type { Bus } from '../../bus/bus.ts';
@@ -54,10 +55,10 @@ export interface GatherOptions {
   readonly find?: (() => Promise<readonly MemberView[]>) | undefined;
   readonly timeoutMs?: number;
   /** Looks for missing nodes through the cluster's other servers (`partitions.ts`). */
-  readonly lookElsewhere?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
+  readonly probeOtherServers?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
 }
 
-export type PartitionView = Pick<ClusterView, 'otherSides' | 'unreached'>;
+export type PartitionView = Pick<ClusterView, 'remotePartitions' | 'unreachableServers'>;
 
 /** What to request from each node in addition to its epoch. */
 export interface GatherSelection {
@@ -92,16 +93,16 @@ export class Gatherer {
       );
     }
     const nodes = await Promise.all(this.#listNodes(processes).map((node) => this.#fetchNodeView(node, selection)));
-    // `host` already knows why a node that it runs is not responding.
+    // Only remote nodes are looked for through other servers, because `host` knows why a local node is not responding.
     const missingNodes = nodes.filter((node) => node.process === undefined && !isResponding(node));
-    const shouldLookElsewhere = selection.elsewhere === true && missingNodes.length > 0;
+    const shouldProbeOtherServers = selection.elsewhere === true && missingNodes.length > 0;
     return {
       cluster: this.#options.bus.cluster,
       atMs: this.#options.clock.now(),
       host: host.value,
       hostTrouble: host.trouble,
       nodes: nodes.sort(byRoleThenName),
-      ...(shouldLookElsewhere ? await this.#options.lookElsewhere?.(missingNodes) : {}),
+      ...(shouldProbeOtherServers ? await this.#options.probeOtherServers?.(missingNodes) : {}),
     };
   }
 
@@ -110,9 +111,9 @@ export class Gatherer {
    * @throws BusUnavailableError
    */
   async members(): Promise<readonly MemberView[]> {
-    const { find } = this.#options;
-    if (find !== undefined) this.#members = await find();
-    if (find !== undefined || this.#roundsUntilRefetch-- > 0) return this.#members;
+    const { find: discoverMembers } = this.#options;
+    if (discoverMembers !== undefined) this.#members = await discoverMembers();
+    if (discoverMembers !== undefined || this.#roundsUntilRefetch-- > 0) return this.#members;
     // Also ask nodes by name, because `any` has no responder while no validator is ready.
     const sources = this.#members.slice(0, membershipSourcesMax).map(({ name }) => name);
     const members = await this.#fetchMembers(['any', ...sources]);
@@ -234,7 +235,7 @@ const sortKey = (name: string): string => name.replace(/\d+/g, (digits) => digit
 
 // ── Merging all members' views of each other ──
 
-/** Maximum number of observers, validators first. A sample is enough because each reply lists every member. */
+/** The maximum number of nodes to query. A sample is enough, because each reply lists every member. */
 const observersMax = 32;
 
 /** One member as seen by the others. */
@@ -291,13 +292,13 @@ export const mergePresence = (
   replies: readonly { readonly name: string; readonly status: PresenceStatus | undefined }[],
 ): Omit<PresenceView, 'cluster'> => {
   const observers = replies.filter(({ status }) => status !== undefined).map(({ name }) => name);
-  const silent = replies.filter(({ status }) => status === undefined).map(({ name }) => name);
+  const unresponsiveObservers = replies.filter(({ status }) => status === undefined).map(({ name }) => name);
   const statesByMember = new Map(members.map(({ name }) => [name, new Map<string, PeerState>()]));
   const lastSeenMs = new Map<string, number>();
   for (const { name: observer, status } of replies) {
-    for (const { heardMs, name, state } of status?.members ?? []) {
+    for (const { heardMs: lastMessageMs, name, state } of status?.members ?? []) {
       statesByMember.get(name)?.set(observer, state);
-      lastSeenMs.set(name, Math.max(lastSeenMs.get(name) ?? 0, heardMs ?? 0));
+      lastSeenMs.set(name, Math.max(lastSeenMs.get(name) ?? 0, lastMessageMs ?? 0));
     }
   }
   const presences = members.map(({ name, role }): MemberPresence => {
@@ -305,7 +306,7 @@ export const mergePresence = (
     const state = majorityState([...views.values()], observers.includes(name));
     return { name, role, state, heardMs: lastSeenMs.get(name) || null, seenBy: Object.fromEntries(views) };
   });
-  return { members: presences, observers, silent };
+  return { members: presences, observers, silent: unresponsiveObservers };
 };
 
 /** Returns the state that most observers report, ignoring `unknown`. The healthier state wins a tie. */

@@ -4,6 +4,8 @@
  * result. The functions are pure, so they also run in the browser.
  *
  * A component is `ok` only if a process has reported that it is. Without a report, it is `unknown`.
+ *
+ * A finding is one problem, with its cause and a suggested fix.
  */
 import {
   type ComponentHealth,
@@ -124,11 +126,11 @@ const groupFindings = (reports: readonly ReportedCheck[]): readonly Finding[] =>
   return [...groups].flatMap(([reason, group]) => {
     const [firstReport] = group;
     if (firstReport === undefined) return [];
-    // These reasons already name the nodes that they are about.
-    const isNamed = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
+    // Reports from `host` and about duplicates already name the affected nodes, so they get no prefix.
+    const reasonNamesNodes = firstReport.reporter === 'host' || firstReport.name.startsWith(duplicateNameCheckPrefix);
     return {
       status: group.some((report) => checkStatus(report) === 'failed') ? 'failed' : 'warning',
-      cause: isNamed ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
+      cause: reasonNamesNodes ? reason : `${formatNameList(group.map(({ reporter }) => reporter))}: ${reason}`,
       fix: firstReport.fix ?? defaultFix(firstReport.name, firstReport.reporter),
     };
   });
@@ -188,7 +190,7 @@ const unavailableNodeFix = ({ name, process, tree }: NodeView): Fix => {
 };
 
 const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => {
-  const { nodes, hostProcess, hostTrouble } = view;
+  const { nodes, hostProcess: hostPid, hostTrouble: hostFailure } = view;
   const status = nodes.some(isResponding) ? 'warning' : 'failed';
   const partitionFix = { advice: 'repair the network; the sides then merge automatically', command: ['servers'] };
   const findings: Finding[] = [
@@ -196,14 +198,14 @@ const nodesHealth = (view: ClusterView, withCodes: boolean): ComponentResult => 
     ...describeAbsentNodes(view, withCodes).map(
       ({ node, text }): Finding => ({ status, cause: text, fix: unavailableNodeFix(node) }),
     ),
-    // One node with a problem does not stop the others.
+    // A node's failed check is only a warning for the cluster, because the other nodes keep working.
     ...groupFindings(collectReports(view, 'nodes')).map(asWarning),
   ];
   if (nodes.length === 0)
     findings.push({ status, cause: 'no nodes are known', fix: { advice: 'check the cluster', command: ['doctor'] } });
   // Nodes keep running without `up`, so no other check would notice that it is unresponsive.
-  if (hostProcess !== undefined && hostTrouble !== undefined) {
-    const cause = `isochron up (process ${hostProcess}) is not responding, so failed nodes are not restarted`;
+  if (hostPid !== undefined && hostFailure !== undefined) {
+    const cause = `isochron up (process ${hostPid}) is not responding, so failed nodes are not restarted`;
     findings.push({ status, cause, fix: showLogFix('host') });
   }
   return toComponentResult(findings, { status: 'ok', detail: `${nodes.length} of ${nodes.length} responding` });
@@ -220,7 +222,7 @@ const timeHealth = (view: ClusterView): ComponentResult => {
     ...(leader === null ? [{ cause: 'no leader', fix: startFix }] : []),
     ...timeDisagreements(view).map((cause) => ({ cause, fix: compareFix })),
   ];
-  // A stopped actor is harmless on a follower, but it is the likely cause when nodes disagree.
+  // Stopped election and beacon actors are reported only if there is a time problem, which they probably caused.
   const stoppedActors =
     findings.length === 0 ? [] : view.nodes.flatMap(({ tree }) => (tree ? findStoppedChildren(tree) : []));
   const causes = stoppedActors
@@ -265,10 +267,10 @@ const ledgerHealth = (view: ClusterView): ComponentResult => {
   const validators = listValidators(view);
   const findings = [...groupFindings(reports)];
   // Each validator knows only about its own vote, so several warnings can add up to a lost quorum.
-  const voters = validators.length - reports.filter((report) => checkStatus(report) === 'warning').length;
+  const voterCount = validators.length - reports.filter((report) => checkStatus(report) === 'warning').length;
   const quorum = ledgerQuorum(validators.length);
-  if (findings.length > 0 && voters < quorum) {
-    const cause = `the ledger cannot commit blocks: it needs ${quorum} of ${validators.length} validators and only ${voters} are voting`;
+  if (findings.length > 0 && voterCount < quorum) {
+    const cause = `the ledger cannot commit blocks: it needs ${quorum} of ${validators.length} validators and only ${voterCount} are voting`;
     findings.unshift({ status: 'failed', cause, fix: { advice: 'resume voting', command: ['ledger', 'start'] } });
   }
   const fallback = hasClusterTime(view)
@@ -288,9 +290,9 @@ const deliveriesHealth = (view: ClusterView): ComponentResult => {
 
 const clocksHealth = (view: ClusterView): ComponentResult => {
   const findings = findSkewedClocks(view).map(
-    ({ name, offMs }): Finding => ({
+    ({ name, offMs: offsetMs }): Finding => ({
       status: 'warning',
-      cause: `${name}'s clock is ${formatClockOffset(offMs)} the others`,
+      cause: `${name}'s clock is ${formatClockOffset(offsetMs)} the others`,
       fix: { advice: 'set that clock, for example with: sudo timedatectl set-ntp true' },
     }),
   );

@@ -22,7 +22,7 @@ interface OperatorLink {
   readonly login: { readonly server: string; readonly seed: string };
 }
 
-type ProbeResult = RemotePartition | { readonly unreached: string };
+type ProbeResult = RemotePartition | { readonly unreachableUrl: string };
 
 /** Connects to each of the other servers and queries the missing nodes through it. */
 export const probeOtherServers = async (
@@ -35,12 +35,14 @@ export const probeOtherServers = async (
   const results = await Promise.all(
     otherServers.map((server) => probeServer(caller, connection, server, missingNodes)),
   );
-  const sides = results.flatMap((result) => (result !== undefined && 'nodes' in result ? [result] : []));
-  const sideKeys = sides.map(({ nodes }) => nodes.map(({ name }) => name).join());
+  const partitions = results.flatMap((result) => (result !== undefined && 'nodes' in result ? [result] : []));
+  const partitionKeys = partitions.map(({ nodes }) => nodes.map(({ name }) => name).join());
   return {
     // Servers on the same side reach the same nodes, so report only one of them.
-    otherSides: sides.filter((_, index) => sideKeys.indexOf(sideKeys[index] ?? '') === index),
-    unreached: results.flatMap((result) => (result !== undefined && 'unreached' in result ? [result.unreached] : [])),
+    remotePartitions: partitions.filter((_, index) => partitionKeys.indexOf(partitionKeys[index] ?? '') === index),
+    unreachableServers: results.flatMap((result) =>
+      result !== undefined && 'unreachableUrl' in result ? [result.unreachableUrl] : [],
+    ),
   };
 };
 
@@ -77,13 +79,13 @@ const probeServer = async (
     };
     const remoteNodes = await respondingNodes(bus);
     if (remoteNodes.length === 0) return undefined;
-    // A node that was merely slow may be responding through our own server by now.
+    // Excludes nodes that now respond through our own server, because they were slow rather than partitioned.
     const slowNodes = new Set((await respondingNodes(ownBus)).map(({ name }) => name));
     const nodes = remoteNodes.filter(({ name }) => !slowNodes.has(name));
     return nodes.length === 0 ? undefined : { server, nodes };
   } catch (error) {
     // A server that rejects the credentials is still reachable.
     const isUnreachable = error instanceof DeadlineError || unreachablePattern.test(messageOf(error));
-    return isUnreachable ? { unreached: server } : undefined;
+    return isUnreachable ? { unreachableUrl: server } : undefined;
   }
 };

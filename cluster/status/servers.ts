@@ -16,7 +16,7 @@ import { natsServerName } from './view.ts';
 export interface ServerView {
   /** The name of its validator, or `nats-server` for a single shared server. */
   readonly name: string;
-  /** Null for a server that is not in any local file, such as a spare JetStream server. */
+  /** The server's URL, or null if it is not in any local file, as for a spare JetStream server. */
   readonly url: string | null;
   readonly running: boolean;
   readonly version: string | null;
@@ -56,7 +56,7 @@ const expectedServers = (
   });
 };
 
-const greetingTimeoutMs = 2_000;
+const serverInfoTimeoutMs = 2_000;
 
 /** @param hasHost whether `up` runs the servers on this machine */
 export const inspectServers = async (
@@ -66,14 +66,14 @@ export const inspectServers = async (
   hasHost: boolean,
 ): Promise<ServersView> => {
   const configuredServers = expectedServers(files, membership);
-  const greetings = await Promise.all(
-    configuredServers.map(({ url }) => probeServerInfo(url, clock, greetingTimeoutMs)),
+  const serverInfos = await Promise.all(
+    configuredServers.map(({ url }) => probeServerInfo(url, clock, serverInfoTimeoutMs)),
   );
-  const reachableServers = configuredServers.filter((_, index) => greetings[index] !== undefined);
+  const reachableServers = configuredServers.filter((_, index) => serverInfos[index] !== undefined);
   const stats = await collectServerStats(files, reachableServers, hasHost);
   const probedServers = configuredServers.map((server, index) => ({
     ...server,
-    greeting: greetings[index],
+    serverInfo: serverInfos[index],
     stats: stats.find(matchesServer(server)),
   }));
   const extraServerStats = stats.filter(
@@ -102,7 +102,7 @@ export const inspectServers = async (
         server.name,
         server.url,
         server.stats,
-        isExpectedServer(server) ? (server.greeting?.version ?? null) : null,
+        isExpectedServer(server) ? (server.serverInfo?.version ?? null) : null,
       ),
     ),
     ...extraServerStats.map((serverStats) => toServerView(shortName(serverStats.name), null, serverStats, null)),
@@ -130,19 +130,19 @@ const matchesServer =
     isServerNamed(server, name);
 
 interface ProbedServer extends ExpectedServer {
-  readonly greeting: ServerInfoMessage | undefined;
+  readonly serverInfo: ServerInfoMessage | undefined;
   readonly stats: ServerStats | undefined;
 }
 
-const isExpectedServer = ({ greeting, ...server }: ProbedServer): boolean =>
-  greeting !== undefined && matchesServer(server)({ name: greeting.server_name });
+const isExpectedServer = ({ serverInfo, ...server }: ProbedServer): boolean =>
+  serverInfo !== undefined && matchesServer(server)({ name: serverInfo.server_name });
 
 const describeMissingServer = (server: ProbedServer): readonly string[] => {
-  const { greeting, name, stats, url } = server;
+  const { serverInfo, name, stats, url } = server;
   const serverLabel = name === natsServerName ? 'the nats-server' : `${name}'s nats-server`;
   if (isExpectedServer(server)) return [];
-  if (greeting !== undefined)
-    return [`${serverLabel} is missing: another server (${greeting.server_name || 'unnamed'}) answers at ${url}`];
+  if (serverInfo !== undefined)
+    return [`${serverLabel} is missing: another server (${serverInfo.server_name || 'unnamed'}) answers at ${url}`];
   if (stats !== undefined) return [`${serverLabel} is running, but ${url} cannot be reached from here`];
   return [`${serverLabel} is missing: nothing answers at ${url}`];
 };
@@ -191,7 +191,7 @@ const collectServerStats = async (
       node: 'operator',
       echo: false,
     };
-    const connection = await createConnector({ ...login, ...(tls && { tls }) }, () => greetingTimeoutMs)().catch(
+    const connection = await createConnector({ ...login, ...(tls && { tls }) }, () => serverInfoTimeoutMs)().catch(
       ignoreIsochronError,
     );
     if (connection === undefined) continue;
@@ -199,7 +199,7 @@ const collectServerStats = async (
       for (const stats of await fetchServerStats(connection)) statsByName.set(stats.name, stats);
     } catch (error) {
       if (error instanceof IsochronError) throw error;
-      // The connection was closed, or the server does not permit the request.
+      // If the connection closed or the request was denied, this server's statistics are reported as unknown.
     } finally {
       await connection.close();
     }

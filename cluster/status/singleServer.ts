@@ -69,6 +69,7 @@ const listPids = (): readonly number[] => {
   try {
     return readdirSync('/proc').flatMap((name) => (/^\d+$/.test(name) ? [Number(name)] : []));
   } catch {
+    // Only Linux has /proc.
     return [];
   }
 };

@@ -53,7 +53,8 @@ const fetchStorageReport = async (
         ...(isUnavailable(error) && { isUnavailable: true as const }),
       }),
     );
-    // With a domain, the data is on other servers than the one whose version is known.
+    // An old server cannot fsync every write. With a JetStream domain, the version proves nothing, because other
+    // servers hold the data.
     const canSync = login.domain !== undefined || isAtLeast(version, isClustered ? fsyncVersionMin : [2, 10]);
     const syncSettings = canSync ? await readSyncSettings() : [false];
     return { ...health, version, isClustered, fsync: syncSettings.length === 0 ? null : syncSettings.every(Boolean) };
@@ -139,7 +140,10 @@ export const inspectNodeStorage = async (dir: string, config: NodeConfigJson): P
 
 const replicaCountFor = (servers: readonly string[]): number => (servers.length < 3 ? 1 : 3);
 
-/** Only the process that runs a server has its system credentials. Without them, the setting is reported as unknown. */
+/**
+ * Reads each server's fsync setting through the system account. Only the process that runs a server has those
+ * credentials, so the list is empty if the connection fails.
+ */
 const fetchSyncSettings = async (ownerLogin: CommandLogin & { readonly seed: string }): Promise<readonly boolean[]> => {
   const { seed } = deriveSystemAccountKey(ownerLogin.seed);
   const connection = await connectJetStream({ ...ownerLogin, seed, node: 'operator' }).catch(() => undefined);

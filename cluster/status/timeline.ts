@@ -11,6 +11,7 @@ export const keyProof = (seed: string): string => toHex(sha256(utf8(`isochron ti
 /** A node's role during a span: leader, follower, unsynchronised (`alone`) or unreachable (`away`). */
 export type NodeActivity = 'leads' | 'follows' | 'alone' | 'away';
 
+/** A period during which a node's role did not change. */
 export interface Span {
   /** The node's activity during this span. */
   readonly doing: NodeActivity;
@@ -69,12 +70,12 @@ export class Timeline {
     return this.#spreads;
   }
 
-  get past(): TimelineHistory {
+  get history(): TimelineHistory {
     return { spans: [...this.#spans], changes: this.#changes, spreads: this.#spreads, restarts: [...this.#restarts] };
   }
 
   /** Prepends the history from before the first view that was added. */
-  begin({ spans, changes, spreads = [], restarts = [] }: TimelineHistory): void {
+  prependHistory({ spans, changes, spreads = [], restarts = [] }: TimelineHistory): void {
     this.#restarts = new Map(restarts);
     this.#spreads = [...spreads, ...this.#spreads];
     for (const [name, earlierSpans] of spans)
@@ -82,7 +83,7 @@ export class Timeline {
     this.#changes = [...this.#changes, ...changes].slice(0, changesMax);
   }
 
-  #compareClocks(view: ClusterView): void {
+  #recordClockOffsets(view: ClusterView): void {
     const { atMs, nodes } = view;
     const skews = nodes.flatMap((node) => skewOf(view, node) ?? []);
     if (skews.length < 2) return;
@@ -91,7 +92,7 @@ export class Timeline {
   }
 
   add(view: ClusterView): void {
-    this.#compareClocks(view);
+    this.#recordClockOffsets(view);
     const { atMs } = view;
     for (const node of view.nodes) this.#extendSpan(node, view);
     const previousView = this.#lastView;

@@ -3,6 +3,8 @@
  *
  * Skew is the difference between two nodes' cluster clocks. It can be computed only for nodes that `host` runs, because
  * they share this machine's system clock.
+ *
+ * `host` is the `isochron up` process, which supervises the local nodes. The field `head` is the leader's name.
  */
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
@@ -28,7 +30,7 @@ export interface LogLine {
 
 export interface NodeView {
   readonly name: string;
-  /** Undefined when the membership is unknown. */
+  /** The node's role, or undefined if the membership is unknown. */
   readonly role: MemberRole | undefined;
   /** The node as a child of `host`; undefined when `host` does not run it. */
   readonly process: TreeNode | undefined;
@@ -65,9 +67,9 @@ export interface ClusterView {
    * The other sides of a partition. Undefined if no check was made, because no node was missing or there is no other
    * server.
    */
-  readonly otherSides?: readonly RemotePartition[] | undefined;
+  readonly remotePartitions?: readonly RemotePartition[] | undefined;
   /** URLs of servers whose machines did not respond at all, not even by refusing the connection. */
-  readonly unreached?: readonly string[] | undefined;
+  readonly unreachableServers?: readonly string[] | undefined;
 }
 
 /** The ID of `host`'s first nats-server child. The others are `nats-server-2` and so on. */
@@ -85,7 +87,7 @@ const skewEpochFractionMax = 0.1;
 const isLocal = (node: NodeView): boolean => node.process !== undefined;
 
 /** Checks whether the node responds but its `epoch` actor is not running. */
-export const isEpochActorDown = ({ trouble }: NodeView): boolean => trouble?.code === 'UNKNOWN_VERB';
+export const isEpochActorDown = ({ trouble: failure }: NodeView): boolean => failure?.code === 'UNKNOWN_VERB';
 
 export const isResponding = (node: NodeView): boolean =>
   node.tree !== undefined || node.epoch !== undefined || isEpochActorDown(node);
@@ -126,7 +128,7 @@ export const epochAndPhaseAt = (
 ): { readonly epoch: number; readonly phase: number } => {
   const { epochStartMs, epochDurationMs, offsetMs, atMs } = epoch;
   const phaseAtReply = (atMs + offsetMs - epochStartMs) / epochDurationMs;
-  // A node on another machine has a different system clock, so its phase is unknown.
+  // A phase far outside 0 to 1 means that the node's system clock differs from ours, so the phase is reported as 0.
   const isComparable = phaseAtReply > -skewEpochFractionMax && phaseAtReply < 1 + skewEpochFractionMax;
   const position = isComparable ? Math.max(0, phaseAtReply) + (nowMs - atMs) / epochDurationMs : 0;
   const elapsedEpochs = Math.max(0, Math.floor(position));
@@ -161,12 +163,12 @@ export const disagreements = (view: ClusterView, withCodes = true): readonly str
 /** Describes how the nodes that report their time differ from the leader. */
 export const timeDisagreements = (view: ClusterView): readonly string[] => {
   const { head: leader, term } = leaderOf(view);
-  const reference =
+  const referenceEpoch =
     view.nodes.find(({ name }) => name === leader)?.epoch ?? view.nodes.flatMap(({ epoch }) => epoch ?? [])[0];
   return problemSentences(
     view.nodes.map((node) => ({
       name: node.name,
-      problem: describeDisagreement(view, node, reference, { head: leader, term }),
+      problem: describeDisagreement(view, node, referenceEpoch, { head: leader, term }),
     })),
   );
 };
@@ -176,7 +178,7 @@ export const timeDisagreements = (view: ClusterView): readonly string[] => {
  * each text refers to.
  */
 export const describeAbsentNodes = (view: ClusterView, withCodes: boolean) => {
-  const partitionedNames = new Set((view.otherSides ?? []).flatMap(({ nodes }) => nodes.map(({ name }) => name)));
+  const partitionedNames = new Set((view.remotePartitions ?? []).flatMap(({ nodes }) => nodes.map(({ name }) => name)));
   const absentNodes = view.nodes.filter(({ name, epoch }) => epoch === undefined && !partitionedNames.has(name));
   return groupProblems(absentNodes.map((node) => ({ ...node, problem: describeAbsence(node, withCodes) })));
 };
@@ -216,7 +218,7 @@ const groupProblems = <T extends Problem>(problems: readonly T[]): readonly { no
 const describeDisagreement = (
   view: ClusterView,
   node: NodeView,
-  reference: EpochReply | undefined,
+  referenceEpoch: EpochReply | undefined,
   { head: leader, term }: { readonly head: string | null; readonly term: number },
 ): string | undefined => {
   const { name, epoch } = node;
@@ -226,7 +228,7 @@ const describeDisagreement = (
     return `two leaders: ${name} and ${leader} both lead`;
   if (epoch.clusterHead !== leader) return `${name} follows ${epoch.clusterHead ?? 'no leader'}`;
   if (epoch.term !== term) return `${name} is in term ${epoch.term}`;
-  if (reference !== undefined && !epochsAgree(reference, epoch)) return `${name} is in epoch ${epoch.epoch}`;
+  if (referenceEpoch !== undefined && !epochsAgree(referenceEpoch, epoch)) return `${name} is in epoch ${epoch.epoch}`;
   const skew = skewOf(view, node) ?? 0;
   return Math.abs(skew) > skewEpochFractionMax * epoch.epochDurationMs
     ? `${name} is ${Math.round(skew)} ms off`
@@ -242,18 +244,21 @@ const describeDisagreement = (
 const unreachableMachinesMin = 2;
 
 export const partitionProblems = (view: ClusterView): readonly string[] => {
-  const { nodes, otherSides = [], unreached = [] } = view;
-  const lostValidators = nodes.filter((node) => node.role === 'validator' && !isResponding(node)).length;
-  const confirmedPartitions = otherSides.map((side) => {
-    const { head: leader } = leaderOf({ ...view, nodes: side.nodes });
-    const leaderClause = side.nodes.some(({ name }) => name === leader) ? `, with ${leader} as its leader` : '';
-    const names = formatNameList(side.nodes.map(({ name }) => name));
-    return `network partition: the other side has ${names}${leaderClause}${describeTokenAvailability(side)}; it is reachable through another server, so query it with --nats ${side.server}`;
+  const { nodes, remotePartitions = [], unreachableServers = [] } = view;
+  const lostValidatorCount = nodes.filter((node) => node.role === 'validator' && !isResponding(node)).length;
+  const confirmedPartitions = remotePartitions.map((partition) => {
+    const { head: leader } = leaderOf({ ...view, nodes: partition.nodes });
+    const leaderClause = partition.nodes.some(({ name }) => name === leader) ? `, with ${leader} as its leader` : '';
+    const names = formatNameList(partition.nodes.map(({ name }) => name));
+    return `network partition: the other side has ${names}${leaderClause}${describeTokenAvailability(partition)}; it is reachable through another server, so query it with --nats ${partition.server}`;
   });
-  if (confirmedPartitions.length > 0 || Math.min(lostValidators, unreached.length) < unreachableMachinesMin)
+  if (
+    confirmedPartitions.length > 0 ||
+    Math.min(lostValidatorCount, unreachableServers.length) < unreachableMachinesMin
+  )
     return confirmedPartitions;
-  const servers = unreached.map((url) => `--nats ${url}`).join(' or ');
-  return [`network partition, or ${unreached.length} machines are down: query the other side with ${servers}`];
+  const servers = unreachableServers.map((url) => `--nats ${url}`).join(' or ');
+  return [`network partition, or ${unreachableServers.length} machines are down: query the other side with ${servers}`];
 };
 
 /** Describes whether that side can issue tokens, according to its validators. */
@@ -288,7 +293,8 @@ export const findSkewedClocks = ({ nodes }: Pick<ClusterView, 'nodes'>) => {
   const isNear = (a: number, b: number): boolean => Math.abs(a - b) <= reportedSkewMsMin;
   const countAgreeing = (ms: number): number => clocks.filter(({ aheadMs }) => isNear(aheadMs, ms)).length;
   const majorityMs = clocks.reduce(
-    (best, { aheadMs }) => (countAgreeing(aheadMs) > countAgreeing(best) ? aheadMs : best),
+    (majorityOffsetMs, { aheadMs }) =>
+      countAgreeing(aheadMs) > countAgreeing(majorityOffsetMs) ? aheadMs : majorityOffsetMs,
     0,
   );
   return clocks.flatMap(({ name, aheadMs }) =>
@@ -313,21 +319,21 @@ export const formatClockOffset = (offsetMs: number): string => {
 /** The error code for other nodes in a view that a node has gathered without a NATS connection. */
 export const offlineCode = 'NODE_OFFLINE';
 
-/** `host` counts a node as running as soon as its process exists. Its state is `starting` until its actors are up. */
+/** Whether a child is running and, if it is a node process, has also started its actors. */
 export const isUp = ({ id, status, state }: TreeNode): boolean =>
   status === 'running' && (id.includes('/') || state !== 'starting');
 
 /** Explains a node's absence, for example `device-1 is stopped` or `device-1 is not responding (ASK_TIMEOUT)`. */
 export const describeAbsence = (node: NodeView, withCode = true): string => {
-  const { name, process, trouble } = node;
+  const { name, process, trouble: failure } = node;
   if (process?.lastExit?.type === 'error' && !isUp(process))
     return `${name} is down after an error: ${process.lastExit.detail}`;
   if (process !== undefined && process.status !== 'running') return `${name} is ${process.status}`;
   if (isEpochActorDown(node)) return `${name} has no cluster time: ${name}/epoch is not running`;
   // The node is starting, has lost its server connection or is not running.
-  if (trouble?.code === 'NO_RESPONDERS') return `${name} is not connected`;
-  if (trouble?.code === offlineCode) return `${name} is unreachable while this node has no NATS connection`;
-  return `${name} is not responding${trouble === undefined || !withCode ? '' : ` (${trouble.code})`}`;
+  if (failure?.code === 'NO_RESPONDERS') return `${name} is not connected`;
+  if (failure?.code === offlineCode) return `${name} is unreachable while this node has no NATS connection`;
+  return `${name} is not responding${failure === undefined || !withCode ? '' : ` (${failure.code})`}`;
 };
 
 export const restartsOf = ({ process, tree }: NodeView): number => process?.restarts ?? tree?.restarts ?? 0;

@@ -10,7 +10,10 @@ import type { ServerLogin } from '../../bus/nats/credentials.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { openUpstream } from './upstream.ts';
 
-/** Completes the handshake only once a server is reachable, so that the browser sees a failed connection otherwise. */
+/**
+ * Connects a browser's WebSocket to a server. The handshake completes only once a server is reachable, so that the
+ * browser sees a failed connection otherwise.
+ */
 export const bridgeWebSocket = async (
   request: IncomingMessage,
   client: Socket,
@@ -27,14 +30,14 @@ export const bridgeWebSocket = async (
     client.destroy();
   };
   if (upstream === undefined || client.destroyed) return closeSockets();
-  const { socket: server, greeting, nonce } = upstream;
+  const { socket: server, infoMessage, nonce } = upstream;
   for (const socket of [server, client]) socket.on('error', closeSockets).on('close', closeSockets);
   const websocketServer = new WebSocketServer({ noServer: true, clientTracking: false });
   // A browser sends nothing before the handshake is complete, so there are no bytes to pass on.
   websocketServer.handleUpgrade(request, client, Buffer.alloc(0), (websocket) => {
     const browser = createWebSocketStream(websocket);
     const injector = createCredentialInjector(() => buildConnectAuthFields(login, nonce));
-    browser.write(greeting);
+    browser.write(infoMessage);
     pipeline(browser, injector, server, browser, closeSockets);
   });
 };
@@ -69,8 +72,8 @@ export const bridgeToHub = async (request: IncomingMessage, client: Socket, hub:
   client.on('error', () => client.destroy());
   const { createWebSocketStream, WebSocketServer } = await import('ws');
   const { serveNatsClient } = await import('../../bus/local/links.ts');
-  const handshakes = new WebSocketServer({ noServer: true, clientTracking: false });
-  handshakes.handleUpgrade(request, client, Buffer.alloc(0), (websocket) =>
+  const websocketServer = new WebSocketServer({ noServer: true, clientTracking: false });
+  websocketServer.handleUpgrade(request, client, Buffer.alloc(0), (websocket) =>
     serveNatsClient(hub, createWebSocketStream(websocket)),
   );
 };

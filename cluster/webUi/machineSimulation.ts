@@ -124,7 +124,7 @@ class SimulationRun {
       const { event, preview } = message;
       if (event.type === 'xstate.init' && preview === undefined) return restart(event);
       const reply = this.#recorder.handleMessage({ ...message, preview: preview ?? 0 });
-      if (preview !== undefined && reply !== undefined) return connection.answer(reply);
+      if (preview !== undefined && reply !== undefined) return connection.resolvePreview(reply);
       // An event that would crash the machine is rejected, so that the simulation can continue.
       if (reply !== undefined && 'error' in reply.found) throw new PreviewError(name, event.type, reply.found.error);
       this.#apply({ atMs: this.#clock.now(), message });
@@ -142,7 +142,7 @@ class SimulationRun {
   stop(): void {
     this.actor.stop();
     this.#report();
-    this.#hubConnection?.leave();
+    this.#hubConnection?.disconnect();
   }
 
   #apply(input: MachineInput): void {
@@ -150,7 +150,8 @@ class SimulationRun {
     this.#nowMs = atMs;
     if (this.inputs.length < inputsMax) this.inputs.push(input);
     if (timerId !== undefined) this.#timers.fire(timerId);
-    // Actors have the same numbers in every run, so only the prefix of the id changes.
+    // A replayed event is readdressed to this run. Actors have the same numbers in every run, so only the prefix
+    // changes.
     else if (message !== undefined)
       this.#recorder.handleMessage({ ...message, actor: message.actor.replace(/^[^/]*/, this.program) });
   }
@@ -162,8 +163,8 @@ class SimulationRun {
 
   #report(): void {
     this.#isReportScheduled = false;
-    const part = this.#recorder.take();
-    if (part !== undefined) this.#hubConnection?.report(part);
+    const report = this.#recorder.take();
+    if (report !== undefined) this.#hubConnection?.report(report);
   }
 }
 

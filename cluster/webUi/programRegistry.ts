@@ -1,6 +1,7 @@
 /**
- * Holds the actors and steps reported by inspected applications, within memory limits, and notifies listeners of
- * changes.
+ * Holds what applications that use `isochron/inspect` report, within memory limits, and notifies listeners of changes.
+ * A run is one execution of such an application (a program). An envelope is one inspection message, and a step is an
+ * envelope with a snapshot. An application counts as connected while its inbox, an event stream, is open.
  */
 
 import type {
@@ -38,6 +39,7 @@ interface Run {
   lastReportNumber: number;
   endedAtMs?: number | undefined;
   end?: ProgramExitReport | undefined;
+  /** Whether the application was still running when the web UI server stopped. */
   isCutOff?: boolean | undefined;
   isRestored?: boolean;
 }
@@ -111,7 +113,7 @@ export class ProgramRegistry {
       if (run.deliver !== deliver) return;
       run.deliver = undefined;
       for (const [preview, pendingPreview] of this.#previews)
-        if (pendingPreview.run === run) this.answer({ preview, found: { error: 'its program has ended' } });
+        if (pendingPreview.run === run) this.resolvePreview({ preview, found: { error: 'its program has ended' } });
       this.#endRun(run);
     };
   }
@@ -144,8 +146,8 @@ export class ProgramRegistry {
     }
     this.#notify({ definitions, envelopes: ownSteps });
     this.#enforceLimits(run);
-    // The last report may arrive after the application has disconnected, and a short-lived application never opens its
-    // inbox.
+    // A run without an open inbox is ended here: its last report may arrive after the disconnect, and a short-lived
+    // application never opens an inbox at all.
     if (run.deliver === undefined && (end ?? run.endedAtMs) !== undefined) this.#endRun(run);
     else this.#evictFinishedRuns();
   }
@@ -272,7 +274,7 @@ export class ProgramRegistry {
     return result;
   }
 
-  answer({ preview, found: result }: PreviewReply): void {
+  resolvePreview({ preview, found: result }: PreviewReply): void {
     this.#previews.get(preview)?.resolve(result);
     this.#previews.delete(preview);
   }
@@ -330,10 +332,11 @@ export class ProgramRegistry {
   /** Evicts old finished runs, including those of applications that sent reports but never opened an inbox. */
   #evictFinishedRuns(): void {
     const finishedRuns = this.#finishedRuns();
-    const isOld = (run: Run, index: number): boolean =>
+    const exceedsLimit = (run: Run, index: number): boolean =>
       index < finishedRuns.length - endedRunsMax ||
-      finishedRuns.slice(index + 1).filter((later) => isSameApplication(later.program, run.program)).length >= runsMax;
-    for (const run of finishedRuns.filter(isOld)) this.#evictRun(run);
+      finishedRuns.slice(index + 1).filter((laterRun) => isSameApplication(laterRun.program, run.program)).length >=
+        runsMax;
+    for (const run of finishedRuns.filter(exceedsLimit)) this.#evictRun(run);
   }
 
   #evictRun(run: Run): void {

@@ -44,18 +44,20 @@ import {
 } from '../../runtime/observability/httpRoutes.ts';
 import type { Clock } from '../../timing/clock.ts';
 import {
+  ForeignUserError,
   hasLoopbackHost,
   isOwnUser,
   isSameOrigin,
   OriginError,
   parseValidatedJson,
   toHttpErrorResponse,
-  UserError,
 } from '../service/requests.ts';
 import { ProgramRegistry } from './programRegistry.ts';
 import type { RunStore } from './runStore.ts';
 
-/** A report holds up to 131 kB of contexts and events, plus any new machine definitions. */
+/**
+ * The size limit of a request. A report has at most 131 kB of contexts and events, but machine definitions add to that.
+ */
 const bodyBytesMax = 32 * 1_048_576;
 /** The heartbeat interval, by which the browser detects a broken connection. */
 const heartbeatMs = 3_000;
@@ -78,9 +80,9 @@ interface HubOptions {
 }
 
 export interface HubConnection {
-  report(part: Omit<Report, 'program'>): void;
-  answer(reply: PreviewReply): void;
-  leave(): void;
+  report(report: Omit<Report, 'program'>): void;
+  resolvePreview(reply: PreviewReply): void;
+  disconnect(): void;
 }
 
 export const createProgramHub = ({ clock, runs }: HubOptions): ProgramHub => {
@@ -94,11 +96,11 @@ export const createProgramHub = ({ clock, runs }: HubOptions): ProgramHub => {
       formatError: toHttpErrorResponse,
     }),
     join: (program, deliver) => {
-      const leave = registry.join(program, deliver);
+      const disconnect = registry.join(program, deliver);
       return {
-        report: (part) => registry.report({ program, ...part }),
-        answer: (reply) => registry.answer(reply),
-        leave,
+        report: (report) => registry.report({ program, ...report }),
+        resolvePreview: (reply) => registry.resolvePreview(reply),
+        disconnect,
       };
     },
     close: async () => {
@@ -134,9 +136,10 @@ const restrictToOwnUser = (route: HubRoute): HubRoute => ({
   handle: async (context) => {
     const { request, response } = context;
     const isSameUser = await isOwnUser(request.socket);
-    // If the client left during the lookup, a stream would never see the `close` event that ends it.
+    // Stops if the client disconnected during the lookup, because a stream opened now would never see its `close`
+    // event.
     if (request.socket.destroyed) return undefined;
-    if (!isSameUser) throw new UserError();
+    if (!isSameUser) throw new ForeignUserError();
     if (route.allowsLocalOrigins) allowOrigin(request, response);
     return route.handle(context);
   },
@@ -187,7 +190,7 @@ const createProgramRoutes = (registry: ProgramRegistry): readonly HubRoute[] => 
     methods: ['POST'],
     allowsLocalOrigins: true,
     handle: async ({ body }) => {
-      registry.answer(parseValidatedJson(previewReplySchema, await body()));
+      registry.resolvePreview(parseValidatedJson(previewReplySchema, await body()));
       return doneResponse;
     },
   },

@@ -98,6 +98,7 @@ export class RunStore {
 
   /** Lists the run files by end time, oldest first. */
   async #listRunFiles(): Promise<readonly string[]> {
+    // The folder does not exist until the first run is saved.
     const names = await readdir(this.#folder).catch(() => []);
     const parseEndTime = (name: string): number => Number(fileNamePattern.exec(name)?.[2]);
     return names.filter((name) => fileNamePattern.test(name)).sort((a, b) => parseEndTime(a) - parseEndTime(b));
@@ -108,6 +109,7 @@ const tryParseJson = (text: string): unknown => {
   try {
     return JSON.parse(text);
   } catch {
+    // The caller skips a damaged file.
     return undefined;
   }
 };

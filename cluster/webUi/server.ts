@@ -40,7 +40,7 @@ interface ClusterWebUiOptions {
  */
 export const serveClusterWebUi = async (
   { clock, env, onExit }: Pick<Caller, 'clock' | 'env' | 'onExit'>,
-  { files, as, port, gatherer }: ClusterWebUiOptions,
+  { files, as: role, port, gatherer }: ClusterWebUiOptions,
 ): Promise<string> => {
   const readSeed = (key: ClusterKey): string => readNkey(clusterPaths(files.dir).key(key)).seed;
   const { cluster: name, systemKey } = files.config;
@@ -50,14 +50,14 @@ export const serveClusterWebUi = async (
     try {
       return [readSeed('viewer'), readSeed('operator')].some((seed) => keyProof(seed) === proof);
     } catch {
-      // The keys of a temporary cluster are deleted with it.
+      // Access is denied if the key files are unreadable, as they are once a temporary cluster has been deleted.
       return false;
     }
   };
   const logs = (id: string, sinceMs: number): readonly LogLine[] =>
     readLogs(clusterPaths(files.dir).logs, id, Math.max(sinceMs, clock.now() - logWindowMs));
-  const history = { isValidProof, timeline: () => recorder?.past(), logs };
-  const cluster = { name, systemKey, websockets: () => websockets, past: history };
+  const history = { isValidProof, timeline: () => recorder?.history(), logs };
+  const cluster = { name, systemKey, websockets: () => websockets, history };
   const { url, close } = await serveWebUi({
     clock,
     cluster,
@@ -65,10 +65,10 @@ export const serveClusterWebUi = async (
     programs: createProgramHub({ clock, runs: createRunStore(env) }),
   });
   onExit(() => {
-    recorder?.end();
+    recorder?.stop();
     return close();
   });
-  return `${url}/#${as}=${readSeed(as)}`;
+  return `${url}/#${role}=${readSeed(role)}`;
 };
 
 /** Returns the on-disk store for runs of inspected applications. All of this user's web UI servers share it. */
@@ -91,16 +91,17 @@ const recordTimeline = (clock: Clock, gatherer: Pick<Gatherer, 'gather'>) => {
   const timeline = new Timeline();
   let isStopped = false;
   const poll = async (): Promise<void> => {
+    // A failed poll only leaves a gap in the timeline.
     const view = await gatherer.gather({ elections: true, trees: true }).catch(() => undefined);
     if (view !== undefined) timeline.add(view);
     if (!isStopped) timer = clock.after(pollMs + pollMsPerNode * (view?.nodes.length ?? 0), poll);
   };
   let timer = clock.after(pollMs, poll);
-  const end = (): void => {
+  const stop = (): void => {
     isStopped = true;
     clock.cancel(timer);
   };
-  return { past: () => timeline.past, end };
+  return { history: () => timeline.history, stop };
 };
 
 /** The default port that inspected applications report to. */
@@ -128,13 +129,13 @@ interface RequestHandler {
 
 interface WebUiOptions {
   readonly clock: Clock;
-  /** This is undefined if the web UI runs without a cluster. */
+  /** The cluster to show, or undefined if the web UI runs without one. */
   readonly cluster:
     | {
         readonly name: string;
         readonly systemKey: string;
         websockets(): readonly WebsocketAddress[];
-        readonly past: ClusterHistory;
+        readonly history: ClusterHistory;
       }
     | undefined;
   /** A plain NATS server whose applications are shown instead of a cluster. */
@@ -194,7 +195,7 @@ const createRoutes = (options: WebUiOptions): readonly Route[] => {
   return [
     { matches: ({ path }) => path.startsWith('/programs/'), handle: delegateTo(programs) },
     ...(folders === undefined ? [] : [{ path: '/folders', handle: delegateTo(folders) }]),
-    ...(cluster === undefined ? [] : createHistoryRoutes(cluster.past)),
+    ...(cluster === undefined ? [] : createHistoryRoutes(cluster.history)),
     { path: '/about', handle: () => jsonResponse(200, describeServer(options)) },
     { matches: () => true, handle: serveStaticFile },
   ];
@@ -206,7 +207,7 @@ const delegateTo =
     await handler.handle(request, response);
   };
 
-/** To a client without a cluster key, these routes look like missing files. */
+/** Creates the timeline and log routes, which respond with 404 to a client that has no cluster key. */
 const createHistoryRoutes = (history: ClusterHistory): readonly Route[] => {
   const hasClusterKey = ({ headers: { authorization = '' } }: IncomingMessage): boolean =>
     history.isValidProof(authorization.replace(/^Bearer /, ''));

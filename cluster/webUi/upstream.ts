@@ -12,7 +12,7 @@ import { readServerInfo } from '../host/serverInfo.ts';
 export interface Upstream {
   readonly socket: Socket;
   /** The server's `INFO` message, which precedes the TLS handshake. */
-  readonly greeting: Buffer;
+  readonly infoMessage: Buffer;
   readonly nonce: string | undefined;
 }
 
@@ -44,7 +44,7 @@ const connectToServer = async (
     );
     if (info === undefined) throw new Error(`${address} is not a nats-server`);
     tcpSocket.removeAllListeners('data');
-    const handshake = { greeting: Buffer.concat(chunks), nonce: info.nonce };
+    const handshake = { infoMessage: Buffer.concat(chunks), nonce: info.nonce };
     if (tls === undefined && !info.tls_required) return { ...handshake, socket: tcpSocket.pause() };
     const readOptionalFile = (file: string | undefined) => (file === undefined ? undefined : readFileSync(file));
     const socket = connectTls({

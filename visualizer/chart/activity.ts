@@ -5,17 +5,20 @@ import type { ChartLink } from './plan.ts';
 import { flattenStates, type Statechart, StateTree, type Transition } from './statechart.ts';
 
 /** Returns the paths of all active states in a state value, starting with the root's empty path. */
-export const activePaths = (value: unknown): readonly string[] => ['', ...pathsIn(value, '')];
+export const activePaths = (value: unknown): readonly string[] => ['', ...nestedPaths(value, '')];
 
-const pathsIn = (value: unknown, prefix: string): readonly string[] => {
+const nestedPaths = (value: unknown, prefix: string): readonly string[] => {
   if (typeof value === 'string') return [`${prefix}${value}`];
   if (typeof value !== 'object' || value === null) return [];
-  return Object.entries(value).flatMap(([key, inner]) => [`${prefix}${key}`, ...pathsIn(inner, `${prefix}${key}.`)]);
+  return Object.entries(value).flatMap(([key, substate]) => [
+    `${prefix}${key}`,
+    ...nestedPaths(substate, `${prefix}${key}.`),
+  ]);
 };
 
-/** Whether `path` is `outer` or one of its descendants. */
-export const isInside = (path: string, outer: string): boolean =>
-  outer === '' || path === outer || path.startsWith(`${outer}.`);
+/** Whether `path` is `ancestorPath` or one of its descendants. */
+export const isInside = (path: string, ancestorPath: string): boolean =>
+  ancestorPath === '' || path === ancestorPath || path.startsWith(`${ancestorPath}.`);
 
 /** Whether an event descriptor matches an event type. `*` matches everything, and `a.*` matches `a` and `a.b`. */
 export const matchesEvent = (descriptor: string, event: string): boolean =>
@@ -33,14 +36,16 @@ export const availableTransitions = (chart: Statechart, value: unknown): readonl
   const states = tree.states.filter(({ path }) => active.has(path)).toReversed();
   const isShadowed = (path: string, event: string): boolean =>
     states.some(
-      (inner) =>
-        tree.isInside(inner.path, path) &&
-        inner.transitions.some((transition) => transition.guard === undefined && matchesEvent(transition.event, event)),
+      (substate) =>
+        tree.isInside(substate.path, path) &&
+        substate.transitions.some(
+          (transition) => transition.guard === undefined && matchesEvent(transition.event, event),
+        ),
     );
   return states.flatMap(({ path, transitions }) => transitions.filter(({ event }) => !isShadowed(path, event)));
 };
 
-/** A transition that a running machine reports having taken. */
+/** A transition that a running machine reports having taken. `from` and `to` are state paths. */
 export interface ReportedTransition {
   readonly from: string;
   readonly to: readonly string[];

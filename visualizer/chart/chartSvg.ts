@@ -10,17 +10,20 @@ interface DrawingOptions {
   readonly active?: readonly string[];
 }
 
-/** The margin around the diagram, in pixels. Half of each border lies outside its box. */
+/** The margin around the diagram, in pixels. Without it, the outer half of the root's border would be clipped. */
 const margin = 2;
+/** The distances from the top of a box to the baselines of its text, in pixels. */
+const baselines = { title: 20, firstRow: 40, historySymbol: 17.5, anyStateMarker: 14 };
 
 export const chartSvg = (layout: Layout, { theme, active = [] }: DrawingOptions): string => {
-  const [width, height] = [layout.width, layout.height].map((size) => Math.ceil(size) + 2 * margin);
-  const isActive = new Set(active);
-  const inner = [
+  const width = Math.ceil(layout.width) + 2 * margin;
+  const height = Math.ceil(layout.height) + 2 * margin;
+  const activePaths = new Set(active);
+  const content = [
     `<style>${themeCss(theme)}</style>`,
-    ...layout.boxes.map((box) => boxSvg(box, isActive)),
-    ...layout.links.filter(({ isBack }) => isBack).map(linkSvg),
-    ...layout.links.filter(({ isBack }) => !isBack).map(linkSvg),
+    ...layout.boxes.map((box) => boxSvg(box, activePaths)),
+    ...layout.links.filter(({ isBackEdge }) => isBackEdge).map(linkSvg),
+    ...layout.links.filter(({ isBackEdge }) => !isBackEdge).map(linkSvg),
   ];
   const attributes = {
     xmlns: 'http://www.w3.org/2000/svg',
@@ -31,7 +34,7 @@ export const chartSvg = (layout: Layout, { theme, active = [] }: DrawingOptions)
     role: 'img',
     'aria-label': `statechart ${layout.name}`,
   };
-  return `${svgElement('svg', attributes, `\n${inner.join('\n')}\n`)}\n`;
+  return `${svgElement('svg', attributes, `\n${content.join('\n')}\n`)}\n`;
 };
 
 /**
@@ -50,21 +53,23 @@ const textSvg = (line: Line, x: number, y: number, attributes: { readonly class?
 
 // ── States ───────────────────────────────────────────────────────────────────
 
-const boxSvg = (placed: PlacedBox, active: ReadonlySet<string>): string => {
-  const { box, x, y, width, text } = placed;
+const boxSvg = (placedBox: PlacedBox, active: ReadonlySet<string>): string => {
+  const { box, x, y, width, text } = placedBox;
   const { state, title, rows } = box;
-  if (state === undefined) return svgElement('g', { class: 'any' }, anyStateMarkerSvg(placed));
+  if (state === undefined) return svgElement('g', { class: 'any' }, anyStateMarkerSvg(placedBox));
   const tooltip = [state.description, state.tags.join(', ')].filter((text) => text).join('\n');
-  const inner = [
+  const content = [
     tooltip === '' ? '' : `<title>${escapeXml(tooltip)}</title>`,
-    frameSvg(placed),
-    isHistory(state) ? textSvg(title, x + width / 2, y + 17.5, { class: 'mid' }) : textSvg(title, text.x, y + 20),
+    frameSvg(placedBox),
+    isHistory(state)
+      ? textSvg(title, x + width / 2, y + baselines.historySymbol, { class: 'mid' })
+      : textSvg(title, text.x, y + baselines.title),
     ...rows.map(({ line, isContinued }, i) =>
-      textSvg(line, text.x + (isContinued ? indent : 0), y + 40 + i * lineHeight),
+      textSvg(line, text.x + (isContinued ? indent : 0), y + baselines.firstRow + i * lineHeight),
     ),
-    placed.isInitial ? initialMarkerSvg(placed) : '',
+    placedBox.isInitial ? initialMarkerSvg(placedBox) : '',
   ];
-  return svgElement('g', { 'data-state': state.path, 'data-active': active.has(state.path) }, inner.join(''));
+  return svgElement('g', { 'data-state': state.path, 'data-active': active.has(state.path) }, content.join(''));
 };
 
 const frameSvg = ({ box, x, y, width, height, depth, border }: PlacedBox): string => {
@@ -72,10 +77,10 @@ const frameSvg = ({ box, x, y, width, height, depth, border }: PlacedBox): strin
     return svgElement('circle', { class: 'box', cx: x + width / 2, cy: y + height / 2, r: width / 2 - 1 });
   }
   if (border === 'top' || border === 'topLeft') {
-    const left = border === 'top' ? '' : `v${formatNumber(height)}`;
+    const leftBorder = border === 'top' ? '' : `v${formatNumber(height)}`;
     return svgElement('path', {
       class: 'border',
-      d: `M${formatNumber(x + width)} ${formatNumber(y)}h${formatNumber(-width)}${left}`,
+      d: `M${formatNumber(x + width)} ${formatNumber(y)}h${formatNumber(-width)}${leftBorder}`,
     });
   }
   const isParent = box.children.length > 0;
@@ -96,7 +101,7 @@ const frameSvg = ({ box, x, y, width, height, depth, border }: PlacedBox): strin
 
 const anyStateMarkerSvg = ({ box, x, y, width, height }: PlacedBox): string =>
   svgElement('rect', { x, y, width, height, rx: height / 2 }) +
-  textSvg(box.title, x + width / 2, y + 14, { class: 'mid' });
+  textSvg(box.title, x + width / 2, y + baselines.anyStateMarker, { class: 'mid' });
 
 const initialMarkerSvg = ({ x, y }: Point): string =>
   svgElement('circle', { class: 'start', cx: x + 16, cy: y - 14, r: 3.5 }) +
@@ -106,16 +111,16 @@ const initialMarkerSvg = ({ x, y }: Point): string =>
 // ── Edges ───────────────────────────────────────────────────────────────────
 
 const linkSvg = (link: PlacedLink): string => {
-  const { from, to, route, label, isBack, transitions, depth } = link;
-  const { points, label: place } = route;
+  const { from, to, route, label, isBackEdge, transitions, depth } = link;
+  const { points, label: labelRect } = route;
   const last = points.at(-1);
-  const before = points.at(-2);
-  if (last === undefined || before === undefined) return '';
-  const direction = { x: Math.sign(last.x - before.x), y: Math.sign(last.y - before.y) };
-  const inner = [svgElement('path', { class: 'way', d: roundedPathData(points) }), arrowheadSvg(last, direction)];
-  if (place !== undefined) {
-    const { x, y, width, height } = place;
-    inner.push(
+  const previous = points.at(-2);
+  if (last === undefined || previous === undefined) return '';
+  const direction = { x: Math.sign(last.x - previous.x), y: Math.sign(last.y - previous.y) };
+  const content = [svgElement('path', { class: 'way', d: roundedPathData(points) }), arrowheadSvg(last, direction)];
+  if (labelRect !== undefined) {
+    const { x, y, width, height } = labelRect;
+    content.push(
       svgElement('rect', { class: backgroundClass(depth), x, y, width, height, rx: 4 }),
       ...label.lines.map(({ line, y: baseline }) => textSvg(line, x + width / 2, y + baseline, { class: 'mid' })),
     );
@@ -123,11 +128,12 @@ const linkSvg = (link: PlacedLink): string => {
   const events = transitions.map(({ event }) => event).join(' ');
   return svgElement(
     'g',
-    { class: isBack ? 'edge back' : 'edge', 'data-from': from, 'data-to': to, 'data-events': events },
-    inner.join(''),
+    { class: isBackEdge ? 'edge back' : 'edge', 'data-from': from, 'data-to': to, 'data-events': events },
+    content.join(''),
   );
 };
 
+/** Draws an arrowhead with its tip at the first point. The second argument is its direction, as a unit vector. */
 const arrowheadSvg = ({ x, y }: Point, { x: dx, y: dy }: Point): string => {
   const coordinates = (along: number, across: number): string =>
     `${formatNumber(x + along * dx - across * dy)} ${formatNumber(y + along * dy + across * dx)}`;
@@ -142,16 +148,16 @@ const roundedPathData = (points: readonly Point[]): string => {
   const radius = 8;
   const coordinates = ({ x, y }: Point): string => `${formatNumber(x)} ${formatNumber(y)}`;
   const parts = points.map((corner, i) => {
-    const before = points[i - 1];
-    const after = points[i + 1];
-    if (before === undefined) return `M${coordinates(corner)}`;
-    if (after === undefined) return `L${coordinates(corner)}`;
-    const towards = (point: Point): Point => {
+    const previous = points[i - 1];
+    const next = points[i + 1];
+    if (previous === undefined) return `M${coordinates(corner)}`;
+    if (next === undefined) return `L${coordinates(corner)}`;
+    const curveEndTowards = (point: Point): Point => {
       const length = Math.hypot(point.x - corner.x, point.y - corner.y);
       const fraction = length === 0 ? 0 : Math.min(radius, length / 2) / length;
       return { x: corner.x + (point.x - corner.x) * fraction, y: corner.y + (point.y - corner.y) * fraction };
     };
-    return `L${coordinates(towards(before))}Q${coordinates(corner)} ${coordinates(towards(after))}`;
+    return `L${coordinates(curveEndTowards(previous))}Q${coordinates(corner)} ${coordinates(curveEndTowards(next))}`;
   });
   return parts.join('');
 };
@@ -167,10 +173,14 @@ export const escapeXml = (text: string): string =>
 
 type AttributeValue = string | number | boolean | undefined;
 
-/** Serialises an element. Attributes are escaped, but `inner` must already be markup. */
-export const svgElement = (name: string, attributes: Readonly<Record<string, AttributeValue>>, inner = ''): string => {
-  const open = `<${name}${Object.entries(attributes).map(svgAttribute).join('')}`;
-  return inner === '' ? `${open}/>` : `${open}>${inner}</${name}>`;
+/** Serialises an element. Attributes are escaped, but `content` must already be markup. */
+export const svgElement = (
+  name: string,
+  attributes: Readonly<Record<string, AttributeValue>>,
+  content = '',
+): string => {
+  const openingTag = `<${name}${Object.entries(attributes).map(svgAttribute).join('')}`;
+  return content === '' ? `${openingTag}/>` : `${openingTag}>${content}</${name}>`;
 };
 
 /**
@@ -194,7 +204,7 @@ interface Colours {
   readonly state: string;
   readonly border: string;
   readonly line: string;
-  readonly back: string;
+  readonly backEdge: string;
   readonly active: string;
   readonly activeBackground: string;
   readonly text: Readonly<Record<TextStyle, string>>;
@@ -202,7 +212,9 @@ interface Colours {
 
 type Theme = 'light' | 'dark';
 
-const textColours = (name: string, event: string, delay: string, error: string, plain: string): Colours['text'] => ({
+type TextPalette = Readonly<Record<'name' | 'event' | 'delay' | 'error' | 'plain', string>>;
+
+const textColours = ({ name, event, delay, error, plain }: TextPalette): Colours['text'] => ({
   machine: name,
   state: name,
   condition: name,
@@ -219,20 +231,20 @@ const themes: Readonly<Record<Theme, Colours>> = {
     state: '#ffffff',
     border: '#bcc6d5',
     line: '#4d5a72',
-    back: '#74819a',
+    backEdge: '#74819a',
     active: '#0a5fb4',
     activeBackground: '#e3f0ff',
-    text: textColours('#172033', '#1d4390', '#8a4a00', '#ad1f37', '#566176'),
+    text: textColours({ name: '#172033', event: '#1d4390', delay: '#8a4a00', error: '#ad1f37', plain: '#566176' }),
   },
   dark: {
     backgrounds: ['#12171f', '#19202a', '#212a36'],
     state: '#2a3443',
     border: '#46536a',
     line: '#b3bfd2',
-    back: '#7a89a3',
+    backEdge: '#7a89a3',
     active: '#6cb2ff',
     activeBackground: '#1d3a5c',
-    text: textColours('#f1f4f9', '#a8c7ff', '#f2bb78', '#ff9dab', '#a3aec0'),
+    text: textColours({ name: '#f1f4f9', event: '#a8c7ff', delay: '#f2bb78', error: '#ff9dab', plain: '#a3aec0' }),
   },
 };
 
@@ -246,26 +258,26 @@ type CssRule = readonly [selectors: string, declarations: string];
  * Returns a theme's CSS. The rules are scoped to diagrams of this theme, because one document may contain both themes.
  */
 const themeCss = (theme: Theme): string =>
-  cssRulesOf(themes[theme])
+  buildCssRules(themes[theme])
     .map(([selectors, declarations]) => {
       const scoped = selectors.split(',').map((selector) => `svg.statechart.${theme} ${selector}`);
       return `${scoped.join(',')}{${declarations}}`;
     })
     .join('');
 
-const cssRulesOf = ({
+const buildCssRules = ({
   backgrounds,
   state,
   border,
   line,
-  back,
+  backEdge,
   active,
   activeBackground,
   text,
 }: Colours): readonly CssRule[] => [
   ['text', `font:400 12px ${fonts};fill:${text.plain};text-rendering:geometricPrecision`],
   ...textStyleNames.map((tone): CssRule => {
-    const [size, weight] = textStyles[tone];
+    const { size, weight } = textStyles[tone];
     return [`.${tone}`, `font-size:${size}px;font-weight:${weight};fill:${text[tone]}`];
   }),
   ['.mid', 'text-anchor:middle'],
@@ -276,8 +288,8 @@ const cssRulesOf = ({
   ['.any rect', `fill:none;stroke:${line};stroke-dasharray:2 3`],
   ['.way', `fill:none;stroke:${line};stroke-width:1.5`],
   ['.head,.start', `fill:${line}`],
-  ['.back .way', `stroke:${back};stroke-width:1.25`],
-  ['.back .head', `fill:${back}`],
+  ['.back .way', `stroke:${backEdge};stroke-width:1.25`],
+  ['.back .head', `fill:${backEdge}`],
   ...backgrounds.map((background, i): CssRule => [`.g${i}`, `fill:${background}`]),
   // The root state is always active, so it is not highlighted.
   ['[data-active]:not([data-state=""]) .box', `stroke:${active};stroke-width:2`],

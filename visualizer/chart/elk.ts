@@ -39,15 +39,15 @@ export const arrangeBox = async (
   links: readonly ChartLink[],
   elk: Elk,
   seed: number,
-  arranged: ArrangedBoxes,
+  arrangedBoxes: ArrangedBoxes,
 ): Promise<Arrangement> => {
-  const node = toElkNode(box, seed, arranged);
-  const ids = new Set(idsIn(node));
+  const node = toElkNode(box, seed, arrangedBoxes);
+  const ids = new Set(collectNodeIds(node));
   const innerLinks = links.filter(({ start, end }) => ids.has(start) && ids.has(end));
   const result = await elk.layout({
     id: 'drawing',
     layoutOptions: {
-      ...optionsFor(seed),
+      ...layeredOptions(seed),
       'elk.hierarchyHandling': 'INCLUDE_CHILDREN',
       'elk.json.edgeCoords': 'ROOT',
       'elk.json.shapeCoords': 'ROOT',
@@ -59,35 +59,38 @@ export const arrangeBox = async (
   return readArrangement(result, box, innerLinks);
 };
 
-const toElkNode = (box: Box, seed: number, arranged: ArrangedBoxes): ElkGraph => {
+const toElkNode = (box: Box, seed: number, arrangedBoxes: ArrangedBoxes): ElkGraph => {
   const { id, width, height, children } =
-    arranged.get(box.id) === undefined ? box : { ...box, ...arranged.get(box.id), children: [] };
+    arrangedBoxes.get(box.id) === undefined ? box : { ...box, ...arrangedBoxes.get(box.id), children: [] };
   if (children.length === 0) return { id, width, height };
   return {
     id,
     width,
     height,
     layoutOptions: parentOptions(box, seed),
-    children: children.map((child) => toElkNode(child, seed, arranged)),
+    children: children.map((child) => toElkNode(child, seed, arrangedBoxes)),
   };
 };
 
-const idsIn = (node: ElkGraph): readonly string[] => [node.id, ...(node.children ?? []).flatMap(idsIn)];
+const collectNodeIds = (node: ElkGraph): readonly string[] => [
+  node.id,
+  ...(node.children ?? []).flatMap(collectNodeIds),
+];
 
 /**
  * Converts a link to an ELK edge. Back edges are reversed, so that ELK sees no cycles and the main path runs downwards.
  */
-const toElkEdge = ({ id, start, end, isBack, label: { lines, width, height } }: ChartLink): ElkEdge => ({
+const toElkEdge = ({ id, start, end, isBackEdge, label: { lines, width, height } }: ChartLink): ElkEdge => ({
   id,
-  sources: [isBack ? end : start],
-  targets: [isBack ? start : end],
+  sources: [isBackEdge ? end : start],
+  targets: [isBackEdge ? start : end],
   labels:
     lines.length === 0
       ? []
       : [
           {
             id: `${id}-label`,
-            // ELK ignores labels that have no text.
+            // ELK ignores labels that have no text, so the id serves as a placeholder.
             text: id,
             width,
             height,
@@ -104,7 +107,7 @@ const headerGapWithMarker = 15;
 /**
  * These options were tuned on this repository's statecharts. ELK does not inherit options, so every parent gets them.
  */
-const optionsFor = (seed: number): ElkOptions => ({
+const layeredOptions = (seed: number): ElkOptions => ({
   'elk.algorithm': 'layered',
   'elk.direction': 'DOWN',
   'elk.edgeRouting': 'ORTHOGONAL',
@@ -124,10 +127,10 @@ const optionsFor = (seed: number): ElkOptions => ({
 const parentOptions = ({ state, header, width, height }: Box, seed: number): ElkOptions => {
   const top = header + (state?.initial === undefined ? headerGap : headerGapWithMarker);
   return {
-    ...optionsFor(seed),
+    ...layeredOptions(seed),
     'elk.padding': `[top=${top},left=${boxPadding},bottom=${boxPadding},right=${boxPadding}]`,
     'elk.nodeSize.constraints': 'MINIMUM_SIZE',
-    // With direction DOWN, ELK swaps width and height.
+    // With direction DOWN, ELK swaps width and height, so they are passed in reverse order.
     'elk.nodeSize.minimum': `(${height}, ${width})`,
   };
 };
@@ -141,22 +144,22 @@ const readArrangement = (
 ): Arrangement => {
   const boxes = new Map<string, Rect>();
   const visit = (node: ElkGraph): void => {
-    boxes.set(node.id, rectOf(node));
+    boxes.set(node.id, toRect(node));
     node.children?.forEach(visit);
   };
   children.forEach(visit);
-  const backEdgeIds = new Set(links.filter(({ isBack }) => isBack).map(({ id }) => id));
-  const routes = new Map(edges.map((edge) => [edge.id, routeOf(edge, backEdgeIds.has(edge.id))]));
-  const { x, y, width, height } = boxes.get(box.id) ?? rectOf({});
+  const backEdgeIds = new Set(links.filter(({ isBackEdge }) => isBackEdge).map(({ id }) => id));
+  const routes = new Map(edges.map((edge) => [edge.id, toRoute(edge, backEdgeIds.has(edge.id))]));
+  const { x, y, width, height } = boxes.get(box.id) ?? toRect({});
   return translateArrangement({ width, height, boxes, routes }, -x, -y);
 };
 
-const rectOf = ({ x = 0, y = 0, width = 0, height = 0 }: ElkShape): Rect => ({ x, y, width, height });
+const toRect = ({ x = 0, y = 0, width = 0, height = 0 }: ElkShape): Rect => ({ x, y, width, height });
 
-const routeOf = ({ sections = [], labels = [] }: ElkEdge, isReversed: boolean): Route => {
+const toRoute = ({ sections = [], labels = [] }: ElkEdge, isReversed: boolean): Route => {
   const points = sections.flatMap(({ startPoint, bendPoints = [], endPoint }) => [startPoint, ...bendPoints, endPoint]);
   const [label] = labels;
-  return { points: isReversed ? points.reverse() : points, label: label === undefined ? undefined : rectOf(label) };
+  return { points: isReversed ? points.reverse() : points, label: label === undefined ? undefined : toRect(label) };
 };
 
 // ── Straightening edges ─────────────────────────────────────────────────────
@@ -183,30 +186,60 @@ export const straightenEdges = (arrangement: Arrangement, links: readonly ChartL
     if (route === undefined || first === undefined || last === undefined) return [];
     return [{ id, route, start: { box: start, ...first }, end: { box: end, ...last } }];
   });
-  const ends = lines.flatMap(({ start, end }) => [start, end]);
-  const slide = (route: Route, end: EdgeEndpoint): Route =>
-    removeKink(route, end, arrangement.boxes.get(end.box), ends);
-  for (const { id, route, start, end } of lines)
-    routes.set(id, reverseRoute(slide(reverseRoute(slide(route, start)), end)));
+  const endpoints = lines.flatMap(({ start, end }) => [start, end]);
+  const straightenStart = (route: Route, end: EdgeEndpoint): Route =>
+    removeKink(route, end, arrangement.boxes.get(end.box), endpoints);
+  for (const { id, route, start, end } of lines) {
+    // Reversing the route lets the same function straighten its other end.
+    const reversedRoute = reverseRoute(straightenStart(route, start));
+    routes.set(id, reverseRoute(straightenStart(reversedRoute, end)));
+  }
   return { ...arrangement, routes };
 };
 
 const reverseRoute = (route: Route): Route => ({ ...route, points: route.points.toReversed() });
 
-const removeKink = (route: Route, end: EdgeEndpoint, box: Rect | undefined, ends: readonly EdgeEndpoint[]): Route => {
-  const [a, b, c, d] = route.points;
-  if (a === undefined || b === undefined || c === undefined || d === undefined || box === undefined) return route;
-  const isKink = a.x === b.x && b.y === c.y && c.x === d.x && Math.abs(c.x - a.x) <= kinkWidthMax;
-  const isOnSide = c.x >= box.x + cornerGap && c.x <= box.x + box.width - cornerGap;
-  const others = ends.filter((endpoint) => endpoint !== end && endpoint.box === end.box && endpoint.y === end.y);
-  if (!isKink || !isOnSide || others.some(({ x }) => isInTheWay(x, a.x, c.x)) || hasLabelOnSegment(route, a, b))
+/** Removes a kink (a short horizontal step) at the start of a route, by sliding the endpoint along its box. */
+const removeKink = (
+  route: Route,
+  end: EdgeEndpoint,
+  box: Rect | undefined,
+  endpoints: readonly EdgeEndpoint[],
+): Route => {
+  const [routeStart, firstBend, secondBend, nextPoint] = route.points;
+  if (
+    routeStart === undefined ||
+    firstBend === undefined ||
+    secondBend === undefined ||
+    nextPoint === undefined ||
+    box === undefined
+  )
     return route;
-  end.x = c.x;
-  return { ...route, points: [{ x: c.x, y: a.y }, ...route.points.slice(3)] };
+  const isKink =
+    routeStart.x === firstBend.x &&
+    firstBend.y === secondBend.y &&
+    secondBend.x === nextPoint.x &&
+    Math.abs(secondBend.x - routeStart.x) <= kinkWidthMax;
+  const staysOnBox = secondBend.x >= box.x + cornerGap && secondBend.x <= box.x + box.width - cornerGap;
+  const neighbours = endpoints.filter(
+    (endpoint) => endpoint !== end && endpoint.box === end.box && endpoint.y === end.y,
+  );
+  if (
+    !isKink ||
+    !staysOnBox ||
+    neighbours.some(({ x }) => blocksMove(x, routeStart.x, secondBend.x)) ||
+    hasLabelOnSegment(route, routeStart, firstBend)
+  )
+    return route;
+  end.x = secondBend.x;
+  return { ...route, points: [{ x: secondBend.x, y: routeStart.y }, ...route.points.slice(3)] };
 };
 
-/** Whether another edge at `x` blocks the move. Edges must not come too close to each other or swap places. */
-const isInTheWay = (x: number, from: number, to: number): boolean =>
+/**
+ * Whether an edge at `x` prevents an endpoint from sliding between two x positions. Edges must not come too close to
+ * each other or swap places.
+ */
+const blocksMove = (x: number, from: number, to: number): boolean =>
   Math.abs(x - to) < edgeGap || (x - from) * (x - to) < 0;
 
 /** Whether the label lies on this segment of the edge. */

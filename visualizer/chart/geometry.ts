@@ -26,8 +26,8 @@ export interface Arrangement {
 }
 
 export const translateArrangement = (arrangement: Arrangement, dx: number, dy: number): Arrangement => {
-  const move = <T extends Point>(point: T): T => ({ ...point, x: point.x + dx, y: point.y + dy });
-  return transformArrangement(arrangement, move, move);
+  const movePoint = <T extends Point>(point: T): T => ({ ...point, x: point.x + dx, y: point.y + dy });
+  return transformArrangement(arrangement, movePoint, movePoint);
 };
 
 /** Flips an arrangement horizontally. */
@@ -38,10 +38,10 @@ export const mirrorArrangement = (arrangement: Arrangement): Arrangement =>
     (rect) => ({ ...rect, x: arrangement.width - rect.x - rect.width }),
   );
 
-/** Applies `move` to all points and `moveRect` to all rectangles. */
+/** Applies `movePoint` to all points and `moveRect` to all rectangles. */
 const transformArrangement = (
   arrangement: Arrangement,
-  move: (point: Point) => Point,
+  movePoint: (point: Point) => Point,
   moveRect: (rect: Rect) => Rect,
 ): Arrangement => ({
   ...arrangement,
@@ -49,7 +49,7 @@ const transformArrangement = (
   routes: new Map(
     [...arrangement.routes].map(([id, { points, label }]) => [
       id,
-      { points: points.map(move), label: label === undefined ? undefined : moveRect(label) },
+      { points: points.map(movePoint), label: label === undefined ? undefined : moveRect(label) },
     ]),
   ),
 });
@@ -57,21 +57,21 @@ const transformArrangement = (
 /** Merges several arrangements. The entries of `boxes` are added, and override boxes with the same id. */
 export const mergeArrangements = (
   { width, height }: Pick<Rect, 'width' | 'height'>,
-  parts: readonly Arrangement[],
+  arrangements: readonly Arrangement[],
   boxes: readonly (readonly [id: string, box: Rect])[],
 ): Arrangement => ({
   width,
   height,
-  boxes: new Map([...parts.flatMap((part) => [...part.boxes]), ...boxes]),
-  routes: new Map(parts.flatMap((part) => [...part.routes])),
+  boxes: new Map([...arrangements.flatMap((arrangement) => [...arrangement.boxes]), ...boxes]),
+  routes: new Map(arrangements.flatMap((arrangement) => [...arrangement.routes])),
 });
 
-/** Whether two rectangles overlap by more than `slack` pixels. */
-export const rectsOverlap = (a: Rect, b: Rect, slack = 1): boolean =>
-  a.x + slack < b.x + b.width &&
-  b.x + slack < a.x + a.width &&
-  a.y + slack < b.y + b.height &&
-  b.y + slack < a.y + a.height;
+/** Whether two rectangles overlap by more than `tolerance` pixels. */
+export const rectsOverlap = (a: Rect, b: Rect, tolerance = 1): boolean =>
+  a.x + tolerance < b.x + b.width &&
+  b.x + tolerance < a.x + a.width &&
+  a.y + tolerance < b.y + b.height &&
+  b.y + tolerance < a.y + a.height;
 
 /** Returns the segments of a route as rectangles of zero width or height. */
 const segmentsOf = ({ points }: Route): readonly Rect[] =>
@@ -93,16 +93,18 @@ const textGap = 8;
 /** Positions the text of a box. The text moves right if an edge would cross it and there is space. */
 export const textPosition = ({ children, header, width }: Box, bounds: Rect, routes: Arrangement['routes']): Rect => {
   const textRectAt = (x: number): Rect => ({ x, y: bounds.y, width: width - 2 * boxPaddingX, height: header });
-  const first = textRectAt(bounds.x + boxPaddingX);
-  if (children.length === 0) return first;
-  const lines = [...routes.values()]
+  const defaultPosition = textRectAt(bounds.x + boxPaddingX);
+  if (children.length === 0) return defaultPosition;
+  const headerSegments = [...routes.values()]
     .flatMap(segmentsOf)
-    .filter((part) => rectsOverlap(part, { ...bounds, height: header }, 2));
+    .filter((segment) => rectsOverlap(segment, { ...bounds, height: header }, 2));
   const isFree = ({ x, ...rest }: Rect): boolean =>
-    lines.every((line) => !rectsOverlap(line, { ...rest, x: x - textGap / 2, width: rest.width + textGap }, 0));
+    headerSegments.every(
+      (line) => !rectsOverlap(line, { ...rest, x: x - textGap / 2, width: rest.width + textGap }, 0),
+    );
   const fits = (text: Rect): boolean => text.x + text.width <= bounds.x + bounds.width - textGap;
-  const shiftedPositions = lines.map(({ x }) => textRectAt(x + textGap)).sort((a, b) => a.x - b.x);
-  return [first, ...shiftedPositions].find((text) => isFree(text) && fits(text)) ?? first;
+  const shiftedPositions = headerSegments.map(({ x }) => textRectAt(x + textGap)).sort((a, b) => a.x - b.x);
+  return [defaultPosition, ...shiftedPositions].find((text) => isFree(text) && fits(text)) ?? defaultPosition;
 };
 
 // ── Readability ─────────────────────────────────────────────────────────────
@@ -111,24 +113,19 @@ export const textPosition = ({ children, header, width }: Box, bounds: Rect, rou
 const windowSize = { width: 1_400, height: 950 };
 
 /** Returns the scale at which a diagram fits that window. */
-export const fittingScaleOf = ({ width, height }: Pick<Rect, 'width' | 'height'>): number =>
+export const scaleToFitWindow = ({ width, height }: Pick<Rect, 'width' | 'height'>): number =>
   Math.min(windowSize.width / width, windowSize.height / height);
 
 /** Rates a layout; lower is better. The weights were tuned on this repository's statecharts. */
 export const layoutCost = (root: Box, arrangement: Arrangement): number => {
   const routes = [...arrangement.routes.values()];
-  const parts = routes.flatMap(segmentsOf);
-  const crossings = countPairs(parts, parts, isCrossing);
+  const segments = routes.flatMap(segmentsOf);
+  const crossings = countPairs(segments, segments, isCrossing);
   const bends = routes.reduce((sum, { points }) => sum + Math.max(0, points.length - 2), 0);
-  const length = parts.reduce((sum, { width, height }) => sum + width + height, 0);
+  const length = segments.reduce((sum, { width, height }) => sum + width + height, 0);
   const overlaps = Object.values(countOverlaps(root, arrangement)).reduce((sum, count) => sum + count, 0);
-  return (
-    1_200 * (1 / Math.min(1, fittingScaleOf(arrangement)) - 1) +
-    80 * crossings +
-    8 * bends +
-    length / 12 +
-    500 * overlaps
-  );
+  const overflowRatio = 1 / Math.min(1, scaleToFitWindow(arrangement)) - 1;
+  return 1_200 * overflowRatio + 80 * crossings + 8 * bends + length / 12 + 500 * overlaps;
 };
 
 const isCrossing = (horizontal: Rect, vertical: Rect): boolean =>
@@ -139,8 +136,11 @@ const isCrossing = (horizontal: Rect, vertical: Rect): boolean =>
   horizontal.y > vertical.y &&
   horizontal.y < vertical.y + vertical.height;
 
-const countPairs = <A, B>(as: readonly A[], bs: readonly B[], isHit: (a: A, b: B) => boolean): number =>
-  as.reduce((sum, a) => sum + bs.filter((b) => isHit(a, b)).length, 0);
+const countPairs = <A, B>(
+  leftItems: readonly A[],
+  rightItems: readonly B[],
+  collides: (a: A, b: B) => boolean,
+): number => leftItems.reduce((sum, a) => sum + rightItems.filter((b) => collides(a, b)).length, 0);
 
 interface Overlaps {
   readonly labelsOnLabels: number;
@@ -153,37 +153,39 @@ interface Overlaps {
 const clearance = 2;
 
 export const countOverlaps = (root: Box, arrangement: Arrangement): Overlaps => {
-  const { labels, parts, solids } = collectShapes(root, arrangement);
+  const { labels, segments, obstacles } = collectShapes(root, arrangement);
   return {
     labelsOnLabels: countPairs(labels, labels, (a, b) => a.id < b.id && rectsOverlap(a.label, b.label)),
-    labelsOnStates: countPairs(labels, solids, ({ label }, solid) => rectsOverlap(label, solid)),
-    linesOnLabels: countPairs(parts, labels, (a, b) => a.id !== b.id && rectsOverlap(a.part, b.label, clearance)),
-    linesOnStates: countPairs(parts, solids, ({ part }, solid) => rectsOverlap(part, solid, clearance)),
+    labelsOnStates: countPairs(labels, obstacles, ({ label }, obstacle) => rectsOverlap(label, obstacle)),
+    linesOnLabels: countPairs(segments, labels, (a, b) => a.id !== b.id && rectsOverlap(a.segment, b.label, clearance)),
+    linesOnStates: countPairs(segments, obstacles, ({ segment }, obstacle) =>
+      rectsOverlap(segment, obstacle, clearance),
+    ),
   };
 };
 
 /** Returns the ids of the edges that cross a state, a header or another edge's label. */
 export const edgesCrossingText = (root: Box, arrangement: Arrangement): readonly string[] => {
-  const { labels, parts, solids } = collectShapes(root, arrangement);
-  const isHit = ({ id, part }: (typeof parts)[number]): boolean =>
-    solids.some((solid) => rectsOverlap(part, solid, clearance)) ||
-    labels.some((other) => other.id !== id && rectsOverlap(part, other.label, clearance));
-  return [...new Set(parts.filter(isHit).map(({ id }) => id))];
+  const { labels, segments, obstacles } = collectShapes(root, arrangement);
+  const collides = ({ id, segment }: (typeof segments)[number]): boolean =>
+    obstacles.some((obstacle) => rectsOverlap(segment, obstacle, clearance)) ||
+    labels.some((edgeLabel) => edgeLabel.id !== id && rectsOverlap(segment, edgeLabel.label, clearance));
+  return [...new Set(segments.filter(collides).map(({ id }) => id))];
 };
 
 const collectShapes = (root: Box, arrangement: Arrangement) => {
   const routes = [...arrangement.routes];
   return {
-    solids: obstaclesIn(root, arrangement),
+    obstacles: collectObstacles(root, arrangement),
     labels: routes.flatMap(([id, { label }]) => (label === undefined ? [] : [{ id, label }])),
-    parts: routes.flatMap(([id, route]) => segmentsOf(route).map((part) => ({ id, part }))),
+    segments: routes.flatMap(([id, route]) => segmentsOf(route).map((segment) => ({ id, segment }))),
   };
 };
 
 /** Returns the areas that nothing may cover: atomic states and the headers of parent states. */
-const obstaclesIn = (box: Box, arrangement: Arrangement): readonly Rect[] => {
+const collectObstacles = (box: Box, arrangement: Arrangement): readonly Rect[] => {
   const bounds = arrangement.boxes.get(box.id);
-  const inner = box.children.flatMap((child) => obstaclesIn(child, arrangement));
-  if (bounds === undefined) return inner;
-  return [box.children.length === 0 ? bounds : textPosition(box, bounds, arrangement.routes), ...inner];
+  const childObstacles = box.children.flatMap((child) => collectObstacles(child, arrangement));
+  if (bounds === undefined) return childObstacles;
+  return [box.children.length === 0 ? bounds : textPosition(box, bounds, arrangement.routes), ...childObstacles];
 };

@@ -1,10 +1,14 @@
-/** Layouts that do not use ELK: a grid for the regions of a parallel state, and plain rows as a fallback. */
+/**
+ * Layouts that do not use ELK, the graph layout library: a grid for the regions of a parallel state, and plain rows as
+ * a fallback. A group is one row or one column of a grid. Its length is measured along the group, and its thickness
+ * across it.
+ */
 import {
   type Arrangement,
-  fittingScaleOf,
   mergeArrangements,
   type Point,
   type Rect,
+  scaleToFitWindow,
   translateArrangement,
 } from './geometry.ts';
 import type { Box } from './plan.ts';
@@ -16,7 +20,7 @@ interface Region {
   /** The minimum size of the region. */
   readonly width: number;
   readonly height: number;
-  readonly inner: Arrangement;
+  readonly layout: Arrangement;
 }
 
 /** Regions grouped into rows or into columns. */
@@ -30,27 +34,27 @@ interface Grid {
 /** Lays out a parallel state. `innerLayouts` holds the layouts of its regions, in the order of `box.children`. */
 export const arrangeGrid = (box: Box, innerLayouts: readonly Arrangement[]): Arrangement => {
   const regions = box.children.flatMap((child, i): readonly Region[] => {
-    const inner = innerLayouts[i];
-    const width = Math.max(inner?.width ?? 0, child.width);
-    return inner === undefined ? [] : [{ id: child.id, inner, width, height: inner.height }];
+    const layout = innerLayouts[i];
+    const width = Math.max(layout?.width ?? 0, child.width);
+    return layout === undefined ? [] : [{ id: child.id, layout, width, height: layout.height }];
   });
-  const grid = groupings(regions)
-    .flatMap((groups) => [buildGrid(groups, false, box), buildGrid(groups, true, box)])
+  const grid = listGroupings(regions)
+    .flatMap((groups) => [buildGrid(groups, 'rows', box), buildGrid(groups, 'columns', box)])
     .reduce((best, next) => (fitsBetter(next, best) ? next : best));
-  const cells = cellsOf(grid, box.height);
+  const cells = placeCells(grid, box.height);
   return mergeArrangements(
     grid,
     // A region that is smaller than its cell is centred.
-    cells.map(({ region, place }) =>
+    cells.map(({ region, position }) =>
       translateArrangement(
-        region.inner,
-        place.x + (place.width - region.width) / 2,
-        place.y + (place.height - region.height) / 2,
+        region.layout,
+        position.x + (position.width - region.width) / 2,
+        position.y + (position.height - region.height) / 2,
       ),
     ),
     [
       [box.id, { x: 0, y: 0, width: grid.width, height: grid.height }],
-      ...cells.map(({ region, place }) => [region.id, place] as const),
+      ...cells.map(({ region, position }) => [region.id, position] as const),
     ],
   );
 };
@@ -59,7 +63,7 @@ export const arrangeGrid = (box: Box, innerLayouts: readonly Arrangement[]): Arr
 const regionsMax = 8;
 
 /** Lists the ways to split the regions into consecutive groups. */
-const groupings = (regions: readonly Region[]): readonly (readonly (readonly Region[])[])[] => {
+const listGroupings = (regions: readonly Region[]): readonly (readonly (readonly Region[])[])[] => {
   if (regions.length > regionsMax)
     return regions.map((_, i) =>
       Array.from({ length: Math.ceil(regions.length / (i + 1)) }, (_, groupIndex) =>
@@ -68,63 +72,69 @@ const groupings = (regions: readonly Region[]): readonly (readonly (readonly Reg
     );
   const [first, ...rest] = regions;
   if (first === undefined) return [[]];
-  return groupings(rest).flatMap((groups) => {
-    const [next, ...others] = groups;
+  // The first region either forms a group of its own or joins the next group.
+  return listGroupings(rest).flatMap((groups) => {
+    const [next, ...laterGroups] = groups;
     return next === undefined
       ? [[[first]]]
       : [
           [[first], ...groups],
-          [[first, ...next], ...others],
+          [[first, ...next], ...laterGroups],
         ];
   });
 };
 
 /** Whether `a` fits the window better than `b`. If they fit about equally well, the smaller grid wins. */
 const fitsBetter = (a: Grid, b: Grid): boolean => {
-  const gain = fittingScaleOf(a) - fittingScaleOf(b);
+  const scaleGain = scaleToFitWindow(a) - scaleToFitWindow(b);
   const tolerance = 0.02;
-  return gain > tolerance || (gain > -tolerance && a.width * a.height < b.width * b.height);
+  return scaleGain > tolerance || (scaleGain > -tolerance && a.width * a.height < b.width * b.height);
 };
 
 const widthOf = ({ width }: Region): number => width;
 const heightOf = ({ height }: Region): number => height;
 const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
 
-const buildGrid = (groups: Grid['groups'], isInColumns: boolean, box: Box): Grid => {
-  const [lengthOf, thicknessOf] = isInColumns ? [heightOf, widthOf] : [widthOf, heightOf];
+const buildGrid = (groups: Grid['groups'], direction: 'rows' | 'columns', box: Box): Grid => {
+  const isInColumns = direction === 'columns';
+  const lengthOf = isInColumns ? heightOf : widthOf;
+  const thicknessOf = isInColumns ? widthOf : heightOf;
   const length = Math.max(...groups.map((group) => sum(group.map(lengthOf))));
   const thickness = sum(groups.map((group) => Math.max(...group.map(thicknessOf))));
-  const [width, height] = isInColumns ? [thickness, length] : [length, thickness];
+  const width = isInColumns ? thickness : length;
+  const height = isInColumns ? length : thickness;
   return { isInColumns, groups, width: Math.max(box.width, width), height: box.height + height };
 };
 
 interface Cell {
   readonly region: Region;
-  readonly place: Rect;
+  readonly position: Rect;
 }
 
 /**
  * Positions the cells of a grid. Spare space is divided evenly among the groups, and among the regions of each group.
  */
-const cellsOf = ({ groups, isInColumns, width, height }: Grid, top: number): readonly Cell[] => {
-  const [lengthOf, thicknessOf] = isInColumns ? [heightOf, widthOf] : [widthOf, heightOf];
-  const [length, thickness] = isInColumns ? [height - top, width] : [width, height - top];
+const placeCells = ({ groups, isInColumns, width, height }: Grid, top: number): readonly Cell[] => {
+  const lengthOf = isInColumns ? heightOf : widthOf;
+  const thicknessOf = isInColumns ? widthOf : heightOf;
+  const length = isInColumns ? height - top : width;
+  const thickness = isInColumns ? width : height - top;
   const thicknesses = groups.map((group) => Math.max(...group.map(thicknessOf)));
   const extraThickness = (thickness - sum(thicknesses)) / groups.length;
-  let across = 0;
+  let groupOffset = 0;
   return groups.flatMap((group, groupIndex) => {
     const size = (thicknesses[groupIndex] ?? 0) + extraThickness;
     const extraLength = (length - sum(group.map(lengthOf))) / group.length;
-    let along = 0;
+    let cellOffset = 0;
     const cells = group.map((region): Cell => {
       const part = lengthOf(region) + extraLength;
-      const place = isInColumns
-        ? { x: across, y: top + along, width: size, height: part }
-        : { x: along, y: top + across, width: part, height: size };
-      along += part;
-      return { region, place };
+      const position = isInColumns
+        ? { x: groupOffset, y: top + cellOffset, width: size, height: part }
+        : { x: cellOffset, y: top + groupOffset, width: part, height: size };
+      cellOffset += part;
+      return { region, position };
     });
-    across += size;
+    groupOffset += size;
     return cells;
   });
 };
@@ -139,8 +149,8 @@ const aspectRatio = 2;
 
 export const arrangeInRows = (box: Box): Arrangement => {
   const innerLayouts = box.children.map(arrangeInRows);
-  const parts = placeInRows(innerLayouts, box).map(({ inner, x, y }) => ({
-    ...translateArrangement(inner, x, y),
+  const parts = placeInRows(innerLayouts, box).map(({ layout, x, y }) => ({
+    ...translateArrangement(layout, x, y),
     x,
     y,
   }));
@@ -153,22 +163,22 @@ export const arrangeInRows = (box: Box): Arrangement => {
 const placeInRows = (
   innerLayouts: readonly Arrangement[],
   box: Box,
-): readonly (Point & { readonly inner: Arrangement })[] => {
+): readonly (Point & { readonly layout: Arrangement })[] => {
   const area = innerLayouts.reduce((sum, { width, height }) => sum + (width + gap) * (height + markerSpace), 0);
-  const right = Math.max(box.width, Math.sqrt(area * aspectRatio));
+  const rowWidthMax = Math.max(box.width, Math.sqrt(area * aspectRatio));
   let x = gap;
   let y = box.height + markerSpace;
   let rowHeight = 0;
-  return innerLayouts.map((inner) => {
-    const { width, height } = inner;
-    if (x > gap && x + width > right) {
+  return innerLayouts.map((layout) => {
+    const { width, height } = layout;
+    if (x > gap && x + width > rowWidthMax) {
       x = gap;
       y = y + rowHeight + markerSpace;
       rowHeight = 0;
     }
-    const place = { inner, x, y };
+    const position = { layout, x, y };
     x += width + gap;
     rowHeight = Math.max(rowHeight, height);
-    return place;
+    return position;
   });
 };

@@ -1,4 +1,8 @@
-/** Lays out a statechart by running ELK with several random seeds and keeping the most readable result. */
+/**
+ * Lays out a statechart by running ELK (Eclipse Layout Kernel) with several random seeds and keeping the most readable
+ * result. The input is a plan of boxes and edges (`plan.ts`). An arrangement holds their coordinates, and a layout
+ * combines both. An edge that would cross text is listed as text inside its source state instead.
+ */
 import { arrangeBox, type Elk, straightenEdges } from './elk.ts';
 import {
   type Arrangement,
@@ -80,12 +84,11 @@ export const layOut = async (
       : findBestArrangement(plan, elk, retrySeedsMax, signal));
     if (arrangement === undefined) break;
     const overlappingEdges = edgesCrossingText(plan.root, arrangement);
-    if (overlappingEdges.length === 0 || corrections === correctionRoundsMax)
-      return buildLayout(plan, arrangement, false);
+    if (overlappingEdges.length === 0 || corrections === correctionRoundsMax) return buildLayout(plan, arrangement);
     for (const id of overlappingEdges) textEdgeIds.add(id);
   }
   const fallbackPlan = buildChartPlan(chart, () => true);
-  return buildLayout(fallbackPlan, arrangeInRows(fallbackPlan.root), true);
+  return buildLayout(fallbackPlan, arrangeInRows(fallbackPlan.root), { isSimple: true });
 };
 
 const findBestArrangement = async (
@@ -105,7 +108,7 @@ const findBestArrangement = async (
     // ELK throws for some combinations of statechart and seed, and another seed usually works.
     const candidate = await Promise.race([arranger.arrange(seed).catch(() => undefined), whenAborted]);
     if (signal?.aborted) return undefined;
-    if (candidate !== undefined && best === undefined) onFirstLayout?.(buildLayout(plan, candidate.arrangement, false));
+    if (candidate !== undefined && best === undefined) onFirstLayout?.(buildLayout(plan, candidate.arrangement));
     if (candidate !== undefined && (best === undefined || candidate.cost < best.cost)) best = candidate;
   }
   return best?.arrangement;
@@ -129,39 +132,46 @@ class Arranger {
   readonly #elk: Elk;
   readonly #parallelBoxes: readonly Box[];
   /** The best arrangement of each region so far. */
-  readonly #regions = new Map<string, ScoredArrangement>();
+  readonly #bestByRegion = new Map<string, ScoredArrangement>();
 
   constructor(plan: ChartPlan, elk: Elk) {
     this.#plan = plan;
     this.#elk = elk;
-    this.#parallelBoxes = selfContainedParallels(plan);
+    this.#parallelBoxes = findSelfContainedParallels(plan);
   }
 
   /** Lays out the whole statechart with one seed. */
   async arrange(seed: number): Promise<ScoredArrangement> {
     const { root } = this.#plan;
-    const arranged = new Map<string, Arrangement>();
+    const arrangedBoxes = new Map<string, Arrangement>();
     for (const parallel of this.#parallelBoxes) {
       const regions: Arrangement[] = [];
-      for (const region of parallel.children) regions.push(await this.#arrangeRegion(region, seed, arranged));
-      arranged.set(parallel.id, arrangeGrid(parallel, regions));
+      for (const region of parallel.children) regions.push(await this.#arrangeRegion(region, seed, arrangedBoxes));
+      arrangedBoxes.set(parallel.id, arrangeGrid(parallel, regions));
     }
-    const arrangement = arranged.get(root.id) ?? (await this.#arrangeBox(root, seed, arranged));
+    const arrangement = arrangedBoxes.get(root.id) ?? (await this.#arrangeBox(root, seed, arrangedBoxes));
     return { arrangement, cost: layoutCost(root, arrangement) };
   }
 
-  async #arrangeRegion(region: Box, seed: number, arranged: ReadonlyMap<string, Arrangement>): Promise<Arrangement> {
-    const arrangement = arranged.get(region.id) ?? (await this.#arrangeBox(region, seed, arranged));
+  async #arrangeRegion(
+    region: Box,
+    seed: number,
+    arrangedBoxes: ReadonlyMap<string, Arrangement>,
+  ): Promise<Arrangement> {
+    const arrangement = arrangedBoxes.get(region.id) ?? (await this.#arrangeBox(region, seed, arrangedBoxes));
     const candidate = { arrangement, cost: layoutCost(region, arrangement) };
-    const before = this.#regions.get(region.id);
-    const best = before === undefined || candidate.cost < before.cost ? candidate : before;
-    this.#regions.set(region.id, best);
+    const previousBest = this.#bestByRegion.get(region.id);
+    const best = previousBest === undefined || candidate.cost < previousBest.cost ? candidate : previousBest;
+    this.#bestByRegion.set(region.id, best);
     return best.arrangement;
   }
 
-  async #arrangeBox(box: Box, seed: number, arranged: ReadonlyMap<string, Arrangement>): Promise<Arrangement> {
-    const outer = withInitialStateOnLeft(await arrangeBox(box, this.#plan.links, this.#elk, seed, arranged), box);
-    return straightenEdges(withNestedLayouts(outer, arranged), this.#plan.links);
+  async #arrangeBox(box: Box, seed: number, arrangedBoxes: ReadonlyMap<string, Arrangement>): Promise<Arrangement> {
+    const outerArrangement = withInitialStateOnLeft(
+      await arrangeBox(box, this.#plan.links, this.#elk, seed, arrangedBoxes),
+      box,
+    );
+    return straightenEdges(withNestedLayouts(outerArrangement, arrangedBoxes), this.#plan.links);
   }
 }
 
@@ -174,19 +184,22 @@ const withInitialStateOnLeft = (arrangement: Arrangement, { state, children }: B
 };
 
 /** Inserts the layouts of nested parallel states into their boxes. */
-const withNestedLayouts = (outer: Arrangement, arranged: ReadonlyMap<string, Arrangement>): Arrangement => {
-  const inner = [...arranged].flatMap(([id, arrangement]) => {
-    const bounds = outer.boxes.get(id);
+const withNestedLayouts = (
+  outerArrangement: Arrangement,
+  arrangedBoxes: ReadonlyMap<string, Arrangement>,
+): Arrangement => {
+  const nestedArrangements = [...arrangedBoxes].flatMap(([id, arrangement]) => {
+    const bounds = outerArrangement.boxes.get(id);
     return bounds === undefined ? [] : [translateArrangement(arrangement, bounds.x, bounds.y)];
   });
-  return mergeArrangements(outer, [outer, ...inner], []);
+  return mergeArrangements(outerArrangement, [outerArrangement, ...nestedArrangements], []);
 };
 
 /**
  * Finds the parallel states in which no edge crosses a region boundary, innermost first. Their regions are laid out
  * separately.
  */
-const selfContainedParallels = ({ root, links }: ChartPlan): readonly Box[] =>
+const findSelfContainedParallels = ({ root, links }: ChartPlan): readonly Box[] =>
   flattenBoxes(root)
     .filter(
       ({ state, children }) => state?.type === 'parallel' && children.every((region) => isSelfContained(region, links)),
@@ -202,9 +215,9 @@ const flattenBoxes = (box: Box): readonly Box[] => [box, ...box.children.flatMap
 
 // ── Final positions ─────────────────────────────────────────────────────────
 
-export const buildLayout = (plan: ChartPlan, arrangement: Arrangement, isSimple: boolean): Layout => {
-  const grids = new Set(isSimple ? [] : selfContainedParallels(plan).map(({ id }) => id));
-  const boxes = placedBoxes(plan.root, undefined, arrangement, grids);
+export const buildLayout = (plan: ChartPlan, arrangement: Arrangement, { isSimple = false } = {}): Layout => {
+  const gridIds = new Set(isSimple ? [] : findSelfContainedParallels(plan).map(({ id }) => id));
+  const boxes = placeBoxes(plan.root, undefined, arrangement, gridIds);
   const links = plan.links.flatMap((link): readonly PlacedLink[] => {
     const route = arrangement.routes.get(link.id);
     return route === undefined ? [] : [{ ...link, route, depth: depthAt(route.label, boxes) }];
@@ -212,11 +225,11 @@ export const buildLayout = (plan: ChartPlan, arrangement: Arrangement, isSimple:
   return { name: plan.name, width: arrangement.width, height: arrangement.height, boxes, links, isSimple };
 };
 
-const placedBoxes = (
+const placeBoxes = (
   box: Box,
   parent: PlacedBox | undefined,
   arrangement: Arrangement,
-  grids: ReadonlySet<string>,
+  gridIds: ReadonlySet<string>,
 ): readonly PlacedBox[] => {
   const rect = arrangement.boxes.get(box.id);
   if (rect === undefined) return [];
@@ -226,18 +239,22 @@ const placedBoxes = (
     text: textPosition(box, rect, arrangement.routes),
     depth: parent === undefined ? 0 : parent.depth + (hasBackground(parent) ? 1 : 0),
     isInitial: box.state !== undefined && box.state.path === parent?.box.state?.initial,
-    border: borderOf(rect, parent, grids),
+    border: chooseBorder(rect, parent, gridIds),
   };
-  return [placedBox, ...box.children.flatMap((child) => placedBoxes(child, placedBox, arrangement, grids))];
+  return [placedBox, ...box.children.flatMap((child) => placeBoxes(child, placedBox, arrangement, gridIds))];
 };
 
-const borderOf = ({ x }: Rect, parent: PlacedBox | undefined, grids: ReadonlySet<string>): PlacedBox['border'] => {
+const chooseBorder = (
+  { x }: Rect,
+  parent: PlacedBox | undefined,
+  gridIds: ReadonlySet<string>,
+): PlacedBox['border'] => {
   if (parent?.box.state?.type !== 'parallel') return 'solid';
-  if (!grids.has(parent.box.id)) return 'dashed';
+  if (!gridIds.has(parent.box.id)) return 'dashed';
   return x > parent.x ? 'topLeft' : 'top';
 };
 
-/** Regions in a grid share their parent's background. */
+/** Whether a box has its own background. Regions in a grid share their parent's. */
 const hasBackground = ({ border }: PlacedBox): boolean => border === 'solid' || border === 'dashed';
 
 /** Returns the depth of the innermost box that has a background and lies under the label. */

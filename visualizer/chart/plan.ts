@@ -3,9 +3,9 @@ import { childrenInOrder, type State, type Statechart, StateTree, type Transitio
 import {
   actionWords,
   groupBy,
+  groupIntoPhrases,
   type Line,
   lineHeight,
-  phrasesOf,
   phraseWords,
   textRun,
   type Word,
@@ -30,7 +30,7 @@ export interface ChartLink {
   readonly start: string;
   readonly end: string;
   /** Whether the edge leads back to an earlier state. */
-  readonly isBack: boolean;
+  readonly isBackEdge: boolean;
   readonly transitions: readonly Transition[];
   readonly label: Label;
 }
@@ -56,24 +56,29 @@ export interface Box {
   readonly height: number;
 }
 
-/** @param isText whether the edge with this id should be listed as text instead of being drawn */
-export const buildChartPlan = (chart: Statechart, isText: (id: string) => boolean = () => false): ChartPlan => {
+/** @param isListedAsText whether the edge with this id should be listed as text instead of being drawn */
+export const buildChartPlan = (chart: Statechart, isListedAsText: (id: string) => boolean = () => false): ChartPlan => {
   const tree = new StateTree(chart);
-  const routes = transitionTargetsOf(tree, isText);
+  const transitionTargets = classifyTransitions(tree, isListedAsText);
   const links = groupBy(
-    [...routes.values()].flat().filter(({ shown }) => shown !== 'text'),
+    [...transitionTargets.values()].flat().filter(({ displayMode }) => displayMode !== 'text'),
     ({ transition, to }) => JSON.stringify([transition.from, to]),
   ).map((group) => buildLink(group, tree));
-  const boxOf = (state: State): Box => {
+  const buildBox = (state: State): Box => {
     const children = childrenInOrder(state).flatMap((child) => [
       ...links
         .filter(({ from, start, to }) => to === child.path && start !== boxId(from))
         .map(({ from, start }) => anyStateBox(start, tree.at(from), state)),
-      boxOf(child),
+      buildBox(child),
     ]);
-    return stateBox(boxId(state.path), state, buildTextRows(state, routes.get(state.path) ?? [], tree), children);
+    return stateBox(
+      boxId(state.path),
+      state,
+      buildTextRows(state, transitionTargets.get(state.path) ?? [], tree),
+      children,
+    );
   };
-  return { name: chart.name, root: boxOf(chart.root), links };
+  return { name: chart.name, root: buildBox(chart.root), links };
 };
 
 const boxId = (path: string): string => `state ${path}`;
@@ -90,33 +95,33 @@ export interface TransitionTarget {
    * How the transition is shown. An `inner` transition leads from a parent to a descendant, and is drawn from an `any
    * state` marker.
    */
-  readonly shown: 'line' | 'inner' | 'text';
+  readonly displayMode: 'line' | 'inner' | 'text';
 }
 
-/** A back transition that at least this many states share is listed as text instead of being drawn. */
+/** A transition back to an earlier state is listed as text instead of being drawn if this many states have it. */
 const sharingStatesMin = 3;
 
 /** Decides how each transition is shown. The result is keyed by the path of the source state. */
-const transitionTargetsOf = (
+const classifyTransitions = (
   tree: StateTree,
-  isText: (id: string) => boolean,
+  isListedAsText: (id: string) => boolean,
 ): ReadonlyMap<string, readonly TransitionTarget[]> => {
   const isJump = createJumpDetector(tree);
   const classify = (state: State, transition: Transition, to: string): TransitionTarget => {
-    if (isText(linkId(state.path, to)) || to === state.path || tree.isInside(state.path, to))
-      return { transition, to, shown: 'text' };
+    if (isListedAsText(linkId(state.path, to)) || to === state.path || tree.isInside(state.path, to))
+      return { transition, to, displayMode: 'text' };
     if (tree.isInside(to, state.path)) {
       const isRegion = tree.parentOf(to)?.type === 'parallel';
-      return { transition, to, shown: isRegion ? 'text' : 'inner' };
+      return { transition, to, displayMode: isRegion ? 'text' : 'inner' };
     }
-    return { transition, to, shown: isJump(transition) ? 'text' : 'line' };
+    return { transition, to, displayMode: isJump(transition) ? 'text' : 'line' };
   };
   return new Map(
     tree.states.map((state) => [
       state.path,
       state.transitions.flatMap((transition): readonly TransitionTarget[] =>
         transition.to.length === 0
-          ? [{ transition, to: undefined, shown: 'text' }]
+          ? [{ transition, to: undefined, displayMode: 'text' }]
           : transition.to.map((to) => classify(state, transition, to)),
       ),
     ]),
@@ -132,7 +137,7 @@ const createJumpDetector = (tree: StateTree): ((transition: Transition) => boole
   const isShared = createSharedTransitionDetector(
     transitions.filter((transition) => isSingleTargetBackEdge(transition, tree)),
   );
-  // Other branches of the same event with the same target are treated alike.
+  // If one guarded branch of an event is a jump, so are the other branches that have the same target.
   const isPartOfJump = (transition: Transition): boolean =>
     transition.to.length === 1 &&
     tree
@@ -151,33 +156,36 @@ const createJumpDetector = (tree: StateTree): ((transition: Transition) => boole
 };
 
 const isSingleTargetBackEdge = ({ from, to }: Transition, tree: StateTree): boolean =>
-  to.length === 1 && to.every((path) => tree.isBack(from, path));
+  to.length === 1 && to.every((path) => tree.isBackEdge(from, path));
 
 const createSharedTransitionDetector = (transitions: readonly Transition[]): ((transition: Transition) => boolean) => {
   const signatureOf = ({ kind, text, guard, to }: Transition): string => JSON.stringify([kind, text, guard, to]);
   const sources = new Map<string, Set<string>>();
   for (const transition of transitions)
     sources.set(signatureOf(transition), (sources.get(signatureOf(transition)) ?? new Set()).add(transition.from));
-  const shared = new Set(
+  const sharedTransitions = new Set(
     transitions.filter((transition) => (sources.get(signatureOf(transition))?.size ?? 0) >= sharingStatesMin),
   );
-  return (transition) => shared.has(transition);
+  return (transition) => sharedTransitions.has(transition);
 };
 
 // ── Edges ───────────────────────────────────────────────────────────────────
 
-const buildLink = (routes: readonly [TransitionTarget, ...TransitionTarget[]], tree: StateTree): ChartLink => {
-  const [{ transition, to = '', shown }] = routes;
+const buildLink = (
+  transitionTargets: readonly [TransitionTarget, ...TransitionTarget[]],
+  tree: StateTree,
+): ChartLink => {
+  const [{ transition, to = '', displayMode }] = transitionTargets;
   const { from } = transition;
-  const transitions = routes.map((route) => route.transition);
+  const transitions = transitionTargets.map((transitionTarget) => transitionTarget.transition);
   const id = linkId(from, to);
   return {
     id,
     from,
     to,
-    start: shown === 'inner' ? `any state ${id}` : boxId(from),
+    start: displayMode === 'inner' ? `any state ${id}` : boxId(from),
     end: boxId(to),
-    isBack: shown === 'line' && tree.isBack(from, to),
+    isBackEdge: displayMode === 'line' && tree.isBackEdge(from, to),
     transitions,
     label: buildLabel(transitions, tree.at(from).transitions),
   };
@@ -185,17 +193,17 @@ const buildLink = (routes: readonly [TransitionTarget, ...TransitionTarget[]], t
 
 /** Labels wrap at this width, in pixels. */
 const labelWidth = 190;
-/** The gap between phrases, in pixels. Without it, a guard would appear to belong to both. */
+/** The gap between two `event [guard]` phrases of a label, in pixels. It shows which event a guard belongs to. */
 const phraseGap = 5;
 
 const buildLabel = (transitions: readonly Transition[], stateTransitions: readonly Transition[]): Label => {
   let y = lineHeight - 2;
-  const lines = phrasesOf(transitions, stateTransitions).flatMap((phrase, i) => {
+  const lines = groupIntoPhrases(transitions, stateTransitions).flatMap((phrase, i) => {
     if (i > 0) y += phraseGap;
     return wrapWords(phraseWords(phrase), labelWidth).map((line) => {
-      const placed = { line, y };
+      const placedLine = { line, y };
       y += lineHeight;
-      return placed;
+      return placedLine;
     });
   });
   return { lines, width: Math.ceil(Math.max(0, ...lines.map(({ line }) => widthOf(line)))) + 10, height: y - 11 };
@@ -219,17 +227,21 @@ export const indent = 10;
 
 type Text = readonly Word[];
 
-const buildTextRows = (state: State, routes: readonly TransitionTarget[], tree: StateTree): readonly Row[] => {
-  const max = state.children.length === 0 ? atomicWrapWidth : parentWrapWidth;
-  const rowsFor = (texts: readonly Text[], isTransition: boolean): readonly Row[] =>
+const buildTextRows = (
+  state: State,
+  transitionTargets: readonly TransitionTarget[],
+  tree: StateTree,
+): readonly Row[] => {
+  const wrapWidth = state.children.length === 0 ? atomicWrapWidth : parentWrapWidth;
+  const wrapIntoRows = (texts: readonly Text[], isTransition: boolean): readonly Row[] =>
     texts.flatMap((text) =>
-      wrapWords(text, max, indent).map((line, i) => ({ line, isContinued: i > 0, isTransition })),
+      wrapWords(text, wrapWidth, indent).map((line, i) => ({ line, isContinued: i > 0, isTransition })),
     );
-  const textRoutes = routes.filter(({ shown }) => shown === 'text');
+  const textTargets = transitionTargets.filter(({ displayMode }) => displayMode === 'text');
   return [
-    ...rowsFor(entryExitInvokeTexts(state), false),
-    ...rowsFor([...outcomeTexts(textRoutes, state, tree), ...ignoredTexts(textRoutes)], true),
-    ...rowsFor(state.isCut ? [[[textRun('…')]]] : [], false),
+    ...wrapIntoRows(entryExitInvokeTexts(state), false),
+    ...wrapIntoRows([...outcomeTexts(textTargets, state, tree), ...ignoredTexts(textTargets)], true),
+    ...wrapIntoRows(state.isTruncated ? [[[textRun('…')]]] : [], false),
   ];
 };
 
@@ -240,41 +252,43 @@ const entryExitInvokeTexts = ({ entry, exit, invokes }: State): readonly Text[] 
 ];
 
 /** Lists a state's entry or exit actions. Inline actions have no name, so they are omitted. */
-const actionTexts = (when: string, actions: readonly string[]): readonly Text[] => {
+const actionTexts = (keyword: string, actions: readonly string[]): readonly Text[] => {
   const namedActions = actions.filter((action) => action !== 'inline');
-  return namedActions.length === 0 ? [] : [[[textRun(when)], ...actionWords(namedActions)]];
+  return namedActions.length === 0 ? [] : [[[textRun(keyword)], ...actionWords(namedActions)]];
 };
 
 const isIgnored = ({ transition: { to, missing, actions } }: TransitionTarget): boolean =>
   to.length + missing.length + actions.length === 0;
 
 /** Actions are listed only for targetless transitions. */
-const actionsOf = ({ transition: { to, missing, actions } }: TransitionTarget): readonly string[] =>
+const displayedActions = ({ transition: { to, missing, actions } }: TransitionTarget): readonly string[] =>
   to.length + missing.length === 0 ? actions : [];
 
-const outcomeTexts = (routes: readonly TransitionTarget[], state: State, tree: StateTree): readonly Text[] =>
+const outcomeTexts = (transitionTargets: readonly TransitionTarget[], state: State, tree: StateTree): readonly Text[] =>
   groupBy(
-    routes.filter((route) => !isIgnored(route)),
-    outcomeKeyOf,
+    transitionTargets.filter((transitionTarget) => !isIgnored(transitionTarget)),
+    outcomeGroupKey,
   ).flatMap((group) => {
     const [first] = group;
     const { to, transition } = first;
     const isSelf = to === state.path;
     const targets = [...(to === undefined || isSelf ? [] : [tree.nameOf(to)]), ...transition.missing];
-    const transitions = group.map((route) => route.transition);
-    return phrasesOf(transitions, state.transitions).map((phrase) => [
+    const transitions = group.map((transitionTarget) => transitionTarget.transition);
+    return groupIntoPhrases(transitions, state.transitions).map((phrase) => [
       ...(isSelf ? [[textRun('↻', 'target')]] : []),
       ...phraseWords(phrase),
       ...targets.map((target) => [textRun(`→ ${target}`, 'target')]),
-      ...actionWords(actionsOf(first)),
+      ...actionWords(displayedActions(first)),
     ]);
   });
 
-const outcomeKeyOf = (route: TransitionTarget): string =>
-  JSON.stringify([route.to, route.transition.missing, actionsOf(route)]);
+const outcomeGroupKey = (transitionTarget: TransitionTarget): string =>
+  JSON.stringify([transitionTarget.to, transitionTarget.transition.missing, displayedActions(transitionTarget)]);
 
-const ignoredTexts = (routes: readonly TransitionTarget[]): readonly Text[] => {
-  const events = routes.filter((route) => isIgnored(route) && route.transition.text !== '');
+const ignoredTexts = (transitionTargets: readonly TransitionTarget[]): readonly Text[] => {
+  const events = transitionTargets.filter(
+    (transitionTarget) => isIgnored(transitionTarget) && transitionTarget.transition.text !== '',
+  );
   const words = events.map(({ transition: { text, isElse } }) => [textRun(`${text}${isElse ? ' [else]' : ''}`)]);
   return events.length === 0 ? [] : [[[textRun('ignores')], ...withCommas(words)]];
 };

@@ -15,16 +15,21 @@ interface SavedLayout {
   readonly width: number;
   readonly height: number;
   readonly boxes: readonly (Rect & { readonly id: string })[];
-  /** An edge without a route is listed as text. */
+  /** The routes of the drawn edges. A transition that has no route here is listed as text inside its state. */
   readonly routes: readonly (Route & { readonly id: string })[];
 }
 
-const shapeOf = ({ id, state, rows, children }: Box): unknown => [id, state?.type, rows, children.map(shapeOf)];
+const layoutInputs = ({ id, state, rows, children }: Box): unknown => [
+  id,
+  state?.type,
+  rows,
+  children.map(layoutInputs),
+];
 
 /** The digest omits the title, which is the actor's id if the statechart belongs to a running actor. */
 const digestOf = (chart: Statechart): string => {
   const { root, links } = buildChartPlan(chart);
-  return toHex(sha256(utf8(JSON.stringify([shapeOf(root), links.map(({ id, label }) => [id, label])]))));
+  return toHex(sha256(utf8(JSON.stringify([layoutInputs(root), links.map(({ id, label }) => [id, label])]))));
 };
 
 export const toSavedLayout = (chart: Statechart, layout: Layout): SavedLayout => ({
@@ -37,11 +42,11 @@ export const toSavedLayout = (chart: Statechart, layout: Layout): SavedLayout =>
 
 export const findSavedLayout = (chart: Statechart): Layout | undefined => {
   const digest = digestOf(chart);
-  const saved = Object.values<SavedLayout>(savedLayouts).find((layout) => layout.digest === digest);
-  if (saved === undefined) return undefined;
-  const boxes = new Map(saved.boxes.map(({ id, ...rect }) => [id, rect]));
-  const routes = new Map(saved.routes.map(({ id, ...route }) => [id, route]));
+  const savedLayout = Object.values<SavedLayout>(savedLayouts).find((layout) => layout.digest === digest);
+  if (savedLayout === undefined) return undefined;
+  const boxes = new Map(savedLayout.boxes.map(({ id, ...rect }) => [id, rect]));
+  const routes = new Map(savedLayout.routes.map(({ id, ...route }) => [id, route]));
   const plan = buildChartPlan(chart, (id) => !routes.has(id));
-  const isTitleTooWide = plan.root.width > saved.width;
-  return isTitleTooWide ? undefined : buildLayout(plan, { ...saved, boxes, routes }, false);
+  const isTitleTooWide = plan.root.width > savedLayout.width;
+  return isTitleTooWide ? undefined : buildLayout(plan, { ...savedLayout, boxes, routes });
 };

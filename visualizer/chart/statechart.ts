@@ -26,8 +26,8 @@ export interface State {
   /** The names of the actors that this state invokes. */
   readonly invokes: readonly string[];
   readonly transitions: readonly Transition[];
-  /** Whether the definition was truncated here, so that the state may contain more. */
-  readonly isCut: boolean;
+  /** Whether the definition was truncated here, so that some of the state's children or transitions may be missing. */
+  readonly isTruncated: boolean;
 }
 
 export interface Transition {
@@ -127,8 +127,8 @@ const uniquePath = (path: string, index: ParseIndex): string =>
 const parseState = (config: unknown, node: StateNode, index: ParseIndex): State => {
   const { entry, exit, invoke, tags, description, initial, states, on } = asRecord(config);
   const children = childConfigsOf(config, depthOf(node)).flatMap(([key, child]) => {
-    const inner = node.children.get(key);
-    return inner === undefined ? [] : [parseState(child, inner, index)];
+    const childNode = node.children.get(key);
+    return childNode === undefined ? [] : [parseState(child, childNode, index)];
   });
   const initialKey = asString(asRecord(initial).target) ?? asString(initial);
   return {
@@ -143,7 +143,7 @@ const parseState = (config: unknown, node: StateNode, index: ParseIndex): State 
     exit: asArray(exit).map(nameOf),
     invokes: asArray(invoke).map(invokedActorName),
     transitions: parseTransitions(config, node, index),
-    isCut:
+    isTruncated:
       [config, states, on].includes(truncationMark) ||
       (children.length === 0 && Object.keys(asRecord(states)).length > 0),
   };
@@ -171,23 +171,23 @@ type Trigger = Pick<Transition, 'event' | 'kind' | 'text'>;
 
 const parseTransitions = (config: unknown, node: StateNode, index: ParseIndex): readonly Transition[] => {
   const { on, after, always, onDone, invoke, type, target } = asRecord(config);
-  const read = (branches: unknown, trigger: Trigger) => parseBranches(branches, trigger, node, index);
+  const parseTrigger = (branches: unknown, trigger: Trigger) => parseBranches(branches, trigger, node, index);
   const invokes = asArray(invoke);
   return [
-    ...read(always, { event: '', kind: 'always', text: '' }),
+    ...parseTrigger(always, { event: '', kind: 'always', text: '' }),
     ...Object.entries(asRecord(on)).flatMap(([event, to]) =>
-      // An undefined transition is a forbidden event in XState: ancestors do not receive it.
-      read(to ?? {}, { event, kind: 'event', text: event === '*' ? 'any event' : event }),
+      // In XState, an undefined transition consumes the event, so it is read as a transition without a target.
+      parseTrigger(to ?? {}, { event, kind: 'event', text: event === '*' ? 'any event' : event }),
     ),
-    ...read(onDone, { event: `xstate.done.state.${node.id}`, kind: 'done', text: '' }),
+    ...parseTrigger(onDone, { event: `xstate.done.state.${node.id}`, kind: 'done', text: '' }),
     ...invokes.flatMap((invocation, i) => {
       const fields = asRecord(invocation);
       const id = asString(fields.id) ?? `${i}.${node.id}`;
       const text = invokes.length > 1 ? invokedActorName(invocation) : '';
       return [
-        ...read(fields.onDone, { event: `xstate.done.actor.${id}`, kind: 'done', text }),
-        ...read(fields.onError, { event: `xstate.error.actor.${id}`, kind: 'error', text }),
-        ...read(fields.onSnapshot, {
+        ...parseTrigger(fields.onDone, { event: `xstate.done.actor.${id}`, kind: 'done', text }),
+        ...parseTrigger(fields.onError, { event: `xstate.error.actor.${id}`, kind: 'error', text }),
+        ...parseTrigger(fields.onSnapshot, {
           event: `xstate.snapshot.${id}`,
           kind: 'event',
           text: `${invokedActorName(invocation)} changes`,
@@ -195,24 +195,26 @@ const parseTransitions = (config: unknown, node: StateNode, index: ParseIndex): 
       ];
     }),
     ...Object.entries(asRecord(after)).flatMap(([delay, to]) =>
-      read(to, { event: `xstate.after.${delay}.${node.id}`, kind: 'after', text: delayText(delay) }),
+      parseTrigger(to, { event: `xstate.after.${delay}.${node.id}`, kind: 'after', text: delayText(delay) }),
     ),
-    // A history state leads to its target when there is no history.
-    ...(type === 'history' && target !== undefined ? read(target, { event: '', kind: 'history', text: '' }) : []),
+    // A history state's `target` is its default, which applies if the parent state has never been active.
+    ...(type === 'history' && target !== undefined
+      ? parseTrigger(target, { event: '', kind: 'history', text: '' })
+      : []),
   ];
 };
 
 const delayUnits = [
-  [60_000, 'min'],
-  [1_000, 's'],
+  { unitMs: 60_000, unit: 'min' },
+  { unitMs: 1_000, unit: 's' },
 ] as const;
 
 /** Formats a delay in the largest unit that divides it evenly. Named delays are returned unchanged. */
 export const delayText = (delay: string): string => {
   if (!/^\d+$/.test(delay)) return delay;
   const ms = Number(delay);
-  const [size, unit] = delayUnits.find(([size]) => ms > 0 && ms % size === 0) ?? [1, 'ms'];
-  return `${ms / size} ${unit}`;
+  const { unitMs = 1, unit = 'ms' } = delayUnits.find(({ unitMs }) => ms > 0 && ms % unitMs === 0) ?? {};
+  return `${ms / unitMs} ${unit}`;
 };
 
 const parseBranches = (
@@ -221,8 +223,8 @@ const parseBranches = (
   node: StateNode,
   { byId }: ParseIndex,
 ): readonly Transition[] => {
-  const list = asArray(branches);
-  return list.map((branch, i) => {
+  const branchConfigs = asArray(branches);
+  return branchConfigs.map((branch, i) => {
     const { target, guard, actions, reenter, description } = asRecord(branch);
     const targets = asArray(asString(branch) ?? target).map(
       (targetConfig) => asString(targetConfig) ?? nameOf(targetConfig),
@@ -232,10 +234,10 @@ const parseBranches = (
       ...trigger,
       from: node.path,
       to: targetPaths.filter((path) => path !== undefined),
-      missing: targets.filter((_, at) => targetPaths[at] === undefined),
+      missing: targets.filter((_, targetIndex) => targetPaths[targetIndex] === undefined),
       guard: guard === undefined || guard === null ? undefined : guardName(guard),
       branch: i,
-      isElse: !guard && list.slice(0, i).some((before) => Boolean(asRecord(before).guard)),
+      isElse: !guard && branchConfigs.slice(0, i).some((earlierBranch) => Boolean(asRecord(earlierBranch).guard)),
       actions: asArray(actions).map(nameOf),
       reenter: reenter === true,
       description: asString(description),
@@ -355,22 +357,22 @@ export class StateTree {
     return keys.map((_, i) => keys.slice(keys.length - 1 - i).join('.'));
   }
 
-  /** Whether the state is a descendant of `outer`. */
-  isInside(path: string, outer: string): boolean {
+  /** Whether the state is a descendant of `ancestorPath`. */
+  isInside(path: string, ancestorPath: string): boolean {
     const parent = this.parentOf(path);
-    return parent !== undefined && (parent.path === outer || this.isInside(parent.path, outer));
+    return parent !== undefined && (parent.path === ancestorPath || this.isInside(parent.path, ancestorPath));
   }
 
-  /** Whether a transition leads to an earlier state. */
-  isBack(from: string, to: string): boolean {
-    const a = this.lineageOf(from);
-    const b = this.lineageOf(to);
-    const fork = a.findIndex((state, i) => state !== b[i]);
-    const common = a[fork - 1];
-    const left = a[fork];
-    const right = b[fork];
-    if (common === undefined || left === undefined || right === undefined) return false;
-    const order = childrenInOrder(common);
-    return order.indexOf(left) > order.indexOf(right);
+  /** Whether the target of a transition comes before its source, in the order of `childrenInOrder`. */
+  isBackEdge(from: string, to: string): boolean {
+    const sourceLineage = this.lineageOf(from);
+    const targetLineage = this.lineageOf(to);
+    const forkDepth = sourceLineage.findIndex((state, i) => state !== targetLineage[i]);
+    const commonAncestor = sourceLineage[forkDepth - 1];
+    const sourceBranch = sourceLineage[forkDepth];
+    const targetBranch = targetLineage[forkDepth];
+    if (commonAncestor === undefined || sourceBranch === undefined || targetBranch === undefined) return false;
+    const order = childrenInOrder(commonAncestor);
+    return order.indexOf(sourceBranch) > order.indexOf(targetBranch);
   }
 }

@@ -4,15 +4,15 @@ import type { Transition } from './statechart.ts';
 
 /** The font size, in pixels, and the weight of each text style. The colours are in `chartSvg.ts`. */
 export const textStyles = {
-  machine: [15, 600],
-  state: [14, 600],
-  event: [13, 500],
-  delay: [13, 500],
-  error: [13, 500],
+  machine: { size: 15, weight: 600 },
+  state: { size: 14, weight: 600 },
+  event: { size: 13, weight: 500 },
+  delay: { size: 13, weight: 500 },
+  error: { size: 13, weight: 500 },
   /** The style for the guard of an eventless transition. */
-  condition: [13, 500],
-  target: [12, 500],
-  plain: [12, 400],
+  condition: { size: 13, weight: 500 },
+  target: { size: 12, weight: 500 },
+  plain: { size: 12, weight: 400 },
 } as const;
 export type TextStyle = keyof typeof textStyles;
 
@@ -34,7 +34,7 @@ export const textRun = (text: string, tone: TextStyle = 'plain'): TextRun => ({
 
 // ── Transition labels ───────────────────────────────────────────────────────
 
-/** Transitions that share a condition. */
+/** A part of a label, such as `A, B [isReady]`: the transitions that share a guard condition. */
 interface Phrase {
   readonly transitions: readonly Transition[];
   readonly condition: string | undefined;
@@ -42,17 +42,21 @@ interface Phrase {
 
 /**
  * Groups transitions that have the same target into phrases. The guards of one event are joined as `a or b`, or omitted
- * if the event always leads to this target. `all` holds every transition of the source state.
+ * if the event always leads to this target. `stateTransitions` holds every transition of the source state.
  */
-export const phrasesOf = (transitions: readonly Transition[], all: readonly Transition[]): readonly Phrase[] => {
-  const joined = groupBy(transitions, triggerKeyOf).map((branches) => {
+export const groupIntoPhrases = (
+  transitions: readonly Transition[],
+  stateTransitions: readonly Transition[],
+): readonly Phrase[] => {
+  const triggerConditions = groupBy(transitions, triggerKeyOf).map((branches) => {
     const [first] = branches;
-    const coversAllBranches = all.filter((transition) => isSameTrigger(transition, first)).length === branches.length;
+    const coversAllBranches =
+      stateTransitions.filter((transition) => isSameTrigger(transition, first)).length === branches.length;
     const conditions = new Set(branches.map(conditionOf).filter((condition) => condition !== undefined));
     const isUnconditional = coversAllBranches && branches.some(({ guard }) => guard === undefined);
     return { first, condition: isUnconditional ? undefined : [...conditions].join(' or ') || undefined };
   });
-  return groupBy(joined, ({ condition }) => condition ?? '').map((group) => ({
+  return groupBy(triggerConditions, ({ condition }) => condition ?? '').map((group) => ({
     transitions: group.map(({ first }) => first),
     condition: group[0].condition,
   }));
@@ -119,7 +123,7 @@ const widthTables = {
   600: parseWidthTable(widths[600]),
 };
 
-const letterWidth = (letter: string): number => {
+const estimateLetterWidth = (letter: string): number => {
   const isZeroWidth = /\p{Mark}|\p{Format}/u.test(letter);
   if (isZeroWidth) return 0;
   const isAlphabetic = /(?!\p{Lo})\p{L}|\p{Script=Arabic}|\p{Script=Hebrew}/u.test(letter);
@@ -127,9 +131,9 @@ const letterWidth = (letter: string): number => {
 };
 
 const runWidth = ({ text, tone }: TextRun): number => {
-  const [size, weight] = textStyles[tone];
+  const { size, weight } = textStyles[tone];
   const table = widthTables[weight];
-  return [...text].reduce((sum, letter) => sum + (table.get(letter) ?? letterWidth(letter)), 0) * size;
+  return [...text].reduce((sum, letter) => sum + (table.get(letter) ?? estimateLetterWidth(letter)), 0) * size;
 };
 
 /** Returns the rendered width of a line, in pixels. */
@@ -142,13 +146,13 @@ export const widthOf = (line: Line): number => drawnWidth(line) * widthSafetyFac
 export const isMeasured = (line: Line): boolean =>
   line.every(({ text }) => [...text].every((letter) => widthTables[400].has(letter)));
 
-/** Wraps words at `max` pixels, then balances the lines by narrowing them without adding another. */
-export const wrapWords = (words: readonly Word[], max: number, indent = 0): readonly Line[] => {
+/** Wraps words at `widthMax` pixels, then balances the lines by narrowing them without adding another. */
+export const wrapWords = (words: readonly Word[], widthMax: number, indent = 0): readonly Line[] => {
   const step = 8;
-  let lines = wrapAt(words, max, indent);
-  for (let narrower = max - step; lines.length > 1 && narrower > 0; narrower -= step) {
-    const next = wrapAt(words, narrower, indent);
-    if (next.length > lines.length || next.some((line) => widthOf(line) > narrower)) break;
+  let lines = wrapAt(words, widthMax, indent);
+  for (let trialWidth = widthMax - step; lines.length > 1 && trialWidth > 0; trialWidth -= step) {
+    const next = wrapAt(words, trialWidth, indent);
+    if (next.length > lines.length || next.some((line) => widthOf(line) > trialWidth)) break;
     lines = next;
   }
   return lines;
@@ -156,13 +160,13 @@ export const wrapWords = (words: readonly Word[], max: number, indent = 0): read
 
 const space = textRun(' ');
 
-const wrapAt = (words: readonly Word[], max: number, indent: number): readonly Line[] => {
+const wrapAt = (words: readonly Word[], widthMax: number, indent: number): readonly Line[] => {
   const lines: TextRun[][] = [];
   let width = 0;
   for (const word of words) {
     const line = lines.at(-1);
     const addedWidth = widthOf([space, ...word]);
-    if (line !== undefined && width + addedWidth <= max) {
+    if (line !== undefined && width + addedWidth <= widthMax) {
       line.push(space, ...word);
       width += addedWidth;
     } else {

@@ -1,7 +1,7 @@
 <script lang="ts">
 /** The application shell of the web UI: session, navigation and the current view. */
 import ActorView from './actor/ActorView.svelte';
-import { PageAddress, type PageView } from './address.svelte.ts';
+import { Router, type ViewName } from './address.svelte.ts';
 import FolderPage from './folders/FolderPage.svelte';
 import { Folders } from './folders/folders.svelte.ts';
 import KeyboardHelp from './KeyboardHelp.svelte';
@@ -21,7 +21,7 @@ import { ThemeChoice } from './theme.svelte.ts';
 import { buildActorRows } from './tree/rows.ts';
 import TreeView from './tree/TreeView.svelte';
 
-const address = new PageAddress();
+const router = new Router();
 const session = new Session();
 const programs = new Programs();
 let isSearching = $state(false);
@@ -30,7 +30,7 @@ let showsKeyboardHelp = $state(false);
 let folders = $state.raw<Folders>();
 let administrator = $state.raw<AdminSession>();
 
-const tabs: readonly { readonly view: PageView; readonly title: string }[] = [
+const clusterTabs: readonly { readonly view: ViewName; readonly title: string }[] = [
   { view: 'cluster', title: 'Cluster' },
   { view: 'actors', title: 'Actors' },
   { view: 'members', title: 'Members' },
@@ -38,28 +38,28 @@ const tabs: readonly { readonly view: PageView; readonly title: string }[] = [
 ];
 
 /** For synced folders and servers, the Applications tab is added only while an application is reporting. */
-const folderTabs: typeof tabs = [
+const folderTabs: typeof clusterTabs = [
   { view: 'folders', title: 'Folders' },
   { view: 'conflicts', title: 'Conflicts' },
   { view: 'versions', title: 'Versions' },
 ];
-const programTabs: typeof tabs = [{ view: 'programs', title: 'Applications' }];
-const serverTabs: typeof tabs = [{ view: 'actors', title: 'Actors' }];
+const programTabs: typeof clusterTabs = [{ view: 'programs', title: 'Applications' }];
+const serverTabs: typeof clusterTabs = [{ view: 'actors', title: 'Actors' }];
 const shownTabs = $derived.by(() => {
-  if (session.about?.cluster !== null) return tabs;
-  if (session.about.server !== undefined) return programs.isEmpty ? serverTabs : [...serverTabs, ...programTabs];
-  if (!session.about.hasFolders) return programTabs;
+  if (session.serverInfo?.cluster !== null) return clusterTabs;
+  if (session.serverInfo.server !== undefined) return programs.isEmpty ? serverTabs : [...serverTabs, ...programTabs];
+  if (!session.serverInfo.hasFolders) return programTabs;
   return programs.isEmpty ? folderTabs : [...folderTabs, ...programTabs];
 });
 const view = $derived(
-  session.about?.cluster !== null || shownTabs.some((tab) => tab.view === address.view)
-    ? address.view
+  session.serverInfo?.cluster !== null || shownTabs.some((tab) => tab.view === router.view)
+    ? router.view
     : (shownTabs[0]?.view ?? 'programs'),
 );
 /** The connection that feeds the current view. */
 const connection = $derived.by(() => {
   if (view !== 'programs') return session.connected?.watch.connection;
-  return programs.refusal === '' ? programs.connection : undefined;
+  return programs.accessError === '' ? programs.connection : undefined;
 });
 const notice = $derived.by(() => {
   if (view !== 'programs' && session.errorMessage !== '') return session.errorMessage;
@@ -68,34 +68,34 @@ const notice = $derived.by(() => {
   return `The connection to the ${peer} was lost. Reconnecting… The data shown is ${durationSummary(connection.silentMs)} old.`;
 });
 
-const conflicts = $derived(folders?.all.reduce((sum, { status }) => sum + (status?.conflicts ?? 0), 0) ?? 0);
+const conflictCount = $derived(folders?.all.reduce((sum, { status }) => sum + (status?.conflicts ?? 0), 0) ?? 0);
 
-// These are derived separately, so that navigating does not trigger a new login.
-const seed = $derived(address.login?.seed);
-const role = $derived(address.login?.role);
+// `address.login` is a new object after each navigation. Deriving its fields separately avoids a repeated login.
+const seed = $derived(router.login?.seed);
+const role = $derived(router.login?.role);
 $effect(() => {
-  const isServed = session.about?.cluster != null || session.about?.server !== undefined;
-  if (isServed && seed !== undefined && role !== undefined) void session.logIn({ role, seed });
+  const hasNatsServer = session.serverInfo?.cluster != null || session.serverInfo?.server !== undefined;
+  if (hasNatsServer && seed !== undefined && role !== undefined) void session.logIn({ role, seed });
 });
 $effect(() => {
-  if (session.about?.hasFolders !== true || seed === undefined || role === undefined) return;
+  if (session.serverInfo?.hasFolders !== true || seed === undefined || role === undefined) return;
   const newFolders = new Folders({ role, seed });
   folders = newFolders;
   return () => newFolders.close();
 });
 $effect(() => {
-  const subject = session.about?.cluster ?? folders?.all.map(({ name }) => name).join(', ');
-  document.title = [address.actor, subject, 'Isochron'].filter(Boolean).join(' · ');
+  const subject = session.serverInfo?.cluster ?? folders?.all.map(({ name }) => name).join(', ');
+  document.title = [router.actor, subject, 'Isochron'].filter(Boolean).join(' · ');
 });
 
 const theme = new ThemeChoice();
 $effect.pre(() => {
-  document.documentElement.dataset.theme = theme.now;
+  document.documentElement.dataset.theme = theme.current;
 });
 
 const useAdministrator = (next: AdminSession | undefined): void => {
   administrator = next;
-  // Only operators may publish a membership change.
+  // Only operators may publish a membership change, so the session switches to the bundle's operator key.
   if (next !== undefined && session.connected?.bus.role !== 'operator')
     void session.logIn({ role: 'operator', seed: next.operatorSeed });
 };
@@ -104,18 +104,18 @@ const useAdministrator = (next: AdminSession | undefined): void => {
 let isPaused = $state(false);
 // When a program restarts, the view follows the open actor into the new run.
 $effect(() => {
-  const next = address.actor === undefined || isPaused ? undefined : programs.nextRunOf(address.actor);
-  if (next !== undefined) location.replace(address.to('programs', next));
+  const next = router.actor === undefined || isPaused ? undefined : programs.nextRunOf(router.actor);
+  if (next !== undefined) location.replace(router.href('programs', next));
 });
 
-const mailboxes = new MailboxHistory();
-const dismissed = new DismissedNotices();
+const mailboxHistory = new MailboxHistory();
+const dismissedNotices = new DismissedNotices();
 const clusterRows = $derived.by(() => {
   const clusterView = session.connected?.watch.view;
   if (clusterView === undefined) return [];
-  const rows = buildActorRows(clusterView, mailboxes.earlier);
-  mailboxes.remember(clusterView.atMs, rows);
-  return dismissed.applyTo(rows);
+  const rows = buildActorRows(clusterView, mailboxHistory.baseline);
+  mailboxHistory.record(clusterView.atMs, rows);
+  return dismissedNotices.applyTo(rows);
 });
 const canSearch = $derived(clusterRows.length > 0 || !programs.isEmpty);
 
@@ -136,19 +136,19 @@ const onkeydown = (event: KeyboardEvent): void => {
 
 <div class="page">
   <header>
-    <a class="brand" href={address.to(shownTabs[0]?.view ?? 'cluster')}>
+    <a class="brand" href={router.href(shownTabs[0]?.view ?? 'cluster')}>
       <svg viewBox="0 0 16 16" width="18" height="18" aria-hidden="true">
         <circle cx="8" cy="8" r="6.5" />
         <path d="M8 4v4l3 2" />
       </svg>
-      <span class="clip">{session.about?.cluster ?? session.about?.server ?? 'Isochron'}</span>
+      <span class="clip">{session.serverInfo?.cluster ?? session.serverInfo?.server ?? 'Isochron'}</span>
     </a>
     <nav aria-label="Views">
       {#each shownTabs as tab (tab.view)}
-        <a href={address.to(tab.view)} aria-current={view === tab.view ? 'page' : undefined}
+        <a href={router.href(tab.view)} aria-current={view === tab.view ? 'page' : undefined}
           >{tab.title}
-          {#if tab.view === 'conflicts' && conflicts > 0}
-            <span class="badge">{conflicts}</span>
+          {#if tab.view === 'conflicts' && conflictCount > 0}
+            <span class="badge">{conflictCount}</span>
           {/if}</a
         >
       {/each}
@@ -163,15 +163,15 @@ const onkeydown = (event: KeyboardEvent): void => {
         <span>Search <kbd>/</kbd></span>
       </button>
     {/if}
-    {#if session.connected && session.about?.cluster != null}
+    {#if session.connected && session.serverInfo?.cluster != null}
       <button onclick={() => (isLoggingIn = true)} title="Your current role. Click to log in with another key.">
         {session.connected.bus.role}
       </button>
     {/if}
-    <button class="quiet" onclick={() => theme.change()} aria-label="Switch to {theme.other} theme">
-      {theme.now === 'dark' ? '☀' : '☾'}
+    <button class="quiet" onclick={() => theme.toggle()} aria-label="Switch to {theme.opposite} theme">
+      {theme.current === 'dark' ? '☀' : '☾'}
     </button>
-    {#if address.actor === undefined}
+    {#if router.actor === undefined}
       <h1 class="unseen">{shownTabs.find((tab) => tab.view === view)?.title}</h1>
     {/if}
   </header>
@@ -181,59 +181,66 @@ const onkeydown = (event: KeyboardEvent): void => {
   {/if}
 
   <main class:old={connection?.isLost}>
-    {#if view === 'programs' && address.actor !== undefined}
-      <ActorView {address} source={programs} id={address.actor} rows={programs.rows} theme={theme.now} bind:isPaused />
+    {#if view === 'programs' && router.actor !== undefined}
+      <ActorView
+        {router}
+        source={programs}
+        id={router.actor}
+        rows={programs.rows}
+        theme={theme.current}
+        bind:isPaused
+      />
     {:else if view === 'programs'}
-      <ProgramsView {address} {programs} />
-    {:else if session.about?.hasFolders}
+      <ProgramsView {router} {programs} />
+    {:else if session.serverInfo?.hasFolders}
       {#if folders === undefined}
         <p class="dim wait">Open the full URL printed by <code>isochron viz</code>. It includes the access key.</p>
       {:else if view === 'folders' || view === 'conflicts' || view === 'versions'}
-        <FolderPage {address} {folders} {view} />
+        <FolderPage {router} {folders} {view} />
       {/if}
     {:else if session.connected === undefined}
-      {#if session.about !== undefined && (address.login === undefined || session.errorMessage !== '')}
+      {#if session.serverInfo !== undefined && (router.login === undefined || session.errorMessage !== '')}
         <LoginForm onlogin={(login) => session.logIn(login)} />
       {:else if session.errorMessage === ''}
         <p class="dim wait">Connecting…</p>
       {/if}
-    {:else if address.actor !== undefined}
-      {#key address.actor}
-        {#if clusterRows.some(({ id, hasKeys }) => hasKeys && id === address.actor)}
-          <KeysView {address} bus={session.connected.bus} id={address.actor} />
+    {:else if router.actor !== undefined}
+      {#key router.actor}
+        {#if clusterRows.some(({ id, hasKeys }) => hasKeys && id === router.actor)}
+          <KeysView {router} bus={session.connected.bus} id={router.actor} />
         {:else}
           <ActorView
-            {address}
+            {router}
             source={session.connected.source}
-            id={address.actor}
+            id={router.actor}
             rows={clusterRows}
-            theme={theme.now}
+            theme={theme.current}
           />
         {/if}
       {/key}
-    {:else if view === 'members' && session.about?.systemKey != null && session.about.cluster != null}
+    {:else if view === 'members' && session.serverInfo?.systemKey != null && session.serverInfo.cluster != null}
       <MembersView
         bus={session.connected.bus}
-        expected={{ cluster: session.about.cluster, systemKey: session.about.systemKey }}
+        expected={{ cluster: session.serverInfo.cluster, systemKey: session.serverInfo.systemKey }}
         {administrator}
         onadministrator={useAdministrator}
       />
     {:else if view === 'actors'}
       <TreeView
-        {address}
+        {router}
         bus={session.connected.bus}
         watch={session.connected.watch}
         rows={clusterRows}
-        isCluster={session.about?.cluster != null}
-        ondismiss={dismissed.add}
+        isCluster={session.serverInfo?.cluster != null}
+        ondismiss={dismissedNotices.add}
       />
     {:else}
       <ClusterView
-        {address}
+        {router}
         bus={session.connected.bus}
         watch={session.connected.watch}
         rows={clusterRows}
-        ondismiss={dismissed.add}
+        ondismiss={dismissedNotices.add}
       />
     {/if}
   </main>
@@ -242,7 +249,7 @@ const onkeydown = (event: KeyboardEvent): void => {
 {#if isSearching && canSearch}
   <Search
     rows={[...clusterRows, ...programs.rows]}
-    onselect={(id) => address.open(clusterRows.some((row) => row.id === id) ? 'actors' : 'programs', id)}
+    onselect={(id) => router.open(clusterRows.some((row) => row.id === id) ? 'actors' : 'programs', id)}
     onclose={() => (isSearching = false)}
   />
 {/if}

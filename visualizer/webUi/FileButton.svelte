@@ -2,22 +2,24 @@
 /** A file picker that reads a text file. The native button cannot be styled or relabelled. */
 interface Props {
   readonly label: string;
-  readonly onread: (text: string, name: string) => void;
+  readonly onread: (text: string, fileName: string) => void;
 }
 const { label, onread }: Props = $props();
-let name = $state('');
+let fileName = $state('');
 
-const read = async ({ currentTarget }: Event & { readonly currentTarget: HTMLInputElement }): Promise<void> => {
+const readChosenFile = async ({
+  currentTarget,
+}: Event & { readonly currentTarget: HTMLInputElement }): Promise<void> => {
   const file = currentTarget.files?.[0];
   if (file === undefined) return;
-  name = file.name;
+  fileName = file.name;
   onread(await file.text(), file.name);
 };
 </script>
 
 <label class="button clip">
-  {name || label}
-  <input class="unseen" type="file" aria-label={label} onchange={read}>
+  {fileName || label}
+  <input class="unseen" type="file" aria-label={label} onchange={readChosenFile}>
 </label>
 
 <style>

@@ -1,10 +1,10 @@
 <script lang="ts">
 /** The form for logging in with the viewer or operator key. */
-import type { PageCredentials, Role } from './bus.ts';
+import type { Role, UiCredentials } from './bus.ts';
 import FileButton from './FileButton.svelte';
 
 interface Props {
-  readonly onlogin: (login: PageCredentials) => void;
+  readonly onlogin: (login: UiCredentials) => void;
   readonly oncancel?: () => void;
 }
 const { onlogin, oncancel }: Props = $props();

@@ -10,7 +10,7 @@ interface Props {
 const { rows, onselect, onclose }: Props = $props();
 const matchesMax = 50;
 let text = $state('');
-let selected = $state(0);
+let selectedIndex = $state(0);
 
 const matches = $derived(
   rows
@@ -19,7 +19,7 @@ const matches = $derived(
     .slice(0, matchesMax),
 );
 
-const open = (id: string | undefined): void => {
+const selectActor = (id: string | undefined): void => {
   if (id === undefined) return;
   onselect(id);
   onclose();
@@ -28,10 +28,10 @@ const onkeydown = (event: KeyboardEvent): void => {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key] ?? 0;
   if (step !== 0) {
     event.preventDefault();
-    selected = Math.min(Math.max(selected + step, 0), matches.length - 1);
-    document.getElementById(`found-${selected}`)?.scrollIntoView({ block: 'nearest' });
+    selectedIndex = Math.min(Math.max(selectedIndex + step, 0), matches.length - 1);
+    document.getElementById(`found-${selectedIndex}`)?.scrollIntoView({ block: 'nearest' });
   }
-  if (event.key === 'Enter') open(matches[selected]?.id);
+  if (event.key === 'Enter') selectActor(matches[selectedIndex]?.id);
 };
 </script>
 
@@ -40,22 +40,22 @@ const onkeydown = (event: KeyboardEvent): void => {
     role="combobox"
     aria-expanded="true"
     aria-controls="found"
-    aria-activedescendant={matches[selected] && `found-${selected}`}
+    aria-activedescendant={matches[selectedIndex] && `found-${selectedIndex}`}
     aria-label="Actor"
     placeholder="Actor, node, application or state"
     bind:value={text}
-    oninput={() => (selected = 0)}
+    oninput={() => (selectedIndex = 0)}
     {onkeydown}
   >
   <div id="found" role="listbox" aria-label="Actors">
-    {#each matches as { id, state, title }, at (id)}
+    {#each matches as { id, state, title }, index (id)}
       <div
-        id="found-{at}"
+        id="found-{index}"
         role="option"
         tabindex="-1"
-        aria-selected={at === selected}
-        onclick={() => open(id)}
-        onkeydown={(event) => event.key === 'Enter' && open(id)}
+        aria-selected={index === selectedIndex}
+        onclick={() => selectActor(id)}
+        onkeydown={(event) => event.key === 'Enter' && selectActor(id)}
       >
         <span class="clip">{title}</span> <span class="dim clip">{state}</span>
       </div>

@@ -6,8 +6,8 @@ const { text }: { readonly text: string } = $props();
 const parts = $derived(text.split(/((?:[^\s|().]+\.)+)/));
 </script>
 
-{#each parts as part, at (at)}
-  <span class:parent={at % 2 === 1}>{part}</span>
+{#each parts as part, index (index)}
+  <span class:parent={index % 2 === 1}>{part}</span>
 {/each}
 
 <style>

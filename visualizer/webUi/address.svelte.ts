@@ -2,15 +2,15 @@
  * The router. The URL fragment, which browsers never send to a server, holds the access key and the current view.
  * Sharing a link therefore also shares the key.
  */
-import type { PageCredentials, Role } from './bus.ts';
+import type { Role, UiCredentials } from './bus.ts';
 
-export type PageView = 'cluster' | 'actors' | 'members' | 'programs' | FolderView;
+export type ViewName = 'cluster' | 'actors' | 'members' | 'programs' | FolderView;
 /** The views for synced folders. */
 export type FolderView = 'folders' | 'conflicts' | 'versions';
-const views: readonly PageView[] = ['cluster', 'actors', 'members', 'programs', 'folders', 'conflicts', 'versions'];
+const views: readonly ViewName[] = ['cluster', 'actors', 'members', 'programs', 'folders', 'conflicts', 'versions'];
 const roles: readonly Role[] = ['operator', 'viewer'];
 
-export class PageAddress {
+export class Router {
   #params = $state.raw(readFragment());
 
   constructor() {
@@ -20,12 +20,12 @@ export class PageAddress {
   }
 
   /** The credentials in the URL, if there are any. */
-  get login(): PageCredentials | undefined {
+  get login(): UiCredentials | undefined {
     const role = roles.find((candidate) => this.#params.has(candidate));
-    return role && { role: role, seed: this.#params.get(role) ?? '' };
+    return role && { role, seed: this.#params.get(role) ?? '' };
   }
 
-  get view(): PageView {
+  get view(): ViewName {
     const view = this.#params.get('view');
     return views.find((candidate) => candidate === view) ?? 'cluster';
   }
@@ -46,11 +46,11 @@ export class PageAddress {
   }
 
   /** Builds the `href` of a view. */
-  to(view: PageView, actor?: string): string {
+  href(view: ViewName, actor?: string): string {
     return this.#hrefWith({ view, actor });
   }
 
-  toFolder(view: FolderView, folder: number, path?: string): string {
+  folderHref(view: FolderView, folder: number, path?: string): string {
     return this.#hrefWith({ view, folder: folder === 0 ? undefined : String(folder), path: path || undefined });
   }
 
@@ -62,8 +62,8 @@ export class PageAddress {
     return `#${parts.toString().replaceAll('%2F', '/')}`;
   }
 
-  open(view: PageView, actor?: string): void {
-    location.hash = this.to(view, actor);
+  open(view: ViewName, actor?: string): void {
+    location.hash = this.href(view, actor);
   }
 }
 

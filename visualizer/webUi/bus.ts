@@ -15,7 +15,7 @@ import { keyProof } from '../../cluster/status/timeline.ts';
 /** The role with which the user logged in. */
 export type Role = 'viewer' | 'operator';
 
-export interface PageCredentials {
+export interface UiCredentials {
   readonly role: Role;
   /** The NKey seed, which starts with `SU`. */
   readonly seed: string;
@@ -27,19 +27,19 @@ const requestTimeoutDefaultMs = 5_000;
 const reconnectMs = 1_000;
 const pingTimeoutMs = 2_000;
 
-export class PageBus {
+export class BrowserBus {
   readonly cluster: string;
   readonly role: Role;
   readonly #subjects: Subjects;
   readonly #connection: NatsConnection;
-  readonly #proof: string;
+  readonly #bearerToken: string;
   #isConnected = true;
 
-  private constructor(nc: NatsConnection, cluster: string, { role, seed }: PageCredentials) {
-    this.#proof = keyProof(seed);
+  private constructor(connection: NatsConnection, cluster: string, { role, seed }: UiCredentials) {
+    this.#bearerToken = keyProof(seed);
     this.cluster = cluster;
     this.role = role;
-    this.#connection = nc;
+    this.#connection = connection;
     this.#subjects = subjectsOf(cluster, role);
   }
 
@@ -49,12 +49,12 @@ export class PageBus {
    */
   static async connect(
     cluster: string,
-    login: PageCredentials,
-    onChange: (link: ConnectionState) => void,
+    login: UiCredentials,
+    onChange: (state: ConnectionState) => void,
     inboxPrefix?: string,
-  ): Promise<PageBus> {
+  ): Promise<BrowserBus> {
     const { role, seed } = login;
-    const nc = await wsconnect({
+    const connection = await wsconnect({
       servers: `${location.origin.replace(/^http/, 'ws')}/nats`,
       // Without a cluster there is no key, and the web UI server adds the credentials.
       ...(seed !== '' && { authenticator: nkeyAuthenticator(new TextEncoder().encode(seed)) }),
@@ -64,7 +64,7 @@ export class PageBus {
       maxReconnectAttempts: -1,
       reconnectTimeWait: reconnectMs,
     });
-    const bus = new PageBus(nc, cluster, login);
+    const bus = new BrowserBus(connection, cluster, login);
     void bus.#watchStatus(onChange);
     return bus;
   }
@@ -89,10 +89,10 @@ export class PageBus {
 
   /** Subscribes to the inspection events of a node's actors. Returns a function that unsubscribes. */
   watch(node: string, handler: (actor: string, envelope: unknown) => void): () => void {
-    const root = this.#subjects.liveOf(node);
-    const subscription = this.#connection.subscribe(`${root}>`, {
+    const subjectPrefix = this.#subjects.liveOf(node);
+    const subscription = this.#connection.subscribe(`${subjectPrefix}>`, {
       callback: (error, message) => {
-        if (error === null) handler(message.subject.slice(root.length).replaceAll('.', '/'), message.json());
+        if (error === null) handler(message.subject.slice(subjectPrefix.length).replaceAll('.', '/'), message.json());
       },
     });
     return () => subscription.unsubscribe();
@@ -113,7 +113,7 @@ export class PageBus {
 
   /** Fetches history from the web UI server. Returns undefined if it is not available. */
   async fetchHistory(path: string): Promise<unknown> {
-    const headers = { Authorization: `Bearer ${this.#proof}` };
+    const headers = { Authorization: `Bearer ${this.#bearerToken}` };
     const response = await fetch(path, { headers }).catch(() => undefined);
     return response?.ok ? response.json() : undefined;
   }
@@ -122,7 +122,7 @@ export class PageBus {
     return this.#connection.close();
   }
 
-  async #watchStatus(onChange: (link: ConnectionState) => void): Promise<void> {
+  async #watchStatus(onChange: (state: ConnectionState) => void): Promise<void> {
     for await (const { type } of this.#connection.status()) {
       if (type !== 'disconnect' && type !== 'reconnect') continue;
       this.#isConnected = type === 'reconnect';

@@ -3,7 +3,7 @@ import { askVerb } from '../../bus/requester.ts';
 import type { LogLine } from '../../cluster/status/view.ts';
 import { IsochronError, ignoreIsochronError } from '../../protocol/errors.ts';
 import type { PendingWork } from '../../protocol/supervisor/verbs.ts';
-import type { PageBus } from './bus.ts';
+import type { BrowserBus } from './bus.ts';
 import type { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 import type {
   ActorDataSource,
@@ -37,10 +37,10 @@ const withCurrentState = (
   value: unknown,
   context: unknown,
 ): readonly InspectionEnvelope[] => {
-  const past: readonly InspectionEnvelope[] = steps.map(({ number: _, ...step }) => step);
-  if (JSON.stringify(past.at(-1)?.snapshot?.value) === JSON.stringify(value)) return past;
+  const recentSteps: readonly InspectionEnvelope[] = steps.map(({ number: _, ...step }) => step);
+  if (JSON.stringify(recentSteps.at(-1)?.snapshot?.value) === JSON.stringify(value)) return recentSteps;
   const snapshot = { value, tags: [], context, status: 'active' };
-  return [...past, { type: '@xstate.actor', atMs: Date.now(), snapshot }];
+  return [...recentSteps, { type: '@xstate.actor', atMs: Date.now(), snapshot }];
 };
 
 /**
@@ -62,10 +62,10 @@ interface HistoryReply {
 
 export class ClusterSource implements ActorDataSource {
   readonly hasQuickEvents = false;
-  readonly #bus: PageBus;
+  readonly #bus: BrowserBus;
   readonly #clusterWatch: Pick<ClusterWatch, 'livenessOf'>;
 
-  constructor(bus: PageBus, watch: Pick<ClusterWatch, 'livenessOf'>) {
+  constructor(bus: BrowserBus, watch: Pick<ClusterWatch, 'livenessOf'>) {
     this.#bus = bus;
     this.#clusterWatch = watch;
   }
@@ -74,9 +74,9 @@ export class ClusterSource implements ActorDataSource {
     return this.#bus.role === 'operator';
   }
 
-  async about(id: string): Promise<ActorInfo> {
+  async fetchInfo(id: string): Promise<ActorInfo> {
     const { node, child, key } = parseActorId(id);
-    const [{ actor, definition }, history, current] = await Promise.all([
+    const [{ actor, definition }, history, snapshotReply] = await Promise.all([
       askVerb(this.#bus, node, 'actor.definition', { id: child }),
       // Nodes before version 0.5 have no flight recorder and reject the request.
       this.#fetchHistory(id).catch(ignoreIsochronError),
@@ -84,19 +84,24 @@ export class ClusterSource implements ActorDataSource {
     ]);
     const identity = { id, title: id, name: id, actor, definition };
     const steps = history?.isKept ? history.steps : [];
-    if ('error' in current) {
+    if ('error' in snapshotReply) {
       // An actor that is down has no snapshot, but its flight recorder still has its last steps.
       const lastSnapshot = key === undefined ? steps.at(-1)?.snapshot : undefined;
-      if (lastSnapshot === undefined) throw current.error;
-      return { ...identity, operable: [], snapshot: { ...lastSnapshot, tags: [] }, past: stepsToEnvelopes(steps) };
+      if (lastSnapshot === undefined) throw snapshotReply.error;
+      return {
+        ...identity,
+        operable: [],
+        snapshot: { ...lastSnapshot, tags: [] },
+        recentSteps: stepsToEnvelopes(steps),
+      };
     }
-    const { value, tags, context, operable, pending, unreadable } = current;
-    const past = key === undefined ? stepsToEnvelopes(steps) : withCurrentState(steps, value, context);
+    const { value, tags, context, operable, pending, unreadable } = snapshotReply;
+    const recentSteps = key === undefined ? stepsToEnvelopes(steps) : withCurrentState(steps, value, context);
     return {
       ...identity,
       operable,
       snapshot: { value, tags, context, status: 'active' },
-      past,
+      recentSteps,
       isStored: pending !== undefined,
       unreadable,
     };
@@ -122,15 +127,17 @@ export class ClusterSource implements ActorDataSource {
         if (snapshot !== undefined) listener({ type: '@xstate.actor', atMs, snapshot });
         return;
       }
-      // A sender on the same node is reported without the node name.
+      // A sender on the same node is reported without the node name, which is added here to form its full id.
       const sender = message.source?.includes('/') === false ? `${node}/${message.source}` : message.source;
       listener({ ...message, ...(sender !== undefined && { sender }) });
     });
     // A failed request is repeated with the next renewal.
-    const renew = (joins: boolean): void =>
-      void askVerb(this.#bus, node, 'live.watch', { actor, key, ttlMs: leaseMs, joins }).catch(() => undefined);
-    renew(true);
-    const timer = setInterval(() => renew(false), renewalMs);
+    const renewLease = ({ isFirstRequest }: { readonly isFirstRequest: boolean }): void =>
+      void askVerb(this.#bus, node, 'live.watch', { actor, key, ttlMs: leaseMs, joins: isFirstRequest }).catch(
+        () => undefined,
+      );
+    renewLease({ isFirstRequest: true });
+    const timer = setInterval(() => renewLease({ isFirstRequest: false }), renewalMs);
     return () => {
       clearInterval(timer);
       unwatch();

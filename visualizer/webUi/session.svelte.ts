@@ -2,7 +2,7 @@
 import { standaloneClusterName } from '../../bus/findProcesses.ts';
 import { retryAcrossReloads } from '../../bus/nats/reloads.ts';
 import { errorText } from '../../protocol/errors.ts';
-import { type ConnectionState, PageBus, type PageCredentials } from './bus.ts';
+import { BrowserBus, type ConnectionState, type UiCredentials } from './bus.ts';
 import { ClusterSource } from './clusterSource.ts';
 import { ClusterWatch } from './overview/clusterWatch.svelte.ts';
 
@@ -21,7 +21,7 @@ interface ServerInfo {
 }
 
 interface Connection {
-  readonly bus: PageBus;
+  readonly bus: BrowserBus;
   readonly source: ClusterSource;
   readonly watch: ClusterWatch;
 }
@@ -29,7 +29,7 @@ interface Connection {
 const retryMs = 2_000;
 
 export class Session {
-  about = $state.raw<ServerInfo>();
+  serverInfo = $state.raw<ServerInfo>();
   connected = $state.raw<Connection>();
   /** The connection error, or an empty string. */
   errorMessage = $state('');
@@ -44,23 +44,23 @@ export class Session {
    * Connects with these credentials, replacing any previous connection. Network errors are retried, but a rejected key
    * is not.
    */
-  async logIn(login: PageCredentials): Promise<void> {
+  async logIn(login: UiCredentials): Promise<void> {
     const attempt = ++this.#attempt;
-    const { cluster = null, server, inboxPrefix } = this.about ?? {};
+    const { cluster = null, server, inboxPrefix } = this.serverInfo ?? {};
     if (cluster === null && server === undefined) return;
     this.errorMessage = '';
     const onChange = (connectionState: ConnectionState): void => {
       if (attempt !== this.#attempt) return;
       if (connectionState !== 'up') this.connected?.watch.connection.markLost();
-      // The cluster may have been replaced by one that rejects this key.
+      // Logging in again either reconnects or reports that the cluster was replaced by one that rejects this key.
       if (connectionState === 'ended') void this.logIn(login);
     };
     try {
-      const connect = () => PageBus.connect(cluster ?? standaloneClusterName, login, onChange, inboxPrefix);
+      const connect = () => BrowserBus.connect(cluster ?? standaloneClusterName, login, onChange, inboxPrefix);
       const bus = await retryAcrossReloads(connect, isAuthError);
       if (attempt !== this.#attempt) return void bus.close();
       this.#close();
-      const watch = new ClusterWatch(bus, cluster !== null);
+      const watch = new ClusterWatch(bus, { hasMembers: cluster !== null });
       this.connected = { bus, source: new ClusterSource(bus, watch), watch };
     } catch (error) {
       if (attempt !== this.#attempt) return;
@@ -75,16 +75,19 @@ export class Session {
     void connected?.bus.close();
   }
 
-  /** Another command may serve this port now. If its address differs only in the fragment, the browser loads nothing. */
+  /**
+   * Reloads the page if a different web UI server now listens on this port. The new server's URL may differ only in the
+   * fragment, in which case the browser does not reload by itself.
+   */
   async #reloadIfServerChanged(): Promise<void> {
     // The views report an unreachable server themselves.
     const current = await fetchServerInfo().catch(() => undefined);
-    if (current && this.about && JSON.stringify(current) !== JSON.stringify(this.about)) location.reload();
+    if (current && this.serverInfo && JSON.stringify(current) !== JSON.stringify(this.serverInfo)) location.reload();
   }
 
   async #loadServerInfo(): Promise<void> {
     try {
-      this.about = await fetchServerInfo();
+      this.serverInfo = await fetchServerInfo();
       this.errorMessage = '';
     } catch {
       this.errorMessage = 'The web UI server is not responding. Is isochron still running?';

@@ -54,14 +54,14 @@ export interface ActorInfo {
   /** The event types that an operator may send. */
   readonly operable: readonly string[];
   readonly snapshot: ActorSnapshot;
-  /** Whether the actor has a stored state, for which `pending` returns something. */
+  /** Whether the actor is durable, so that the `pending` method can list its stored timers and tasks. */
   readonly isStored?: boolean;
   /** Why the actor's stored state cannot be resumed. */
   readonly unreadable?: string | undefined;
   /** Whether the machine is simulated from a file, so that it can be restarted with different input. */
   readonly isSimulated?: boolean;
   /** The most recent steps, oldest first, if the source keeps a history. */
-  readonly past?: readonly InspectionEnvelope[];
+  readonly recentSteps?: readonly InspectionEnvelope[];
 }
 
 /** The result that an event would have in the current state. */
@@ -75,7 +75,7 @@ export interface EventPreview {
 export type ActorLiveness =
   | { readonly kind: 'live' }
   /** The actor is not running. `text` gives the reason, and `subject` names what is down. */
-  | { readonly kind: 'over'; readonly text: string; readonly isBad: boolean; readonly subject?: string }
+  | { readonly kind: 'down'; readonly text: string; readonly isFailure: boolean; readonly subject?: string }
   /** The status is unknown, because the connection was lost. */
   | { readonly kind: 'lost' };
 
@@ -89,7 +89,7 @@ export interface ProgramRun {
   readonly state: string;
   /** How the run ended, or an empty string while it is running. */
   readonly cause: string;
-  readonly isBad: boolean;
+  readonly isFailure: boolean;
   /** The id of the actor that `state` refers to, if the run had any. */
   readonly actor: string | undefined;
 }
@@ -100,7 +100,7 @@ export interface ActorDataSource {
   /** Whether to offer one-click event buttons, which suit development but not a production cluster. */
   readonly hasQuickEvents: boolean;
   /** @throws Error if the actor cannot be inspected */
-  about(id: string): Promise<ActorInfo>;
+  fetchInfo(id: string): Promise<ActorInfo>;
   livenessOf(id: string): ActorLiveness;
   /** Returns the stored runs of the actor's program, newest first. */
   runsOf?(id: string): readonly ProgramRun[];

@@ -50,16 +50,17 @@ export const fileSizeText = (size: number): string => {
 };
 
 const numberFormat = new Intl.NumberFormat();
-export const formatNumber = (n: number): string => numberFormat.format(n);
+export const formatNumber = (amount: number): string => numberFormat.format(amount);
 
 /** Formats a signed number such as `+0.4` or `−1.2`, using a true minus sign. */
-export const withSign = (n: number, digits = 0): string => {
-  const text = Math.abs(n).toFixed(digits);
-  return Number(text) === 0 ? text : `${n > 0 ? '+' : '−'}${text}`;
+export const withSign = (amount: number, digits = 0): string => {
+  const text = Math.abs(amount).toFixed(digits);
+  return Number(text) === 0 ? text : `${amount > 0 ? '+' : '−'}${text}`;
 };
 
 /** Formats a count with its noun: `1 file`, `20,000 files`. */
-export const countText = (n: number, noun: string): string => `${formatNumber(n)} ${noun}${n === 1 ? '' : 's'}`;
+export const countText = (amount: number, noun: string): string =>
+  `${formatNumber(amount)} ${noun}${amount === 1 ? '' : 's'}`;
 
 /** Escapes control and bidirectional characters in the same way as the CLI. */
 export const escapeControlChars = (text: string, allowed = ''): string =>
@@ -124,7 +125,7 @@ export const eventText = (event: { readonly type: string } | undefined): string 
   if (kind === 'snapshot') return `${[name, ...rest].join('.')} changes`;
   const outcome = { done: 'done', error: 'failed' }[kind];
   if (outcome === undefined || rest.length === 0) return event.type;
-  // An anonymous invocation has an id such as `0.machine.state`.
+  // An anonymous invocation has an id such as `0.machine.state`, of which only the state name is shown.
   return `${/^\d+$/.test(rest[0] ?? '') ? rest.at(-1) : rest.join('.')} ${outcome}`;
 };
 

@@ -8,14 +8,14 @@ const storageKey = 'isochron.theme';
 export class ThemeChoice {
   readonly #prefersDark = new MediaQuery('prefers-color-scheme: dark');
   #chosenTheme = $state(localStorage.getItem(storageKey));
-  readonly now: Theme = $derived.by(() => {
+  readonly current: Theme = $derived.by(() => {
     if (this.#chosenTheme === 'dark' || this.#chosenTheme === 'light') return this.#chosenTheme;
     return this.#prefersDark.current ? 'dark' : 'light';
   });
-  readonly other: Theme = $derived(this.now === 'dark' ? 'light' : 'dark');
+  readonly opposite: Theme = $derived(this.current === 'dark' ? 'light' : 'dark');
 
-  change(): void {
-    this.#chosenTheme = this.other;
+  toggle(): void {
+    this.#chosenTheme = this.opposite;
     localStorage.setItem(storageKey, this.#chosenTheme);
   }
 }

@@ -143,6 +143,7 @@ const nodeCertificateDrafts = (
   const shouldReplace = (newPem: string | undefined, file: string): newPem is string => {
     if (newPem === undefined || !existsSync(file)) return false;
     const currentPem = readText(file);
+    // The key must stay the same, and a certificate with a key identifier is never replaced by one without.
     return (
       currentPem !== newPem &&
       isSameKey(currentPem, newPem) &&

@@ -29,6 +29,20 @@ export interface Authority extends TlsCertificate {
   readonly certify: (key: string, ...hosts: readonly string[]) => string;
 }
 
+/** DER-encoded object identifiers, in hex. */
+const oids = {
+  ecdsaWithSha256: '2a8648ce3d040302',
+  commonName: '550403',
+  basicConstraints: '551d13',
+  keyUsage: '551d0f',
+  extKeyUsage: '551d25',
+  serverAuth: '2b06010505070301',
+  clientAuth: '2b06010505070302',
+  subjectKeyIdentifier: '551d0e',
+  authorityKeyIdentifier: '551d23',
+  subjectAltName: '551d11',
+};
+
 const booleanTag = 0x01;
 const integerTag = 0x02;
 const bitStringTag = 0x03;
@@ -41,7 +55,7 @@ const setTag = 0x31;
 const explicitTag = (tagNumber: number): number => 0xa0 + tagNumber;
 const implicitTag = (tagNumber: number): number => 0x80 + tagNumber;
 
-const der = (tag: number, ...parts: readonly Uint8Array[]): Buffer => {
+const encodeDer = (tag: number, ...parts: readonly Uint8Array[]): Buffer => {
   const body = Buffer.concat(parts);
   return Buffer.concat([Buffer.of(tag, ...encodeLength(body.length)), body]);
 };
@@ -52,49 +66,65 @@ const encodeLength = (length: number): readonly number[] => {
   return length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff];
 };
 
-const derString = (tag: number, value: string): Buffer => der(tag, Buffer.from(value));
-const objectId = (hex: string): Buffer => der(objectIdTag, Buffer.from(hex, 'hex'));
-const bitString = (bytes: Uint8Array): Buffer => der(bitStringTag, Buffer.of(0), bytes);
-const extension = (id: string, value: Uint8Array, isCritical = false): Buffer =>
-  der(sequenceTag, objectId(id), ...(isCritical ? [der(booleanTag, Buffer.of(0xff))] : []), der(octetStringTag, value));
+const derString = (tag: number, value: string): Buffer => encodeDer(tag, Buffer.from(value));
+const objectId = (hex: string): Buffer => encodeDer(objectIdTag, Buffer.from(hex, 'hex'));
+const bitString = (bytes: Uint8Array): Buffer => encodeDer(bitStringTag, Buffer.of(0), bytes);
+const extension = (id: string, value: Uint8Array, { isCritical = false } = {}): Buffer =>
+  encodeDer(
+    sequenceTag,
+    objectId(id),
+    ...(isCritical ? [encodeDer(booleanTag, Buffer.of(0xff))] : []),
+    encodeDer(octetStringTag, value),
+  );
 
-const ecdsaWithSha256 = der(sequenceTag, objectId('2a8648ce3d040302'));
+const ecdsaWithSha256 = encodeDer(sequenceTag, objectId(oids.ecdsaWithSha256));
 const commonName = (value: string): Buffer =>
-  der(sequenceTag, der(setTag, der(sequenceTag, objectId('550403'), derString(utf8StringTag, value))));
+  encodeDer(
+    sequenceTag,
+    encodeDer(setTag, encodeDer(sequenceTag, objectId(oids.commonName), derString(utf8StringTag, value))),
+  );
 /**
  * Certificates are valid from 1970, because a board without a clock battery boots at that date and must still connect.
  */
 const validFromDefault = new Date(0);
+/** Certificates expire at the end of 2049, the last date that X.509's two-digit years can express. */
+const latestUtcTime = '491231235959Z';
 const utcTime = (date: Date): Buffer => derString(utcTimeTag, `${date.toISOString().replace(/\D/g, '').slice(2, 14)}Z`);
 const validity = (validFrom: Date): Buffer =>
-  der(sequenceTag, utcTime(validFrom), derString(utcTimeTag, '491231235959Z'));
+  encodeDer(sequenceTag, utcTime(validFrom), derString(utcTimeTag, latestUtcTime));
 
 // ── Extensions that strict clients such as Python 3.13 require (RFC 5280 §4.2.1) ──
 
-const basicConstraints = extension('551d13', der(sequenceTag, der(booleanTag, Buffer.of(0xff))), true);
+const basicConstraints = extension(
+  oids.basicConstraints,
+  encodeDer(sequenceTag, encodeDer(booleanTag, Buffer.of(0xff))),
+  { isCritical: true },
+);
 const keyUsage = (unusedBits: number, bits: number): Buffer =>
-  extension('551d0f', der(bitStringTag, Buffer.of(unusedBits, bits)), true);
+  extension(oids.keyUsage, encodeDer(bitStringTag, Buffer.of(unusedBits, bits)), { isCritical: true });
 /** The CA signs certificates and revocation lists. */
 const authorityKeyUsage = keyUsage(1, 0b0000_0110);
 /** A server certificate is valid for both server and client authentication, because servers connect to each other. */
 const serverKeyUsages = [
   keyUsage(7, 0b1000_0000),
-  extension('551d25', der(sequenceTag, objectId('2b06010505070301'), objectId('2b06010505070302'))),
+  extension(oids.extKeyUsage, encodeDer(sequenceTag, objectId(oids.serverAuth), objectId(oids.clientAuth))),
 ];
 /** Computes a key identifier: the first 160 bits of the SubjectPublicKeyInfo digest (RFC 7093 §2). */
 const keyIdentifier = (key: KeyObject): Buffer => {
   const bytes = (key.type === 'private' ? createPublicKey(key) : key).export({ format: 'der', type: 'spki' });
   return createHash('sha256').update(bytes).digest().subarray(0, 20);
 };
-const subjectKeyId = (key: KeyObject): Buffer => extension('551d0e', der(octetStringTag, keyIdentifier(key)));
+const subjectKeyId = (key: KeyObject): Buffer =>
+  extension(oids.subjectKeyIdentifier, encodeDer(octetStringTag, keyIdentifier(key)));
 const authorityKeyId = (key: KeyObject): Buffer =>
-  extension('551d23', der(sequenceTag, der(implicitTag(0), keyIdentifier(key))));
+  extension(oids.authorityKeyIdentifier, encodeDer(sequenceTag, encodeDer(implicitTag(0), keyIdentifier(key))));
 
+/** Encodes a subject alternative name. Tag 2 marks a DNS name, and tag 7 an IP address. */
 const alternativeName = (host: string): Buffer => {
   const address = host.replace(/^\[|\]$/g, '');
   return isIP(address) === 0
     ? derString(implicitTag(2), address)
-    : der(implicitTag(7), Buffer.from(addressBytes(address)));
+    : encodeDer(implicitTag(7), Buffer.from(addressBytes(address)));
 };
 
 const addressBytes = (address: string): readonly number[] => {
@@ -108,11 +138,12 @@ const addressBytes = (address: string): readonly number[] => {
   return groups.map((group) => Number.parseInt(group, 16)).flatMap((group) => [group >> 8, group & 0xff]);
 };
 
-const pem = (label: string, bytes: Uint8Array): string =>
+const encodePem = (label: string, bytes: Uint8Array): string =>
   `-----BEGIN ${label}-----\n${Buffer.from(bytes)
     .toString('base64')
     .replace(/.{64}(?=.)/g, '$&\n')}\n-----END ${label}-----\n`;
 
+/** The "to be signed" part of a certificate. */
 interface TbsCertificate {
   readonly issuer: string;
   readonly subject: string;
@@ -128,7 +159,7 @@ const serialNumber = (publicKey: KeyObject): Buffer => {
   const hash = createHash('sha256').update(publicKey.export({ format: 'der', type: 'spki' }));
   const [firstByte = 0, ...otherBytes] = hash.digest().subarray(0, serialBytes);
   // The number must be positive and have no leading zero byte.
-  return der(integerTag, Buffer.of((firstByte & 0x7f) | 0x40, ...otherBytes));
+  return encodeDer(integerTag, Buffer.of((firstByte & 0x7f) | 0x40, ...otherBytes));
 };
 
 const signCertificate = (contents: TbsCertificate, signer: KeyObject): string => {
@@ -137,19 +168,19 @@ const signCertificate = (contents: TbsCertificate, signer: KeyObject): string =>
 };
 
 const signedPem = (contents: Uint8Array, signature: Uint8Array): string =>
-  pem('CERTIFICATE', der(sequenceTag, contents, ecdsaWithSha256, bitString(signature)));
+  encodePem('CERTIFICATE', encodeDer(sequenceTag, contents, ecdsaWithSha256, bitString(signature)));
 
 const encodeTbsCertificate = ({ issuer, subject, publicKey, validFrom, extensions }: TbsCertificate): Uint8Array =>
-  der(
+  encodeDer(
     sequenceTag,
-    der(explicitTag(0), der(integerTag, Buffer.of(2))),
+    encodeDer(explicitTag(0), encodeDer(integerTag, Buffer.of(2))),
     serialNumber(publicKey),
     ecdsaWithSha256,
     commonName(issuer),
     validity(validFrom),
     commonName(subject),
     publicKey.export({ format: 'der', type: 'spki' }),
-    der(explicitTag(3), der(sequenceTag, ...extensions)),
+    encodeDer(explicitTag(3), encodeDer(sequenceTag, ...extensions)),
   );
 
 const generateEcKeyPair = () => generateKeyPairSync('ec', { namedCurve: 'P-256' });
@@ -232,7 +263,7 @@ const buildAuthority = (
   validFrom: Date,
 ): Authority => {
   const certify = (key: KeyObject, hosts: readonly string[]): string => {
-    const names = extension('551d11', der(sequenceTag, ...hosts.map(alternativeName)));
+    const names = extension(oids.subjectAltName, encodeDer(sequenceTag, ...hosts.map(alternativeName)));
     const extensions = [names, ...serverKeyUsages, subjectKeyId(key), authorityKeyId(privateKey)];
     return signCertificate(
       { issuer, subject: hosts[0] ?? '', publicKey: createPublicKey(key), validFrom, extensions },
@@ -251,7 +282,7 @@ const buildAuthority = (
 
 /** Checks for the key identifier that strict clients require, which certificates from releases up to 0.3 lack. */
 export const hasKeyIdentifier = (cert: string): boolean => {
-  return new X509Certificate(cert).raw.includes(objectId('551d0e'));
+  return new X509Certificate(cert).raw.includes(objectId(oids.subjectKeyIdentifier));
 };
 
 const exportPublicKey = (cert: string): Buffer =>

@@ -35,6 +35,7 @@ const createAddressReplacer = (from: PlannedServer, to: PlannedServer): ((text: 
 };
 
 /**
+ * Prepares new contents for every file that contains the server's old address.
  * @param name the validator whose server has moved; its own `server.json` is written elsewhere
  * @param otherDrafts drafts that are written together with these and may contain a newer admin bundle
  */
@@ -46,7 +47,8 @@ export const movedServerDrafts = (
 ): readonly FileDraft[] => {
   const { adminBundle, config, dns, node, nodes } = clusterPaths(dir);
   const replaceAddresses = createAddressReplacer(from, to);
-  // The `websocketPort` in the cluster's file belongs to the first server.
+  // The cluster's `isochron.json` holds only the first server's WebSocket port, so it changes only if that server
+  // moved.
   const portSetting = (server: PlannedServer): string =>
     nats.url === from.url ? `"websocketPort": ${server.websocketPort}` : '';
   const replaceAddressesAndPort = (text: string): string =>

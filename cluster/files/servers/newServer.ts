@@ -37,7 +37,8 @@ export const planNewServer = async (
 ): Promise<NewServer | undefined> => {
   const { dir, config } = files;
   const servers = listServers(dir);
-  const isFull = members.filter((member) => servers.some((server) => server.name === member.name)).length >= serversMax;
+  const hasEnoughServers =
+    members.filter((member) => servers.some((server) => server.name === member.name)).length >= serversMax;
   const initialServer = servers.find(({ file, name: validator }) =>
     initialValidatorNames(file.routes.others.length + 1).includes(validator),
   );
@@ -47,11 +48,11 @@ export const planNewServer = async (
     requestedUrl ??
     previousFile?.url ??
     urlOfMissingNode(files, members, name) ??
-    (isFull ? undefined : await pickLocalUrl(initialServer.file, random));
+    (hasEnoughServers ? undefined : await pickLocalUrl(initialServer.file, random));
   if (url === undefined) return undefined;
   const plan = planServer(url, previousFile?.url === url ? previousFile : undefined);
   const { logins, routes } = initialServer.file;
-  const peerRoutes = previousFile?.routes.others ?? routesFor(name, initialServer);
+  const peerRoutes = previousFile?.routes.others ?? chooseRoutes(name, initialServer);
   const file = serverJson(plan, { logins, secret: routes.secret }, peerRoutes);
   const { drafts, tls } = prepareCertificate(files, name, url, previousFile?.url === url);
   return {
@@ -77,11 +78,11 @@ const pickLocalUrl = async ({ url }: ServerJson, random: Random): Promise<string
 };
 
 /**
- * Returns the routes for a server's file. Each initial server has a route to every other initial server, and the route
- * count identifies it as an initial server. A server added later has one route and discovers the rest through the
- * membership.
+ * Returns the routes for a server's `server.json`. An initial server, which the cluster was created with, lists all
+ * other initial servers, and derives their number from that list. A server added later lists at most one and discovers
+ * the rest through the membership.
  */
-const routesFor = (name: string, { file, name: initialValidator }: KnownServer): string[] => {
+const chooseRoutes = (name: string, { file, name: initialValidator }: KnownServer): string[] => {
   const { others: peerRoutes, port } = file.routes;
   const validators = initialValidatorNames(peerRoutes.length + 1);
   const initialServerRoute = `${hostAndPort(file.url).host}:${port}`;

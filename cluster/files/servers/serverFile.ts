@@ -42,7 +42,7 @@ const addressExpected = 'expected host:port';
 const serverSchema = z.strictObject({
   url: natsUrl,
   websocketPort: port.optional(),
-  /** The route secret is the same in every validator's file. */
+  /** The connections between the servers. `secret` authenticates them, and is the same in every validator's file. */
   routes: z.strictObject({
     port,
     secret: z.string(secretExpected).regex(/^[0-9a-f]{64}$/, secretExpected),
@@ -127,7 +127,8 @@ export const serverUsers = (
   { name: 'host', role: 'host', natsKey: host, ...(store === undefined ? {} : { storeKey: store }) },
   ...(['operator', 'viewer'] as const).flatMap((role) => {
     const natsKey = (logins ?? fileKeys)[role];
-    // Old keys stay revoked even if the membership was signed with release 0.1 or 0.2, which omit the new keys.
+    // Releases 0.1 and 0.2 drop `logins` when they sign a membership. The keys then come from the files and may be
+    // outdated, so revoked keys are filtered out.
     return natsKey === undefined || revoked.includes(natsKey) ? [] : [{ name: role, role, natsKey }];
   }),
 ];
@@ -155,16 +156,16 @@ export const withMembership = (config: ServerConfig, membership: AccessMembershi
 /** Returns the current route addresses of the initial servers. Those in this server's file may be outdated. */
 const currentRoutes = (
   { members }: AccessMembership,
-  { others, server }: Pick<Routes, 'others' | 'server'>,
+  { others: peerRoutes, server }: Pick<Routes, 'others' | 'server'>,
 ): string[] => {
-  const names = initialValidatorNames(others.length + 1);
-  if (!names.includes(server)) return [...others];
+  const names = initialValidatorNames(peerRoutes.length + 1);
+  if (!names.includes(server)) return [...peerRoutes];
   const addresses = new Map(members.map((member) => [member.name, member.addresses ?? []]));
   return names
     .filter((name) => name !== server)
     .map((name, index) => {
       const url = (addresses.get(name) ?? []).flatMap(toServerUrls)[0];
-      return url === undefined ? (others[index] ?? '') : `${hostAndPort(url).host}:${defaultRoutePort(url)}`;
+      return url === undefined ? (peerRoutes[index] ?? '') : `${hostAndPort(url).host}:${defaultRoutePort(url)}`;
     });
 };
 
@@ -172,7 +173,10 @@ const currentRoutes = (
 export const initialValidatorNames = (count: number): readonly string[] =>
   Array.from({ length: count }, (_, index) => `validator-${index + 1}`);
 
-/** Returns the servers that run JetStream. Their number determines the replica count, so unreachable ones count too. */
+/**
+ * Returns the URLs of the servers that run JetStream, reachable ones first. Unreachable servers are included because
+ * the length of the list determines the replica count.
+ */
 export const jetStreamServers = ({ name, nats }: NodeConfigJson, dir: string, reachableUrls: readonly string[]) => {
   const ownServer = readServerFile(dir);
   const joinedLater =
@@ -189,9 +193,9 @@ type Routes = NonNullable<ServerConfig['routes']>;
 /** Returns the route addresses (`host:port`) of validators added later. The route ports are derived from their URLs. */
 const addedValidatorRoutes = (
   { members }: AccessMembership,
-  { others, server }: Pick<Routes, 'others' | 'server'>,
+  { others: peerRoutes, server }: Pick<Routes, 'others' | 'server'>,
 ): readonly string[] => {
-  const excludedNames = new Set([...initialValidatorNames(others.length + 1), server]);
+  const excludedNames = new Set([...initialValidatorNames(peerRoutes.length + 1), server]);
   return members.flatMap(({ addresses = [], name, role }) => {
     const url = role === 'validator' && !excludedNames.has(name) ? addresses.flatMap(toServerUrls)[0] : undefined;
     return url === undefined ? [] : [`${hostAndPort(url).host}:${defaultRoutePort(url)}`];

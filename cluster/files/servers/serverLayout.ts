@@ -7,7 +7,7 @@ import { isLoopback } from '../../../bus/nats/servers.ts';
 import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { FileError, UsageError } from '../../errors.ts';
-import { findFreePorts, serversMax } from '../../host/ports.ts';
+import { findFreePorts, portsPerServer, serversMax } from '../../host/ports.ts';
 import {
   type ClusterConfigJson,
   type ClusterFiles,
@@ -137,9 +137,9 @@ const planLocalServers = async (
     throw new UsageError(
       `expected --nats with the URLs of ${names.join(', ')}, for example tls://v1.example.com:4222,tls://v2.example.com:4222`,
     );
-  const ports = await findFreePorts(random, names.length * 3);
+  const ports = await findFreePorts(random, names.length * portsPerServer);
   return names.map((name, index) => {
-    const [port = 0, localWebsocketPort = 0, routePort = 0] = ports.slice(index * 3);
+    const [port = 0, localWebsocketPort = 0, routePort = 0] = ports.slice(index * portsPerServer);
     const scheme = new URL(url).protocol;
     return index === 0
       ? { name, url, websocketPort, routePort }

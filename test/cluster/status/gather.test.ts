@@ -128,19 +128,22 @@ describe('gathering', () => {
   });
 
   it('queries other servers only for missing nodes that host does not run', async () => {
-    const found = { otherSides: [], unreached: ['tls://v2.example.com:4222'] };
+    const found = { remotePartitions: [], unreachableServers: ['tls://v2.example.com:4222'] };
     const lookingAfter = async (...gone: string[]) => {
       const looked: string[] = [];
-      const lookElsewhere = async (missing: readonly NodeView[]) => {
+      const probeOtherServers = async (missing: readonly NodeView[]) => {
         looked.push(...missing.map(({ name }) => name));
         return found;
       };
-      const view = await lab(without(...gone)).gather({ elsewhere: true }, { lookElsewhere });
-      return { looked, unreached: view.unreached };
+      const view = await lab(without(...gone)).gather({ elsewhere: true }, { probeOtherServers });
+      return { looked, unreachableServers: view.unreachableServers };
     };
-    expect(await lookingAfter('host')).toEqual({ looked: [], unreached: undefined });
-    expect(await lookingAfter('device-1')).toEqual({ looked: [], unreached: undefined });
-    expect(await lookingAfter('host', 'device-1')).toEqual({ looked: ['device-1'], unreached: found.unreached });
+    expect(await lookingAfter('host')).toEqual({ looked: [], unreachableServers: undefined });
+    expect(await lookingAfter('device-1')).toEqual({ looked: [], unreachableServers: undefined });
+    expect(await lookingAfter('host', 'device-1')).toEqual({
+      looked: ['device-1'],
+      unreachableServers: found.unreachableServers,
+    });
   });
 
   it('requests only what the caller selected', async () => {

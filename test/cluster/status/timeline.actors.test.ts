@@ -29,7 +29,7 @@ test('the timeline reports each killed or crashed actor once, but not the siblin
 test("a restart between the server's last poll and the browser's first one is reported", () => {
   const [server, browser] = [new Timeline(), new Timeline()];
   server.add(viewWith({}));
-  browser.begin(server.past);
+  browser.prependHistory(server.history);
   browser.add(viewWith(killed));
   expect(browser.changes).toHaveLength(1);
 });

@@ -164,7 +164,7 @@ describe('a network partition', () => {
   );
 
   it('is reported, with the server to query, if another server reaches the missing nodes', () => {
-    const view = viewOf([here, away, beyond], { otherSides: [{ server, nodes: there }] });
+    const view = viewOf([here, away, beyond], { remotePartitions: [{ server, nodes: there }] });
     expect(problemsOf(view)).toEqual([
       `network partition: the other side has validator-2, validator-3, with validator-3 as its leader, and can issue tokens; it is reachable through another server, so query it with --nats ${server}`,
     ]);
@@ -172,9 +172,9 @@ describe('a network partition', () => {
   });
 
   it('is suspected if several machines are unreachable, but not if only one is', () => {
-    const several = viewOf([here, away, beyond], { unreached: [server, 'tls://v3.example.com:4222'] });
+    const several = viewOf([here, away, beyond], { unreachableServers: [server, 'tls://v3.example.com:4222'] });
     expect(problemsOf(several)[0]).toContain('network partition, or 2 machines are down');
-    const one = viewOf([here, nodeOf('validator-2'), beyond], { unreached: [server] });
+    const one = viewOf([here, nodeOf('validator-2'), beyond], { unreachableServers: [server] });
     expect(problemsOf(one)).toEqual(['validator-3 is not connected']);
   });
 });

@@ -16,12 +16,12 @@ const listen = async (server: Server): Promise<number> => {
 };
 
 test('adds the credentials, relays large messages, answers pings and closes the server connection', async () => {
-  const greeting = 'INFO {}\r\n';
+  const infoMessage = 'INFO {}\r\n';
   const echo = createServer((socket) =>
     socket
       .on('error', () => undefined)
       .pipe(socket)
-      .write(greeting),
+      .write(infoMessage),
   );
   const server = { servers: `nats://ann:secret@${host}:${await listen(echo)}` };
   const accepted = once(echo, 'connection');
@@ -40,7 +40,7 @@ test('adds the credentials, relays large messages, answers pings and closes the 
   const large = `{${'x'.repeat(200_000)}`;
   client.send('CONNECT {"verbose":false}\r\n');
   client.send(Buffer.from(large));
-  const expected = `${greeting}CONNECT {"user":"ann","pass":"secret","verbose":false}\r\n${large}`;
+  const expected = `${infoMessage}CONNECT {"user":"ann","pass":"secret","verbose":false}\r\n${large}`;
   while (echoed.length < expected.length) await once(client, 'message');
   expect(echoed).toBe(expected);
 

@@ -24,8 +24,8 @@ const play = async (machine: string, input?: unknown) => {
     hear = heard;
     return {
       report: (part: Pick<Report, 'envelopes'>) => void reports.push(part),
-      answer: (answer: PreviewReply) => void answers.push(answer),
-      leave: () => {},
+      resolvePreview: (answer: PreviewReply) => void answers.push(answer),
+      disconnect: () => {},
     };
   };
   const { actor, end } = await simulateMachine(

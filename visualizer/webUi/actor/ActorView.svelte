@@ -6,7 +6,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions, findTransition } from '../../chart/activity.ts';
 import type { Layout } from '../../chart/layOut.ts';
 import { flattenStates, readStatechart, type Statechart } from '../../chart/statechart.ts';
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import RunsView from '../programs/RunsView.svelte';
 import StateName from '../StateName.svelte';
 import type { ActorDataSource, ActorLiveness } from '../source.ts';
@@ -18,7 +18,7 @@ import Outline from './diagram/Outline.svelte';
 import type { Selection } from './diagram/viewport.svelte.ts';
 import ContextPane from './panes/ContextPane.svelte';
 import Details from './panes/Details.svelte';
-import { eventChoicesOf } from './panes/eventDraft.ts';
+import { listEventChoices } from './panes/eventDraft.ts';
 import LogList from './panes/LogList.svelte';
 import PendingPane from './panes/PendingPane.svelte';
 import SendForm from './panes/SendForm.svelte';
@@ -36,7 +36,7 @@ import TimeBar from './timeline/TimeBar.svelte';
 import type { ActorTrace, TracedActor } from './timeline/trace.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly source: ActorDataSource;
   readonly id: string;
   /** The actors that can be added to the sequence diagram. */
@@ -45,7 +45,7 @@ interface Props {
   /** Whether the view is paused on an earlier step. */
   isPaused?: boolean;
 }
-let { address, source, id, rows, theme, isPaused = $bindable(false) }: Props = $props();
+let { router, source, id, rows, theme, isPaused = $bindable(false) }: Props = $props();
 
 /** The redraw interval of running timers. */
 const tickMs = 100;
@@ -79,9 +79,9 @@ let eventType = $state.raw('');
 let filterText = $state('');
 /** The steps that match the filter. */
 let matchingRows = $state.raw<readonly { readonly step: Step }[]>([]);
-/** The "Pause on" text, which is kept across program runs. */
+/** The text of the "Pause on" field. It is stored here so that the breakpoint survives an application restart. */
 let breakpointText = $state('');
-let previewed = $state.raw<readonly string[]>([]);
+let previewedPaths = $state.raw<readonly string[]>([]);
 let nowMs = $state.raw(Date.now());
 
 $effect(() => {
@@ -93,13 +93,13 @@ $effect(() => {
   eventType = '';
   return next.follow(source, id);
 });
-const liveActor = $derived(recorder.about);
+const liveActor = $derived(recorder.actorInfo);
 const hasPendingPane = $derived(liveActor?.isStored === true && !recorder.isTrace);
 const liveness = $derived.by((): ActorLiveness => {
   const reportedLiveness = source.livenessOf(id);
-  const isUnread = reportedLiveness.kind === 'live' && liveActor === undefined && recorder.errorMessage !== '';
-  return isUnread
-    ? { kind: 'over', text: `cannot be inspected: ${recorder.errorMessage}`, isBad: true }
+  const hasLoadFailed = reportedLiveness.kind === 'live' && liveActor === undefined && recorder.errorMessage !== '';
+  return hasLoadFailed
+    ? { kind: 'down', text: `cannot be inspected: ${recorder.errorMessage}`, isFailure: true }
     : reportedLiveness;
 });
 const isRunning = $derived(liveness.kind === 'live');
@@ -110,40 +110,45 @@ $effect(() => {
 // ── The machine ─────────────────────────────────────────────────────────────
 
 const title = $derived(liveActor?.title ?? rows.find((row) => row.id === id)?.title ?? id);
-const about = $derived<TracedActor | undefined>((recorder.isTrace ? tracedActor : undefined) ?? liveActor);
+const actorInfo = $derived<TracedActor | undefined>((recorder.isTrace ? tracedActor : undefined) ?? liveActor);
 const chart = $derived.by((): Statechart | undefined => {
-  if (about?.definition == null) return undefined;
+  if (actorInfo?.definition == null) return undefined;
   try {
-    return readStatechart(about.definition, about.actor);
+    return readStatechart(actorInfo.definition, actorInfo.actor);
   } catch {
     // An actor whose definition is not a statechart is shown without a diagram.
     return undefined;
   }
 });
-const layoutKey = $derived(JSON.stringify([about?.actor, about?.definition]));
-// This depends on the key alone, so that reading the same definition again does not restart the layout.
+const layoutKey = $derived(JSON.stringify([actorInfo?.actor, actorInfo?.definition]));
+// The effect tracks only `layoutKey`, so that reloading an unchanged definition does not restart the layout.
 $effect(() => {
   const key = layoutKey;
   const currentChart = untrack(() => chart);
   layout = undefined;
   return currentChart && requestLayout(key, currentChart, (next) => (layout = next));
 });
-/** A machine without states has no state changes that repeated events could hide. */
+/** Repeated events are collapsed to keep state changes visible, so collapsing is off for a machine without states. */
 const hasStates = $derived((chart?.root.children.length ?? 0) > 0);
 let collapsesRepeats = $derived(hasStates);
 
-const names = $derived(
+const stateAndEventNames = $derived(
   chart === undefined
     ? []
     : flattenStates(chart.root).flatMap(({ path, transitions }) => [path, ...transitions.map(({ event }) => event)]),
 );
 const breakpoint = $derived(
-  parseBreakpoint(breakpointText, names, recorder.steps.at(-1)?.snapshot.context ?? liveActor?.snapshot.context),
+  parseBreakpoint(
+    breakpointText,
+    stateAndEventNames,
+    recorder.steps.at(-1)?.snapshot.context ?? liveActor?.snapshot.context,
+  ),
 );
-// Set only when the text changes: a condition that stays true must not pause again after "Go live".
+// The breakpoint is set only when its text changes. Otherwise, a condition that stays true would pause the view again
+// right after "Go live".
 $effect(() => {
   const target = recorder;
-  const next = parseBreakpoint(breakpointText, names, undefined);
+  const next = parseBreakpoint(breakpointText, stateAndEventNames, undefined);
   untrack(() => target.setBreakpoint(next));
 });
 
@@ -164,21 +169,23 @@ const guards = $derived(
     return text === '' ? [] : [{ ...report, text }];
   }),
 );
-const flashes = $derived(
+const flashedTransitions = $derived(
   recorder.isLive
     ? recorder.steps.slice(recorder.firstNewIndex).flatMap((_, i) => transitionsAt(recorder.firstNewIndex + i))
     : transitionsAt(recorder.index),
 );
 const selectedStep = $derived(recorder.isLive ? undefined : recorder.step);
-const shownMs = $derived(
-  recorder.isLive ? nowMs - (Number.isFinite(recorder.aheadMs) ? recorder.aheadMs : 0) : (recorder.step?.atMs ?? 0),
+const displayTimeMs = $derived(
+  recorder.isLive
+    ? nowMs - (Number.isFinite(recorder.clockOffsetMs) ? recorder.clockOffsetMs : 0)
+    : (recorder.step?.atMs ?? 0),
 );
 let deadlines = $state.raw<Deadlines>();
 $effect(() =>
   hasPendingPane && recorder.isLive ? followDeadlines(source, id, (next) => (deadlines = next)) : undefined,
 );
 const timers = $derived(
-  chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, shownMs, deadlines),
+  chart === undefined ? [] : runningTimers(chart, recorder.steps, recorder.index, displayTimeMs, deadlines),
 );
 $effect(() => {
   if (!recorder.isLive || !isRunning || timers.length === 0) return;
@@ -208,7 +215,7 @@ const isStopped = $derived(!isRunning || snapshot?.status !== 'active');
 const quickEventTypes = $derived(
   liveActor === undefined || chart === undefined || !source.hasQuickEvents || isStopped || !recorder.isLive
     ? []
-    : eventChoicesOf(liveActor.operable, availableTransitions(chart, value)).flatMap(({ type, isHandled }) =>
+    : listEventChoices(liveActor.operable, availableTransitions(chart, value)).flatMap(({ type, isHandled }) =>
         isHandled ? type : [],
       ),
 );
@@ -216,9 +223,9 @@ const prepareEvent = (type: string): void => {
   eventType = type;
   pane = 'send';
 };
-const open = (trace: ActorTrace): void => {
-  tracedActor = trace.about;
-  recorder.open(trace.envelopes);
+const openTrace = (trace: ActorTrace): void => {
+  tracedActor = trace.actorInfo;
+  recorder.openTrace(trace.envelopes);
 };
 
 const finishQuickEvent = (message: string): void => {
@@ -259,19 +266,19 @@ const finishQuickEvent = (message: string): void => {
       {@render tabs('View', views, view, (next) => (view = next))}
       <SaveMenu
         {title}
-        {about}
+        {actorInfo}
         {chart}
         {layout}
         {theme}
         {active}
         steps={recorder.steps}
-        onopen={open}
+        onopen={openTrace}
         onerror={(message) => (errorMessage = message)}
       />
     </header>
     <RunStrip
-      {address}
-      name={runs[0]?.program ?? (liveness.kind === 'over' ? liveness.subject : undefined) ?? ownerId}
+      {router}
+      name={runs[0]?.program ?? (liveness.kind === 'down' ? liveness.subject : undefined) ?? ownerId}
       {liveness}
       {runs}
       run={ownerId}
@@ -286,7 +293,7 @@ const finishQuickEvent = (message: string): void => {
         types={quickEventTypes}
         steps={recorder.steps}
         send={(event) => source.send(id, event)}
-        onwrite={prepareEvent}
+        onopenform={prepareEvent}
         ondone={finishQuickEvent}
       />
     {/if}
@@ -303,7 +310,7 @@ const finishQuickEvent = (message: string): void => {
           rows={rows.filter((row) => row.id !== id)}
         />
       {:else if view === 'runs' && runs.length > 1}
-        <RunsView {address} {source} {runs} run={ownerId} steps={recorder.steps} onselect={selectStep} />
+        <RunsView {router} {source} {runs} run={ownerId} steps={recorder.steps} onselect={selectStep} />
       {:else if chart !== undefined && view === 'list'}
         <div class="outline">
           <ul>
@@ -322,8 +329,8 @@ const finishQuickEvent = (message: string): void => {
           {active}
           {taken}
           {guards}
-          {flashes}
-          {previewed}
+          {flashedTransitions}
+          {previewedPaths}
           {timers}
           {selection}
           onselect={selectInChart}
@@ -337,7 +344,7 @@ const finishQuickEvent = (message: string): void => {
             ? 'This actor has no statechart. Only its events and context are shown.'
             : 'Drawing the statechart…'}
         </p>
-      {:else if liveness.kind === 'over'}
+      {:else if liveness.kind === 'down'}
         <section class="panel empty">
           <h2>{liveness.subject ?? ownerId} {liveness.text}</h2>
           <p>The statechart will appear when the actor is running again. The Log tab shows its last messages.</p>
@@ -376,17 +383,17 @@ const finishQuickEvent = (message: string): void => {
         {:else if pane === 'send' && liveActor !== undefined}
           <SendForm
             {source}
-            about={liveActor}
+            actorInfo={liveActor}
             {chart}
             {value}
             steps={recorder.steps}
             type={eventType}
             ontype={(type) => (eventType = type)}
-            onpreview={(paths) => (previewed = paths)}
+            onpreview={(paths) => (previewedPaths = paths)}
             onsent={() => (selection = undefined)}
           />
         {:else if pane === 'details' && chart !== undefined}
-          <Details {chart} {selection} {timers} onselect={selectInChart} ontry={prepareEvent} />
+          <Details {chart} {selection} {timers} onselect={selectInChart} onopenform={prepareEvent} />
         {:else if pane === 'pending' && hasPendingPane}
           <PendingPane {source} {id} />
         {:else if pane === 'log' && source.logs !== undefined}

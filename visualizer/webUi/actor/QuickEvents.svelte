@@ -11,17 +11,17 @@ interface Props {
   readonly steps: readonly Step[];
   readonly send: (event: ActorEvent) => Promise<void>;
   /** Opens the send form, for an event that needs a payload. */
-  readonly onwrite: (type: string) => void;
+  readonly onopenform: (type: string) => void;
   /** Called after sending, with the error message or an empty string. */
   readonly ondone: (errorMessage: string) => void;
 }
-const { types, steps, send, onwrite, ondone }: Props = $props();
+const { types, steps, send, onopenform, ondone }: Props = $props();
 
 /** An event that previously had a payload opens the form instead of being sent empty. */
-const click = async (type: string): Promise<void> => {
+const sendOrOpenForm = async (type: string): Promise<void> => {
   const event = buildQuickEvent(type);
-  const hadFields = steps.some((step) => step.event?.type === type && Object.keys(step.event).length > 1);
-  if (hadFields && Object.keys(event).length === 1) onwrite(type);
+  const hadPayload = steps.some((step) => step.event?.type === type && Object.keys(step.event).length > 1);
+  if (hadPayload && Object.keys(event).length === 1) onopenform(type);
   else ondone(await send(event).then(() => '', errorText));
 };
 
@@ -35,8 +35,8 @@ const moveFocus = ({ currentTarget, key, target }: KeyboardEvent & { currentTarg
 <!-- The group is a single tab stop. -->
 <!-- svelte-ignore a11y_no_noninteractive_element_interactions -->
 <section aria-label="Available events" onkeydown={moveFocus}>
-  {#each types as type, at (type)}
-    <button tabindex={at === 0 ? 0 : -1} onclick={() => click(type)}>{eventText({ type })}</button>
+  {#each types as type, index (type)}
+    <button tabindex={index === 0 ? 0 : -1} onclick={() => sendOrOpenForm(type)}>{eventText({ type })}</button>
   {/each}
 </section>
 

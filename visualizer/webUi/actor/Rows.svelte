@@ -23,23 +23,25 @@ let { rows, rowHeight, keyOf, selected, label, row, isScrolledUp = $bindable(fal
 
 const overscanRows = 6;
 /** The tolerance for being at the end, because browsers round heights but not scroll positions. */
-const roundedPx = 2;
+const endTolerancePx = 2;
 
 let list = $state.raw<HTMLElement>();
 let height = $state.raw(0);
 let top = $state.raw(0);
-/** The previous rows, and the index of the first visible one. */
-let anchor: { readonly rows: readonly Row[]; readonly at: number } = { rows: [], at: 0 };
+/** The scroll anchor, which keeps the top row in place: the rows before an update, and the top row's index. */
+let anchor: { readonly rows: readonly Row[]; readonly index: number } = { rows: [], index: 0 };
 
 const isAtEnd = $derived(!isScrolledUp && selected === undefined);
 const rowsHeight = $derived(rows.length * rowHeight);
 /** At the end of the list, the offset is computed instead of waiting for the scroll event. */
 const offset = $derived(isAtEnd ? rowsHeight - height : top);
-const first = $derived(Math.max(0, Math.min(rows.length, Math.floor(offset / rowHeight)) - overscanRows));
-const visibleRows = $derived(rows.slice(first, first + Math.ceil(height / rowHeight) + 2 * overscanRows));
+const firstRenderedIndex = $derived(Math.max(0, Math.min(rows.length, Math.floor(offset / rowHeight)) - overscanRows));
+const visibleRows = $derived(
+  rows.slice(firstRenderedIndex, firstRenderedIndex + Math.ceil(height / rowHeight) + 2 * overscanRows),
+);
 const selectedKey = $derived(selected === undefined ? undefined : keyOf(selected));
 
-// This runs only when the height changes. Scrolling on every update would force a layout each time.
+// Scrolls to the end only when the height changes, because scrolling on every update would force a reflow.
 $effect(() => {
   if (height > 0 && isAtEnd && list !== undefined) list.scrollTop = rowsHeight;
 });
@@ -47,13 +49,13 @@ $effect(() => {
 $effect(() => {
   const next = rows;
   if (isAtEnd || list === undefined || next === anchor.rows) return;
-  const at = anchorIndexIn(next);
-  if (at >= 0 && at !== anchor.at) {
-    list.scrollTop += (at - anchor.at) * rowHeight;
+  const index = findAnchorIndex(next);
+  if (index >= 0 && index !== anchor.index) {
+    list.scrollTop += (index - anchor.index) * rowHeight;
     top = list.scrollTop;
   }
-  anchor = { rows: next, at: Math.max(0, at) };
-  // The whole list is visible.
+  anchor = { rows: next, index: Math.max(0, index) };
+  // If the whole list is visible, the user cannot be scrolled up, so the list follows new rows again.
   if (list.scrollHeight - list.clientHeight < rowHeight) isScrolledUp = false;
 });
 $effect(() => {
@@ -61,12 +63,12 @@ $effect(() => {
 });
 
 /** Returns the new index of the first visible row, or of the nearest row that still exists. */
-const anchorIndexIn = (next: readonly Row[]): number => {
-  const indexByKey = new Map(next.map((item, at) => [keyOf(item), at]));
+const findAnchorIndex = (next: readonly Row[]): number => {
+  const indexByKey = new Map(next.map((item, index) => [keyOf(item), index]));
   const stillExists = (item: Row): boolean => indexByKey.has(keyOf(item));
-  const nearest =
-    anchor.rows.slice(anchor.at).find(stillExists) ?? anchor.rows.slice(0, anchor.at).findLast(stillExists);
-  return nearest === undefined ? -1 : (indexByKey.get(keyOf(nearest)) ?? -1);
+  const nearestRow =
+    anchor.rows.slice(anchor.index).find(stillExists) ?? anchor.rows.slice(0, anchor.index).findLast(stillExists);
+  return nearestRow === undefined ? -1 : (indexByKey.get(keyOf(nearestRow)) ?? -1);
 };
 
 $effect(() => {
@@ -83,17 +85,17 @@ const onscroll = ({ currentTarget }: { currentTarget: HTMLElement }): void => {
   // This scroll event was caused by a resize, not by the user.
   if (isAtEnd && clientHeight !== height) return;
   top = scrollTop;
-  anchor = { rows, at: Math.min(Math.max(0, rows.length - 1), Math.floor(scrollTop / rowHeight)) };
-  isScrolledUp = scrollTop + clientHeight < scrollHeight - roundedPx;
+  anchor = { rows, index: Math.min(Math.max(0, rows.length - 1), Math.floor(scrollTop / rowHeight)) };
+  isScrolledUp = scrollTop + clientHeight < scrollHeight - endTolerancePx;
 };
 
-const steps: Readonly<Record<string, number>> = { ArrowUp: -1, ArrowDown: 1 };
+const rowOffsetByKey: Readonly<Record<string, number>> = { ArrowUp: -1, ArrowDown: 1 };
 const onkeydown = (event: KeyboardEvent): void => {
-  const step = steps[event.key];
-  if (step === undefined || onselect === undefined) return;
+  const rowOffset = rowOffsetByKey[event.key];
+  if (rowOffset === undefined || onselect === undefined) return;
   event.preventDefault();
-  const at = selected === undefined ? rows.length : rows.indexOf(selected);
-  const next = rows[Math.max(0, at + step)];
+  const index = selected === undefined ? rows.length : rows.indexOf(selected);
+  const next = rows[Math.max(0, index + rowOffset)];
   if (next !== undefined) onselect(next);
 };
 </script>
@@ -111,8 +113,10 @@ const onkeydown = (event: KeyboardEvent): void => {
 >
   <ol style:height={`${rowsHeight}px`}>
     <!-- The modulo key recycles the DOM elements of rows that scroll out of view. -->
-    {#each visibleRows as item, i ((first + i) % visibleRows.length)}
-      <li style:top={`${(first + i) * rowHeight}px`} style:height={`${rowHeight}px`}>{@render row(item)}</li>
+    {#each visibleRows as item, i ((firstRenderedIndex + i) % visibleRows.length)}
+      <li style:top={`${(firstRenderedIndex + i) * rowHeight}px`} style:height={`${rowHeight}px`}>
+        {@render row(item)}
+      </li>
     {/each}
   </ol>
 </section>

@@ -1,11 +1,11 @@
 <script lang="ts">
 /** A banner that explains why the actor is not running, with links to the previous and next runs of its program. */
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import type { ActorLiveness, ProgramRun } from '../source.ts';
 import { dateTimeText } from '../text.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   /** The name of the node, actor or program that the status refers to. */
   readonly name: string;
   readonly liveness: ActorLiveness;
@@ -14,7 +14,7 @@ interface Props {
   /** The id of the run being shown. */
   readonly run: string;
 }
-const { address, name, liveness, runs, run }: Props = $props();
+const { router, name, liveness, runs, run }: Props = $props();
 
 const runIndex = $derived(runs.findIndex(({ id }) => id === run));
 const runShown = $derived(runs[runIndex]);
@@ -26,19 +26,19 @@ const next = $derived(runs.slice(0, Math.max(0, runIndex)).findLast(({ actor }) 
   <p class="strip" role="status">
     {#if liveness.kind === 'lost'}
       <span class="warn">The connection was lost, so this view may be out of date.</span>
-    {:else if liveness.kind === 'over'}
-      <span class={liveness.isBad ? 'bad' : 'warn'}>{name} {liveness.text}</span>
+    {:else if liveness.kind === 'down'}
+      <span class={liveness.isFailure ? 'bad' : 'warn'}>{name} {liveness.text}</span>
       {#if runShown?.endedAtMs !== undefined}
         <span class="dim">at {dateTimeText(runShown.endedAtMs)}</span>
       {/if}
     {/if}
     <span class="space"></span>
     {#if previous !== undefined}
-      <a href={address.to('programs', previous.actor)}>Previous run</a>
-      <span class={previous.isBad ? 'bad clip' : 'dim clip'}>{previous.cause}</span>
+      <a href={router.href('programs', previous.actor)}>Previous run</a>
+      <span class={previous.isFailure ? 'bad clip' : 'dim clip'}>{previous.cause}</span>
     {/if}
     {#if next !== undefined}
-      <a href={address.to('programs', next.actor)}>Next run</a>
+      <a href={router.href('programs', next.actor)}>Next run</a>
     {/if}
   </p>
 {/if}

@@ -18,7 +18,7 @@ import {
 
 interface Props {
   readonly title: string;
-  readonly about: TracedActor | undefined;
+  readonly actorInfo: TracedActor | undefined;
   readonly chart: Statechart | undefined;
   readonly layout: Layout | undefined;
   readonly theme: 'light' | 'dark';
@@ -27,16 +27,16 @@ interface Props {
   readonly onopen: (trace: ActorTrace) => void;
   readonly onerror: (message: string) => void;
 }
-const { title, about, chart, layout, theme, active, steps, onopen, onerror }: Props = $props();
+const { title, actorInfo, chart, layout, theme, active, steps, onopen, onerror }: Props = $props();
 
 const items = $derived.by(() => {
   const trace = () => {
-    if (about !== undefined) save(`${title}.jsonl`, serializeTrace(about, steps), 'application/jsonl');
+    if (actorInfo !== undefined) save(`${title}.jsonl`, serializeTrace(actorInfo, steps), 'application/jsonl');
   };
   const stepExports = [
     {
       label: 'Steps as a test',
-      action: () => save(`${title}.test.js`, generateTest(title, about ?? { definition: undefined }, steps)),
+      action: () => save(`${title}.test.js`, generateTest(title, actorInfo ?? { definition: undefined }, steps)),
     },
     { label: 'Steps as a trace', action: trace },
   ];
@@ -53,9 +53,9 @@ const items = $derived.by(() => {
 });
 
 let menu = $state.raw<HTMLDetailsElement>();
-let file = $state.raw<HTMLInputElement>();
+let fileInput = $state.raw<HTMLInputElement>();
 
-const attempt = async (action: () => void | Promise<void>): Promise<void> => {
+const runMenuAction = async (action: () => void | Promise<void>): Promise<void> => {
   if (menu !== undefined) menu.open = false;
   try {
     await action();
@@ -64,12 +64,12 @@ const attempt = async (action: () => void | Promise<void>): Promise<void> => {
     onerror(errorText(error));
   }
 };
-const open = async (): Promise<void> => {
-  const traceFile = file?.files?.[0];
-  if (file === undefined || traceFile === undefined) return;
+const openTraceFile = async (): Promise<void> => {
+  const traceFile = fileInput?.files?.[0];
+  if (fileInput === undefined || traceFile === undefined) return;
   const text = await traceFile.text();
   // Resetting the input allows the same file to be opened again.
-  file.value = '';
+  fileInput.value = '';
   onopen(parseTrace(text));
 };
 const onfocusout = ({ relatedTarget }: FocusEvent): void => {
@@ -91,13 +91,13 @@ const themeColours = (): string => {
 // ── Files ───────────────────────────────────────────────────────────────────
 
 const save = (name: string, content: string | Blob, type = 'text/plain'): void => {
-  const address = URL.createObjectURL(typeof content === 'string' ? new Blob([content], { type }) : content);
+  const objectUrl = URL.createObjectURL(typeof content === 'string' ? new Blob([content], { type }) : content);
   const link = document.createElement('a');
-  link.href = address;
+  link.href = objectUrl;
   link.download = name.replaceAll(/[^\p{L}\p{N}._-]+/gu, '-');
   link.click();
   // The browser reads the URL asynchronously, so it is revoked later.
-  setTimeout(() => URL.revokeObjectURL(address), 60_000);
+  setTimeout(() => URL.revokeObjectURL(objectUrl), 60_000);
 };
 
 /** PNG files use double resolution, for high-density screens and for print. */
@@ -124,8 +124,8 @@ const renderPng = async (svg: string): Promise<Blob> => {
 /** Embeds the font, because an SVG image cannot use the document's fonts. */
 const withFont = async (svg: string): Promise<string> => {
   const bytes = new Uint8Array(await (await fetch(inter)).arrayBuffer());
-  const letters = Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
-  const font = `@font-face{font-family:Inter;font-weight:100 900;src:url(data:font/woff2;base64,${btoa(letters)})}`;
+  const binaryString = Array.from(bytes, (byte) => String.fromCharCode(byte)).join('');
+  const font = `@font-face{font-family:Inter;font-weight:100 900;src:url(data:font/woff2;base64,${btoa(binaryString)})}`;
   return svg.replace('<style>', () => `<style>${font}`);
 };
 </script>
@@ -140,11 +140,17 @@ const withFont = async (svg: string): Promise<string> => {
   <summary>Save</summary>
   <div class="panel">
     {#each items as { action, label } (label)}
-      <button class="quiet" onclick={() => attempt(action)}>{label}</button>
+      <button class="quiet" onclick={() => runMenuAction(action)}>{label}</button>
     {/each}
     <hr>
-    <button class="quiet" onclick={() => file?.click()}>Open a trace…</button>
-    <input type="file" accept=".jsonl,.json,.txt" hidden bind:this={file} onchange={() => attempt(open)}>
+    <button class="quiet" onclick={() => fileInput?.click()}>Open a trace…</button>
+    <input
+      type="file"
+      accept=".jsonl,.json,.txt"
+      hidden
+      bind:this={fileInput}
+      onchange={() => runMenuAction(openTraceFile)}
+    >
   </div>
 </details>
 

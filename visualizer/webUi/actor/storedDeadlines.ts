@@ -2,28 +2,28 @@
 import { poll } from '../poll.ts';
 import type { ActorDataSource } from '../source.ts';
 
-/** Unix ms, by the type of the delayed event. */
+/** When each timer fires, in Unix ms, keyed by the type of the event that it sends. */
 export type Deadlines = ReadonlyMap<string, number>;
 
 const refreshMs = 2_000;
 
-/** Returns a function that stops following. While the actor is unreachable, no deadlines are shown. */
+/** Polls the deadlines until the returned function is called. They are undefined while the actor is unreachable. */
 export const followDeadlines = (
   source: ActorDataSource,
   id: string,
-  show: (deadlines: Deadlines | undefined) => void,
+  onDeadlines: (deadlines: Deadlines | undefined) => void,
 ): (() => void) => {
   let isFollowing = true;
   const refresh = async (): Promise<void> => {
     const timers = (await source.pending?.(id))?.timers.filter(({ child }) => child === '') ?? [];
-    if (isFollowing) show(new Map(timers.map(({ event, dueMs }) => [event, dueMs])));
+    if (isFollowing) onDeadlines(new Map(timers.map(({ event, dueMs }) => [event, dueMs])));
   };
   const stop = poll(refreshMs, refresh, (error) => {
-    if (isFollowing && error !== '') show(undefined);
+    if (isFollowing && error !== '') onDeadlines(undefined);
   });
   return () => {
     isFollowing = false;
     stop();
-    show(undefined);
+    onDeadlines(undefined);
   };
 };

@@ -15,24 +15,24 @@ const { conflict, folder, canEdit, onresolved }: Props = $props();
 const git = $derived(conflict.git);
 const subject = $derived(git?.branch ?? conflict.reftable?.directory ?? '');
 const explanation = $derived.by(() => {
-  const winner = conflict.versions[0]?.region ?? '';
-  const losers = conflict.versions
+  const winningReplica = conflict.versions[0]?.region ?? '';
+  const losingReplicas = conflict.versions
     .slice(1)
     .map(({ region }) => region)
     .join(' and ');
   if (git === undefined)
-    return `${winner} and ${losers} changed this repository concurrently. Git shows the branches from ${winner}. The branches from ${losers} were set aside, because this repository stores all branches together (reftable).`;
-  const others = git.others.map(
+    return `${winningReplica} and ${losingReplicas} changed this repository concurrently. Git shows the branches from ${winningReplica}. The branches from ${losingReplicas} were set aside, because this repository stores all branches together (reftable).`;
+  const otherCommitTexts = git.others.map(
     ({ name, region }) => `the commit from ${region} is on the branch ${escapeControlChars(name)}`,
   );
-  const names = [winner, ...git.others.map(({ region }) => region)].join(' and ');
-  return `${names} committed to ${escapeControlChars(git.branch)} concurrently. Nothing was lost: the branch has the commit from ${winner}, and ${others.join(', ')}.`;
+  const names = [winningReplica, ...git.others.map(({ region }) => region)].join(' and ');
+  return `${names} committed to ${escapeControlChars(git.branch)} concurrently. Nothing was lost: the branch has the commit from ${winningReplica}, and ${otherCommitTexts.join(', ')}.`;
 });
 let errorMessage = $state('');
 
 const dismiss = async (): Promise<void> => {
   try {
-    await folder.ask({ ask: 'resolve', path: conflict.path });
+    await folder.request({ ask: 'resolve', path: conflict.path });
     onresolved(`Left ${escapeControlChars(subject)} unchanged`);
   } catch (error) {
     errorMessage = (error as Error).message;

@@ -45,14 +45,22 @@ const visibleText = (text: string): string => escapeControlChars(text, '\n\t');
 /** Splits an unchanged block into leading lines, the number of hidden lines, and trailing lines. */
 const collapseBlock = (
   row: Row,
-  at: number,
-): readonly [start: readonly string[], hidden: number, end: readonly string[]] => {
+  index: number,
+): {
+  readonly leadingLines: readonly string[];
+  readonly hiddenCount: number;
+  readonly trailingLines: readonly string[];
+} => {
   const lines = row.left.replace(/\n$/, '').split('\n');
-  const start = at === 0 ? 0 : contextLines;
-  const end = at === rows.length - 1 ? 0 : contextLines;
-  const hidden = lines.length - start - end;
-  if (hidden <= 1 || expandedRows.has(row)) return [lines, 0, []];
-  return [lines.slice(0, start), hidden, lines.slice(lines.length - end)];
+  const leadingCount = index === 0 ? 0 : contextLines;
+  const trailingCount = index === rows.length - 1 ? 0 : contextLines;
+  const hiddenCount = lines.length - leadingCount - trailingCount;
+  if (hiddenCount <= 1 || expandedRows.has(row)) return { leadingLines: lines, hiddenCount: 0, trailingLines: [] };
+  return {
+    leadingLines: lines.slice(0, leadingCount),
+    hiddenCount,
+    trailingLines: lines.slice(lines.length - trailingCount),
+  };
 };
 
 const wordDiff = (row: Row): ReturnType<typeof diffWordsWithSpace> | undefined =>
@@ -70,20 +78,20 @@ const wordDiff = (row: Row): ReturnType<typeof diffWordsWithSpace> | undefined =
   <pre
     class={isLeft ? 'left' : 'right'}
     class:none={text === ''}
-  >{#if parts === undefined}{visibleText(text)}{:else}{#each parts as { added, removed, value }, at (at)}{#if isLeft ? removed : added}<mark>{escapeControlChars(value, '\n\t')}</mark>{:else if isLeft ? !added : !removed}{escapeControlChars(value, '\n\t')}{/if}{/each}{/if}</pre>
+  >{#if parts === undefined}{visibleText(text)}{:else}{#each parts as { added, removed, value }, index (index)}{#if isLeft ? removed : added}<mark>{escapeControlChars(value, '\n\t')}</mark>{:else if isLeft ? !added : !removed}{escapeControlChars(value, '\n\t')}{/if}{/each}{/if}</pre>
 {/snippet}
 
 {#if rows.every(({ isEqual }) => isEqual)}
   <p class="dim">The versions differ only in invisible characters, such as line endings or a byte order mark.</p>
 {:else}
   <div class="rows">
-    {#each rows as row, at (at)}
+    {#each rows as row, index (index)}
       {#if row.isEqual}
-        {@const [start, hidden, end] = collapseBlock(row, at)}
-        {#each [start, end] as lines, part (part)}
-          {#if part === 1 && hidden > 0}
+        {@const { leadingLines, hiddenCount, trailingLines } = collapseBlock(row, index)}
+        {#each [leadingLines, trailingLines] as lines, part (part)}
+          {#if part === 1 && hiddenCount > 0}
             <button class="quiet gap" onclick={() => (expandedRows = new Set([...expandedRows, row]))}>
-              {countText(hidden, 'unchanged line')}
+              {countText(hiddenCount, 'unchanged line')}
             </button>
           {/if}
           {#if lines.length > 0}

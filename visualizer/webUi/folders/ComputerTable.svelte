@@ -13,14 +13,17 @@ interface Props {
 }
 const { folder, canEdit, status }: Props = $props();
 
-const sharing = $derived(new FolderMembers(folder));
+const members = $derived(new FolderMembers(folder));
 const isRunning = $derived(status.isRunning);
-$effect(() => (isRunning ? sharing.follow() : undefined));
+$effect(() => (isRunning ? members.follow() : undefined));
 
 type Peer = RegionStatus['others'][number];
-const syncSummary = ({ due, ignored = 0 }: Peer): string => {
-  const missing = [due > 0 ? countText(due, 'change') : '', ignored > 0 ? `${formatNumber(ignored)} ignored` : ''];
-  return due + ignored === 0 ? 'All synced' : `All except ${missing.filter(Boolean).join(' and ')}`;
+const syncSummary = ({ due: pendingCount, ignored = 0 }: Peer): string => {
+  const unsyncedParts = [
+    pendingCount > 0 ? countText(pendingCount, 'change') : '',
+    ignored > 0 ? `${formatNumber(ignored)} ignored` : '',
+  ];
+  return pendingCount + ignored === 0 ? 'All synced' : `All except ${unsyncedParts.filter(Boolean).join(' and ')}`;
 };
 const offlineDuration = ({ atMs }: Peer): string => durationSummary(Math.max(0, Date.now() - atMs));
 
@@ -43,7 +46,7 @@ const closeDialog = (): void => {
   name = '';
   mayOnlyRead = false;
 };
-const attempt = async (work: () => Promise<void>): Promise<void> => {
+const runDialogAction = async (work: () => Promise<void>): Promise<void> => {
   isBusy = true;
   errorMessage = '';
   try {
@@ -54,18 +57,18 @@ const attempt = async (work: () => Promise<void>): Promise<void> => {
   isBusy = false;
 };
 const remove = (region: string): Promise<void> =>
-  attempt(async () => {
-    ({ notes } = await folder.ask({ ask: 'remove', region }));
-    await Promise.all([sharing.refresh(), folder.refresh()]);
+  runDialogAction(async () => {
+    ({ notes } = await folder.request({ ask: 'remove', region }));
+    await Promise.all([members.refresh(), folder.refresh()]);
   });
 const invite = (event: SubmitEvent): void => {
   event.preventDefault();
-  void attempt(async () => {
+  void runDialogAction(async () => {
     const region = name.trim();
-    invitation = await folder.ask({ ask: 'invite', mayOnlyRead, ...(region === '' ? {} : { region }) });
+    invitation = await folder.request({ ask: 'invite', mayOnlyRead, ...(region === '' ? {} : { region }) });
   });
 };
-const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
+const mayInvite = $derived(canEdit && members.people?.mayInvite === true);
 </script>
 
 <section aria-label="Shared with">
@@ -94,7 +97,7 @@ const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
         <tr data-region={peer.region}>
           <th scope="row">
             {peer.region}
-            {#if sharing.accessLevel(peer.region) === 'read'}
+            {#if members.accessLevel(peer.region) === 'read'}
               <span class="tag">read-only</span>
             {/if}
           </th>
@@ -161,7 +164,7 @@ const mayInvite = $derived(canEdit && sharing.people?.mayInvite === true);
           maxlength="32"
           bind:value={name}
         >
-        {#if sharing.people?.isOwnServer}
+        {#if members.people?.isOwnServer}
           <label><input type="checkbox" bind:checked={mayOnlyRead}> Read-only access</label>
         {/if}
         <div class="end">

@@ -26,7 +26,7 @@ const ids = $derived(conflict.versions.map(({ id }) => id).join());
 $effect(() => {
   if (ids === '') return;
   loadedConflict = undefined;
-  folder.ask({ ask: 'conflict', path: conflict.path }).then(
+  folder.request({ ask: 'conflict', path: conflict.path }).then(
     (reply) => {
       loadedConflict = reply;
     },
@@ -45,7 +45,7 @@ const buttonLabel = ({ isWinner, kind }: ConflictVersion): string => {
 const resolve = async (chosenVersion: ConflictVersion): Promise<void> => {
   isResolving = true;
   try {
-    await folder.ask({ ask: 'resolve', path: conflict.path, take: chosenVersion.id });
+    await folder.request({ ask: 'resolve', path: conflict.path, take: chosenVersion.id });
     onresolved(
       `Resolved ${escapeControlChars(conflict.path)} on all computers with the version from ${chosenVersion.region}`,
     );

@@ -8,11 +8,10 @@ import type { ConflictWithCommand, Folder } from './folders.svelte.ts';
 
 interface Props {
   readonly folder: Folder;
-  /** The folder selector. */
-  readonly choice: Snippet;
+  readonly folderSelector: Snippet;
   readonly canEdit: boolean;
 }
-const { choice, folder, canEdit }: Props = $props();
+const { folderSelector, folder, canEdit }: Props = $props();
 
 /** The list is polled, because a version can change while the number of conflicts stays the same. */
 const refreshMs = 10_000;
@@ -33,7 +32,7 @@ const visibleConflicts = $derived.by(() => {
 
 const refresh = async (): Promise<void> => {
   try {
-    const reply = await folder.ask({ ask: 'conflicts' });
+    const reply = await folder.request({ ask: 'conflicts' });
     if (conflicts === undefined) expandedPath = reply[0]?.path;
     conflicts = reply as readonly ConflictWithCommand[];
     errorMessage = '';
@@ -54,17 +53,22 @@ const titleOf = ({
   git,
   path,
   reftable,
-}: ConflictWithCommand): readonly [place: string, name: string, more: string] => {
+}: ConflictWithCommand): { readonly directory: string; readonly title: string; readonly gitSuffix: string } => {
   const fullPath = escapeControlChars(git?.repository ?? reftable?.directory.replace(/(?:^|\/)\.git$/, '') ?? path);
-  const position = fullPath.lastIndexOf('/') + 1;
-  const more = git === undefined ? reftable && ' git, all branches' : ` git, branch ${escapeControlChars(git.branch)}`;
-  return [fullPath.slice(0, position), fullPath.slice(position) || 'This folder', more ?? ''];
+  const nameStart = fullPath.lastIndexOf('/') + 1;
+  const gitSuffix =
+    git === undefined ? reftable && ' git, all branches' : ` git, branch ${escapeControlChars(git.branch)}`;
+  return {
+    directory: fullPath.slice(0, nameStart),
+    title: fullPath.slice(nameStart) || 'This folder',
+    gitSuffix: gitSuffix ?? '',
+  };
 };
 
 /** Removes a resolved conflict from the list, then opens and focuses the next one. */
 const handleResolved = async ({ path }: ConflictWithCommand, text: string): Promise<void> => {
-  const position = visibleConflicts.findIndex((conflict) => conflict.path === path);
-  const next = visibleConflicts[position + 1] ?? visibleConflicts[position - 1];
+  const index = visibleConflicts.findIndex((conflict) => conflict.path === path);
+  const next = visibleConflicts[index + 1] ?? visibleConflicts[index - 1];
   conflicts = (conflicts ?? []).filter((conflict) => conflict.path !== path);
   expandedPath = next?.path;
   confirmation = text;
@@ -75,50 +79,54 @@ const handleResolved = async ({ path }: ConflictWithCommand, text: string): Prom
 
 // ── Bulk resolution ─────────────────────────────────────────────────────────
 
-/** The option that keeps the current versions. No replica has an empty name. */
+/** The value of the "Keep the current versions" option. The other options are replica names, which are never empty. */
 const keepCurrent = '';
 /** The number of concurrent requests. Each spends most of its time waiting for the disk. */
 const concurrency = 5;
 let isResolvingAll = $state(false);
-let take = $state(keepCurrent);
+let preferredReplica = $state(keepCurrent);
 /** The number of conflicts resolved so far, or undefined before the run starts. */
-let position = $state<number>();
+let processedCount = $state<number>();
 let bulkError = $state('');
 
-/** Diverged Git branches must be merged with a command, so they are excluded. */
-const files = $derived(visibleConflicts.filter((conflict) => !isGitConflict(conflict)));
-const regions = $derived([...new Set(files.flatMap(({ versions }) => versions.map(({ region }) => region)))].sort());
-/** A replica may have a version of only some of the files. */
-const affected = $derived(
-  take === keepCurrent ? files : files.filter(({ versions }) => versions.some(({ region }) => region === take)),
+/** The conflicts that can be resolved in bulk. Diverged Git branches must be merged with a command instead. */
+const fileConflicts = $derived(visibleConflicts.filter((conflict) => !isGitConflict(conflict)));
+const replicas = $derived(
+  [...new Set(fileConflicts.flatMap(({ versions }) => versions.map(({ region }) => region)))].sort(),
+);
+/** The conflicts that the chosen option resolves, which excludes files that the chosen replica did not change. */
+const affectedConflicts = $derived(
+  preferredReplica === keepCurrent
+    ? fileConflicts
+    : fileConflicts.filter(({ versions }) => versions.some(({ region }) => region === preferredReplica)),
 );
 
 const resolveAll = async (event: SubmitEvent): Promise<void> => {
   event.preventDefault();
-  const targets = affected;
-  const resolution = take === keepCurrent ? {} : { take };
+  const targets = affectedConflicts;
+  const resolution = preferredReplica === keepCurrent ? {} : { take: preferredReplica };
   const failures: string[] = [];
   for (
-    position = 0;
-    position < targets.length && isResolvingAll;
-    position = Math.min(targets.length, position + concurrency)
+    processedCount = 0;
+    processedCount < targets.length && isResolvingAll;
+    processedCount = Math.min(targets.length, processedCount + concurrency)
   ) {
-    const batch = targets.slice(position, position + concurrency);
-    const requests = batch.map(({ path }) => folder.ask({ ask: 'resolve', path, ...resolution }));
+    const batch = targets.slice(processedCount, processedCount + concurrency);
+    const requests = batch.map(({ path }) => folder.request({ ask: 'resolve', path, ...resolution }));
     // One failure, such as a conflict already resolved elsewhere, does not stop the rest.
     for (const result of await Promise.allSettled(requests))
       if (result.status === 'rejected') failures.push((result.reason as Error).message);
   }
   if (failures.length === 0) return closeBulkDialog();
   bulkError = `${countText(failures.length, 'conflict')} could not be resolved: ${failures[0]}`;
-  position = undefined;
+  processedCount = undefined;
 };
 const closeBulkDialog = async (): Promise<void> => {
   if (!isResolvingAll) return;
-  const resolvedCount = position;
+  const resolvedCount = processedCount;
   isResolvingAll = false;
-  take = keepCurrent;
-  position = undefined;
+  preferredReplica = keepCurrent;
+  processedCount = undefined;
   bulkError = '';
   if (resolvedCount === undefined) return;
   confirmation = `${countText(resolvedCount, 'conflict')} resolved`;
@@ -128,7 +136,7 @@ const closeBulkDialog = async (): Promise<void> => {
 </script>
 
 <div class="view">
-  {@render choice()}
+  {@render folderSelector()}
   <div class="tools">
     {#if (conflicts?.length ?? 0) > filterThreshold}
       <input type="search" aria-label="Filter conflicts" placeholder="Filter by name" bind:value={filter}>
@@ -141,8 +149,8 @@ const closeBulkDialog = async (): Promise<void> => {
       >
     {/if}
     <span class="good space" role="status">{confirmation}</span>
-    {#if canEdit && files.length > 1}
-      <button onclick={() => (isResolvingAll = true)}>Resolve all {files.length}…</button>
+    {#if canEdit && fileConflicts.length > 1}
+      <button onclick={() => (isResolvingAll = true)}>Resolve all {fileConflicts.length}…</button>
     {/if}
   </div>
   {#if errorMessage !== '' || folder.errorMessage !== ''}
@@ -160,7 +168,7 @@ const closeBulkDialog = async (): Promise<void> => {
     <section class="panel list" aria-label="Conflicts" bind:this={list}>
       {#each visibleConflicts as conflict (conflict.path)}
         {@const isOpen = expandedPath === conflict.path}
-        {@const [place, title, more] = titleOf(conflict)}
+        {@const { directory, title, gitSuffix } = titleOf(conflict)}
         <article>
           <h2>
             <button
@@ -169,7 +177,7 @@ const closeBulkDialog = async (): Promise<void> => {
               onclick={() => (expandedPath = isOpen ? undefined : conflict.path)}
             >
               <span class="arrow" aria-hidden="true">▸</span>
-              <span class="name"><span class="dim">{place}</span>{title}<span class="dim">{more}</span></span>
+              <span class="name"><span class="dim">{directory}</span>{title}<span class="dim">{gitSuffix}</span></span>
               <span class="dim regions">{conflict.versions.map(({ region }) => region).join(' · ')}</span>
             </button>
           </h2>
@@ -196,22 +204,25 @@ const closeBulkDialog = async (): Promise<void> => {
     onclose={closeBulkDialog}
   >
     <form onsubmit={resolveAll}>
-      <h2 id="all-title">Resolve {countText(files.length, 'conflict')}</h2>
-      <fieldset disabled={position !== undefined}>
-        <label><input type="radio" bind:group={take} value={keepCurrent}> Keep the current versions</label>
-        {#each regions as region (region)}
-          <label><input type="radio" bind:group={take} value={region}> Use the versions from {region}</label>
+      <h2 id="all-title">Resolve {countText(fileConflicts.length, 'conflict')}</h2>
+      <fieldset disabled={processedCount !== undefined}>
+        <label><input type="radio" bind:group={preferredReplica} value={keepCurrent}> Keep the current versions</label>
+        {#each replicas as region (region)}
+          <label
+            ><input type="radio" bind:group={preferredReplica} value={region}>
+            Use the versions from {region}</label
+          >
         {/each}
       </fieldset>
-      {#if position !== undefined}
-        <progress value={position} max={affected.length} aria-label="Resolving"></progress>
+      {#if processedCount !== undefined}
+        <progress value={processedCount} max={affectedConflicts.length} aria-label="Resolving"></progress>
       {/if}
       {#if bulkError !== ''}
         <p class="bad" role="alert">{escapeControlChars(bulkError)}</p>
       {/if}
       <div class="end">
-        <button class="primary" disabled={position !== undefined}>Resolve {affected.length}</button>
-        <button type="button" onclick={closeBulkDialog}>{position === undefined ? 'Cancel' : 'Stop'}</button>
+        <button class="primary" disabled={processedCount !== undefined}>Resolve {affectedConflicts.length}</button>
+        <button type="button" onclick={closeBulkDialog}>{processedCount === undefined ? 'Cancel' : 'Stop'}</button>
       </div>
     </form>
   </dialog>

@@ -1,7 +1,7 @@
 <script lang="ts">
 /** The status card of one synced folder. */
 import type { RegionStatus } from '../../../replication/index.ts';
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import { countText, durationSummary, escapeControlChars, fileSizeText, formatNumber as numberText } from '../text.ts';
 import ComputerTable from './ComputerTable.svelte';
 import type { Folder } from './folders.svelte.ts';
@@ -10,20 +10,20 @@ import RecentChanges from './RecentChanges.svelte';
 import TransferList from './TransferList.svelte';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly folder: Folder;
   /** The folder's index in the URL. */
-  readonly number: number;
+  readonly folderIndex: number;
   readonly canEdit: boolean;
 }
-const { address, folder, canEdit, number }: Props = $props();
+const { router, folder, canEdit, folderIndex }: Props = $props();
 const status = $derived(folder.status);
 
 const limitText = $derived(
   status?.versions.bytesMax === undefined ? '' : ` (limit: ${fileSizeText(status.versions.bytesMax)})`,
 );
 
-const unstoredNames = $derived.by(() => {
+const notUploadedNames = $derived.by(() => {
   const names = (status?.unstoredFiles ?? []).map(({ path }) => escapeControlChars(path));
   const omittedCount = (status?.unstored ?? 0) - names.length;
   return names.join(', ') + (omittedCount > 0 ? ` and ${numberText(omittedCount)} more` : '');
@@ -31,31 +31,45 @@ const unstoredNames = $derived.by(() => {
 
 /** A sync lag shorter than this is normal, and is not shown. */
 const lagShownMs = 5_000;
-let isDeleting = $state(false);
+let isConfirmingDeletion = $state(false);
 let errorMessage = $state('');
 
-const stateOf = (status: RegionStatus): readonly [tone: string, text: string] => {
-  const { due, failures, isRunning, lagSeconds, may, queued, refused, unstored = 0 } = status;
-  if (!isRunning) return ['bad', 'Stopped'];
+const describeSyncState = (status: RegionStatus): { readonly tone: string; readonly text: string } => {
+  const {
+    due: pendingDownloads,
+    failures,
+    isRunning,
+    lagSeconds,
+    may: accessLevel,
+    queued,
+    refused: rejectedCount,
+    unstored: notUploadedCount = 0,
+  } = status;
+  if (!isRunning) return { tone: 'bad', text: 'Stopped' };
   const lagMs = lagSeconds * 1_000;
   const lag = lagMs < lagShownMs ? '' : ` for ${durationSummary(lagMs)}`;
-  if (failures.length > 0) return ['warn', `Waiting${lag}`];
-  if ((may === 'read' ? 0 : queued) + due > refused) return ['active', `Syncing${lag}`];
-  if (refused > 0) return ['warn', `${countText(refused, 'file')} not synced`];
-  if (unstored > 0) return ['active', `${countText(unstored, 'file')} not on the server yet`];
-  return queued > 0 ? ['warn', `${countText(queued, 'change')} only on this computer`] : ['good', 'Up to date'];
+  if (failures.length > 0) return { tone: 'warn', text: `Waiting${lag}` };
+  // A read-only replica never uploads its queued changes.
+  const pendingUploads = accessLevel === 'read' ? 0 : queued;
+  if (pendingUploads + pendingDownloads > rejectedCount) return { tone: 'active', text: `Syncing${lag}` };
+  if (rejectedCount > 0) return { tone: 'warn', text: `${countText(rejectedCount, 'file')} not synced` };
+  if (notUploadedCount > 0)
+    return { tone: 'active', text: `${countText(notUploadedCount, 'file')} not on the server yet` };
+  return queued > 0
+    ? { tone: 'warn', text: `${countText(queued, 'change')} only on this computer` }
+    : { tone: 'good', text: 'Up to date' };
 };
 
-const sentence = (text: string): string => `${escapeControlChars(text.slice(0, 1).toUpperCase() + text.slice(1))}.`;
+const toSentence = (text: string): string => `${escapeControlChars(text.slice(0, 1).toUpperCase() + text.slice(1))}.`;
 
 /** The UI replaces this suggested command in a failure message with a button. */
 const allowDeletionsCommand = 'isochron replicate allow-deletions';
 const needsConfirmation = (failure: string): boolean => failure.includes(allowDeletionsCommand);
 
 const allowDeletions = async (): Promise<void> => {
-  isDeleting = false;
+  isConfirmingDeletion = false;
   try {
-    await folder.ask({ ask: 'allowDeletions' });
+    await folder.request({ ask: 'allowDeletions' });
     errorMessage = '';
     await folder.refresh();
   } catch (error) {
@@ -64,12 +78,12 @@ const allowDeletions = async (): Promise<void> => {
 };
 </script>
 
-<article class="panel" aria-labelledby="folder-{number}">
+<article class="panel" aria-labelledby="folder-{folderIndex}">
   <header>
-    <h2 id="folder-{number}">{escapeControlChars(folder.name)}</h2>
+    <h2 id="folder-{folderIndex}">{escapeControlChars(folder.name)}</h2>
     <span class="dim path">{escapeControlChars(folder.path)}</span>
     {#if status !== undefined && folder.errorMessage === ''}
-      {@const [tone, text] = stateOf(status)}
+      {@const { tone, text } = describeSyncState(status)}
       <span class="state {tone}" role="status"><span class="dot" aria-hidden="true"></span>{text}</span>
     {/if}
   </header>
@@ -98,17 +112,17 @@ const allowDeletions = async (): Promise<void> => {
           <li>
             {#if needsConfirmation(failure) && canEdit}
               {escapeControlChars(failure.slice(0, failure.indexOf(allowDeletionsCommand)))}
-              <button onclick={() => (isDeleting = true)}>
+              <button onclick={() => (isConfirmingDeletion = true)}>
                 Delete {status.doubted > 0 ? countText(status.doubted, 'file') : 'the files'} on all computers…
               </button>
             {:else}
-              {sentence(failure)}
+              {toSentence(failure)}
             {/if}
           </li>
         {/each}
         {#if status.unstoredFiles.length > 0}
           <li>
-            Not on the server yet: {unstoredNames}. Leave a computer that has
+            Not on the server yet: {notUploadedNames}. Leave a computer that has
             {status.unstored === 1 ? 'this file' : 'these files'}
             running.
           </li>
@@ -125,7 +139,7 @@ const allowDeletions = async (): Promise<void> => {
         {#if status.conflicts > 0}
           <li>
             Some files were edited on two computers at once:
-            <a href={address.toFolder('conflicts', number)}>resolve {countText(status.conflicts, 'conflict')}</a>
+            <a href={router.folderHref('conflicts', folderIndex)}>resolve {countText(status.conflicts, 'conflict')}</a>
           </li>
         {/if}
       </ul>
@@ -136,14 +150,14 @@ const allowDeletions = async (): Promise<void> => {
         <ComputerTable {folder} {status} {canEdit} />
         <OpenDocuments open={status.open} />
         {#if status.troubles.length > 0}
-          <section aria-labelledby="troubles-{number}">
-            <h3 id="troubles-{number}">Sync errors</h3>
+          <section aria-labelledby="troubles-{folderIndex}">
+            <h3 id="troubles-{folderIndex}">Sync errors</h3>
             <ul class="troubles">
               {#each status.troubles as syncError (`${syncError.path} ${syncError.code}`)}
                 <li>
                   <strong>{escapeControlChars(syncError.path)}</strong>
                   <span class="warn"
-                    >{sentence(syncError.text)}{syncError.remedy ? ` To fix this, ${syncError.remedy}.` : ''}</span
+                    >{toSentence(syncError.text)}{syncError.remedy ? ` To fix this, ${syncError.remedy}.` : ''}</span
                   >
                 </li>
               {/each}
@@ -163,17 +177,17 @@ const allowDeletions = async (): Promise<void> => {
         Old versions are kept for {durationSummary(status.versions.keptMs)}. They use
         {fileSizeText(status.versions.bytes)}{limitText}.
       {/if}
-      <a href={address.toFolder('versions', number)}>Restore files</a>
+      <a href={router.folderHref('versions', folderIndex)}>Restore files</a>
     </p>
   {/if}
 </article>
 
-{#if isDeleting && status !== undefined}
+{#if isConfirmingDeletion && status !== undefined}
   <dialog
     class="panel"
     aria-labelledby="deleting-title"
     {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={() => (isDeleting = false)}
+    onclose={() => (isConfirmingDeletion = false)}
   >
     <h2 id="deleting-title">
       {status.doubted > 0
@@ -188,7 +202,7 @@ const allowDeletions = async (): Promise<void> => {
       <button class="bad" onclick={allowDeletions}>
         Delete {status.doubted > 0 ? countText(status.doubted, 'file') : 'the files'}
       </button>
-      <button onclick={() => (isDeleting = false)}>Cancel</button>
+      <button onclick={() => (isConfirmingDeletion = false)}>Cancel</button>
     </div>
   </dialog>
 {/if}

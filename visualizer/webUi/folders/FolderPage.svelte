@@ -1,6 +1,6 @@
 <script lang="ts">
 /** Routes between the views for synced folders. */
-import type { FolderView, PageAddress } from '../address.svelte.ts';
+import type { FolderView, Router } from '../address.svelte.ts';
 import { escapeControlChars } from '../text.ts';
 import ConflictsView from './ConflictsView.svelte';
 import FoldersView from './FoldersView.svelte';
@@ -8,25 +8,25 @@ import type { Folders } from './folders.svelte.ts';
 import VersionsView from './VersionsView.svelte';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly folders: Folders;
   readonly view: FolderView;
 }
-const { address, folders, view }: Props = $props();
-const folder = $derived(folders.all[address.folder] ?? folders.all[0]);
+const { router, folders, view }: Props = $props();
+const folder = $derived(folders.all[router.folder] ?? folders.all[0]);
 </script>
 
-{#snippet choice()}
+{#snippet folderSelector()}
   {#if folders.all.length > 1}
     <select
       aria-label="Folder"
       value={folder === undefined ? 0 : folders.all.indexOf(folder)}
       onchange={({ currentTarget }) => {
-        location.hash = address.toFolder(view, Number(currentTarget.value));
+        location.hash = router.folderHref(view, Number(currentTarget.value));
       }}
     >
-      {#each folders.all as { name, status }, at (at)}
-        <option value={at}>{escapeControlChars(name)}{status === undefined ? '' : ` · ${status.region}`}</option>
+      {#each folders.all as { name, status }, index (index)}
+        <option value={index}>{escapeControlChars(name)}{status === undefined ? '' : ` · ${status.region}`}</option>
       {/each}
     </select>
   {/if}
@@ -39,13 +39,19 @@ const folder = $derived(folders.all[address.folder] ?? folders.all[0]);
 {/snippet}
 
 {#if view === 'folders'}
-  <FoldersView {address} {folders} />
+  <FoldersView {router} {folders} />
 {:else if folder !== undefined}
   {#key folder}
     {#if view === 'conflicts'}
-      <ConflictsView {folder} {choice} canEdit={folders.canEdit} />
+      <ConflictsView {folder} {folderSelector} canEdit={folders.canEdit} />
     {:else}
-      <VersionsView {address} {folder} {choice} number={folders.all.indexOf(folder)} canEdit={folders.canEdit} />
+      <VersionsView
+        {router}
+        {folder}
+        {folderSelector}
+        folderIndex={folders.all.indexOf(folder)}
+        canEdit={folders.canEdit}
+      />
     {/if}
   {/key}
 {/if}

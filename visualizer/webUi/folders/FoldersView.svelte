@@ -1,19 +1,19 @@
 <script lang="ts">
 /** Lists the status cards of all synced folders. */
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import FolderCard from './FolderCard.svelte';
 import type { Folders } from './folders.svelte.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly folders: Folders;
 }
-const { address, folders }: Props = $props();
+const { router, folders }: Props = $props();
 </script>
 
 <div class="folders">
-  {#each folders.all as folder, at (folder)}
-    <FolderCard {address} {folder} number={at} canEdit={folders.canEdit} />
+  {#each folders.all as folder, index (folder)}
+    <FolderCard {router} {folder} folderIndex={index} canEdit={folders.canEdit} />
   {/each}
 </div>
 

@@ -20,8 +20,8 @@ let showsAll = $state(false);
 const reloadKey = $derived(`${status.files} ${status.versions.count} ${status.queued}`);
 $effect(() => {
   if (reloadKey === '') return;
-  const read = (): void => {
-    folder.ask({ ask: 'news' }).then(
+  const loadActivities = (): void => {
+    folder.request({ ask: 'news' }).then(
       (reply) => {
         activities = reply;
       },
@@ -29,27 +29,27 @@ $effect(() => {
       () => undefined,
     );
   };
-  read();
-  const timer = setInterval(read, refreshMs);
+  loadActivities();
+  const timer = setInterval(loadActivities, refreshMs);
   return () => clearInterval(timer);
 });
 
 /** Returns the deepest folder that contains all paths, or an empty string for the root. */
 const commonFolder = (paths: readonly string[]): string => {
-  const [first = [], ...others] = paths.map((path) => path.split('/').slice(0, -1));
-  const mismatchIndex = first.findIndex((name, index) => others.some((segments) => segments[index] !== name));
+  const [first = [], ...otherPaths] = paths.map((path) => path.split('/').slice(0, -1));
+  const mismatchIndex = first.findIndex((name, index) => otherPaths.some((segments) => segments[index] !== name));
   return (mismatchIndex < 0 ? first : first.slice(0, mismatchIndex)).join('/');
 };
-const activityText = ({ count: fileCount, paths, what }: FolderActivity): string => {
+const activityText = ({ count: fileCount, paths, what: action }: FolderActivity): string => {
   const [first = ''] = paths;
-  if (what === 'committed') return `committed to ${first === '' ? 'the repository' : first}`;
-  if (fileCount === 1) return `${what} ${first}`;
+  if (action === 'committed') return `committed to ${first === '' ? 'the repository' : first}`;
+  if (fileCount === 1) return `${action} ${first}`;
   const parentFolder = commonFolder(paths);
-  return `${what} ${countText(fileCount, 'file')}${parentFolder === '' ? '' : ` in ${parentFolder}`}`;
+  return `${action} ${countText(fileCount, 'file')}${parentFolder === '' ? '' : ` in ${parentFolder}`}`;
 };
 /** Lists the first few file names of a change that affects several files. */
-const namesOf = ({ count: fileCount, paths, what }: FolderActivity): string => {
-  if (fileCount === 1 || what === 'committed') return '';
+const fileNamesText = ({ count: fileCount, paths, what: action }: FolderActivity): string => {
+  if (fileCount === 1 || action === 'committed') return '';
   const names = paths.slice(0, namesMax).map((path) => path.slice(path.lastIndexOf('/') + 1));
   return [...names, ...(fileCount > namesMax ? ['…'] : [])].join(', ');
 };
@@ -62,7 +62,7 @@ const namesOf = ({ count: fileCount, paths, what }: FolderActivity): string => {
       {#each showsAll
         ? activities
         : activities.slice(0, shownMax) as activity (`${activity.atMs} ${activity.region} ${activity.what}`)}
-        {@const names = namesOf(activity)}
+        {@const names = fileNamesText(activity)}
         <li>
           <span class="what">
             <strong>{activity.region}</strong>

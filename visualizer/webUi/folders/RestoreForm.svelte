@@ -23,12 +23,12 @@ const { changedMs, folder, isBusy, canEdit, onrestore, path }: Props = $props();
 /** The maximum number of file names listed. */
 const namesMax = 200;
 /** Formats a time for a `datetime-local` input. */
-const fieldTime = (ms: number): string =>
+const toInputValue = (ms: number): string =>
   new Date(ms - new Date(ms).getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 
 let chosenTime = $state<string>();
-/** The default is just before the latest change. */
-const restoreTime = $derived(chosenTime ?? (changedMs === undefined ? '' : fieldTime(changedMs)));
+/** The time to restore to. It defaults to just before the latest change. */
+const restoreTime = $derived(chosenTime ?? (changedMs === undefined ? '' : toInputValue(changedMs)));
 let preview = $state.raw<RestorePreview & { readonly path: string; readonly atMs: number }>();
 let removeLater = $state(false);
 let errorMessage = $state('');
@@ -43,7 +43,7 @@ const loadPreview = async (event: SubmitEvent): Promise<void> => {
   errorMessage = '';
   preview = undefined;
   try {
-    preview = { ...(await folder.ask({ ask: 'preview', path, atMs })), path, atMs };
+    preview = { ...(await folder.request({ ask: 'preview', path, atMs })), path, atMs };
     removeLater = false;
   } catch (error) {
     errorMessage = (error as Error).message;
@@ -83,7 +83,7 @@ const restore = (): void => {
       type="datetime-local"
       step="1"
       required
-      max={fieldTime(Date.now())}
+      max={toInputValue(Date.now())}
       bind:value={() => restoreTime, (value) => (chosenTime = value)}
     >
     <button disabled={isBusy || restoreTime === ''}>Preview changes</button>
@@ -92,19 +92,19 @@ const restore = (): void => {
     <p class="bad" role="alert">{escapeControlChars(errorMessage)}</p>
   {/if}
   {#if preview !== undefined}
-    {@const { changed, later, missing, repositories } = preview}
+    {@const { changed: changedPaths, later: newerPaths, missing: missingPaths, repositories } = preview}
     <div class="preview" role="status">
       <h2>{escapeControlChars(title)} on {dayText(preview.atMs)}</h2>
-      {#if changed.length + missing.length + later.length === 0}
+      {#if changedPaths.length + missingPaths.length + newerPaths.length === 0}
         <p>The folder has not changed since then.</p>
       {/if}
-      {@render files(`${countText(missing.length, 'file')} would be recovered`, missing)}
-      {@render files(`${countText(changed.length, 'file')} would be reverted`, changed)}
+      {@render files(`${countText(missingPaths.length, 'file')} would be recovered`, missingPaths)}
+      {@render files(`${countText(changedPaths.length, 'file')} would be reverted`, changedPaths)}
       {@render files(
-        `${countText(later.length, 'file')} created later would be ${removeLater ? 'deleted' : 'kept'}`,
-        later,
+        `${countText(newerPaths.length, 'file')} created later would be ${removeLater ? 'deleted' : 'kept'}`,
+        newerPaths,
       )}
-      {#if later.length > 0 && canEdit}
+      {#if newerPaths.length > 0 && canEdit}
         <label><input type="checkbox" bind:checked={removeLater}> Delete files created later</label>
       {/if}
       {#each repositories as repository (repository)}
@@ -120,17 +120,17 @@ const restore = (): void => {
         </p>
       {/if}
       <div class="end">
-        {#if canEdit && changed.length + missing.length + later.length > 0}
+        {#if canEdit && changedPaths.length + missingPaths.length + newerPaths.length > 0}
           <button
             class="primary"
-            disabled={isBusy || (changed.length + missing.length === 0 && !removeLater)}
+            disabled={isBusy || (changedPaths.length + missingPaths.length === 0 && !removeLater)}
             onclick={restore}
           >
             Restore folder
           </button>
         {/if}
         <button onclick={() => (preview = undefined)}>Close</button>
-        {#if changed.length + missing.length + later.length > 0}
+        {#if changedPaths.length + missingPaths.length + newerPaths.length > 0}
           <span class="dim">The current files are kept as old versions, so you can undo this.</span>
         {/if}
       </div>

@@ -10,15 +10,15 @@ interface Props {
 }
 const { folder, status }: Props = $props();
 
-/** Smaller batches finish too quickly to need a progress bar. */
+/** The minimum number of changes that gets a progress bar. Smaller batches finish too quickly to need one. */
 const batchSizeMin = 20;
 
 /** The batches of changes that are in progress. */
 const batches = $derived(
   [
-    { label: 'Sending', left: status.queued, batchSize: folder.peakQueues.queued },
-    { label: 'Receiving', left: status.due, batchSize: folder.peakQueues.due },
-  ].filter(({ left, batchSize }) => status.isRunning && left > 0 && batchSize >= batchSizeMin),
+    { label: 'Sending', remainingCount: status.queued, batchSize: folder.peakQueues.queued },
+    { label: 'Receiving', remainingCount: status.due, batchSize: folder.peakQueues.due },
+  ].filter(({ remainingCount, batchSize }) => status.isRunning && remainingCount > 0 && batchSize >= batchSizeMin),
 );
 </script>
 
@@ -39,21 +39,21 @@ const batches = $derived(
   <section aria-label="Transfers">
     <h3>Transfers</h3>
     <ul>
-      {#each batches as { left, batchSize, label } (label)}
+      {#each batches as { remainingCount, batchSize, label } (label)}
         {@render progressRow(
           `${label} ${countText(batchSize, 'change')}`,
-          batchSize - left,
+          batchSize - remainingCount,
           batchSize,
-          `${formatNumber(left)} left`,
+          `${formatNumber(remainingCount)} left`,
         )}
       {/each}
       {#each status.moving as transfer (`${transfer.doing} ${transfer.path}`)}
-        {@const leftMs = folder.leftMs(transfer)}
+        {@const remainingMs = folder.remainingMs(transfer)}
         {@render progressRow(
           `${transfer.doing === 'sending' ? 'Sending' : 'Receiving'} ${escapeControlChars(transfer.path)}`,
           transfer.bytes,
           transfer.of,
-          `${fileSizeText(transfer.bytes)} of ${fileSizeText(transfer.of)}${leftMs === undefined ? '' : `, ${durationSummary(leftMs)} left`}`,
+          `${fileSizeText(transfer.bytes)} of ${fileSizeText(transfer.of)}${remainingMs === undefined ? '' : `, ${durationSummary(remainingMs)} left`}`,
         )}
       {/each}
     </ul>

@@ -2,25 +2,24 @@
 /** Lists the old versions of changed and deleted files, and restores them. */
 import type { Snippet } from 'svelte';
 import type { RegionQuestion, VersionView } from '../../../replication/index.ts';
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import { countText, dateTimeText, durationSummary, escapeControlChars, fileSizeText } from '../text.ts';
 import Comparison from './Comparison.svelte';
 import type { Folder } from './folders.svelte.ts';
 import RestoreForm from './RestoreForm.svelte';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly folder: Folder;
-  /** The folder selector. */
-  readonly choice: Snippet;
+  readonly folderSelector: Snippet;
   readonly canEdit: boolean;
   /** The folder's index in the URL. */
-  readonly number: number;
+  readonly folderIndex: number;
 }
-const { address, choice, folder, canEdit, number }: Props = $props();
+const { router, folderSelector, folder, canEdit, folderIndex }: Props = $props();
 
 /** The debounce time of the search field. */
-const typingMs = 200;
+const debounceMs = 200;
 /** The maximum number of versions in one response. */
 const versionsMax = 1_000;
 /** Files changed or deleted within this time of each other are grouped. */
@@ -29,24 +28,24 @@ const groupWindowMs = 10_000;
 const namesMax = 3;
 const groupSizeMin = 10;
 
-let name = $state('');
+let searchText = $state('');
 let versions = $state.raw<readonly VersionView[]>();
 let errorMessage = $state('');
-/** Separate from `errorMessage`, which every reload of the list clears. */
+/** The error of the last restore. It is separate from `errorMessage`, which every reload of the list clears. */
 let restoreError = $state('');
 let progressText = $state('');
 let isBusy = $state(false);
 /** The expanded groups, and the version being viewed. */
 let expandedGroups = $state.raw<ReadonlySet<string>>(new Set());
-let viewed = $state.raw<{
+let openDiff = $state.raw<{
   readonly key: string;
-  readonly before: string | undefined;
-  readonly present: string | undefined;
+  readonly oldContent: string | undefined;
+  readonly currentContent: string | undefined;
 }>();
 
 const versionKey = ({ path, untilMs }: VersionView): string => `${untilMs} ${path}`;
 const alertText = $derived([...new Set([restoreError, errorMessage || folder.errorMessage])].join('\n').trim());
-const keptMs = $derived(folder.status?.versions.keptMs ?? 0);
+const retentionMs = $derived(folder.status?.versions.keptMs ?? 0);
 
 interface Group {
   readonly key: string;
@@ -68,26 +67,26 @@ const groups = $derived.by<readonly Group[]>(() => {
   }
   return batches
     .flatMap((batch) =>
-      batch.length < groupSizeMin || name.trim() !== '' ? batch.map((version) => [version]) : [batch],
+      batch.length < groupSizeMin || searchText.trim() !== '' ? batch.map((version) => [version]) : [batch],
     )
     .map((batch) => ({ key: batch.map(versionKey)[0] ?? '', versions: batch }));
 });
 
-const read = async (): Promise<void> => {
-  const query = { path: address.path, name };
+const loadVersions = async (): Promise<void> => {
+  const query = { path: router.path, name: searchText };
   try {
-    const reply = await folder.ask({ ask: 'versions', ...query });
-    if (query.path !== address.path || query.name !== name) return;
+    const reply = await folder.request({ ask: 'versions', ...query });
+    if (query.path !== router.path || query.name !== searchText) return;
     versions = reply;
     errorMessage = '';
   } catch (error) {
     errorMessage = (error as Error).message;
   }
 };
-const reloadKey = $derived(`${address.path}\0${name}\0${folder.status?.versions.count}`);
+const reloadKey = $derived(`${router.path}\0${searchText}\0${folder.status?.versions.count}`);
 $effect(() => {
   if (reloadKey === '') return;
-  const timer = setTimeout(() => void read(), typingMs);
+  const timer = setTimeout(() => void loadVersions(), debounceMs);
   return () => clearTimeout(timer);
 });
 
@@ -96,17 +95,24 @@ const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>
   restoreError = '';
   progressText = 'Restoring…';
   try {
-    const { coming, failed, newer, removed, restored, same } = await folder.ask({ ask: 'restore', ...request });
+    const {
+      coming: downloading,
+      failed,
+      newer,
+      removed,
+      restored,
+      same: unchangedCount,
+    } = await folder.request({ ask: 'restore', ...request });
     const parts = [
-      [restored.length, 'restored'],
-      [coming.length, 'downloading from another computer'],
-      [removed.length, 'deleted'],
-      [same, 'unchanged'],
-      [newer.length, 'created later and kept'],
+      { count: restored.length, outcome: 'restored' },
+      { count: downloading.length, outcome: 'downloading from another computer' },
+      { count: removed.length, outcome: 'deleted' },
+      { count: unchangedCount, outcome: 'unchanged' },
+      { count: newer.length, outcome: 'created later and kept' },
     ] as const;
     progressText = parts
-      .filter(([files]) => files > 0)
-      .map(([files, outcome]) => `${countText(files, 'file')} ${outcome}`)
+      .filter(({ count }) => count > 0)
+      .map(({ count, outcome }) => `${countText(count, 'file')} ${outcome}`)
       .join(', ');
     restoreError = failed.map(({ path, reason }) => `${escapeControlChars(path)}: ${reason}`).join('\n');
   } catch (error) {
@@ -115,7 +121,7 @@ const restore = async (request: Omit<Extract<RegionQuestion, { ask: 'restore' }>
   }
   isBusy = false;
   await folder.refresh();
-  await read();
+  await loadVersions();
 };
 /** Restores a group of files that changed together. */
 const restoreGroup = (batch: readonly VersionView[]): Promise<void> =>
@@ -127,22 +133,22 @@ const restoreGroup = (batch: readonly VersionView[]): Promise<void> =>
 
 const toggleDiff = async (version: VersionView): Promise<void> => {
   const key = versionKey(version);
-  if (viewed?.key === key) {
-    viewed = undefined;
+  if (openDiff?.key === key) {
+    openDiff = undefined;
     return;
   }
   try {
-    const [before, present] = await Promise.all([
-      folder.ask({ ask: 'text', path: version.path, hash: version.hash }),
-      folder.ask({ ask: 'text', path: version.path }),
+    const [oldContent, currentContent] = await Promise.all([
+      folder.request({ ask: 'text', path: version.path, hash: version.hash }),
+      folder.request({ ask: 'text', path: version.path }),
     ]);
-    viewed = { key, before: before.text, present: present.text };
+    openDiff = { key, oldContent: oldContent.text, currentContent: currentContent.text };
   } catch (error) {
     errorMessage = (error as Error).message;
   }
 };
 
-const toggle = (key: string): void => {
+const toggleGroup = (key: string): void => {
   expandedGroups = new Set(
     expandedGroups.has(key) ? [...expandedGroups].filter((groupKey) => groupKey !== key) : [...expandedGroups, key],
   );
@@ -163,21 +169,21 @@ const commonFolder = (batch: readonly VersionView[]): string =>
   version: VersionView,
 )}
   {@const key = versionKey(version)}
-  {@const at = version.path.lastIndexOf('/') + 1}
-  {@const isViewed = viewed?.key === key}
+  {@const nameStart = version.path.lastIndexOf('/') + 1}
+  {@const isViewed = openDiff?.key === key}
   <li data-path={version.path}>
     <div class="row">
       <div class="what">
         <p class="name parts">
-          {#if at > 0}
+          {#if nameStart > 0}
             <a
               class="dim"
               title="Show only this folder"
-              href={address.toFolder('versions', number, version.path.slice(0, at - 1))}
-              >{escapeControlChars(version.path.slice(0, at))}</a
+              href={router.folderHref('versions', folderIndex, version.path.slice(0, nameStart - 1))}
+              >{escapeControlChars(version.path.slice(0, nameStart))}</a
             >
           {/if}
-          <span>{escapeControlChars(version.path.slice(at))}</span>
+          <span>{escapeControlChars(version.path.slice(nameStart))}</span>
         </p>
         <p class="dim">
           {changeText(version)}
@@ -204,11 +210,11 @@ const commonFolder = (batch: readonly VersionView[]): string =>
         </button>
       {/if}
     </div>
-    {#if isViewed && viewed !== undefined}
+    {#if isViewed && openDiff !== undefined}
       <div class="text">
-        {#if viewed.before !== undefined && viewed.present !== undefined}
+        {#if openDiff.oldContent !== undefined && openDiff.currentContent !== undefined}
           <p class="sides dim"><span>Old version</span><span>Current version</span></p>
-          <Comparison left={viewed.before} right={viewed.present} />
+          <Comparison left={openDiff.oldContent} right={openDiff.currentContent} />
         {:else}
           <p class="dim">
             This file cannot be shown as text. Restore it to open it. The current file is kept as an old version.
@@ -220,10 +226,10 @@ const commonFolder = (batch: readonly VersionView[]): string =>
 {/snippet}
 
 <div class="view">
-  {@render choice()}
+  {@render folderSelector()}
   <RestoreForm
     {folder}
-    path={address.path}
+    path={router.path}
     changedMs={versions?.[0]?.untilMs}
     {canEdit}
     {isBusy}
@@ -234,12 +240,12 @@ const commonFolder = (batch: readonly VersionView[]): string =>
       type="search"
       aria-label="Search by file or folder name"
       placeholder="Search by file or folder name"
-      bind:value={name}
+      bind:value={searchText}
     >
-    {#if address.path !== ''}
+    {#if router.path !== ''}
       <span class="scope">
-        in <strong>{escapeControlChars(address.path)}</strong>
-        <a href={address.toFolder('versions', number)}>all folders</a>
+        in <strong>{escapeControlChars(router.path)}</strong>
+        <a href={router.folderHref('versions', folderIndex)}>all folders</a>
       </span>
     {/if}
     <span class="good space" role="status">{progressText}</span>
@@ -249,13 +255,14 @@ const commonFolder = (batch: readonly VersionView[]): string =>
   {/if}
   {#if versions?.length === 0}
     <section class="panel empty">
-      {#if name !== '' || address.path !== ''}
+      {#if searchText !== '' || router.path !== ''}
         <h2>No matching versions</h2>
-        <p>Only files changed or deleted in the last {durationSummary(keptMs)} have old versions.</p>
+        <p>Only files changed or deleted in the last {durationSummary(retentionMs)} have old versions.</p>
       {:else}
         <h2>No old versions yet</h2>
         <p>
-          When a file is changed or deleted, you can restore its previous version here for {durationSummary(keptMs)}.
+          When a file is changed or deleted, you can restore its previous version here for
+          {durationSummary(retentionMs)}.
         </p>
       {/if}
     </section>
@@ -285,7 +292,7 @@ const commonFolder = (batch: readonly VersionView[]): string =>
                     …
                   </p>
                 </div>
-                <button class="quiet" aria-expanded={isOpen} onclick={() => toggle(group.key)}>
+                <button class="quiet" aria-expanded={isOpen} onclick={() => toggleGroup(group.key)}>
                   {isOpen ? 'Hide files' : 'Show files'}
                 </button>
                 {#if canEdit}

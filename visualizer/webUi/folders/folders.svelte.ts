@@ -1,8 +1,8 @@
 /** The client for the synced-folder API of the web UI server. */
 import type { Conflict, RegionAnswers, RegionQuestion, RegionStatus } from '../../../replication/index.ts';
-import type { PageCredentials } from '../bus.ts';
+import type { UiCredentials } from '../bus.ts';
 
-/** `command` is the shell command that merges a Git conflict. */
+/** A conflict. If it is in a Git repository, `command` is the shell command that merges both sides. */
 export type ConflictWithCommand = Conflict & { readonly command?: string };
 
 type Transfer = RegionStatus['moving'][number];
@@ -19,7 +19,7 @@ const pollMs = 1_000;
 const idlePollMs = 5_000;
 
 /** @throws Error with the server's message */
-const post = async ({ seed }: PageCredentials, body?: object): Promise<unknown> => {
+const callFolderApi = async ({ seed }: UiCredentials, body?: object): Promise<unknown> => {
   const headers = { Authorization: `Bearer ${seed}`, 'Content-Type': 'application/json' };
   const request = body === undefined ? {} : { method: 'POST', body: JSON.stringify(body) };
   const response = await fetch('folders', { headers, ...request }).catch(() => {
@@ -37,32 +37,38 @@ export class Folder {
   status = $state.raw<RegionStatus>();
   /** The error from the last status request. */
   errorMessage = $state('');
-  /** The peak length of each queue since it was last empty. The progress bars use these as their totals. */
+  /**
+   * The peak numbers of pending uploads (`queued`) and downloads (`due`) since each queue was last empty. The progress
+   * bars use these as their totals.
+   */
   peakQueues = $state.raw({ queued: 0, due: 0 });
   /** The time and byte count at which each running transfer was first seen, by path. */
   #transferStarts: ReadonlyMap<string, { readonly atMs: number; readonly bytes: number }> = new Map();
-  readonly #credentials: PageCredentials;
+  readonly #credentials: UiCredentials;
   readonly #index: number;
   #timer: ReturnType<typeof setTimeout> | undefined;
 
-  constructor(login: PageCredentials, { name, path, word }: FolderInfo, number: number) {
+  constructor(credentials: UiCredentials, { name, path, word: quotedPath }: FolderInfo, index: number) {
     this.name = name;
     this.path = path;
-    this.quotedPath = word;
-    this.#credentials = login;
-    this.#index = number;
+    this.quotedPath = quotedPath;
+    this.#credentials = credentials;
+    this.#index = index;
   }
 
-  /** @throws Error with the replica's message */
-  async ask<Q extends RegionQuestion>(question: Q): Promise<RegionAnswers[Q['ask']]> {
-    return (await post(this.#credentials, { folder: this.#index, question })) as RegionAnswers[Q['ask']];
+  /**
+   * Sends a request to the folder's replica. The `ask` field names the method.
+   * @throws Error with the replica's message
+   */
+  async request<Q extends RegionQuestion>(question: Q): Promise<RegionAnswers[Q['ask']]> {
+    return (await callFolderApi(this.#credentials, { folder: this.#index, question })) as RegionAnswers[Q['ask']];
   }
 
   /** Refreshes the status now, and schedules the next refresh. */
   async refresh(): Promise<void> {
     clearTimeout(this.#timer);
     try {
-      this.status = await this.ask({ ask: 'status' });
+      this.status = await this.request({ ask: 'status' });
       this.errorMessage = '';
       this.#trackProgress(this.status);
     } catch (error) {
@@ -77,15 +83,15 @@ export class Folder {
   }
 
   /** Estimates the remaining time of a transfer. Returns undefined until it has made progress. */
-  leftMs({ bytes, of, path }: Transfer): number | undefined {
+  remainingMs({ bytes, of: totalBytes, path }: Transfer): number | undefined {
     const start = this.#transferStarts.get(path);
     const transferredBytes = bytes - (start?.bytes ?? bytes);
     return start === undefined || transferredBytes <= 0
       ? undefined
-      : ((Date.now() - start.atMs) / transferredBytes) * (of - bytes);
+      : ((Date.now() - start.atMs) / transferredBytes) * (totalBytes - bytes);
   }
 
-  #trackProgress({ due, moving, queued }: RegionStatus): void {
+  #trackProgress({ due, moving: transfers, queued }: RegionStatus): void {
     const { peakQueues } = this;
     this.peakQueues = {
       queued: queued === 0 ? 0 : Math.max(queued, peakQueues.queued),
@@ -93,7 +99,7 @@ export class Folder {
     };
     const now = Date.now();
     this.#transferStarts = new Map(
-      moving.map(({ bytes, path }) => [path, this.#transferStarts.get(path) ?? { atMs: now, bytes }]),
+      transfers.map(({ bytes, path }) => [path, this.#transferStarts.get(path) ?? { atMs: now, bytes }]),
     );
   }
 }
@@ -105,15 +111,18 @@ export class Folders {
   /** The error from loading the folder list. */
   errorMessage = $state('');
 
-  constructor(login: PageCredentials) {
-    void this.#open(login);
+  constructor(credentials: UiCredentials) {
+    void this.#loadFolders(credentials);
   }
 
-  async #open(login: PageCredentials): Promise<void> {
+  async #loadFolders(credentials: UiCredentials): Promise<void> {
     try {
-      const { as, folders } = (await post(login)) as { readonly as: string; readonly folders: readonly FolderInfo[] };
-      this.canEdit = as === 'operator';
-      this.all = folders.map((info, number) => new Folder(login, info, number));
+      const { as: role, folders } = (await callFolderApi(credentials)) as {
+        readonly as: string;
+        readonly folders: readonly FolderInfo[];
+      };
+      this.canEdit = role === 'operator';
+      this.all = folders.map((info, index) => new Folder(credentials, info, index));
       for (const folder of this.all) void folder.refresh();
     } catch (error) {
       this.errorMessage = (error as Error).message;

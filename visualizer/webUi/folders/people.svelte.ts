@@ -17,7 +17,7 @@ export class FolderMembers {
   }
 
   async refresh(): Promise<void> {
-    this.people = await this.#folder.ask({ ask: 'people' }).catch(() => this.people);
+    this.people = await this.#folder.request({ ask: 'people' }).catch(() => this.people);
   }
 
   /** Starts polling. Returns a function that stops it. */

@@ -1,17 +1,17 @@
 <script lang="ts">
 /** Lists the dead letters of keyed actors, which are kept until an operator retries or discards them. */
 import { errorText } from '../../../protocol/errors.ts';
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import type { ActorEvent } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText } from '../text.ts';
 import type { KeyedActorClient, ListedDeadLetter } from './keys.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly source: KeyedActorClient;
   readonly mayControl: boolean;
 }
-const { address, source, mayControl }: Props = $props();
+const { router, source, mayControl }: Props = $props();
 
 const refreshMs = 5_000;
 let total = $state(0);
@@ -19,29 +19,29 @@ let letters = $state.raw<readonly ListedDeadLetter[]>([]);
 /** The outcome of each retry, by dead letter number. */
 let outcomes = $state.raw<ReadonlyMap<number, string>>(new Map());
 
-const read = async (): Promise<void> => {
+const refresh = async (): Promise<void> => {
   // The adjacent key list already shows the error.
   ({ total, letters } = await source.letters().catch(() => ({ total, letters })));
 };
 $effect(() => {
-  void read();
-  const timer = setInterval(() => !document.hidden && void read(), refreshMs);
+  void refresh();
+  const timer = setInterval(() => !document.hidden && void refresh(), refreshMs);
   return () => clearInterval(timer);
 });
 
-const act = async (letter: ListedDeadLetter, action: () => Promise<string>): Promise<void> => {
+const runAction = async (letter: ListedDeadLetter, action: () => Promise<string>): Promise<void> => {
   const setOutcome = (text: string) => (outcomes = new Map([...outcomes, [letter.number, text]]));
   setOutcome('…');
   setOutcome(await action().catch(errorText));
-  await read();
+  await refresh();
 };
 const resend = (letter: ListedDeadLetter): Promise<void> =>
-  act(letter, async () => {
+  runAction(letter, async () => {
     const { outcome, reason } = await source.resend(letter.number);
     return outcome === 'failed' ? `failed again: ${reason}` : outcome;
   });
 const discard = (letter: ListedDeadLetter): Promise<void> =>
-  act(letter, () => source.discard(letter.number).then(() => ''));
+  runAction(letter, () => source.discard(letter.number).then(() => ''));
 </script>
 
 {#if total > 0}
@@ -55,19 +55,19 @@ const discard = (letter: ListedDeadLetter): Promise<void> =>
       <tbody>
         {#each letters as letter (letter.number)}
           {@const { atMs, key, reason, error } = letter}
-          {@const sent = letter.event as ActorEvent}
+          {@const event = letter.event as ActorEvent}
           <tr>
             <td class="dim"><time>{dateTimeText(atMs)}</time></td>
-            <th scope="row"><a href={address.to('actors', `${source.id}/${key}`)}>{key}</a></th>
-            <td><code>{sent.type}</code> <span class="dim">{eventFieldsText(sent, 60)}</span></td>
+            <th scope="row"><a href={router.href('actors', `${source.id}/${key}`)}>{key}</a></th>
+            <td><code>{event.type}</code> <span class="dim">{eventFieldsText(event, 60)}</span></td>
             <td class="why"><span class="bad">{reason}</span> {error ?? ''}</td>
             {#if mayControl}
               <td class="number">
                 <span class="dim" role="status">{outcomes.get(letter.number) ?? ''}</span>
-                <button class="quiet" aria-label="Retry {sent.type} for {key}" onclick={() => resend(letter)}>
+                <button class="quiet" aria-label="Retry {event.type} for {key}" onclick={() => resend(letter)}>
                   Retry
                 </button>
-                <button class="quiet" aria-label="Discard {sent.type} for {key}" onclick={() => discard(letter)}>
+                <button class="quiet" aria-label="Discard {event.type} for {key}" onclick={() => discard(letter)}>
                   Discard
                 </button>
               </td>

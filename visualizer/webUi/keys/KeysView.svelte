@@ -3,25 +3,25 @@
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths } from '../../chart/activity.ts';
 import { flattenStates, readStatechart, type State } from '../../chart/statechart.ts';
-import type { PageAddress } from '../address.svelte.ts';
-import type { PageBus } from '../bus.ts';
+import type { Router } from '../address.svelte.ts';
+import type { BrowserBus } from '../bus.ts';
 import { poll } from '../poll.ts';
 import { countText, dateTimeText, durationSummary, formatNumber, valueText } from '../text.ts';
 import DeadLetterList from './DeadLetterList.svelte';
 import { KeyedActorClient, type KeysQuery, type KeysReply, type ListedKey } from './keys.ts';
 
 interface Props {
-  readonly address: PageAddress;
-  readonly bus: PageBus;
+  readonly router: Router;
+  readonly bus: BrowserBus;
   readonly id: string;
 }
-const { address, bus, id }: Props = $props();
+const { router, bus, id }: Props = $props();
 const source = $derived(new KeyedActorClient(bus, id));
 
 const rowsMax = 100;
 const refreshMs = 3_000;
 
-let text = $state('');
+let searchText = $state('');
 let selectedState = $state<string>();
 let status = $state<KeysQuery['status']>();
 let order = $state<KeysQuery['order']>();
@@ -42,17 +42,17 @@ $effect(() => {
 });
 /** The number of actors in each state, in statechart order. */
 const counts = $derived.by((): readonly (readonly [path: string, count: number])[] => {
-  const order = new Map(states.map(({ path }, at) => [path, at]));
+  const order = new Map(states.map(({ path }, index) => [path, index]));
   return Object.entries(page?.states ?? {}).sort(([a], [b]) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
 });
 
 // ── Actors ──────────────────────────────────────────────────────────────────
 
 /** Search text that names a state filters by that state instead of by key. */
-const searchedState = $derived(states.find(({ path, key }) => path !== '' && [path, key].includes(text.trim())));
+const searchedState = $derived(states.find(({ path, key }) => path !== '' && [path, key].includes(searchText.trim())));
 const query = $derived<KeysQuery>({
   state: selectedState ?? searchedState?.path,
-  search: searchedState === undefined && text.trim() !== '' ? text.trim() : undefined,
+  search: searchedState === undefined && searchText.trim() !== '' ? searchText.trim() : undefined,
   status,
   order,
   after: cursors.at(-1),
@@ -60,10 +60,10 @@ const query = $derived<KeysQuery>({
 });
 $effect(() => {
   const client = source;
-  const next = query;
+  const sentQuery = query;
   const refresh = async (): Promise<void> => {
-    const reply = await client.find(next);
-    if (next === query) page = reply;
+    const reply = await client.find(sentQuery);
+    if (sentQuery === query) page = reply;
   };
   return poll(refreshMs, refresh, (message) => (errorMessage = message));
 });
@@ -71,13 +71,13 @@ $effect(() => {
 const rows = $derived.by((): readonly ListedKey[] => {
   if (page === undefined) return [];
   const { keys, actors = keys.map((key) => ({ key, value: undefined, fields: {}, atMs: undefined })) } = page;
-  // Version 0.3 ignores the search and returns all keys.
+  // Version 0.3 ignores the search and returns all keys, so its reply is filtered here.
   const isFiltered = page.actors !== undefined || query.search === undefined;
-  return isFiltered ? actors : actors.filter(({ key }) => key.toLowerCase().includes(text.trim().toLowerCase()));
+  return isFiltered ? actors : actors.filter(({ key }) => key.toLowerCase().includes(searchText.trim().toLowerCase()));
 });
 const fields = $derived(Object.keys(rows[0]?.fields ?? {}));
 /** Lists the actors that are invoked in a state. */
-const invokedIn = (value: unknown): string => {
+const invokedActorsText = (value: unknown): string => {
   const active = new Set(activePaths(value));
   return states.flatMap(({ path, invokes }) => (active.has(path) ? invokes : [])).join(', ');
 };
@@ -92,12 +92,12 @@ const sortModes = {
   newest: { next: undefined, ariaSort: 'descending', arrow: '↓' },
 } as const;
 const sortMode = $derived(sortModes[order ?? 'key']);
-const sort = (): void => {
+const cycleSortOrder = (): void => {
   order = sortMode.next;
   cursors = [];
 };
 const onkeydown = ({ key }: KeyboardEvent): void => {
-  if (key === 'Enter' && text !== '' && searchedState === undefined) address.open('actors', `${id}/${text}`);
+  if (key === 'Enter' && searchText !== '' && searchedState === undefined) router.open('actors', `${id}/${searchText}`);
 };
 </script>
 
@@ -124,7 +124,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
       aria-label="Key"
       placeholder="Search by key or state"
       title="Press Enter to open the actor with this key"
-      bind:value={text}
+      bind:value={searchText}
       oninput={() => (cursors = [])}
       {onkeydown}
     >
@@ -179,7 +179,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
                   <th scope="col">{field}</th>
                 {/each}
                 <th scope="col" class="number" aria-sort={sortMode.ariaSort}>
-                  <button class="quiet" title="Sort by oldest first, newest first, or key" onclick={sort}>
+                  <button class="quiet" title="Sort by oldest first, newest first, or key" onclick={cycleSortOrder}>
                     Last event {sortMode.arrow}
                   </button>
                 </th>
@@ -192,17 +192,17 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
             </tr>
           </thead>
           <tbody>
-            {#each rows as { key, value, fields: fieldValues, atMs, status: ownStatus } (key)}
-              {@const work = invokedIn(value)}
+            {#each rows as { key, value, fields: fieldValues, atMs, status: actorStatus } (key)}
+              {@const invokedActors = invokedActorsText(value)}
               <tr>
-                <th scope="row"><a href={address.to('actors', `${id}/${key}`)}>{key}</a></th>
+                <th scope="row"><a href={router.href('actors', `${id}/${key}`)}>{key}</a></th>
                 {#if page.actors !== undefined}
                   <td>
                     {value == null ? 'unreadable' : stateText(value)}
-                    {#if ownStatus === 'unreadable' && value != null}
+                    {#if actorStatus === 'unreadable' && value != null}
                       <span class="bad">unreadable</span>
-                    {:else if work !== ''}
-                      <span class="tag">invokes {work}</span>
+                    {:else if invokedActors !== ''}
+                      <span class="tag">invokes {invokedActors}</span>
                     {/if}
                   </td>
                   {#each fields as field (field)}
@@ -224,7 +224,7 @@ const onkeydown = ({ key }: KeyboardEvent): void => {
     {:else if errorMessage === ''}
       <p class="dim">Loading the actors…</p>
     {/if}
-    <DeadLetterList {address} {source} mayControl={bus.role === 'operator'} />
+    <DeadLetterList {router} {source} mayControl={bus.role === 'operator'} />
   </div>
 </div>
 

@@ -4,7 +4,7 @@ import { NoRespondersError } from '../../../bus/errors.ts';
 import { askVerb } from '../../../bus/requester.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { VerbReply, VerbRequest } from '../../../protocol/verbs.ts';
-import type { PageBus } from '../bus.ts';
+import type { BrowserBus } from '../bus.ts';
 
 /** Version 0.3 omits `actors`, and returns all keys without filtering. */
 export type KeysReply = VerbReply<'actor.keys'>;
@@ -15,12 +15,12 @@ export type ListedDeadLetter = VerbReply<'actor.letters'>['letters'][number];
 const auditName = 'visualizer';
 
 export class KeyedActorClient {
-  readonly #bus: PageBus;
+  readonly #bus: BrowserBus;
   readonly #node: string;
   /** The id of the supervised child that hosts the instances, such as `shop/order`. */
   readonly id: string;
 
-  constructor(bus: PageBus, id: string) {
+  constructor(bus: BrowserBus, id: string) {
     this.#bus = bus;
     this.id = id;
     this.#node = id.slice(0, id.indexOf('/'));
@@ -39,17 +39,17 @@ export class KeyedActorClient {
     try {
       return await askVerb(this.#bus, this.#node, 'actor.letters', { id: this.id, limit });
     } catch (error) {
-      const isUnknown = error instanceof IsochronError && error.code === 'UNKNOWN_VERB';
-      if (error instanceof NoRespondersError || isUnknown) return { total: 0, letters: [] };
+      const isUnknownMethod = error instanceof IsochronError && error.code === 'UNKNOWN_VERB';
+      if (error instanceof NoRespondersError || isUnknownMethod) return { total: 0, letters: [] };
       throw error;
     }
   }
 
-  resend(letter: number): Promise<VerbReply<'actor.resend'>> {
-    return askVerb(this.#bus, this.#node, 'actor.resend', { id: this.id, letter, by: auditName });
+  resend(letterNumber: number): Promise<VerbReply<'actor.resend'>> {
+    return askVerb(this.#bus, this.#node, 'actor.resend', { id: this.id, letter: letterNumber, by: auditName });
   }
 
-  async discard(letter: number): Promise<void> {
-    await askVerb(this.#bus, this.#node, 'actor.discard', { id: this.id, letter, by: auditName });
+  async discard(letterNumber: number): Promise<void> {
+    await askVerb(this.#bus, this.#node, 'actor.discard', { id: this.id, letter: letterNumber, by: auditName });
   }
 }

@@ -12,7 +12,7 @@ import {
 import { errorText } from '../../../protocol/errors.ts';
 import { diffMemberships } from '../../../protocol/membership/successor.ts';
 import { dealTokenKey } from '../../../protocol/tokens/groupKey.ts';
-import type { PageBus } from '../bus.ts';
+import type { BrowserBus } from '../bus.ts';
 import { countText } from '../text.ts';
 import {
   type AdminSession,
@@ -25,25 +25,25 @@ import {
 } from './members.svelte.ts';
 
 interface Props {
-  readonly bus: PageBus;
+  readonly bus: BrowserBus;
   readonly membership: VerifiedMembership;
   readonly edits: readonly Edit[];
   readonly administrator: AdminSession;
-  readonly expected: ClusterIdentity;
+  readonly clusterIdentity: ClusterIdentity;
   readonly onedits: (edits: readonly Edit[]) => void;
   /** Resolves once the view shows the new membership. */
   readonly onpublished: () => Promise<unknown>;
 }
-const { bus, membership, edits, administrator, expected, onedits, onpublished }: Props = $props();
+const { bus, membership, edits, administrator, clusterIdentity, onedits, onpublished }: Props = $props();
 
 let joinRequest = $state('');
 let errorMessage = $state('');
 let isSending = $state(false);
-let published = $state.raw<{
+let publishResult = $state.raw<{
   readonly seq: number;
   readonly nodes: readonly PushResult[];
-  /** Validators on an older version, which cannot read a new token key share from the membership. */
-  readonly earlier: readonly string[];
+  /** Validators that are too old to read a new token key share from the membership, and must be upgraded first. */
+  readonly outdatedNodes: readonly string[];
 }>();
 
 const difference = $derived.by(() => {
@@ -53,11 +53,11 @@ const difference = $derived.by(() => {
     return errorText(error);
   }
 });
-const add = (event: SubmitEvent): void => {
+const addMember = (event: SubmitEvent): void => {
   event.preventDefault();
   errorMessage = '';
   try {
-    const edit = addEdit(joinRequest, expected);
+    const edit = addEdit(joinRequest, clusterIdentity);
     if (applyEdits(membership.snapshot, edits).members.some(({ name }) => name === edit.name))
       throw new Error(`${edit.name} is already a member.`);
     onedits([...edits, edit]);
@@ -67,31 +67,35 @@ const add = (event: SubmitEvent): void => {
   }
 };
 
-const random = (length: number): Uint8Array => crypto.getRandomValues(new Uint8Array(length));
-const by = 'admin page';
+const randomBytes = (length: number): Uint8Array => crypto.getRandomValues(new Uint8Array(length));
+const auditName = 'admin page';
 
 const publish = async (): Promise<void> => {
   isSending = true;
   errorMessage = '';
   try {
     const nowMs = signingTime(Date.now(), await fetchClusterTime(bus));
-    const after = applyEdits(membership.snapshot, edits);
-    const removesValidator = removedValidators(membership.snapshot, after).length > 0;
-    const earlier = removesValidator
-      ? (await listOutdatedNodes(bus, membership, by, 'routes')).filter((name) => name !== 'host')
+    const editedMembership = applyEdits(membership.snapshot, edits);
+    const removesValidator = removedValidators(membership.snapshot, editedMembership).length > 0;
+    const outdatedNodes = removesValidator
+      ? (await listOutdatedNodes(bus, membership, auditName, 'routes')).filter((name) => name !== 'host')
       : [];
-    const needsNewKey = removesValidator && earlier.length === 0;
+    const needsNewKey = removesValidator && outdatedNodes.length === 0;
     const tokenKey = needsNewKey
-      ? await dealTokenKey(after.members, random, await fetchTokenThreshold(bus, membership.snapshot, after.members))
+      ? await dealTokenKey(
+          editedMembership.members,
+          randomBytes,
+          await fetchTokenThreshold(bus, membership.snapshot, editedMembership.members),
+        )
       : undefined;
-    const next = signEdits(membership, edits, administrator, expected, { nowMs, tokenKey });
-    const push = { envelope: next.envelope, present: membership.snapshot, next: next.snapshot, by };
+    const next = signEdits(membership, edits, administrator, clusterIdentity, { nowMs, tokenKey });
+    const push = { envelope: next.envelope, present: membership.snapshot, next: next.snapshot, by: auditName };
     const { isRefused, nodes } = await pushMembership(bus, push);
     if (isRefused) {
       errorMessage = `The nodes rejected this change: ${nodes.find(({ error }) => error !== null)?.error?.message}`;
       return;
     }
-    published = { seq: next.snapshot.seq, nodes, earlier };
+    publishResult = { seq: next.snapshot.seq, nodes, outdatedNodes };
     await onpublished();
     if (nodes.some(({ error }) => error === null)) onedits([]);
   } catch (error) {
@@ -103,7 +107,7 @@ const publish = async (): Promise<void> => {
 </script>
 
 <section class="panel" aria-label="Changes">
-  <form onsubmit={add}>
+  <form onsubmit={addMember}>
     <label for="join-line">Add a node: paste the join request printed by <code>isochron join</code></label>
     <div class="end">
       <input id="join-line" spellcheck="false" placeholder="isochron-join://…" bind:value={joinRequest}>
@@ -140,19 +144,19 @@ const publish = async (): Promise<void> => {
   {#if errorMessage !== ''}
     <p class="bad" role="alert">{errorMessage}</p>
   {/if}
-  {#if published !== undefined && edits.length === 0}
+  {#if publishResult !== undefined && edits.length === 0}
     <p role="status">
-      {published.nodes.filter(({ error }) => error === null).length}
-      of {published.nodes.length} nodes have received version {published.seq}.
+      {publishResult.nodes.filter(({ error }) => error === null).length}
+      of {publishResult.nodes.length} nodes have received version {publishResult.seq}.
     </p>
-    {#if published.earlier.length > 0}
+    {#if publishResult.outdatedNodes.length > 0}
       <p class="warn">
-        Upgrade and restart {published.earlier.join(', ')}. Then run <code>isochron mat redeal</code> to invalidate the
-        removed validator's share of the token key.
+        Upgrade and restart {publishResult.outdatedNodes.join(', ')}. Then run <code>isochron mat redeal</code> to
+        invalidate the removed validator's share of the token key.
       </p>
     {/if}
     <ul class="difference">
-      {#each published.nodes.filter(({ error }) => error !== null) as { node, error } (node)}
+      {#each publishResult.nodes.filter(({ error }) => error !== null) as { node, error } (node)}
         <li class="bad">{node}: {error?.message}</li>
       {/each}
     </ul>

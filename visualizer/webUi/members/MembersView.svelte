@@ -5,7 +5,7 @@ import { fromHex, macWithColons, readMac, toHex } from '../../../protocol/bytes.
 import { errorText } from '../../../protocol/errors.ts';
 import { parseMultiaddr } from '../../../protocol/membership/multiaddr.ts';
 import type { Member } from '../../../protocol/membership/types.ts';
-import type { PageBus } from '../bus.ts';
+import type { BrowserBus } from '../bus.ts';
 import FileButton from '../FileButton.svelte';
 import { durationSummary } from '../text.ts';
 import DraftPanel from './DraftPanel.svelte';
@@ -21,37 +21,40 @@ import {
 } from './members.svelte.ts';
 
 interface Props {
-  readonly bus: PageBus;
-  readonly expected: ClusterIdentity;
+  readonly bus: BrowserBus;
+  readonly clusterIdentity: ClusterIdentity;
   readonly administrator: AdminSession | undefined;
   readonly onadministrator: (administrator: AdminSession | undefined) => void;
 }
-const { bus, expected, administrator, onadministrator }: Props = $props();
+const { bus, clusterIdentity, administrator, onadministrator }: Props = $props();
 
-/** The warning comes early, because renewal needs the system key, which is often stored offline. */
+/**
+ * How long before the administrator's authorisation expires a warning appears. It comes early, because renewal needs
+ * the system key, which is often stored offline.
+ */
 const warnBeforeMs = 30 * 86_400_000;
 
-let members = $state.raw<MembershipWatcher>();
+let watcher = $state.raw<MembershipWatcher>();
 let edits = $state.raw<readonly Edit[]>([]);
 
 $effect(() => {
-  const current = new MembershipWatcher(
+  const newWatcher = new MembershipWatcher(
     bus,
-    expected,
-    untrack(() => members?.membership),
+    clusterIdentity,
+    untrack(() => watcher?.membership),
   );
-  members = current;
-  return () => current.close();
+  watcher = newWatcher;
+  return () => newWatcher.close();
 });
 
-const membership = $derived(members?.membership);
-const untilMs = $derived(
-  administrator?.untilMs ??
+const membership = $derived(watcher?.membership);
+const expiresAtMs = $derived(
+  administrator?.expiresAtMs ??
     (membership === undefined ? undefined : Number(membership.snapshot.adminProof.validToNs / 1_000_000n)),
 );
-const leftMs = $derived(untilMs === undefined ? undefined : untilMs - Date.now());
+const remainingMs = $derived(expiresAtMs === undefined ? undefined : expiresAtMs - Date.now());
 
-const edit = (next: Edit): void => {
+const stageEdit = (next: Edit): void => {
   edits = [...edits.filter(({ name }) => name !== next.name), next];
 };
 const dateText = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
@@ -72,7 +75,7 @@ let mac = $state('');
 let addresses = $state('');
 let errorMessage = $state('');
 
-const open = (next: 'bundle' | Member): void => {
+const openDialog = (next: 'bundle' | Member): void => {
   form = next;
   bundle = '';
   errorMessage = '';
@@ -80,18 +83,18 @@ const open = (next: 'bundle' | Member): void => {
   mac = macWithColons(toHex(next.mac));
   addresses = next.addresses.join('\n');
 };
-const change = (member: Member): void => {
+const stageMemberChange = (member: Member): void => {
   const digits = readMac(mac.trim());
   if (digits === undefined) throw new Error('A MAC address must have twelve hex digits, such as 02:00:5e:10:00:01.');
   const lines = addresses.split('\n').flatMap((line) => line.trim() || []);
   for (const line of lines) parseMultiaddr(line);
-  edit(changeEdit(member.name, { mac: fromHex(digits), addresses: lines }));
+  stageEdit(changeEdit(member.name, { mac: fromHex(digits), addresses: lines }));
 };
 const onsubmit = (event: SubmitEvent): void => {
   event.preventDefault();
   try {
-    if (form === 'bundle') onadministrator(readAdminSession(bundle, expected, Date.now()));
-    else if (form !== undefined) change(form);
+    if (form === 'bundle') onadministrator(readAdminSession(bundle, clusterIdentity, Date.now()));
+    else if (form !== undefined) stageMemberChange(form);
     form = undefined;
   } catch (error) {
     errorMessage = errorText(error);
@@ -100,8 +103,8 @@ const onsubmit = (event: SubmitEvent): void => {
 </script>
 
 <div class="view">
-  {#if members !== undefined && members.errorMessage !== ''}
-    <p class="bad" role="alert">{members.errorMessage}</p>
+  {#if watcher !== undefined && watcher.errorMessage !== ''}
+    <p class="bad" role="alert">{watcher.errorMessage}</p>
   {/if}
   {#if membership !== undefined}
     <section class="panel summary" aria-label="Membership">
@@ -121,24 +124,24 @@ const onsubmit = (event: SubmitEvent): void => {
           <dt>Revoked keys</dt>
           <dd>{membership.snapshot.revoked?.length ?? 0}</dd>
         </div>
-        {#if untilMs !== undefined}
+        {#if expiresAtMs !== undefined}
           <div>
             <dt>Admin access expires</dt>
-            <dd>{dateText(untilMs)}</dd>
+            <dd>{dateText(expiresAtMs)}</dd>
           </div>
         {/if}
       </dl>
-      {#if leftMs !== undefined && untilMs !== undefined && leftMs < warnBeforeMs}
+      {#if remainingMs !== undefined && expiresAtMs !== undefined && remainingMs < warnBeforeMs}
         <p class="warn" role="status">
-          {leftMs > 0
-            ? `The administrator's authorisation expires in ${durationSummary(leftMs)}`
+          {remainingMs > 0
+            ? `The administrator's authorisation expires in ${durationSummary(remainingMs)}`
             : "The administrator's authorisation has expired"}. To renew it, run
           <code>isochron membership renew</code>
           with the system key.
         </p>
       {/if}
       {#if administrator === undefined}
-        <button onclick={() => open('bundle')}>Change members…</button>
+        <button onclick={() => openDialog('bundle')}>Change members…</button>
       {:else}
         <button
           onclick={() => {
@@ -156,9 +159,9 @@ const onsubmit = (event: SubmitEvent): void => {
         {membership}
         {edits}
         {administrator}
-        {expected}
+        {clusterIdentity}
         onedits={(next) => (edits = next)}
-        onpublished={() => members?.read() ?? Promise.resolve()}
+        onpublished={() => watcher?.read() ?? Promise.resolve()}
       />
     {/if}
     <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
@@ -183,20 +186,20 @@ const onsubmit = (event: SubmitEvent): void => {
         <tbody>
           {#each membership.snapshot.members as member (member.name)}
             {@const memberName = member.name}
-            {@const status = members?.statuses?.get(memberName)}
-            {@const planned = edits.find((pendingEdit) => pendingEdit.name === memberName)}
+            {@const status = watcher?.statuses?.get(memberName)}
+            {@const stagedEdit = edits.find((pendingEdit) => pendingEdit.name === memberName)}
             <tr data-member={memberName}>
               <th scope="row">
                 <span class="dot {tones[status?.state ?? ''] ?? 'dim'}" aria-hidden="true"></span>
                 {memberName}
-                {#if planned !== undefined}
-                  <span class="warn">{editLabels[planned.kind]}</span>
+                {#if stagedEdit !== undefined}
+                  <span class="warn">{editLabels[stagedEdit.kind]}</span>
                 {/if}
               </th>
               <td>{member.role}</td>
               <td class="number wide">{member.rank ?? '–'}</td>
               <td class={tones[status?.state ?? ''] ?? 'dim'} title={status?.reason}>
-                {status?.state ?? (members?.statuses === undefined ? '…' : 'unreachable')}
+                {status?.state ?? (watcher?.statuses === undefined ? '…' : 'unreachable')}
               </td>
               <td class="number">{status === undefined ? '–' : `${status.online} of ${status.members}`}</td>
               <td class="number wide">{status?.snapshot?.seq ?? '–'}</td>
@@ -205,13 +208,15 @@ const onsubmit = (event: SubmitEvent): void => {
                 <td class="wide rest clip"><code title={member.addresses.join('\n')}>{member.peerId}</code></td>
               {:else}
                 <td class="number">
-                  {#if planned === undefined}
-                    <button class="quiet" aria-label="Edit {memberName}" onclick={() => open(member)}>Edit</button>
+                  {#if stagedEdit === undefined}
+                    <button class="quiet" aria-label="Edit {memberName}" onclick={() => openDialog(member)}>
+                      Edit
+                    </button>
                     <button
                       class="quiet"
                       aria-label="Remove {memberName}"
                       title="The member can be added again with the same keys"
-                      onclick={() => edit(removeEdit(memberName))}
+                      onclick={() => stageEdit(removeEdit(memberName))}
                     >
                       Remove
                     </button>
@@ -219,7 +224,7 @@ const onsubmit = (event: SubmitEvent): void => {
                       class="quiet bad"
                       aria-label="Revoke {memberName}"
                       title="The member's keys will never be accepted again"
-                      onclick={() => edit(revokeEdit(memberName))}
+                      onclick={() => stageEdit(revokeEdit(memberName))}
                     >
                       Revoke
                     </button>
@@ -227,7 +232,7 @@ const onsubmit = (event: SubmitEvent): void => {
                     <button
                       class="quiet"
                       aria-label="Undo {memberName}"
-                      onclick={() => (edits = edits.filter((pendingEdit) => pendingEdit !== planned))}
+                      onclick={() => (edits = edits.filter((pendingEdit) => pendingEdit !== stagedEdit))}
                     >
                       Undo
                     </button>
@@ -239,7 +244,7 @@ const onsubmit = (event: SubmitEvent): void => {
         </tbody>
       </table>
     </section>
-  {:else if members?.errorMessage === ''}
+  {:else if watcher?.errorMessage === ''}
     <p class="dim">Loading the members…</p>
   {/if}
 </div>

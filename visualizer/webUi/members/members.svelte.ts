@@ -22,7 +22,7 @@ import type { Member, SnapshotFields } from '../../../protocol/membership/types.
 import { verifyAdminProof, verifySuccessor } from '../../../protocol/membership/verify.ts';
 import { nkeySigner } from '../../../protocol/nkeys.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
-import type { PageBus } from '../bus.ts';
+import type { BrowserBus } from '../bus.ts';
 
 /** The cluster identity that every membership must match. */
 export interface ClusterIdentity {
@@ -41,16 +41,16 @@ export class MembershipWatcher {
   /** The status of each reachable member, by name. It is undefined until the first poll completes. */
   statuses = $state.raw<ReadonlyMap<string, MembershipStatusReply>>();
   errorMessage = $state('');
-  readonly #bus: PageBus;
+  readonly #bus: BrowserBus;
   readonly #expectedIdentity: ClusterIdentity;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #isClosed = false;
 
-  /** @param before the membership read by a previous connection */
-  constructor(bus: PageBus, expected: ClusterIdentity, before: VerifiedMembership | undefined) {
-    this.membership = before;
+  /** @param previousMembership the membership read by a previous connection */
+  constructor(bus: BrowserBus, clusterIdentity: ClusterIdentity, previousMembership: VerifiedMembership | undefined) {
+    this.membership = previousMembership;
     this.#bus = bus;
-    this.#expectedIdentity = expected;
+    this.#expectedIdentity = clusterIdentity;
     void this.#poll();
   }
 
@@ -98,7 +98,7 @@ export interface AdminSession {
   readonly signer: Signer;
   readonly proof: Envelope;
   /** The expiry time of the administrator's authorisation, in Unix ms. */
-  readonly untilMs: number;
+  readonly expiresAtMs: number;
   /** The operator's NKey seed, which is needed to publish changes. */
   readonly operatorSeed: string;
 }
@@ -118,7 +118,7 @@ export const readAdminSession = (
   return {
     signer: nkeySigner(bundle.adminSeed),
     proof: bundle.adminProof,
-    untilMs: Number(validToNs / 1_000_000n),
+    expiresAtMs: Number(validToNs / 1_000_000n),
     operatorSeed: bundle.operatorSeed,
   };
 };
@@ -164,9 +164,9 @@ export const addEdit = (line: string, { cluster, systemKey }: ClusterIdentity): 
 
 /** @throws MembershipError if an edited member no longer exists */
 export const applyEdits = (fields: SnapshotFields, edits: readonly Edit[]): SnapshotFields => {
-  let changed = fields;
-  for (const edit of edits) changed = { ...changed, ...edit.apply(changed) };
-  return changed;
+  let editedFields = fields;
+  for (const edit of edits) editedFields = { ...editedFields, ...edit.apply(editedFields) };
+  return editedFields;
 };
 
 /** Returns the validators that these edits remove. They retain their token key shares, so the key must be replaced. */
@@ -198,6 +198,7 @@ export const signEdits = (
   };
   const envelope = signSnapshot(nextSnapshot(snapshot, nowMs, change), proof, signer);
   const next = verifySuccessor(envelope, { clusterId: cluster, systemKey, nowMs }, snapshot);
+  // This is called only for its checks: it throws if the nodes would reject the new version.
   isSuccessor(next, snapshot);
   return { envelope, snapshot: next };
 };

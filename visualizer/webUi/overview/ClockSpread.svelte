@@ -2,7 +2,7 @@
 /** Plots the range of the nodes' clock offsets over time. */
 import type { ClockOffsetRange } from '../../../cluster/status/timeline.ts';
 import { withSign } from '../text.ts';
-import { type Axis, ticksOf } from './axis.ts';
+import { type Axis, computeTicks } from './axis.ts';
 
 interface Props {
   readonly spreads: readonly ClockOffsetRange[];
@@ -13,8 +13,8 @@ const { spreads, axis }: Props = $props();
 let width = $state(600);
 let height = $state(120);
 /** The space for the axis labels, in pixels. */
-const left = 56;
-const bottom = 20;
+const marginLeft = 56;
+const marginBottom = 20;
 const labelWidth = 50;
 /** The minimum range of the vertical axis, which keeps noise from looking significant. */
 const rangeMinMs = 2;
@@ -24,15 +24,16 @@ const rangeMs = $derived(
   roundUpToNiceNumber(Math.max(rangeMinMs, ...visibleSpreads.map(({ from, to }) => Math.max(-from, to)))),
 );
 const x = $derived(
-  (atMs: number) => left + ((atMs - axis.startMs) / (axis.endMs - axis.startMs)) * Math.max(1, width - left),
+  (atMs: number) =>
+    marginLeft + ((atMs - axis.startMs) / (axis.endMs - axis.startMs)) * Math.max(1, width - marginLeft),
 );
-const y = $derived((ms: number) => ((rangeMs - ms) / (2 * rangeMs)) * (height - bottom - 8) + 4);
-const points = (edge: (spread: ClockOffsetRange) => number, samples: readonly ClockOffsetRange[]): string =>
+const y = $derived((ms: number) => ((rangeMs - ms) / (2 * rangeMs)) * (height - marginBottom - 8) + 4);
+const pathPoints = (edge: (spread: ClockOffsetRange) => number, samples: readonly ClockOffsetRange[]): string =>
   samples.map((spread) => `${x(spread.atMs).toFixed(1)} ${y(edge(spread)).toFixed(1)}`).join('L');
-const area = $derived(
+const areaPath = $derived(
   visibleSpreads.length < 2
     ? ''
-    : `M${points(({ to }) => to, visibleSpreads)}L${points(({ from }) => from, visibleSpreads.toReversed())}Z`,
+    : `M${pathPoints(({ to }) => to, visibleSpreads)}L${pathPoints(({ from }) => from, visibleSpreads.toReversed())}Z`,
 );
 </script>
 
@@ -46,17 +47,17 @@ const roundUpToNiceNumber = (value: number): number => {
 
 <div class="graph" bind:clientWidth={width} bind:clientHeight={height}>
   <svg {width} {height} role="img" aria-label="Range of the nodes' clock offsets from the leader, over time">
-    {#each ticksOf(axis, width - left) as { atMs, text } (atMs)}
-      <path d="M{x(atMs)} 0V{height - bottom}" />
+    {#each computeTicks(axis, width - marginLeft) as { atMs, text } (atMs)}
+      <path d="M{x(atMs)} 0V{height - marginBottom}" />
       {#if x(atMs) < width - labelWidth}
         <text x={x(atMs)} y={height - 4}>{text}</text>
       {/if}
     {/each}
     {#each [rangeMs, 0, -rangeMs] as ms (ms)}
-      <path d="M{left} {y(ms)}H{width}" />
-      <text x={left - 8} y={y(ms) + 4} class="end">{withSign(ms)} ms</text>
+      <path d="M{marginLeft} {y(ms)}H{width}" />
+      <text x={marginLeft - 8} y={y(ms) + 4} class="end">{withSign(ms)} ms</text>
     {/each}
-    <path class="area" d={area} />
+    <path class="area" d={areaPath} />
   </svg>
 </div>
 

@@ -2,8 +2,8 @@
 /** The cluster overview: status, leader, warnings, components, nodes, clock offsets and events. */
 import { healthReportOf } from '../../../cluster/status/health.ts';
 import { epochAndPhaseAt, isResponding, leaderOf, leaderTenureMs, skewOf } from '../../../cluster/status/view.ts';
-import type { PageAddress } from '../address.svelte.ts';
-import type { PageBus } from '../bus.ts';
+import type { Router } from '../address.svelte.ts';
+import type { BrowserBus } from '../bus.ts';
 import { countText, durationSummary, timeOfDay } from '../text.ts';
 import type { ActorRow } from '../tree/rows.ts';
 import ClockSpread from './ClockSpread.svelte';
@@ -14,14 +14,14 @@ import WarningList from './WarningList.svelte';
 import { clusterWarnings } from './warnings.ts';
 
 interface Props {
-  readonly address: PageAddress;
-  readonly bus: PageBus;
+  readonly router: Router;
+  readonly bus: BrowserBus;
   readonly watch: ClusterWatch;
   readonly ondismiss: (noticeKeys: readonly string[]) => void;
   /** All actors in the cluster. */
   readonly rows: readonly ActorRow[];
 }
-const { address, bus, watch, rows, ondismiss }: Props = $props();
+const { router, bus, watch, rows, ondismiss }: Props = $props();
 
 const view = $derived(watch.view);
 const leadership = $derived(view && leaderOf(view));
@@ -32,13 +32,13 @@ const healthTone = $derived.by(() => {
   return health === 'degraded' ? 'warn' : 'bad';
 });
 const tenureMs = $derived(view && leaderTenureMs(view));
-const reference = $derived(
+const referenceEpoch = $derived(
   view?.nodes.find(({ name }) => name === leadership?.head)?.epoch ?? view?.nodes.find(({ epoch }) => epoch)?.epoch,
 );
 const warnings = $derived(view && report ? clusterWarnings(view, report, rows) : []);
 const statusText = $derived.by(() => {
-  const active = warnings.filter(({ noticeKey }) => noticeKey === undefined).length;
-  return active === 0 ? 'No warnings' : countText(active, 'warning');
+  const activeCount = warnings.filter(({ noticeKey }) => noticeKey === undefined).length;
+  return activeCount === 0 ? 'No warnings' : countText(activeCount, 'warning');
 });
 const changes = $derived(watch.revision > 0 ? watch.timeline.changes : []);
 /** The list is empty if the nodes run on other machines, because their clocks cannot be compared. */
@@ -64,24 +64,24 @@ $effect(() => {
   return () => clearInterval(timer);
 });
 const dial = $derived.by(() => {
-  if (reference === undefined) return undefined;
-  const { epoch, phase } = epochAndPhaseAt(reference, nowMs);
-  const { epochDurationMs } = reference;
-  const leftMs = (1 - phase) * epochDurationMs;
-  const title = `Each epoch lasts ${durationSummary(epochDurationMs)}. The next one starts in ${durationSummary(leftMs)}.`;
-  return { epoch, passed: phase * dialCircumference, title };
+  if (referenceEpoch === undefined) return undefined;
+  const { epoch, phase } = epochAndPhaseAt(referenceEpoch, nowMs);
+  const { epochDurationMs } = referenceEpoch;
+  const remainingMs = (1 - phase) * epochDurationMs;
+  const title = `Each epoch lasts ${durationSummary(epochDurationMs)}. The next one starts in ${durationSummary(remainingMs)}.`;
+  return { epoch, elapsedArc: phase * dialCircumference, title };
 });
 
 const minuteMs = 60_000;
-const windows = [2, 10, 60];
-const shortestMs = 10_000;
+const timeRangesMinutes = [2, 10, 60];
+const axisLengthMinMs = 10_000;
 let minutes = $state(2);
 const axis = $derived.by(() => {
   const timelines = watch.revision > 0 ? [...watch.timeline.nodes.values()] : [];
   const endMs = Math.max(0, ...timelines.map((spans) => spans.at(-1)?.toMs ?? 0));
-  const openedMs = Math.min(endMs, ...timelines.map((spans) => spans[0]?.fromMs ?? endMs));
+  const firstSampleMs = Math.min(endMs, ...timelines.map((spans) => spans[0]?.fromMs ?? endMs));
   // The axis never starts before the first known sample.
-  return { endMs, startMs: endMs - Math.min(minutes * minuteMs, Math.max(shortestMs, endMs - openedMs)) };
+  return { endMs, startMs: endMs - Math.min(minutes * minuteMs, Math.max(axisLengthMinMs, endMs - firstSampleMs)) };
 });
 </script>
 
@@ -116,7 +116,7 @@ const axis = $derived.by(() => {
             cy="40"
             r="34"
             class="passed"
-            stroke-dasharray="{dial?.passed ?? 0} {dialCircumference}"
+            stroke-dasharray="{dial?.elapsedArc ?? 0} {dialCircumference}"
             transform="rotate(-90 40 40)"
           />
           <text x="40" y="43">{dial?.epoch ?? '–'}</text>
@@ -146,21 +146,21 @@ const axis = $derived.by(() => {
     </section>
 
     <div class="main">
-      <WarningList {address} view="actors" {warnings} {ondismiss} />
-      <Components {address} {bus} {view} components={report?.components ?? []} />
+      <WarningList {router} view="actors" {warnings} {ondismiss} />
+      <Components {router} {bus} {view} components={report?.components ?? []} />
       <section class="panel nodes" aria-label="Nodes">
         <header>
           <h2>Nodes</h2>
           <label>
             <span class="unseen">Time range</span>
             <select bind:value={minutes}>
-              {#each windows as windowMinutes (windowMinutes)}
+              {#each timeRangesMinutes as windowMinutes (windowMinutes)}
                 <option value={windowMinutes}>Last {windowMinutes} min</option>
               {/each}
             </select>
           </label>
         </header>
-        <NodeTable {address} {view} spans={watch.timeline.nodes} {axis} {reference} />
+        <NodeTable {router} {view} spans={watch.timeline.nodes} {axis} {referenceEpoch} />
       </section>
       {#if spreads.length > 0}
         <section class="panel clocks" aria-label="Clock offset">
@@ -177,7 +177,7 @@ const axis = $derived.by(() => {
       {:else}
         <!-- svelte-ignore a11y_no_noninteractive_tabindex (a scrolled area must be reachable by keyboard) -->
         <ol tabindex="0" aria-label="Events, newest first">
-          {#each changes as { atMs, text }, at (changes.length - at)}
+          {#each changes as { atMs, text }, index (changes.length - index)}
             <li><time class="dim">{timeOfDay(atMs)}</time> <span>{text}</span></li>
           {/each}
         </ol>

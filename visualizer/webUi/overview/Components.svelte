@@ -2,21 +2,21 @@
 /** Shows the status of each component of the health model, like `isochron status`. */
 import { type ClusterView, leaderOf } from '../../../cluster/status/view.ts';
 import type { ComponentHealth, ComponentName, ComponentStatus } from '../../../protocol/health.ts';
-import type { PageAddress } from '../address.svelte.ts';
-import type { PageBus } from '../bus.ts';
+import type { Router } from '../address.svelte.ts';
+import type { BrowserBus } from '../bus.ts';
 import { countText } from '../text.ts';
 import { fetchServiceStats, findDeliveryNode, type ServiceStats } from './serviceStats.ts';
 
 interface Props {
-  readonly address: PageAddress;
-  readonly bus: PageBus;
+  readonly router: Router;
+  readonly bus: BrowserBus;
   readonly view: ClusterView;
   readonly components: readonly ComponentHealth[];
 }
-const { address, bus, view, components }: Props = $props();
+const { router, bus, view, components }: Props = $props();
 
 /** Each of these components links to one of the leader's actors. */
-const actors: Partial<Record<ComponentName, string>> = {
+const actorByComponent: Partial<Record<ComponentName, string>> = {
   time: 'epoch',
   tokens: 'mat',
   ledger: 'ledger',
@@ -25,7 +25,7 @@ const actors: Partial<Record<ComponentName, string>> = {
 
 const refreshMs = 3_000;
 let stats = $state.raw<ServiceStats>({});
-// These are derived separately, so that each cluster update does not restart the polling.
+// The polling effect depends on these two names rather than on `view`, so that a cluster update does not restart it.
 const leader = $derived(leaderOf(view).head ?? undefined);
 const deliveryNode = $derived(findDeliveryNode(view));
 $effect(() => {
@@ -53,8 +53,12 @@ const tones: Readonly<Record<ComponentStatus, string>> = { ok: 'good', unknown: 
     {#each components as { name, status, detail, findings } (name)}
       <div>
         <dt>
-          {#if leader !== undefined && actors[name] !== undefined}
-            <a href={address.to('actors', `${(name === 'deliveries' && deliveryNode) || leader}/${actors[name]}`)}
+          {#if leader !== undefined && actorByComponent[name] !== undefined}
+            <a
+              href={router.href(
+                'actors',
+                `${(name === 'deliveries' && deliveryNode) || leader}/${actorByComponent[name]}`,
+              )}
               >{name}</a
             >
           {:else}

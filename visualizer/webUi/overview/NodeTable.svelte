@@ -10,21 +10,21 @@ import {
   skewOf,
   type TimedEpoch,
 } from '../../../cluster/status/view.ts';
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import { timeOfDay, withSign } from '../text.ts';
 import { activityOf, totalRestartsOf } from '../tree/rows.ts';
-import { type Axis, ticksOf } from './axis.ts';
+import { type Axis, computeTicks } from './axis.ts';
 import { mainActorIdOf } from './warnings.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly view: ClusterView;
   readonly spans: ReadonlyMap<string, readonly Span[]>;
   readonly axis: Axis;
   /** The epoch reading from which the epoch numbers on the time axis are computed. */
-  readonly reference: TimedEpoch | undefined;
+  readonly referenceEpoch: TimedEpoch | undefined;
 }
-const { address, view, spans, axis, reference }: Props = $props();
+const { router, view, spans, axis, referenceEpoch }: Props = $props();
 const leader = $derived(leaderOf(view).head);
 
 const roleLabels: Readonly<Record<NodeActivity, string>> = {
@@ -37,14 +37,14 @@ const roleLabels: Readonly<Record<NodeActivity, string>> = {
 // ── Timeline ────────────────────────────────────────────────────────────────
 
 let width = $state(600);
-const ticks = $derived(ticksOf(axis, width));
+const ticks = $derived(computeTicks(axis, width));
 const lengthMs = $derived(axis.endMs - axis.startMs);
 const percent = (ms: number): string => `${Math.max(0, (100 * (ms - axis.startMs)) / lengthMs).toFixed(2)}%`;
 const visibleSpansOf = (name: string): readonly Span[] =>
   (spans.get(name) ?? []).filter(({ toMs }) => toMs > axis.startMs);
-const epochOf = (ms: number): string => {
-  if (reference === undefined) return '';
-  const { epoch, epochStartMs, epochDurationMs, offsetMs } = reference;
+const epochLabelAt = (ms: number): string => {
+  if (referenceEpoch === undefined) return '';
+  const { epoch, epochStartMs, epochDurationMs, offsetMs } = referenceEpoch;
   const pastEpoch = epoch + Math.floor((ms + offsetMs - epochStartMs) / epochDurationMs);
   return pastEpoch < 0 ? '' : `epoch ${pastEpoch}`;
 };
@@ -72,8 +72,10 @@ const tone = (node: NodeView): string => {
       <th scope="col" class="past">
         <span class="unseen">History</span>
         <div class="axis" bind:clientWidth={width} aria-hidden="true">
-          {#each ticks as { at, atMs, text } (atMs)}
-            <span class:last={at * width > width - 60} style:left="{100 * at}%">{text}<i>{epochOf(atMs)}</i></span>
+          {#each ticks as { fraction, atMs, text } (atMs)}
+            <span class:last={fraction * width > width - 60} style:left="{100 * fraction}%"
+              >{text}<i>{epochLabelAt(atMs)}</i></span
+            >
           {/each}
         </div>
       </th>
@@ -84,7 +86,7 @@ const tone = (node: NodeView): string => {
       <tr data-node={node.name}>
         <th scope="row">
           <span class="dot {tone(node)}" aria-hidden="true"></span>
-          <a href={address.to('actors', mainActorIdOf(node))}>{node.name}</a>
+          <a href={router.href('actors', mainActorIdOf(node))}>{node.name}</a>
           {#if node.name === leader}
             <span class="mark">leader</span>
           {/if}
@@ -100,15 +102,15 @@ const tone = (node: NodeView): string => {
         </td>
         <td class="past">
           <div class="track">
-            {#each ticks as { at, atMs } (atMs)}
-              <b style:left="{100 * at}%"></b>
+            {#each ticks as { fraction, atMs } (atMs)}
+              <b style:left="{100 * fraction}%"></b>
             {/each}
-            {#each visibleSpansOf(node.name) as { doing, fromMs, toMs } (fromMs)}
+            {#each visibleSpansOf(node.name) as { doing: activity, fromMs, toMs } (fromMs)}
               <i
-                class={doing}
+                class={activity}
                 style:left={percent(fromMs)}
                 style:right="{(100 * (axis.endMs - toMs)) / lengthMs}%"
-                title="{node.name}: {roleLabels[doing]}, {timeOfDay(fromMs)} – {timeOfDay(toMs)}"
+                title="{node.name}: {roleLabels[activity]}, {timeOfDay(fromMs)} – {timeOfDay(toMs)}"
               ></i>
             {/each}
           </div>
@@ -118,8 +120,8 @@ const tone = (node: NodeView): string => {
   </tbody>
 </table>
 <p class="legend" aria-hidden="true">
-  {#each Object.entries(roleLabels) as [doing, text] (doing)}
-    <span><i class={doing}></i>{text}</span>
+  {#each Object.entries(roleLabels) as [activity, text] (activity)}
+    <span><i class={activity}></i>{text}</span>
   {/each}
 </p>
 

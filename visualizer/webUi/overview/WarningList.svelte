@@ -1,17 +1,17 @@
 <script lang="ts">
 /** Lists warnings and recent restarts, most severe first. */
-import type { PageAddress, PageView } from '../address.svelte.ts';
+import type { Router, ViewName } from '../address.svelte.ts';
 import { durationSummary } from '../text.ts';
 import type { Warning } from './warnings.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   /** The view that the links open. */
-  readonly view: PageView;
+  readonly view: ViewName;
   readonly warnings: readonly Warning[];
   readonly ondismiss?: (noticeKeys: readonly string[]) => void;
 }
-const { address, view, warnings, ondismiss }: Props = $props();
+const { router, view, warnings, ondismiss }: Props = $props();
 
 const shownMax = 5;
 let showsAll = $state(false);
@@ -19,8 +19,8 @@ const visibleWarnings = $derived(showsAll ? warnings : warnings.slice(0, shownMa
 const noticeKeys = $derived(warnings.flatMap(({ noticeKey }) => noticeKey ?? []));
 const title = $derived(noticeKeys.length === warnings.length ? 'Recent restarts' : 'Warnings');
 
-const dotTone = (isBad: boolean, noticeKey: string | undefined): string => {
-  if (isBad) return 'bad';
+const dotTone = (isFailure: boolean, noticeKey: string | undefined): string => {
+  if (isFailure) return 'bad';
   return noticeKey === undefined ? 'warn' : 'dim';
 };
 </script>
@@ -34,9 +34,9 @@ const dotTone = (isBad: boolean, noticeKey: string | undefined): string => {
       {/if}
     </header>
     <ul>
-      {#each visibleWarnings as { id, name, text, fix, sinceMs, isBad, noticeKey }, at (at)}
+      {#each visibleWarnings as { id, name, text, fix, sinceMs, isFailure, noticeKey }, index (index)}
         <li>
-          <span class="dot {dotTone(isBad, noticeKey)}" aria-hidden="true"></span>
+          <span class="dot {dotTone(isFailure, noticeKey)}" aria-hidden="true"></span>
           <span class="what">
             {#if name !== ''}
               <strong>{name}</strong>
@@ -48,7 +48,9 @@ const dotTone = (isBad: boolean, noticeKey: string | undefined): string => {
           </span>
           <span class="actions">
             {#if sinceMs !== undefined}
-              <span class="dim">{isBad ? `for ${durationSummary(sinceMs)}` : `${durationSummary(sinceMs)} ago`}</span>
+              <span class="dim"
+                >{isFailure ? `for ${durationSummary(sinceMs)}` : `${durationSummary(sinceMs)} ago`}</span
+              >
             {/if}
             {#if noticeKey !== undefined}
               <button class="quiet" aria-label="Dismiss {name}" onclick={() => ondismiss?.([noticeKey])}>
@@ -56,7 +58,7 @@ const dotTone = (isBad: boolean, noticeKey: string | undefined): string => {
               </button>
             {/if}
             {#if id !== undefined}
-              <a href={address.to(view, id)} aria-label="Open {id}">Open</a>
+              <a href={router.href(view, id)} aria-label="Open {id}">Open</a>
             {/if}
           </span>
         </li>

@@ -15,12 +15,12 @@ export interface Axis {
 export interface Tick {
   readonly atMs: number;
   /** The position along the axis, from 0 to 1. */
-  readonly at: number;
+  readonly fraction: number;
   readonly text: string;
 }
 
 /** Places ticks at round seconds or minutes, far enough apart for their labels. */
-export const ticksOf = ({ startMs, endMs }: Axis, width: number): readonly Tick[] => {
+export const computeTicks = ({ startMs, endMs }: Axis, width: number): readonly Tick[] => {
   const lengthMs = endMs - startMs;
   const stepMs = tickIntervalsMs.find((step) => (step / lengthMs) * width >= tickSpacingMin) ?? lengthMs;
   const first = Math.ceil(startMs / stepMs) * stepMs;
@@ -28,6 +28,6 @@ export const ticksOf = ({ startMs, endMs }: Axis, width: number): readonly Tick[
   return Array.from({ length: count }, (_, i) => {
     const atMs = first + i * stepMs;
     const text = timeOfDay(atMs);
-    return { atMs, at: (atMs - startMs) / lengthMs, text: stepMs < minuteMs ? text : text.slice(0, -3) };
+    return { atMs, fraction: (atMs - startMs) / lengthMs, text: stepMs < minuteMs ? text : text.slice(0, -3) };
   });
 };

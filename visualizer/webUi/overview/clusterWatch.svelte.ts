@@ -3,7 +3,7 @@ import { Gatherer } from '../../../cluster/status/gather.ts';
 import { Timeline, type TimelineHistory } from '../../../cluster/status/timeline.ts';
 import { type ClusterView, describeAbsence, isResponding, nodeStatusOf } from '../../../cluster/status/view.ts';
 import type { TreeNode } from '../../../protocol/supervisor/verbs.ts';
-import type { PageBus } from '../bus.ts';
+import type { BrowserBus } from '../bus.ts';
 import { ConnectionMonitor } from '../connectionMonitor.svelte.ts';
 import type { ActorLiveness } from '../source.ts';
 
@@ -22,19 +22,22 @@ export class ClusterWatch {
   revision = $state(0);
   readonly timeline = new Timeline();
   readonly connection = new ConnectionMonitor(silenceMsMax);
-  readonly #bus: PageBus;
+  readonly #bus: BrowserBus;
   readonly #gatherer: Gatherer;
   #timer: ReturnType<typeof setTimeout> | undefined;
   #closed = false;
 
-  /** @param hasMembers false for applications that run without a cluster */
-  constructor(bus: PageBus, hasMembers: boolean) {
+  /**
+   * `hasMembers` is false for applications that run without a cluster, which are discovered on the server instead.
+   * @param hasMembers false for applications that run without a cluster
+   */
+  constructor(bus: BrowserBus, { hasMembers }: { readonly hasMembers: boolean }) {
     this.#bus = bus;
     const find = hasMembers ? undefined : () => bus.programs();
     this.#gatherer = new Gatherer({ bus, clock: Date, find });
     // If `isochron up` serves the UI, it also provides the earlier timeline.
-    void bus.fetchHistory('timeline').then((earlier) => {
-      if (earlier !== undefined) this.timeline.begin(earlier as TimelineHistory);
+    void bus.fetchHistory('timeline').then((history) => {
+      if (history !== undefined) this.timeline.prependHistory(history as TimelineHistory);
       return this.#poll();
     });
     document.addEventListener('visibilitychange', this.#onVisibilityChange);
@@ -54,16 +57,16 @@ export class ClusterWatch {
     const node = nodes.find(({ name }) => name === id.split('/', 1)[0]);
     if (node !== undefined && !isResponding(node))
       return {
-        kind: 'over',
+        kind: 'down',
         text: describeAbsence(node, false).slice(node.name.length + 1),
-        isBad: nodeStatusOf(node) !== 'stopped',
+        isFailure: nodeStatusOf(node) !== 'stopped',
       };
     const actor = findTreeNode([node?.tree, node?.process, host], id);
     if (actor === undefined || actor.status === 'running') return { kind: 'live' };
     const { lastExit, status } = actor;
     const reason = lastExit?.detail ?? lastExit?.type;
     const text = reason === undefined || status === 'stopped' ? `is ${status}` : `is ${status}: ${reason}`;
-    return { kind: 'over', text, isBad: status !== 'stopped', subject: id };
+    return { kind: 'down', text, isFailure: status !== 'stopped', subject: id };
   }
 
   #onVisibilityChange = (): void => {
@@ -75,9 +78,9 @@ export class ClusterWatch {
   async #poll(): Promise<void> {
     this.#timer = undefined;
     // If the poll fails, the last view stays on screen and is marked as stale.
-    const suspension = new SuspendDetector();
+    const suspendDetector = new SuspendDetector();
     const latestView = await this.#gatherer.gather({ trees: true, elections: true }).catch(() => undefined);
-    const wasSuspended = suspension.end();
+    const wasSuspended = suspendDetector.stop();
     const failures = [latestView?.hostTrouble, ...(latestView?.nodes ?? []).map(({ trouble: failure }) => failure)];
     const hasTimeout = failures.some((failure) => failure?.code === 'ASK_TIMEOUT');
     // Timeouts that occurred while the tab was suspended do not mean that nodes are down.
@@ -107,17 +110,18 @@ const findTreeNode = (trees: readonly (TreeNode | undefined)[], id: string): Tre
 
 /** Detects whether the tab was suspended, for example because the laptop was asleep. */
 class SuspendDetector {
-  readonly #timer = setInterval(() => this.#poll(), suspendGapMs / 4);
+  readonly #timer = setInterval(() => this.#checkGap(), suspendGapMs / 4);
   #lastMs = performance.now();
   #wasSuspended = false;
 
-  end(): boolean {
+  /** Stops the detector, and returns whether the tab was suspended since the detector was created. */
+  stop(): boolean {
     clearInterval(this.#timer);
-    this.#poll();
+    this.#checkGap();
     return this.#wasSuspended;
   }
 
-  #poll(): void {
+  #checkGap(): void {
     const now = performance.now();
     // Browsers delay timers in background tabs by up to a minute.
     this.#wasSuspended ||= now - this.#lastMs > (document.hidden ? hiddenSuspendGapMs : suspendGapMs);

@@ -5,12 +5,12 @@ import type { ActorRow, MailboxSizes } from '../tree/rows.ts';
 const comparisonIntervalMs = 60_000;
 
 export class MailboxHistory {
-  earlier: MailboxSizes = new Map();
-  #next: { readonly atMs: number; readonly waiting: MailboxSizes } | undefined;
+  baseline: MailboxSizes = new Map();
+  #nextBaseline: { readonly atMs: number; readonly sizes: MailboxSizes } | undefined;
 
-  remember(atMs: number, rows: readonly ActorRow[]): void {
-    if (this.#next !== undefined && atMs - this.#next.atMs < comparisonIntervalMs) return;
-    this.earlier = this.#next?.waiting ?? new Map();
-    this.#next = { atMs, waiting: new Map(rows.map(({ id, mailbox }) => [id, mailbox])) };
+  record(atMs: number, rows: readonly ActorRow[]): void {
+    if (this.#nextBaseline !== undefined && atMs - this.#nextBaseline.atMs < comparisonIntervalMs) return;
+    this.baseline = this.#nextBaseline?.sizes ?? new Map();
+    this.#nextBaseline = { atMs, sizes: new Map(rows.map(({ id, mailbox }) => [id, mailbox])) };
   }
 }

@@ -46,9 +46,9 @@ export const fetchServiceStats = async (request: StatsRequest): Promise<ServiceS
  */
 const listDeliveries = (bus: Asker, node: string) =>
   askVerb(bus, node, 'delivery.list', { limit: 1 }).catch((error: unknown) => {
-    const keeper = error instanceof IsochronError && error.details.keeper;
-    if (typeof keeper !== 'string') throw error;
-    return askVerb(bus, keeper, 'delivery.list', { limit: 1 });
+    const storageNode = error instanceof IsochronError && error.details.keeper;
+    if (typeof storageNode !== 'string') throw error;
+    return askVerb(bus, storageNode, 'delivery.list', { limit: 1 });
   });
 
 /** Formats the counts, for example as `2 pending, 3 confirmed`. */

@@ -13,7 +13,7 @@ export interface Warning {
   /** The suggested remedy. */
   readonly fix?: string;
   readonly sinceMs?: number | undefined;
-  readonly isBad: boolean;
+  readonly isFailure: boolean;
   /** Set if the actor has recovered, so that this is only a notice and can be dismissed. */
   readonly noticeKey?: string | undefined;
 }
@@ -30,7 +30,7 @@ export const actorWarnings = (rows: readonly ActorRow[]): readonly Warning[] => 
       name: row.title,
       text: row.problem?.text ?? [row.status, row.state].filter(Boolean).join(': '),
       sinceMs: row.problem?.sinceMs,
-      isBad: severityOf(row) > 2,
+      isFailure: severityOf(row) > 2,
       noticeKey: row.noticeKey,
     }));
 };
@@ -42,25 +42,27 @@ export const clusterWarnings = (
   rows: readonly ActorRow[],
 ): readonly Warning[] => {
   const allFindings = components.flatMap(({ findings }) => findings);
-  const clusterWide = allFindings.map(({ cause: text, fix, status }): Warning => {
+  const clusterLevelWarnings = allFindings.map(({ cause: text, fix, status }): Warning => {
     const words = text.split(/[\s:,;]+/);
     const node = view.nodes.find(({ name }) => words.includes(name));
-    const name = node !== undefined && words[0] === node.name && text[node.name.length] !== ',' ? node.name : '';
+    // A node name at the start of the text becomes the heading, unless it begins a list of nodes.
+    const startsWithNode = node !== undefined && words[0] === node.name && text[node.name.length] !== ',';
+    const name = startsWithNode ? node.name : '';
     return {
       id: node && mainActorIdOf(node),
       name,
       text: text.slice(name.length).replace(/^[: ]+/, ''),
-      isBad: status === 'failed',
+      isFailure: status === 'failed',
       fix: fixText(fix, (command) => ['isochron', ...command].join(' ')),
     };
   });
   // The health report already covers nodes that are not running.
   const isCovered = ({ id, status }: ActorRow): boolean => !id.includes('/') && status !== 'running';
-  const perActor = actorWarnings(rows.filter((row) => !isCovered(row))).map((warning) => {
+  const actorLevelWarnings = actorWarnings(rows.filter((row) => !isCovered(row))).map((warning) => {
     const node = view.nodes.find(({ name }) => name === warning.name);
     return node === undefined ? warning : { ...warning, id: mainActorIdOf(node) };
   });
-  return [...clusterWide, ...perActor];
+  return [...clusterLevelWarnings, ...actorLevelWarnings];
 };
 
 /** Returns the id of the actor that best represents a node's role. */

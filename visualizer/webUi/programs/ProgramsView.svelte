@@ -1,6 +1,6 @@
 <script lang="ts">
 /** The Programs view: inspected programs, their actors and their earlier runs. */
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import WarningList from '../overview/WarningList.svelte';
 import { actorWarnings } from '../overview/warnings.ts';
 import ActorTable from '../tree/ActorTable.svelte';
@@ -8,18 +8,18 @@ import type { Programs } from './programs.svelte.ts';
 import RunTable from './RunTable.svelte';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly programs: Programs;
 }
-const { address, programs }: Props = $props();
+const { router, programs }: Props = $props();
 const isDefaultPort = location.port === '4290';
 </script>
 
 <div class="view">
-  {#if programs.refusal !== ''}
+  {#if programs.accessError !== ''}
     <section class="panel empty">
       <h2>Applications are not available</h2>
-      <p>{programs.refusal}</p>
+      <p>{programs.accessError}</p>
     </section>
   {:else if programs.rows.length === 0}
     <section class="panel empty">
@@ -40,13 +40,13 @@ createActor(machine, {'{'} inspect {'}'}).start();</pre>
       </p>
     </section>
   {:else}
-    <WarningList {address} view="programs" warnings={actorWarnings(programs.rows)} />
-    <ActorTable {address} view="programs" rows={programs.rows} />
+    <WarningList {router} view="programs" warnings={actorWarnings(programs.rows)} />
+    <ActorTable {router} view="programs" rows={programs.rows} />
   {/if}
-  {#if programs.earlier.length > 0}
+  {#if programs.earlierRuns.length > 0}
     <details class="panel" open={programs.rows.length === 0}>
-      <summary>Earlier runs <span class="dim">{programs.earlier.length}</span></summary>
-      <section class="sideways" aria-label="Earlier runs"><RunTable {address} runs={programs.earlier} /></section>
+      <summary>Earlier runs <span class="dim">{programs.earlierRuns.length}</span></summary>
+      <section class="sideways" aria-label="Earlier runs"><RunTable {router} runs={programs.earlierRuns} /></section>
     </details>
   {/if}
 </div>

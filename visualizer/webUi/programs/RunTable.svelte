@@ -1,25 +1,25 @@
 <script lang="ts">
 /** Lists program runs with their start time, duration, last state and result. */
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import type { ProgramRun } from '../source.ts';
 import { dateTimeText, durationSummary } from '../text.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly runs: readonly ProgramRun[];
   /** The id of the run that is currently open. */
-  readonly shown?: string | undefined;
+  readonly openRunId?: string | undefined;
   /** If this is omitted, the Compare buttons are hidden. */
   readonly oncompare?: ((run: ProgramRun) => void) | undefined;
 }
-const { address, runs, shown, oncompare }: Props = $props();
+const { router, runs, openRunId, oncompare }: Props = $props();
 </script>
 
 <table>
   <thead>
     <tr>
       <th scope="col">Started</th>
-      {#if shown === undefined}
+      {#if openRunId === undefined}
         <th scope="col">Application</th>
       {/if}
       <th scope="col">Duration</th>
@@ -32,23 +32,23 @@ const { address, runs, shown, oncompare }: Props = $props();
   </thead>
   <tbody>
     {#each runs as run (run.id)}
-      <tr aria-current={run.id === shown ? 'true' : undefined}>
+      <tr aria-current={run.id === openRunId ? 'true' : undefined}>
         <th scope="row">
-          {#if run.actor === undefined || run.id === shown}
+          {#if run.actor === undefined || run.id === openRunId}
             <time>{dateTimeText(run.startedAtMs)}</time>
           {:else}
-            <a href={address.to('programs', run.actor)}><time>{dateTimeText(run.startedAtMs)}</time></a>
+            <a href={router.href('programs', run.actor)}><time>{dateTimeText(run.startedAtMs)}</time></a>
           {/if}
         </th>
-        {#if shown === undefined}
+        {#if openRunId === undefined}
           <td>{run.program}</td>
         {/if}
         <td>{run.endedAtMs === undefined ? 'running' : durationSummary(run.endedAtMs - run.startedAtMs)}</td>
         <td>{run.state}</td>
-        <td class="end {run.isBad ? 'bad' : 'dim'}">{run.cause}</td>
+        <td class="end {run.isFailure ? 'bad' : 'dim'}">{run.cause}</td>
         {#if oncompare !== undefined}
           <td>
-            {#if run.id !== shown && run.actor !== undefined}
+            {#if run.id !== openRunId && run.actor !== undefined}
               <button onclick={() => oncompare(run)}>Compare</button>
             {/if}
           </td>

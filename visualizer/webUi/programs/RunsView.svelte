@@ -6,28 +6,28 @@ import Rows from '../actor/Rows.svelte';
 import type { Step } from '../actor/timeline/history.ts';
 import { StepHistory } from '../actor/timeline/history.ts';
 import { enteredStatesText } from '../actor/timeline/readSteps.ts';
-import type { PageAddress } from '../address.svelte.ts';
+import type { Router } from '../address.svelte.ts';
 import type { ActorDataSource, ProgramRun } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText, eventText, preciseTimeText } from '../text.ts';
 import { type AlignedPair, alignSteps } from './compare.ts';
 import RunTable from './RunTable.svelte';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   readonly source: ActorDataSource;
   readonly runs: readonly ProgramRun[];
   readonly run: string;
   readonly steps: readonly Step[];
   readonly onselect: (step: Step) => void;
 }
-const { address, source, runs, run, steps, onselect }: Props = $props();
+const { router, source, runs, run, steps, onselect }: Props = $props();
 
 interface LabelledStep {
   readonly step: Step;
   readonly text: string;
 }
 
-let compared = $state.raw<ProgramRun>();
+let comparedRun = $state.raw<ProgramRun>();
 let pairs = $state.raw<readonly AlignedPair<LabelledStep>[]>([]);
 let errorMessage = $state('');
 let isDifferencesOnly = $state(true);
@@ -39,13 +39,13 @@ const labelSteps = (runSteps: readonly Step[]): readonly LabelledStep[] =>
     return { step, text: `${eventText(step.event)}${state === '' ? '' : ` → ${state}`}${status}` };
   });
 
-const compare = async (other: ProgramRun): Promise<void> => {
+const compare = async (otherRun: ProgramRun): Promise<void> => {
   try {
-    const { past = [] } = await source.about(other.actor ?? '');
+    const { recentSteps = [] } = await source.fetchInfo(otherRun.actor ?? '');
     const history = new StepHistory();
-    for (const envelope of past) history.add(envelope);
+    for (const envelope of recentSteps) history.add(envelope);
     pairs = alignSteps(labelSteps(steps), labelSteps(history.steps), ({ text }) => text);
-    compared = other;
+    comparedRun = otherRun;
     errorMessage = '';
   } catch (error) {
     errorMessage = errorText(error);
@@ -54,55 +54,57 @@ const compare = async (other: ProgramRun): Promise<void> => {
 
 // The default comparison is with the previous run, or with the next one if this run is the oldest.
 onMount(() => {
-  const others = runs.filter(({ id, actor }) => id !== run && actor !== undefined);
-  const started = runs.find(({ id }) => id === run)?.startedAtMs ?? 0;
-  const before = others.find(({ startedAtMs }) => startedAtMs < started) ?? others.at(-1);
-  if (before !== undefined) void compare(before);
+  const otherRuns = runs.filter(({ id, actor }) => id !== run && actor !== undefined);
+  const runStartMs = runs.find(({ id }) => id === run)?.startedAtMs ?? 0;
+  const defaultRun = otherRuns.find(({ startedAtMs }) => startedAtMs < runStartMs) ?? otherRuns.index(-1);
+  if (defaultRun !== undefined) void compare(defaultRun);
 });
 
-const isDifferent = ({ own, other }: AlignedPair<LabelledStep>): boolean => own === undefined || other === undefined;
+const isDifferent = ({ left, right }: AlignedPair<LabelledStep>): boolean => left === undefined || right === undefined;
 const rows = $derived(
   pairs
-    .map((pair, at) => ({ ...pair, at }))
-    .filter(({ at }) => !isDifferencesOnly || pairs.slice(Math.max(0, at - 2), at + 3).some(isDifferent)),
+    .map((pair, index) => ({ ...pair, index }))
+    .filter(({ index }) => !isDifferencesOnly || pairs.slice(Math.max(0, index - 2), index + 3).some(isDifferent)),
 );
-const differences = $derived(pairs.filter(isDifferent).length);
-const fieldsOf = ({ step }: LabelledStep): string => (step.event === undefined ? '' : eventFieldsText(step.event));
+const differenceCount = $derived(pairs.filter(isDifferent).length);
+const payloadText = ({ step }: LabelledStep): string => (step.event === undefined ? '' : eventFieldsText(step.event));
 </script>
 
 <div class="runs">
-  <RunTable {address} {runs} shown={run} oncompare={compare} />
+  <RunTable {router} {runs} openRunId={run} oncompare={compare} />
   {#if errorMessage !== ''}
     <p class="bad" role="alert">{errorMessage}</p>
   {/if}
-  {#if compared !== undefined}
+  {#if comparedRun !== undefined}
     <p>
       <strong
-        >{differences === 0
+        >{differenceCount === 0
           ? 'Both runs took the same steps.'
-          : `The runs differ in ${countText(differences, 'step')}.`}</strong
+          : `The runs differ in ${countText(differenceCount, 'step')}.`}</strong
       >
       <label><input type="checkbox" bind:checked={isDifferencesOnly}> Differences only</label>
     </p>
-    <div class="heads dim"><span>This run</span><span>Run started at {dateTimeText(compared.startedAtMs)}</span></div>
-    <Rows {rows} rowHeight={26} keyOf={({ at }) => at} selected={rows[0]} label="Run comparison">
+    <div class="heads dim">
+      <span>This run</span><span>Run started at {dateTimeText(comparedRun.startedAtMs)}</span>
+    </div>
+    <Rows {rows} rowHeight={26} keyOf={({ index }) => index} selected={rows[0]} label="Run comparison">
       {#snippet row({
-        own,
-        other,
-      }: AlignedPair<LabelledStep> & { at: number })}
-        <div class="pair" class:same={own !== undefined && other !== undefined}>
-          {#if own === undefined}
+        left,
+        right,
+      }: AlignedPair<LabelledStep> & { index: number })}
+        <div class="pair" class:same={left !== undefined && right !== undefined}>
+          {#if left === undefined}
             <span></span>
           {:else}
-            <button class="quiet clip left" tabindex="-1" onclick={() => onselect(own.step)}>
-              <time class="dim">{preciseTimeText(own.step.atMs)}</time>
-              {own.text} <span class="dim">{fieldsOf(own)}</span>
+            <button class="quiet clip left" tabindex="-1" onclick={() => onselect(left.step)}>
+              <time class="dim">{preciseTimeText(left.step.atMs)}</time>
+              {left.text} <span class="dim">{payloadText(left)}</span>
             </button>
           {/if}
-          {#if other !== undefined}
+          {#if right !== undefined}
             <span class="clip right">
-              <time class="dim">{preciseTimeText(other.step.atMs)}</time>
-              {other.text} <span class="dim">{fieldsOf(other)}</span>
+              <time class="dim">{preciseTimeText(right.step.atMs)}</time>
+              {right.text} <span class="dim">{payloadText(right)}</span>
             </span>
           {/if}
         </div>

@@ -2,8 +2,8 @@
 
 /** One row of the alignment. A step that occurs in only one run has no partner. */
 export interface AlignedPair<Step> {
-  readonly own: Step | undefined;
-  readonly other: Step | undefined;
+  readonly left: Step | undefined;
+  readonly right: Step | undefined;
 }
 
 /**
@@ -11,28 +11,31 @@ export interface AlignedPair<Step> {
  * @param keyOf returns equal keys for steps that match
  */
 export const alignSteps = <Step>(
-  own: readonly Step[],
-  other: readonly Step[],
+  left: readonly Step[],
+  right: readonly Step[],
   keyOf: (step: Step) => string,
 ): readonly AlignedPair<Step>[] => {
-  const left = own.map(keyOf);
-  const right = other.map(keyOf);
-  const width = right.length + 1;
+  const leftKeys = left.map(keyOf);
+  const rightKeys = right.map(keyOf);
+  const width = rightKeys.length + 1;
   /** The length of the longest common subsequence for each pair of suffixes. */
-  const common = new Uint16Array((left.length + 1) * width);
-  const commonAt = (i: number, j: number): number => common[i * width + j] ?? 0;
-  for (let i = left.length - 1; i >= 0; i--) {
-    for (let j = right.length - 1; j >= 0; j--) {
-      common[i * width + j] =
-        left[i] === right[j] ? commonAt(i + 1, j + 1) + 1 : Math.max(commonAt(i + 1, j), commonAt(i, j + 1));
+  const lcsLengths = new Uint16Array((leftKeys.length + 1) * width);
+  const lcsLengthAt = (i: number, j: number): number => lcsLengths[i * width + j] ?? 0;
+  for (let i = leftKeys.length - 1; i >= 0; i--) {
+    for (let j = rightKeys.length - 1; j >= 0; j--) {
+      lcsLengths[i * width + j] =
+        leftKeys[i] === rightKeys[j]
+          ? lcsLengthAt(i + 1, j + 1) + 1
+          : Math.max(lcsLengthAt(i + 1, j), lcsLengthAt(i, j + 1));
     }
   }
   const pairs: AlignedPair<Step>[] = [];
-  for (let i = 0, j = 0; i < left.length || j < right.length; ) {
-    if (i < left.length && j < right.length && left[i] === right[j]) pairs.push({ own: own[i++], other: other[j++] });
-    else if (j === right.length || (i < left.length && commonAt(i + 1, j) >= commonAt(i, j + 1)))
-      pairs.push({ own: own[i++], other: undefined });
-    else pairs.push({ own: undefined, other: other[j++] });
+  for (let i = 0, j = 0; i < leftKeys.length || j < rightKeys.length; ) {
+    if (i < leftKeys.length && j < rightKeys.length && leftKeys[i] === rightKeys[j])
+      pairs.push({ left: left[i++], right: right[j++] });
+    else if (j === rightKeys.length || (i < leftKeys.length && lcsLengthAt(i + 1, j) >= lcsLengthAt(i, j + 1)))
+      pairs.push({ left: left[i++], right: undefined });
+    else pairs.push({ left: undefined, right: right[j++] });
   }
   return pairs;
 };

@@ -1,4 +1,8 @@
-/** The data source for programs that use `isochron/inspect`, streamed from the web UI server. */
+/**
+ * The data source for applications that use `isochron/inspect`, streamed from the web UI server. A program is such an
+ * application, a run is one execution of it, and an envelope is one inspection message of an actor. The data is held in
+ * plain maps, so readers subscribe to changes by reading a reactive counter (`void this.#changeCount`).
+ */
 import type { ProgramEnvelope, ProgramUpdate, ProgramView } from '../../../protocol/programs/reports.ts';
 import { flattenStates, readStatechart } from '../../chart/statechart.ts';
 import { ConnectionMonitor } from '../connectionMonitor.svelte.ts';
@@ -27,7 +31,7 @@ const updateIntervalMs = 100;
 /** The connection timeout. The server sends a heartbeat every 3 s. */
 const silenceMsMax = 8_000;
 
-const programOf = (actor: string): string => actor.slice(0, actor.indexOf('/'));
+const runIdOf = (actor: string): string => actor.slice(0, actor.indexOf('/'));
 
 export class Programs implements ActorDataSource {
   readonly mayControl = true;
@@ -43,17 +47,17 @@ export class Programs implements ActorDataSource {
     return buildRows(selectLatestRuns([...this.#runs.values()]), [...this.#actors.values()]);
   });
   /** The finished runs that are not in `rows`, newest first. */
-  readonly earlier = $derived.by((): readonly ProgramRun[] => {
+  readonly earlierRuns = $derived.by((): readonly ProgramRun[] => {
     void this.#structureChangeCount;
-    const latest = selectLatestRuns([...this.#runs.values()]);
+    const latestRuns = selectLatestRuns([...this.#runs.values()]);
     return [...this.#runs.values()]
-      .filter((run) => !latest.includes(run))
+      .filter((run) => !latestRuns.includes(run))
       .sort((a, b) => b.startedAtMs - a.startedAtMs)
-      .map((run) => this.#summaryOf(run, undefined));
+      .map((run) => this.#summarizeRun(run, undefined));
   });
   readonly connection = new ConnectionMonitor(silenceMsMax);
   /** The server's error message, if it denied access. */
-  refusal = $state('');
+  accessError = $state('');
   readonly #runs = new Map<string, ProgramView>();
   readonly #definitions = new Map<string, unknown>();
   /** The current state of each actor, as an `@xstate.actor` envelope. */
@@ -62,8 +66,8 @@ export class Programs implements ActorDataSource {
   /** The position of each actor that was opened while running, used to find it in the next run. */
   readonly #openedActorPaths = new Map<string, string>();
   /** For each run, the numbers of the messages that announced its start and its end. */
-  readonly #startedAt = new Map<string, number>();
-  readonly #endedAt = new Map<string, number>();
+  readonly #startMessageNumbers = new Map<string, number>();
+  readonly #endMessageNumbers = new Map<string, number>();
   #messageCount = 0;
   /** The promise below resolves when the first message arrives. */
   #resolveFirstMessage: () => void = () => {};
@@ -90,10 +94,10 @@ export class Programs implements ActorDataSource {
       if (stream.readyState !== EventSource.CLOSED) return;
       // EventSource does not expose the error response, so an ordinary request fetches it.
       request('programs/preview', {}).catch(({ message }: Error) => {
-        this.refusal = message;
+        this.accessError = message;
       });
     });
-    // An SSH tunnel can die silently, and the browser would then wait forever.
+    // Reconnects when heartbeats stop. An SSH tunnel can die silently, and the browser would then wait forever.
     const timer = setInterval(() => {
       if (!this.connection.isLost || stream.readyState !== EventSource.OPEN) return;
       clearInterval(timer);
@@ -107,16 +111,16 @@ export class Programs implements ActorDataSource {
     return this.#runs.size === 0;
   }
 
-  async about(id: string): Promise<ActorInfo> {
+  async fetchInfo(id: string): Promise<ActorInfo> {
     await this.#firstMessage;
     if (!this.#actors.has(id)) throw new Error(`${id} was not found; it may have exited`);
-    if (this.#runs.get(programOf(id))?.isConnected === true) this.#openedActorPaths.set(id, this.#pathOf(id));
+    if (this.#runs.get(runIdOf(id))?.isConnected === true) this.#openedActorPaths.set(id, this.#pathOf(id));
     const { steps } = (await request(`programs/steps?actor=${encodeURIComponent(id)}`)) as {
       steps: InspectionEnvelope[];
     };
     const { name = id, definition: key, snapshot } = this.#actors.get(id) ?? {};
     const definition = key === undefined ? undefined : this.#definitions.get(key);
-    const isSimulated = this.#runs.get(programOf(id))?.runtime === 'file';
+    const isSimulated = this.#runs.get(runIdOf(id))?.runtime === 'file';
     return {
       id,
       title: this.#titleOf(id),
@@ -132,7 +136,7 @@ export class Programs implements ActorDataSource {
         ...(snapshot as Partial<ActorSnapshot>),
       },
       isSimulated,
-      past: steps,
+      recentSteps: steps,
     };
   }
 
@@ -154,43 +158,43 @@ export class Programs implements ActorDataSource {
     // Reading the counter makes the caller reactive.
     void this.#structureChangeCount;
     if (this.connection.isLost) return { kind: 'lost' };
-    const run = this.#runs.get(programOf(id));
-    if (run === undefined) return { kind: 'over', text: 'is no longer available', isBad: false };
+    const run = this.#runs.get(runIdOf(id));
+    if (run === undefined) return { kind: 'down', text: 'is no longer available', isFailure: false };
     return run.isConnected
       ? { kind: 'live' }
-      : { kind: 'over', text: describeRunEnd(run), isBad: endedAbnormally(run) };
+      : { kind: 'down', text: describeRunEnd(run), isFailure: endedAbnormally(run) };
   }
 
   // ── Runs ──────────────────────────────────────────────────────────────────
 
   runsOf(id: string): readonly ProgramRun[] {
     void this.#structureChangeCount;
-    const run = this.#runs.get(programOf(id));
+    const run = this.#runs.get(runIdOf(id));
     if (run === undefined) return [];
     const actorPath = { name: this.#actors.get(id)?.name, text: this.#pathOf(id) };
     return [...this.#runs.values()]
       .filter((candidate) => isSameProgram(candidate, run))
       .sort((a, b) => b.startedAtMs - a.startedAtMs)
-      .map((candidate) => this.#summaryOf(candidate, actorPath));
+      .map((candidate) => this.#summarizeRun(candidate, actorPath));
   }
 
   /** @param actorPath the actor to find in the run; if undefined, the actor that best explains how the run ended */
-  #summaryOf(run: ProgramView, actorPath: ActorPath | undefined): ProgramRun {
+  #summarizeRun(run: ProgramView, actorPath: ActorPath | undefined): ProgramRun {
     const actors = [...this.#actors.values()].filter(({ actor }) => actor.startsWith(`${run.id}/`));
     const { id, name, startedAtMs, endedAtMs, isConnected } = run;
-    const last = lastStateOf(actors);
+    const lastState = lastStateOf(actors);
     return {
       id,
       program: name,
       startedAtMs,
       endedAtMs,
-      state: last.text,
+      state: lastState.text,
       cause: isConnected ? '' : describeRunEnd(run),
-      isBad: !isConnected && endedAbnormally(run),
-      // Names are compared first, because a program may have thousands of actors.
+      isFailure: !isConnected && endedAbnormally(run),
+      // Comparing names first avoids building the path of every actor, of which there may be thousands.
       actor:
         actorPath === undefined
-          ? last.actor
+          ? lastState.actor
           : actors.find(({ actor, name }) => name === actorPath.name && this.#pathOf(actor) === actorPath.text)?.actor,
     };
   }
@@ -198,27 +202,27 @@ export class Programs implements ActorDataSource {
   /** Finds the counterpart of an opened actor in a later run, which started after the actor's own run ended. */
   nextRunOf(id: string): string | undefined {
     void this.#structureChangeCount;
-    if (!this.#openedActorPaths.has(id) || this.#runs.get(programOf(id))?.isConnected === true) return undefined;
-    const endMessageNumber = this.#endedAt.get(programOf(id)) ?? 0;
+    if (!this.#openedActorPaths.has(id) || this.#runs.get(runIdOf(id))?.isConnected === true) return undefined;
+    const endMessageNumber = this.#endMessageNumbers.get(runIdOf(id)) ?? 0;
     const isLater = (run: ProgramView): boolean =>
-      run.isConnected && (this.#startedAt.get(run.id) ?? 0) > endMessageNumber;
+      run.isConnected && (this.#startMessageNumbers.get(run.id) ?? 0) > endMessageNumber;
     const laterRunIds = new Set([...this.#runs.values()].filter(isLater).map((run) => run.id));
     const actorPath = this.#openedActorPaths.get(id);
     return [...this.#actors.keys()].find(
-      (actorId) => laterRunIds.has(programOf(actorId)) && this.#pathOf(actorId) === actorPath,
+      (actorId) => laterRunIds.has(runIdOf(actorId)) && this.#pathOf(actorId) === actorPath,
     );
   }
 
   /** Returns the program name followed by the actor's path within the program. */
   #pathOf(id: string): string {
-    const { name = id, parent = programOf(id) } = this.#actors.get(id) ?? {};
+    const { name = id, parent = runIdOf(id) } = this.#actors.get(id) ?? {};
     const run = this.#runs.get(parent);
     const parentPath = run === undefined && parent !== '' ? this.#pathOf(parent) : `${run?.runtime} ${run?.name}`;
     return `${parentPath}/${name}`;
   }
 
   #titleOf(id: string): string {
-    return [this.#runs.get(programOf(id))?.name, this.#actors.get(id)?.name ?? id].filter(Boolean).join('/');
+    return [this.#runs.get(runIdOf(id))?.name, this.#actors.get(id)?.name ?? id].filter(Boolean).join('/');
   }
 
   // ── Updates from the server ───────────────────────────────────────────────
@@ -231,29 +235,34 @@ export class Programs implements ActorDataSource {
     this.#scheduleUpdate();
   }
 
-  #applyUpdate({ programs = [], definitions = {}, envelopes = [], forgotten = [] }: Partial<ProgramUpdate>): void {
+  #applyUpdate({
+    programs = [],
+    definitions = {},
+    envelopes = [],
+    forgotten: removedIds = [],
+  }: Partial<ProgramUpdate>): void {
     this.#messageCount += 1;
-    this.#hasStructureChanges ||= programs.length + forgotten.length > 0;
+    this.#hasStructureChanges ||= programs.length + removedIds.length > 0;
     for (const program of programs) {
       this.#runs.set(program.id, program);
-      if (!this.#startedAt.has(program.id)) this.#startedAt.set(program.id, this.#messageCount);
-      if (!program.isConnected) this.#endedAt.set(program.id, this.#messageCount);
+      if (!this.#startMessageNumbers.has(program.id)) this.#startMessageNumbers.set(program.id, this.#messageCount);
+      if (!program.isConnected) this.#endMessageNumbers.set(program.id, this.#messageCount);
     }
     for (const [key, definition] of Object.entries(definitions)) this.#definitions.set(key, definition);
     for (const envelope of envelopes) this.#applyEnvelope(envelope);
-    for (const id of forgotten) this.#remove(id);
+    for (const id of removedIds) this.#remove(id);
     this.#scheduleUpdate();
   }
 
   #applyEnvelope(envelope: ProgramEnvelope): void {
     const { actor, snapshot } = envelope;
-    const before = this.#actors.get(actor);
-    this.#hasStructureChanges ||= before === undefined;
+    const previousEnvelope = this.#actors.get(actor);
+    this.#hasStructureChanges ||= previousEnvelope === undefined;
     if (envelope.type === '@xstate.actor') this.#actors.set(actor, envelope);
-    else if (before !== undefined && snapshot !== undefined) {
-      const { context = before.snapshot?.context } = snapshot;
+    else if (previousEnvelope !== undefined && snapshot !== undefined) {
+      const { context = previousEnvelope.snapshot?.context } = snapshot;
       const { atMs, number } = envelope;
-      this.#actors.set(actor, { ...before, atMs, number, snapshot: { ...snapshot, context } });
+      this.#actors.set(actor, { ...previousEnvelope, atMs, number, snapshot: { ...snapshot, context } });
     }
     for (const listener of this.#listeners.get(actor) ?? []) listener(envelope as InspectionEnvelope);
   }

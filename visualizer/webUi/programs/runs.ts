@@ -8,17 +8,22 @@ import { type ActorRow, emptyRow } from '../tree/rows.ts';
 // ── How a run ended ─────────────────────────────────────────────────────────
 
 /** Describes how a run ended, as text that follows the program's name. */
-export const describeRunEnd = ({ end, isCutOff, runtime, tellsEnd }: ProgramView): string => {
-  if (isCutOff) return 'was still running when the web UI server stopped';
+export const describeRunEnd = ({
+  end,
+  isCutOff: outlivedServer,
+  runtime,
+  tellsEnd: reportsExit,
+}: ProgramView): string => {
+  if (outlivedServer) return 'was still running when the web UI server stopped';
   if (end?.error !== undefined) return `ended with ${errorSummary(end.error)}`;
   if (end !== undefined) return end.code === 0 ? 'ended normally' : `ended with exit code ${end.code}`;
-  if (tellsEnd) return 'ended unexpectedly (killed or out of memory)';
+  if (reportsExit) return 'ended unexpectedly (killed or out of memory)';
   return runtime === 'browser' ? 'ended because its browser tab was closed or reloaded' : 'ended';
 };
 
-/** Whether the run ended abnormally. */
-export const endedAbnormally = ({ end, isCutOff, tellsEnd }: ProgramView): boolean =>
-  isCutOff !== true && (end === undefined ? tellsEnd === true : end.code !== 0);
+/** Whether the run exited with an error code, or disappeared although it normally reports its exit. */
+export const endedAbnormally = ({ end, isCutOff: outlivedServer, tellsEnd: reportsExit }: ProgramView): boolean =>
+  outlivedServer !== true && (end === undefined ? reportsExit === true : end.code !== 0);
 
 // ── Selecting runs ──────────────────────────────────────────────────────────
 
@@ -60,12 +65,16 @@ export const buildRows = (runs: readonly ProgramView[], actors: readonly Program
     else siblings.push(envelope);
   }
   // Actors are numbered in the order in which they started.
-  const numberOf = ({ actor }: ProgramEnvelope): number => Number(actor.slice(actor.indexOf('/') + 1));
+  const startOrder = ({ actor }: ProgramEnvelope): number => Number(actor.slice(actor.indexOf('/') + 1));
   return runs
     .toSorted((a, b) => Number(b.isConnected) - Number(a.isConnected) || b.startedAtMs - a.startedAtMs)
     .flatMap((run) => {
-      const descendantRows = (parentId: string, depth: number, fold: string | undefined): readonly ActorRow[] => {
-        const childActors = (children.get(parentId) ?? []).toSorted((a, b) => numberOf(a) - numberOf(b));
+      const descendantRows = (
+        parentId: string,
+        depth: number,
+        parentGroupId: string | undefined,
+      ): readonly ActorRow[] => {
+        const childActors = (children.get(parentId) ?? []).toSorted((a, b) => startOrder(a) - startOrder(b));
         const rowsFor = (
           envelopes: typeof childActors,
           rowDepth: number,
@@ -75,17 +84,26 @@ export const buildRows = (runs: readonly ProgramView[], actors: readonly Program
             actorRow(envelope, run, rowDepth, groupId),
             ...descendantRows(envelope.actor, rowDepth + 1, groupId),
           ]);
-        const ended = childActors.filter(({ snapshot }) => snapshot?.status !== 'active');
-        if (ended.length < 2 || !run.isConnected) return rowsFor(childActors, depth, fold);
+        const endedActors = childActors.filter(({ snapshot }) => snapshot?.status !== 'active');
+        if (endedActors.length < 2 || !run.isConnected) return rowsFor(childActors, depth, parentGroupId);
         const id = `${parentId} ended`;
         return [
           ...rowsFor(
-            childActors.filter((envelope) => !ended.includes(envelope)),
+            childActors.filter((envelope) => !endedActors.includes(envelope)),
             depth,
-            fold,
+            parentGroupId,
           ),
-          { ...emptyRow, id, name: `${ended.length} ended`, title: '', depth, status: 'ended', fold, isFold: true },
-          ...rowsFor(ended, depth + 1, id),
+          {
+            ...emptyRow,
+            id,
+            name: `${endedActors.length} ended`,
+            title: '',
+            depth,
+            status: 'ended',
+            parentGroupId,
+            isGroup: true,
+          },
+          ...rowsFor(endedActors, depth + 1, id),
         ];
       };
       return [programRow(run, actors), ...descendantRows(run.id, 1, undefined)];
@@ -108,10 +126,16 @@ const programRow = (run: ProgramView, actors: readonly ProgramEnvelope[]): Actor
 /** Rows are cached, because Svelte redraws a row whenever its object identity changes. */
 const rowCache = new WeakMap<ProgramEnvelope, { readonly run: ProgramView; readonly row: ActorRow }>();
 
-const actorRow = (envelope: ProgramEnvelope, run: ProgramView, depth: number, fold: string | undefined): ActorRow => {
+const actorRow = (
+  envelope: ProgramEnvelope,
+  run: ProgramView,
+  depth: number,
+  parentGroupId: string | undefined,
+): ActorRow => {
   const cached = rowCache.get(envelope);
-  if (cached?.run === run && cached.row.depth === depth && cached.row.fold === fold) return cached.row;
-  const row = newRow(envelope, run, depth, fold);
+  if (cached?.run === run && cached.row.depth === depth && cached.row.parentGroupId === parentGroupId)
+    return cached.row;
+  const row = newRow(envelope, run, depth, parentGroupId);
   rowCache.set(envelope, { run, row });
   return row;
 };
@@ -125,12 +149,12 @@ const newRow = (
   }: ProgramEnvelope,
   run: ProgramView,
   depth: number,
-  fold: string | undefined,
+  parentGroupId: string | undefined,
 ): ActorRow => {
   const { value, status = 'active', output, error } = snapshot;
   const outputText = output === undefined ? '' : valueText(output);
   const state = value == null ? outputText : stateText(value);
-  // An actor that was still active when its process exited never reported its end.
+  // An actor that was still active when its process exited never reported its end, so it is shown as ended.
   const activeStatus = run.isConnected ? 'running' : 'ended';
   return {
     ...emptyRow,
@@ -140,7 +164,7 @@ const newRow = (
     depth,
     state,
     messages,
-    fold,
+    parentGroupId,
     status: status === 'active' ? activeStatus : status,
     problem: status === 'error' ? { rank: 4, text: `failed with ${errorSummary(error)}` } : undefined,
     hasChart: true,

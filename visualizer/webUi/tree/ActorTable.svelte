@@ -3,20 +3,20 @@
 import { untrack } from 'svelte';
 import { MediaQuery } from 'svelte/reactivity';
 import { stripParentStates } from '../actor/timeline/readSteps.ts';
-import type { PageAddress, PageView } from '../address.svelte.ts';
+import type { Router, ViewName } from '../address.svelte.ts';
 import StateName from '../StateName.svelte';
 import { countText, durationSummary, formatNumber } from '../text.ts';
-import { type ActorRow, hasProblemStatus, severityOf, visibleRowsOf } from './rows.ts';
+import { type ActorRow, filterAndSortRows, hasProblemStatus, severityOf } from './rows.ts';
 
 interface Props {
-  readonly address: PageAddress;
+  readonly router: Router;
   /** The view that the links open. */
-  readonly view: PageView;
+  readonly view: ViewName;
   readonly rows: readonly ActorRow[];
   /** If this is omitted, the control buttons are hidden. */
   readonly oncontrol?: ((row: ActorRow) => void) | undefined;
 }
-const { address, view, rows: allRows, oncontrol }: Props = $props();
+const { router, view, rows: allRows, oncontrol }: Props = $props();
 
 /** On a phone, the state gets its own line below the name. */
 const isPhone = new MediaQuery('max-width: 500px');
@@ -28,32 +28,37 @@ const visibleRowsMin = 4;
 /** The sampling interval for message rates. */
 const rateIntervalMs = 2_000;
 let filter = $state('');
-let order = $state.raw<(row: ActorRow) => number>();
+let sortBy = $state.raw<(row: ActorRow) => number>();
 let scrollTop = $state(0);
 let height = $state(600);
-let opened = $state.raw<ReadonlySet<string>>(new Set());
+let expandedGroups = $state.raw<ReadonlySet<string>>(new Set());
 
-const actors = $derived(allRows.filter(({ isFold }) => isFold !== true));
-const warnings = $derived(actors.filter((row) => severityOf(row) > 1).length);
-const restarted = $derived(actors.filter((row) => severityOf(row) === 1).length);
+const actors = $derived(allRows.filter(({ isGroup }) => isGroup !== true));
+const warningCount = $derived(actors.filter((row) => severityOf(row) > 1).length);
+const restartedCount = $derived(actors.filter((row) => severityOf(row) === 1).length);
 /** The label of each rank of `ActorProblem`, for screens too narrow for its text. */
 const problemLabels = { 1: 'restarted', 2: 'backlog', 3: 'blocked', 4: 'down' };
 const problemTones = { 1: 'dim', 2: 'warn', 3: 'bad', 4: 'bad' };
-const rows = $derived(visibleRowsOf(allRows, { text: filter, opened, order }));
-const first = $derived(Math.max(0, Math.floor(scrollTop / rowHeight) - overscanRows));
-const renderedRows = $derived(rows.slice(first, Math.ceil((scrollTop + height) / rowHeight) + overscanRows));
-const rowsBelow = $derived(rows.length - first - renderedRows.length);
+const rows = $derived(filterAndSortRows(allRows, { text: filter, expandedGroups, sortBy }));
+const firstRenderedIndex = $derived(Math.max(0, Math.floor(scrollTop / rowHeight) - overscanRows));
+const renderedRows = $derived(
+  rows.slice(firstRenderedIndex, Math.ceil((scrollTop + height) / rowHeight) + overscanRows),
+);
+const rowsBelow = $derived(rows.length - firstRenderedIndex - renderedRows.length);
 
 /** The recent number of messages per second, by actor id. */
 let rates = $state.raw<ReadonlyMap<string, number>>(new Map());
 $effect(() => {
-  let before = new Map<string, number>();
+  let previousCounts = new Map<string, number>();
   const sampleRates = (): void => {
     const messageCounts = new Map(actors.map(({ id, messages }) => [id, messages]));
     rates = new Map(
-      [...messageCounts].map(([id, sum]) => [id, ((sum - (before.get(id) ?? sum)) * 1_000) / rateIntervalMs]),
+      [...messageCounts].map(([id, count]) => [
+        id,
+        ((count - (previousCounts.get(id) ?? count)) * 1_000) / rateIntervalMs,
+      ]),
     );
-    before = messageCounts;
+    previousCounts = messageCounts;
   };
   untrack(sampleRates);
   const timer = setInterval(sampleRates, rateIntervalMs);
@@ -89,8 +94,10 @@ const programColumns: readonly Column[] = [
   { title: 'Messages', hint: 'Messages received in total', value: (row) => row.messages, text: formatNumber },
 ];
 const columns = $derived(view === 'programs' ? programColumns : clusterColumns);
-const toggle = (id: string): void => {
-  opened = new Set(opened.has(id) ? [...opened].filter((groupId) => groupId !== id) : [...opened, id]);
+const toggleGroup = (id: string): void => {
+  expandedGroups = new Set(
+    expandedGroups.has(id) ? [...expandedGroups].filter((groupId) => groupId !== id) : [...expandedGroups, id],
+  );
 };
 
 const cellText = (amount: number, format: Column['text']): string => (amount === 0 ? '–' : format(amount));
@@ -101,13 +108,13 @@ const cellText = (amount: number, format: Column['text']): string => (amount ===
   <span class="dim" role="status">
     {filter.trim() === '' ? countText(actors.length, 'actor') : `${rows.length} of ${actors.length}`}
   </span>
-  {#if warnings + restarted > 0}
-    <button class:warn={warnings > 0} aria-pressed={order === severityOf} onclick={() => (order = severityOf)}>
-      {warnings > 0 ? countText(warnings, 'warning') : `${restarted} restarted`}
+  {#if warningCount + restartedCount > 0}
+    <button class:warn={warningCount > 0} aria-pressed={sortBy === severityOf} onclick={() => (sortBy = severityOf)}>
+      {warningCount > 0 ? countText(warningCount, 'warning') : `${restartedCount} restarted`}
     </button>
   {/if}
-  {#if order !== undefined}
-    <button onclick={() => (order = undefined)}>Show tree</button>
+  {#if sortBy !== undefined}
+    <button onclick={() => (sortBy = undefined)}>Show tree</button>
   {/if}
 </div>
 
@@ -118,13 +125,13 @@ const cellText = (amount: number, format: Column['text']): string => (amount ===
   bind:clientHeight={height}
   onscroll={(event) => (scrollTop = event.currentTarget.scrollTop)}
 >
-  <table class:flat={order !== undefined} aria-rowcount={rows.length + 1}>
+  <table class:flat={sortBy !== undefined} aria-rowcount={rows.length + 1}>
     <thead>
       <tr>
         <th scope="col" class="name">Actor</th>
         {#each columns as { title, hint, value } (title)}
-          <th scope="col" class="number {title.toLowerCase()}" aria-sort={order === value ? 'descending' : 'none'}>
-            <button class="quiet" title={hint} onclick={() => (order = value)}>{title}</button>
+          <th scope="col" class="number {title.toLowerCase()}" aria-sort={sortBy === value ? 'descending' : 'none'}>
+            <button class="quiet" title={hint} onclick={() => (sortBy = value)}>{title}</button>
           </th>
         {/each}
         <th scope="col" class="state">State</th>
@@ -134,28 +141,28 @@ const cellText = (amount: number, format: Column['text']): string => (amount ===
       </tr>
     </thead>
     <tbody>
-      {#if first > 0}
-        <tr style:height="{first * rowHeight}px"></tr>
+      {#if firstRenderedIndex > 0}
+        <tr style:height="{firstRenderedIndex * rowHeight}px"></tr>
       {/if}
-      {#each renderedRows as row, at (row.id)}
+      {#each renderedRows as row, index (row.id)}
         <tr
-          aria-rowindex={first + at + 2}
+          aria-rowindex={firstRenderedIndex + index + 2}
           data-actor={row.id}
-          style:--indent="{12 + (order === undefined ? row.depth : 0) * 18}px"
-          class:top={order === undefined && row.depth === 0}
+          style:--indent="{12 + (sortBy === undefined ? row.depth : 0) * 18}px"
+          class:top={sortBy === undefined && row.depth === 0}
         >
           <th scope="row">
-            {#if row.isFold}
-              <button class="quiet fold" aria-expanded={opened.has(row.id)} onclick={() => toggle(row.id)}>
-                {opened.has(row.id) ? '▾' : '▸'}
+            {#if row.isGroup}
+              <button class="quiet fold" aria-expanded={expandedGroups.has(row.id)} onclick={() => toggleGroup(row.id)}>
+                {expandedGroups.has(row.id) ? '▾' : '▸'}
                 {row.name}
               </button>
             {:else if row.hasChart}
-              <a href={address.to(view, row.id)}>{order === undefined ? row.name : row.title}</a>
+              <a href={router.href(view, row.id)}>{sortBy === undefined ? row.name : row.title}</a>
             {:else}
               {row.name}
             {/if}
-            {#if row.status !== 'running' && !row.isFold}
+            {#if row.status !== 'running' && !row.isGroup}
               <span class={hasProblemStatus(row) ? 'bad' : 'dim'}>{row.status}</span>
             {:else if row.problem !== undefined}
               <span class="label {row.problem.rank > 1 ? 'warn' : 'dim'}">{problemLabels[row.problem.rank]}</span>
@@ -163,7 +170,7 @@ const cellText = (amount: number, format: Column['text']): string => (amount ===
           </th>
           {#each columns as { title, value, text } (title)}
             <td class="number {title.toLowerCase()}" class:none={value(row) === 0}>
-              {row.isFold ? '' : cellText(value(row), text)}
+              {row.isGroup ? '' : cellText(value(row), text)}
             </td>
           {/each}
           <td class="state" title={row.lastExit && `Last exit: ${row.lastExit}`}>

@@ -4,8 +4,8 @@ import { askVerb } from '../../../bus/requester.ts';
 import { isResponding } from '../../../cluster/status/view.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
-import type { PageAddress } from '../address.svelte.ts';
-import type { PageBus } from '../bus.ts';
+import type { Router } from '../address.svelte.ts';
+import type { BrowserBus } from '../bus.ts';
 import { KeyedActorClient } from '../keys/keys.ts';
 import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';
 import WarningList from '../overview/WarningList.svelte';
@@ -15,19 +15,19 @@ import ActorTable from './ActorTable.svelte';
 import type { ActorRow } from './rows.ts';
 
 interface Props {
-  readonly address: PageAddress;
-  readonly bus: PageBus;
+  readonly router: Router;
+  readonly bus: BrowserBus;
   readonly watch: ClusterWatch;
   readonly rows: readonly ActorRow[];
   /** This is false for applications that run without a cluster. */
   readonly isCluster: boolean;
   readonly ondismiss: (noticeKeys: readonly string[]) => void;
 }
-const { address, bus, watch, rows, isCluster, ondismiss }: Props = $props();
+const { router, bus, watch, rows, isCluster, ondismiss }: Props = $props();
 
 // ── Dead letters of keyed actors ────────────────────────────────────────────
 
-const deadLetterCountMs = 10_000;
+const deadLetterPollMs = 10_000;
 let deadLetterWarnings = $state.raw<readonly Warning[]>([]);
 /** With a cluster, these warnings appear in the Cluster view instead. */
 const warnings = $derived(isCluster ? [] : [...deadLetterWarnings, ...actorWarnings(rows)]);
@@ -36,39 +36,40 @@ $effect(() => {
   const ids = keyedActorIds.split('\n').filter(Boolean);
   const refresh = async (): Promise<void> => {
     const totals = await Promise.all(
+      // The table already shows an unreachable actor, so a failed request adds no warning.
       ids.map((id) => new KeyedActorClient(bus, id).letters(1).catch(() => ({ total: 0 }))),
     );
-    deadLetterWarnings = ids.flatMap((id, at) => {
-      const total = totals[at]?.total ?? 0;
-      return total === 0 ? [] : [{ id, name: id, text: `has ${countText(total, 'dead letter')}`, isBad: true }];
+    deadLetterWarnings = ids.flatMap((id, index) => {
+      const total = totals[index]?.total ?? 0;
+      return total === 0 ? [] : [{ id, name: id, text: `has ${countText(total, 'dead letter')}`, isFailure: true }];
     });
   };
   void refresh();
-  const timer = setInterval(() => !document.hidden && void refresh(), deadLetterCountMs);
+  const timer = setInterval(() => !document.hidden && void refresh(), deadLetterPollMs);
   return () => clearInterval(timer);
 });
 
 // ── Stop, start, restart, kill ──────────────────────────────────────────────
 
-let controlled = $state.raw<ActorRow>();
-let consequences = $state('');
+let dialogActor = $state.raw<ActorRow>();
+let crashExplanation = $state('');
 let errorMessage = $state('');
-const isDown = $derived(controlled?.status === 'stopped' || controlled?.status === 'failed');
+const isDown = $derived(dialogActor?.status === 'stopped' || dialogActor?.status === 'failed');
 
-const control = (row: ActorRow): void => {
-  controlled = row;
-  consequences = '';
+const openControlDialog = (row: ActorRow): void => {
+  dialogActor = row;
+  crashExplanation = '';
   errorMessage = '';
   askVerb(bus, row.controller ?? '', 'supervisor.explain', { id: row.id }).then(
-    ({ text }) => (consequences = text),
+    ({ text }) => (crashExplanation = text),
     (error: unknown) => (errorMessage = errorText(error)),
   );
 };
-const act = async (verb: 'start' | 'restart' | 'stop' | 'kill'): Promise<void> => {
-  const { id = '', controller = '' } = controlled ?? {};
+const sendCommand = async (command: 'start' | 'restart' | 'stop' | 'kill'): Promise<void> => {
+  const { id = '', controller = '' } = dialogActor ?? {};
   try {
-    await askVerb(bus, controller, `supervisor.${verb}`, { id, by: 'visualizer' });
-    controlled = undefined;
+    await askVerb(bus, controller, `supervisor.${command}`, { id, by: 'visualizer' });
+    dialogActor = undefined;
   } catch (error) {
     errorMessage = errorText(error);
   }
@@ -82,9 +83,10 @@ let isOpen = $state(false);
 let letters = $state.raw<readonly DeadLetter[]>([]);
 let total = $state(0);
 
-const read = async (): Promise<void> => {
+const loadDeadLetters = async (): Promise<void> => {
   const nodes = watch.view?.nodes.filter(isResponding) ?? [];
   const requests = nodes.map(({ name }) =>
+    // A node that does not reply is skipped until the next refresh.
     askVerb(bus, name, 'supervisor.deadLetters', { limit: 50 }).catch(() => undefined),
   );
   const replies = (await Promise.all(requests)).filter((reply) => reply !== undefined);
@@ -96,8 +98,8 @@ const read = async (): Promise<void> => {
 };
 $effect(() => {
   if (!isOpen) return;
-  void read();
-  const timer = setInterval(() => void read(), refreshMs);
+  void loadDeadLetters();
+  const timer = setInterval(() => void loadDeadLetters(), refreshMs);
   return () => clearInterval(timer);
 });
 </script>
@@ -112,8 +114,8 @@ $effect(() => {
       <pre>await createSystem({'{'} tree, nats: {'{'} servers: 'nats://…' {'}'} {'}'});</pre>
     </section>
   {:else}
-    <WarningList {address} view="actors" {warnings} {ondismiss} />
-    <ActorTable {address} view="actors" {rows} oncontrol={bus.role === 'operator' ? control : undefined} />
+    <WarningList {router} view="actors" {warnings} {ondismiss} />
+    <ActorTable {router} view="actors" {rows} oncontrol={bus.role === 'operator' ? openControlDialog : undefined} />
     {@render deadLetters()}
   {/if}
 </div>
@@ -136,7 +138,7 @@ $effect(() => {
             </tr>
           </thead>
           <tbody>
-            {#each letters as { atMs, event, reason, to }, at (at)}
+            {#each letters as { atMs, event, reason, to }, index (index)}
               <tr>
                 <td>{timeOfDay(atMs)}</td>
                 <td>{to}</td>
@@ -151,28 +153,28 @@ $effect(() => {
   </details>
 {/snippet}
 
-{#if controlled !== undefined}
+{#if dialogActor !== undefined}
   <dialog
     class="panel"
     aria-labelledby="control-title"
     {@attach (dialog: HTMLDialogElement) => dialog.showModal()}
-    onclose={() => (controlled = undefined)}
+    onclose={() => (dialogActor = undefined)}
   >
-    <h2 id="control-title">{controlled.id} <span class="tag">{controlled.status}</span></h2>
-    <p>{isDown ? '' : 'If it crashes: '}{consequences || '…'}</p>
+    <h2 id="control-title">{dialogActor.id} <span class="tag">{dialogActor.status}</span></h2>
+    <p>{isDown ? '' : 'If it crashes: '}{crashExplanation || '…'}</p>
     {#if errorMessage !== ''}
       <p class="bad" role="alert">{errorMessage}</p>
     {/if}
     <div class="end">
       {#if isDown}
-        <button class="primary" onclick={() => act('start')}>Start</button>
+        <button class="primary" onclick={() => sendCommand('start')}>Start</button>
       {:else}
-        <button onclick={() => act('restart')}>Restart</button>
-        <button onclick={() => act('stop')}>Stop</button>
-        <button class="bad" onclick={() => act('kill')}>Kill</button>
+        <button onclick={() => sendCommand('restart')}>Restart</button>
+        <button onclick={() => sendCommand('stop')}>Stop</button>
+        <button class="bad" onclick={() => sendCommand('kill')}>Kill</button>
       {/if}
       <span class="space"></span>
-      <button onclick={() => (controlled = undefined)}>Cancel</button>
+      <button onclick={() => (dialogActor = undefined)}>Cancel</button>
     </div>
   </dialog>
 {/if}

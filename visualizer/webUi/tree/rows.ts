@@ -35,30 +35,33 @@ export interface ActorRow {
   /** The process that accepts stop and restart requests for this row: its node, or `host` for a node itself. */
   readonly controller: string | undefined;
   /** The id of the collapsible group row that contains this row. */
-  readonly fold?: string | undefined;
-  readonly isFold?: boolean;
+  readonly parentGroupId?: string | undefined;
+  readonly isGroup?: boolean;
 }
 
 /** Earlier mailbox sizes, by actor id. */
 export type MailboxSizes = ReadonlyMap<string, number>;
 
 /** Returns the rows of all actors, grouped by node. */
-export const buildActorRows = (view: ClusterView, earlier: MailboxSizes = new Map()): readonly ActorRow[] => {
+export const buildActorRows = (
+  view: ClusterView,
+  earlierMailboxSizes: MailboxSizes = new Map(),
+): readonly ActorRow[] => {
   const servers = (view.host?.children ?? []).filter(({ id }) => !view.nodes.some(({ name }) => name === id));
   const subtreeRows = (child: TreeNode, depth: number, node: NodeView): readonly ActorRow[] => [
-    rowOf(child, depth, node.name, earlier, node.tree?.pid ?? node.process?.pid),
+    buildRow(child, depth, node.name, earlierMailboxSizes, node.tree?.pid ?? node.process?.pid),
     ...child.children.flatMap((grandchild) => subtreeRows(grandchild, depth + 1, node)),
   ];
   return [
-    ...servers.map((server) => rowOf(server, 0, 'host', earlier)),
+    ...servers.map((server) => buildRow(server, 0, 'host', earlierMailboxSizes)),
     ...view.nodes.flatMap((node) => {
       const { name, process, tree } = node;
       const rootNode = process ?? tree;
       const controller = process === undefined ? undefined : 'host';
       if (rootNode === undefined) return [{ ...emptyRow, id: name, name, title: name, status: nodeStatusOf(node) }];
       const nodeRow = {
-        ...rowOf(rootNode, 0, controller, earlier),
-        state: nodeStateOf(node),
+        ...buildRow(rootNode, 0, controller, earlierMailboxSizes),
+        state: nodeStateText(node),
         status: nodeStatusOf(node),
         restarts: totalRestartsOf(node),
       };
@@ -78,7 +81,7 @@ export const activityOf = (node: NodeView): string => {
   return state === 'following' && node.epoch?.clusterHead ? `following ${node.epoch.clusterHead}` : state;
 };
 
-const nodeStateOf = (node: NodeView): string => {
+const nodeStateText = (node: NodeView): string => {
   if (nodeStatusOf(node) !== 'running') return '';
   // A process outside a cluster has no epoch and no leader.
   const activity = node.epoch === undefined ? 'running' : activityOf(node);
@@ -107,15 +110,15 @@ export const emptyRow: Omit<ActorRow, 'id' | 'name' | 'title' | 'status'> = {
   controller: undefined,
 };
 
-const rowOf = (
+const buildRow = (
   child: TreeNode,
   depth: number,
   controller: string | undefined,
-  earlier: MailboxSizes,
+  earlierMailboxSizes: MailboxSizes,
   pid = child.pid,
 ): ActorRow => {
   const { id, state, status, restarts, mailbox, messages = 0, oldestMs, uptimeMs, lastExit, hasKeys } = child;
-  const problem = actorProblemOf(child, earlier.get(id));
+  const problem = actorProblemOf(child, earlierMailboxSizes.get(id));
   return {
     id,
     depth,
@@ -158,14 +161,19 @@ export interface RowFilter {
   /** The search words. */
   readonly text: string;
   /** The ids of the expanded groups. A search also covers collapsed groups. */
-  readonly opened: ReadonlySet<string>;
+  readonly expandedGroups: ReadonlySet<string>;
   /** Sorts rows by this value, descending, and hides rows where it is 0. If it is undefined, the tree order is kept. */
-  readonly order: ((row: ActorRow) => number) | undefined;
+  readonly sortBy: ((row: ActorRow) => number) | undefined;
 }
 
-export const visibleRowsOf = (rows: readonly ActorRow[], { text, opened, order }: RowFilter): readonly ActorRow[] => {
-  if (order === undefined && text.trim() === '')
-    return rows.filter(({ fold }) => fold === undefined || opened.has(fold));
-  const matches = rows.filter(({ isFold }) => isFold !== true).filter(createRowMatcher(text));
-  return order === undefined ? matches : matches.filter((row) => order(row) > 0).sort((a, b) => order(b) - order(a));
+export const filterAndSortRows = (
+  rows: readonly ActorRow[],
+  { text, expandedGroups, sortBy }: RowFilter,
+): readonly ActorRow[] => {
+  if (sortBy === undefined && text.trim() === '')
+    return rows.filter(({ parentGroupId }) => parentGroupId === undefined || expandedGroups.has(parentGroupId));
+  const matches = rows.filter(({ isGroup }) => isGroup !== true).filter(createRowMatcher(text));
+  return sortBy === undefined
+    ? matches
+    : matches.filter((row) => sortBy(row) > 0).sort((a, b) => sortBy(b) - sortBy(a));
 };

@@ -3,8 +3,8 @@ import { alignSteps } from '../../../../visualizer/webUi/programs/compare.ts';
 
 test('two runs are aligned on their common steps', () => {
   const told = alignSteps([...'abcde'], [...'abxde'], (one) => one).map(
-    ({ own, other }) => `${own ?? '-'}${other ?? '-'}`,
+    ({ left, right }) => `${left ?? '-'}${right ?? '-'}`,
   );
   expect(told).toEqual(['aa', 'bb', 'c-', '-x', 'dd', 'ee']);
-  expect(alignSteps([], ['a'], (one) => one)).toEqual([{ own: undefined, other: 'a' }]);
+  expect(alignSteps([], ['a'], (one) => one)).toEqual([{ left: undefined, right: 'a' }]);
 });

@@ -24,7 +24,7 @@ const fontSizeMin = 9;
 /** The average character width, relative to the font size. */
 const charWidth = 0.62;
 const inset = 12;
-const overhang = 2;
+const nameWidthFactorMax = 2;
 
 const names = $derived(
   boxes.flatMap(({ box, x, y, width, height }) => {
@@ -35,8 +35,8 @@ const names = $derived(
     const sizeMax = isParent ? box.header * 0.8 : height * 0.8;
     const fittingSize = (width - inset) / (state.key.length * charWidth);
     const size = Math.min(preferredFontSize / scale, Math.max(fittingSize, fontSizeMin / scale), sizeMax);
-    // A name that overhangs its box is more useful than a truncated one.
-    const lengthMax = Math.floor((overhang * width) / (size * charWidth));
+    // A name may be wider than its box, because an overhanging name is more useful than a truncated one.
+    const lengthMax = Math.floor((nameWidthFactorMax * width) / (size * charWidth));
     const name = state.key.length > lengthMax ? `${state.key.slice(0, lengthMax - 1)}…` : state.key;
     const position = isParent
       ? { x: x + inset, y: y + size, anchor: 'start' }
@@ -51,19 +51,19 @@ const guardLabels = $derived(
     return label === undefined ? [] : [{ text, x: label.x + label.width / 2, y: label.y + label.height }];
   }),
 );
-const delays = $derived(
+const placedTimers = $derived(
   timers.flatMap((timer) => {
     const position = boxes.find(({ box }) => box.state?.path === timer.path);
     return position === undefined || timer.path === '' ? [] : [{ timer, position }];
   }),
 );
-/** A shorter countdown is easier to read than a time of day. */
+/** A timer with less time remaining shows a countdown. Other timers show the time of day at which they fire. */
 const countdownMsMax = 60_000;
 const countdownText = (ms: number): string =>
   ms < countdownMsMax ? `${(ms / 1_000).toFixed(1)} s` : durationSummary(ms);
 /** Shows the deadline or the remaining time if they are known, and otherwise the elapsed time. */
-const runningText = ({ dueMs, remainingMs = 0, elapsedMs, isLonger }: RunningTimer): string => {
-  if (dueMs === undefined) return `${isLonger ? '>' : '+'}${countdownText(elapsedMs)}`;
+const timerText = ({ dueMs, remainingMs = 0, elapsedMs, isElapsedLowerBound }: RunningTimer): string => {
+  if (dueMs === undefined) return `${isElapsedLowerBound ? '>' : '+'}${countdownText(elapsedMs)}`;
   return remainingMs < countdownMsMax ? countdownText(remainingMs) : `due ${dateTimeText(dueMs)}`;
 };
 </script>
@@ -78,7 +78,7 @@ const runningText = ({ dueMs, remainingMs = 0, elapsedMs, isLonger }: RunningTim
     >{text}</span
   >
 {/each}
-{#each delays as { position, timer } (timer.key)}
+{#each placedTimers as { position, timer } (timer.key)}
   <div
     class="timer"
     title="after {timer.name}"
@@ -87,11 +87,11 @@ const runningText = ({ dueMs, remainingMs = 0, elapsedMs, isLonger }: RunningTim
     style:width={`${position.width - 16}px`}
   >
     <span class="line">
-      {#if timer.part !== undefined}
-        <i style:transform={`scaleX(${timer.part})`}></i>
+      {#if timer.remainingFraction !== undefined}
+        <i style:transform={`scaleX(${timer.remainingFraction})`}></i>
       {/if}
     </span>
-    <span class="text">{runningText(timer)}</span>
+    <span class="text">{timerText(timer)}</span>
   </div>
 {/each}
 

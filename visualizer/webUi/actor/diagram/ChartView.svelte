@@ -28,42 +28,46 @@ interface Props {
   /** The guards that selected those transitions. */
   readonly guards: readonly (ReportedTransition & { readonly text: string })[];
   /** The transitions to flash. Passing a new array triggers the flash. */
-  readonly flashes: readonly ReportedTransition[];
+  readonly flashedTransitions: readonly ReportedTransition[];
   /** The paths of the states that the previewed event would lead to. */
-  readonly previewed: readonly string[];
+  readonly previewedPaths: readonly string[];
   readonly timers: readonly RunningTimer[];
   readonly selection: Selection | undefined;
   readonly onselect: (selection: Selection | undefined) => void;
 }
-const { layout, theme, active, taken, guards, flashes, previewed, timers, selection, onselect }: Props = $props();
+const { layout, theme, active, taken, guards, flashedTransitions, previewedPaths, timers, selection, onselect }: Props =
+  $props();
 
 /** Below this scale, only state names are shown, and they are enlarged. */
-const textScale = 0.55;
-const glowMs = 300;
+const legibleScaleMin = 0.55;
+const flashMs = 300;
 
 const viewport = new Viewport(() => layout);
-let drawing = $state.raw<HTMLElement>();
-let hovered = $state.raw<Selection>();
+let diagramElement = $state.raw<HTMLElement>();
+let hoveredItem = $state.raw<Selection>();
 /** The state that receives focus from the Tab key (roving tabindex). */
-let focused = $state.raw('');
+let focusedPath = $state.raw('');
 
 const svg = $derived(chartSvg(layout, { theme }));
 const boxes = $derived(layout.boxes.filter(({ box }) => box.state !== undefined));
 const boxesByPath = $derived(new Map(boxes.map((placedBox) => [placedBox.box.state?.path ?? '', placedBox])));
-const pointedAt = $derived(hovered ?? selection);
-const isZoomedOut = $derived(viewport.camera.scale < textScale);
+const highlightedItem = $derived(hoveredItem ?? selection);
+const isZoomedOut = $derived(viewport.camera.scale < legibleScaleMin);
 
-const stateElements = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('[data-state]') ?? [])];
-const edgeElements = (): readonly SVGElement[] => [...(drawing?.querySelectorAll<SVGElement>('.edge') ?? [])];
+const stateElements = (): readonly SVGElement[] => [
+  ...(diagramElement?.querySelectorAll<SVGElement>('[data-state]') ?? []),
+];
+const edgeElements = (): readonly SVGElement[] => [...(diagramElement?.querySelectorAll<SVGElement>('.edge') ?? [])];
 const pathOf = ({ dataset }: SVGElement): string => dataset.state ?? '';
 const edgeEnds = ({ dataset: { from = '', to = '' } }: SVGElement) => ({ from, to });
 
 // ── Highlighting ────────────────────────────────────────────────────────────
+// `void svg` makes an effect run again whenever the SVG is replaced.
 
 $effect(() => {
   void svg;
   // With the role `img`, screen readers would not expose the individual states.
-  drawing?.querySelector('svg')?.setAttribute('role', 'group');
+  diagramElement?.querySelector('svg')?.setAttribute('role', 'group');
   for (const element of stateElements()) {
     const parentPath = pathOf(element).split('.').slice(0, -1).join('.');
     element.setAttribute('role', 'button');
@@ -76,24 +80,27 @@ $effect(() => {
   const activeStates = new Set(active);
   for (const element of stateElements()) {
     const path = pathOf(element);
-    const isChosen = selection?.kind === 'state' && selection.path === path;
+    const isSelected = selection?.kind === 'state' && selection.path === path;
     element.toggleAttribute('data-active', path !== '' && activeStates.has(path));
-    element.classList.toggle('chosen', isChosen);
-    element.classList.toggle('planned', path !== '' && !activeStates.has(path) && previewed.includes(path));
-    element.setAttribute('aria-pressed', String(isChosen));
-    element.tabIndex = path === focused ? 0 : -1;
+    element.classList.toggle('chosen', isSelected);
+    element.classList.toggle('planned', path !== '' && !activeStates.has(path) && previewedPaths.includes(path));
+    element.setAttribute('aria-pressed', String(isSelected));
+    element.tabIndex = path === focusedPath ? 0 : -1;
   }
 });
 
 $effect(() => {
   void svg;
-  const highlightedPaths = pointedAt && highlightedStates(pointedAt, [...boxesByPath.keys()], layout.links);
+  const highlightedPaths = highlightedItem && highlightedStates(highlightedItem, [...boxesByPath.keys()], layout.links);
   for (const element of stateElements()) {
     const path = pathOf(element);
     element.classList.toggle('dim', highlightedPaths?.has(path) === false && !active.includes(path));
   }
   for (const element of edgeElements())
-    element.classList.toggle('dim', pointedAt !== undefined && !touchesSelection(pointedAt, edgeEnds(element)));
+    element.classList.toggle(
+      'dim',
+      highlightedItem !== undefined && !touchesSelection(highlightedItem, edgeEnds(element)),
+    );
 });
 
 $effect(() => {
@@ -102,41 +109,46 @@ $effect(() => {
 });
 
 $effect(() => {
-  const lines = edgeElements().filter((element) => isTaken(edgeEnds(element), flashes));
+  const edges = edgeElements().filter((element) => isTaken(edgeEnds(element), flashedTransitions));
   // Transitions listed inside a state have no edge, so the state flashes instead.
-  const textTransitions = flashes.filter((transition) => !layout.links.some((link) => isTaken(link, [transition])));
+  const textTransitions = flashedTransitions.filter(
+    (transition) => !layout.links.some((link) => isTaken(link, [transition])),
+  );
   const states = stateElements().filter((element) =>
     textTransitions.some(({ from }) => from !== '' && from === pathOf(element)),
   );
-  for (const element of [...lines, ...states]) flash(element);
+  for (const element of [...edges, ...states]) flash(element);
 });
 
-const glowTimers = new WeakMap<Element, ReturnType<typeof setTimeout>>();
+const flashTimers = new WeakMap<Element, ReturnType<typeof setTimeout>>();
 /** A repeated flash extends the highlight, because restarting an animation would waste CPU time. */
 const flash = (element: Element): void => {
-  clearTimeout(glowTimers.get(element));
+  clearTimeout(flashTimers.get(element));
   element.classList.add('glow');
-  glowTimers.set(
+  flashTimers.set(
     element,
-    setTimeout(() => element.classList.remove('glow'), glowMs),
+    setTimeout(() => element.classList.remove('glow'), flashMs),
   );
 };
 
 // ── Viewport ────────────────────────────────────────────────────────────────
 
-/** The layout that was last fitted. A resize or a better layout is fitted again, unless the user has panned or zoomed. */
+/**
+ * The layout that was last zoomed to fit. Fitting is repeated after a resize or when a better layout arrives, unless
+ * the user has panned or zoomed.
+ */
 let fittedLayout: Layout | undefined;
 
 $effect(() => {
-  if (viewport.window.width === 0 || (fittedLayout?.name === layout.name && viewport.isMoved)) return;
-  viewport.place(fitCamera(layout, viewport.window));
+  if (viewport.size.width === 0 || (fittedLayout?.name === layout.name && viewport.isMovedByUser)) return;
+  viewport.setCamera(fitCamera(layout, viewport.size));
   fittedLayout = layout;
-  viewport.isMoved = false;
+  viewport.isMovedByUser = false;
 });
 
 $effect(() => {
   const box = selection?.kind === 'state' ? boxesByPath.get(selection.path) : undefined;
-  if (box !== undefined) untrack(() => viewport.show(box));
+  if (box !== undefined) untrack(() => viewport.scrollIntoView(box));
 });
 
 // ── Selection ───────────────────────────────────────────────────────────────
@@ -144,7 +156,7 @@ $effect(() => {
 const selectionAt = (target: EventTarget | null): Selection | undefined => {
   const element = (target as Element | null)?.closest<SVGElement>('[data-state], .edge');
   if (!element) return undefined;
-  if (element.classList.contains('edge')) return { kind: 'line', ...edgeEnds(element) };
+  if (element.classList.contains('edge')) return { kind: 'edge', ...edgeEnds(element) };
   return pathOf(element) === '' ? undefined : { kind: 'state', path: pathOf(element) };
 };
 
@@ -153,44 +165,44 @@ const onclick = (event: MouseEvent): void => {
 };
 
 const onpointerover = (event: PointerEvent): void => {
-  // Touch has no hover, and hovering over a parent would highlight half of the diagram.
+  // Touch pointers are ignored because they cannot hover, and parent states because they cover half of the diagram.
   const next = viewport.isDragging || event.pointerType === 'touch' ? undefined : selectionAt(event.target);
   const isParent = next?.kind === 'state' && (boxesByPath.get(next.path)?.box.children.length ?? 0) > 0;
-  hovered = isParent ? undefined : next;
+  hoveredItem = isParent ? undefined : next;
 };
 
 const focus = (path: string | undefined): void => {
   const box = boxesByPath.get(path ?? '');
   if (path === undefined || box === undefined) return;
-  focused = path;
-  viewport.isMoved = true;
-  viewport.show(box);
+  focusedPath = path;
+  viewport.isMovedByUser = true;
+  viewport.scrollIntoView(box);
   stateElements()
     .find((element) => pathOf(element) === path)
     ?.focus({ preventScroll: true });
 };
-const towards = (direction: Direction) => (): void => focus(findNeighbour(boxes, focused, direction));
-const choose = (): void => onselect({ kind: 'state', path: focused });
+const focusNeighbour = (direction: Direction) => (): void => focus(findNeighbour(boxes, focusedPath, direction));
+const selectFocusedState = (): void => onselect({ kind: 'state', path: focusedPath });
 
-type Keys = Readonly<Record<string, () => void>>;
+type KeyBindings = Readonly<Record<string, () => void>>;
 /** These keys work wherever the focus is inside the statechart. */
-const zoomKeys: Keys = {
+const zoomKeys: KeyBindings = {
   '+': viewport.zoomIn,
   '=': viewport.zoomIn,
   '-': viewport.zoomOut,
   '0': viewport.fit,
   Escape: () => onselect(undefined),
 };
-const stateKeys: Keys = {
-  Enter: choose,
-  ' ': choose,
-  ArrowUp: towards('ArrowUp'),
-  ArrowDown: towards('ArrowDown'),
-  ArrowLeft: towards('ArrowLeft'),
-  ArrowRight: towards('ArrowRight'),
+const stateKeys: KeyBindings = {
+  Enter: selectFocusedState,
+  ' ': selectFocusedState,
+  ArrowUp: focusNeighbour('ArrowUp'),
+  ArrowDown: focusNeighbour('ArrowDown'),
+  ArrowLeft: focusNeighbour('ArrowLeft'),
+  ArrowRight: focusNeighbour('ArrowRight'),
 };
 const keyHandler =
-  (keys: Keys) =>
+  (keys: KeyBindings) =>
   (event: KeyboardEvent): void => {
     const action = event.ctrlKey || event.metaKey || event.altKey ? undefined : keys[event.key];
     if (action === undefined) return;
@@ -206,14 +218,14 @@ const keyHandler =
   <section
     class="window"
     aria-label="Diagram. Use Tab to reach the states, the arrow keys to move between them, + and - to zoom, and 0 to fit."
-    bind:clientWidth={null, (width) => (viewport.window = { ...viewport.window, width: width ?? 0 })}
-    bind:clientHeight={null, (height) => (viewport.window = { ...viewport.window, height: height ?? 0 })}
+    bind:clientWidth={null, (width) => (viewport.size = { ...viewport.size, width: width ?? 0 })}
+    bind:clientHeight={null, (height) => (viewport.size = { ...viewport.size, height: height ?? 0 })}
     onwheel={viewport.onwheel}
     onpointerdown={viewport.onpointerdown}
     onpointermove={viewport.onpointermove}
     onpointerup={viewport.onpointerup}
     onpointercancel={viewport.onpointerup}
-    onpointerleave={() => (hovered = undefined)}
+    onpointerleave={() => (hoveredItem = undefined)}
     {onpointerover}
     {onclick}
     onkeydown={keyHandler(stateKeys)}
@@ -221,7 +233,7 @@ const keyHandler =
     <div
       class="sheet"
       class:far={isZoomedOut}
-      bind:this={drawing}
+      bind:this={diagramElement}
       style:transform={`translate(${viewport.camera.x}px, ${viewport.camera.y}px) scale(${viewport.camera.scale})`}
     >
       {@html svg}
@@ -238,8 +250,8 @@ const keyHandler =
     <button aria-label="Zoom out" title="Zoom out (-)" onclick={viewport.zoomOut}>−</button>
     <button title="Fit to window (0)" onclick={viewport.fit}>Fit</button>
   </div>
-  {#if viewport.window.width > 0 && !isFullyVisible(viewport.camera, layout, viewport.window)}
-    <Minimap {layout} {active} camera={viewport.camera} size={viewport.window} onmove={viewport.move} />
+  {#if viewport.size.width > 0 && !isFullyVisible(viewport.camera, layout, viewport.size)}
+    <Minimap {layout} {active} camera={viewport.camera} size={viewport.size} onmove={viewport.move} />
   {/if}
 </section>
 

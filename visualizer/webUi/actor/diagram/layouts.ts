@@ -20,7 +20,7 @@ class ElkThread implements Elk {
     return this.#elk.layout(graph) as Promise<ElkGraph>;
   }
 
-  end(): void {
+  terminate(): void {
     this.#elk.terminateWorker();
   }
 }
@@ -37,35 +37,35 @@ const ensureThread = (): ElkThread => {
 setTimeout(ensureThread, startDelayMs);
 
 /**
- * Calls `show` with the first usable layout, and again with the final one. The returned function cancels the remaining
+ * Calls `onLayout` with the first usable layout, and again with the final one. The returned function cancels the remaining
  * attempts, so that they do not delay the next statechart.
  * @param key the serialised definition; equal definitions share a layout
  */
-export const requestLayout = (key: string, chart: Statechart, show: (layout: Layout) => void): (() => void) => {
+export const requestLayout = (key: string, chart: Statechart, onLayout: (layout: Layout) => void): (() => void) => {
   const request = new AbortController();
-  const finish = (layout: Layout): void => {
+  const cacheAndShow = (layout: Layout): void => {
     if (request.signal.aborted) return;
     layoutCache.delete(key);
     layoutCache.set(key, layout);
-    for (const oldest of layoutCache.keys()) if (layoutCache.size > layoutsMax) layoutCache.delete(oldest);
-    show(layout);
+    for (const oldestKey of layoutCache.keys()) if (layoutCache.size > layoutsMax) layoutCache.delete(oldestKey);
+    onLayout(layout);
   };
   const cachedLayout = layoutCache.get(key) ?? findSavedLayout(chart);
-  if (cachedLayout === undefined) void computeLayout(chart, request.signal, show).then(finish);
-  else finish(cachedLayout);
+  if (cachedLayout === undefined) void computeLayout(chart, request.signal, onLayout).then(cacheAndShow);
+  else cacheAndShow(cachedLayout);
   return () => request.abort();
 };
 
 const computeLayout = async (
   chart: Statechart,
-  cancelled: AbortSignal,
+  cancelSignal: AbortSignal,
   onFirstLayout: (layout: Layout) => void,
 ): Promise<Layout> => {
   const usedThread = ensureThread();
   const timeout = AbortSignal.timeout(layoutTimeoutMs);
-  const layout = await layOut(chart, usedThread, { signal: AbortSignal.any([cancelled, timeout]), onFirstLayout });
+  const layout = await layOut(chart, usedThread, { signal: AbortSignal.any([cancelSignal, timeout]), onFirstLayout });
   if (timeout.aborted && thread === usedThread) {
-    usedThread.end();
+    usedThread.terminate();
     thread = undefined;
   }
   return layout;

@@ -20,10 +20,10 @@ export class Viewport {
   readonly #pointers = new Map<number, Point>();
   #draggedPx = 0;
 
-  window = $state.raw<Size>({ width: 0, height: 0 });
+  size = $state.raw<Size>({ width: 0, height: 0 });
   camera = $state.raw<Camera>({ x: 0, y: 0, scale: 1 });
   /** Whether the user has panned or zoomed, which turns off automatic fitting. */
-  isMoved = $state.raw(false);
+  isMovedByUser = $state.raw(false);
 
   constructor(chart: () => Size) {
     this.#chartSize = chart;
@@ -38,17 +38,17 @@ export class Viewport {
     return this.#draggedPx < dragThresholdPx;
   }
 
-  readonly place = (next: Camera): void => {
-    this.camera = clampCamera(next, this.#chartSize(), this.window);
+  readonly setCamera = (next: Camera): void => {
+    this.camera = clampCamera(next, this.#chartSize(), this.size);
   };
 
   readonly move = (next: Camera): void => {
-    this.isMoved = true;
-    this.place(next);
+    this.isMovedByUser = true;
+    this.setCamera(next);
   };
 
-  readonly show = (rect: Rect): void => this.place(panToShow(this.camera, rect, this.window));
-  readonly fit = (): void => this.move(fitCamera(this.#chartSize(), this.window));
+  readonly scrollIntoView = (rect: Rect): void => this.setCamera(panToShow(this.camera, rect, this.size));
+  readonly fit = (): void => this.move(fitCamera(this.#chartSize(), this.size));
   readonly zoomIn = (): void => this.#zoom(zoomStep);
   readonly zoomOut = (): void => this.#zoom(1 / zoomStep);
 
@@ -67,26 +67,33 @@ export class Viewport {
   };
 
   readonly onpointermove = (event: PointerEvent): void => {
-    const before = this.#pointers.get(event.pointerId);
-    if (before === undefined) return;
+    const previousPosition = this.#pointers.get(event.pointerId);
+    if (previousPosition === undefined) return;
     const position = pointerPosition(event);
     this.#pointers.set(event.pointerId, position);
-    this.#draggedPx += distance(before, position);
+    this.#draggedPx += distance(previousPosition, position);
     if (this.isClick) return;
     (event.currentTarget as Element).setPointerCapture(event.pointerId);
     const secondPointer = [...this.#pointers].find(([id]) => id !== event.pointerId)?.[1];
     if (secondPointer !== undefined)
-      this.#zoom(distance(position, secondPointer) / Math.max(1, distance(before, secondPointer)), secondPointer);
+      this.#zoom(
+        distance(position, secondPointer) / Math.max(1, distance(previousPosition, secondPointer)),
+        secondPointer,
+      );
     else
-      this.move({ ...this.camera, x: this.camera.x + position.x - before.x, y: this.camera.y + position.y - before.y });
+      this.move({
+        ...this.camera,
+        x: this.camera.x + position.x - previousPosition.x,
+        y: this.camera.y + position.y - previousPosition.y,
+      });
   };
 
   readonly onpointerup = (event: PointerEvent): void => {
     this.#pointers.delete(event.pointerId);
   };
 
-  #zoom(factor: number, at: Point = { x: this.window.width / 2, y: this.window.height / 2 }): void {
-    this.move(zoomCamera(this.camera, factor, at));
+  #zoom(factor: number, origin: Point = { x: this.size.width / 2, y: this.size.height / 2 }): void {
+    this.move(zoomCamera(this.camera, factor, origin));
   }
 }
 
@@ -115,62 +122,70 @@ const margin = 12;
 /** Fitting never enlarges a small diagram. */
 const fitScaleMax = 1;
 
-export const fitCamera = (chart: Size, window: Size): Camera => {
+export const fitCamera = (chart: Size, viewportSize: Size): Camera => {
   const scale = Math.max(
     scaleMin,
-    Math.min(fitScaleMax, (window.width - 2 * margin) / chart.width, (window.height - 2 * margin) / chart.height),
+    Math.min(
+      fitScaleMax,
+      (viewportSize.width - 2 * margin) / chart.width,
+      (viewportSize.height - 2 * margin) / chart.height,
+    ),
   );
-  return { scale, x: (window.width - chart.width * scale) / 2, y: (window.height - chart.height * scale) / 2 };
+  return {
+    scale,
+    x: (viewportSize.width - chart.width * scale) / 2,
+    y: (viewportSize.height - chart.height * scale) / 2,
+  };
 };
 
-/** Zooms around the viewport point `at`. */
-const zoomCamera = ({ x, y, scale }: Camera, factor: number, at: { x: number; y: number }): Camera => {
+/** Zooms around the viewport point `origin`. */
+const zoomCamera = ({ x, y, scale }: Camera, factor: number, origin: { x: number; y: number }): Camera => {
   const next = Math.min(scaleMax, Math.max(scaleMin, scale * factor));
   const ratio = next / scale;
-  return { scale: next, x: at.x - (at.x - x) * ratio, y: at.y - (at.y - y) * ratio };
+  return { scale: next, x: origin.x - (origin.x - x) * ratio, y: origin.y - (origin.y - y) * ratio };
 };
 
 /** Pans as little as possible to show `rect`. If it does not fit, its top left corner is shown. */
-const panToShow = (camera: Camera, rect: Rect, window: Size): Camera => {
+const panToShow = (camera: Camera, rect: Rect, viewportSize: Size): Camera => {
   const { scale } = camera;
-  const panAxis = (offset: number, start: number, length: number, available: number): number => {
+  const panAxis = (offset: number, start: number, length: number, viewportLength: number): number => {
     const from = start * scale + offset;
     const to = (start + length) * scale + offset;
-    if (from >= margin && to <= available - margin) return offset;
-    return from < margin || to - from > available - 2 * margin
+    if (from >= margin && to <= viewportLength - margin) return offset;
+    return from < margin || to - from > viewportLength - 2 * margin
       ? margin - start * scale
-      : available - margin - (start + length) * scale;
+      : viewportLength - margin - (start + length) * scale;
   };
   return {
     scale,
-    x: panAxis(camera.x, rect.x, rect.width, window.width),
-    y: panAxis(camera.y, rect.y, rect.height, window.height),
+    x: panAxis(camera.x, rect.x, rect.width, viewportSize.width),
+    y: panAxis(camera.y, rect.y, rect.height, viewportSize.height),
   };
 };
 
 /** Clamps the camera, so that part of the diagram always stays visible. */
-const clampCamera = (camera: Camera, chart: Size, window: Size): Camera => {
-  const clampAxis = (offset: number, length: number, available: number): number => {
+const clampCamera = (camera: Camera, chart: Size, viewportSize: Size): Camera => {
+  const clampAxis = (offset: number, length: number, viewportLength: number): number => {
     const visiblePxMin = Math.min(80, length * camera.scale);
-    return Math.min(available - visiblePxMin, Math.max(visiblePxMin - length * camera.scale, offset));
+    return Math.min(viewportLength - visiblePxMin, Math.max(visiblePxMin - length * camera.scale, offset));
   };
   return {
     scale: camera.scale,
-    x: clampAxis(camera.x, chart.width, window.width),
-    y: clampAxis(camera.y, chart.height, window.height),
+    x: clampAxis(camera.x, chart.width, viewportSize.width),
+    y: clampAxis(camera.y, chart.height, viewportSize.height),
   };
 };
 
 /** Returns the visible part of the diagram, in diagram coordinates. */
-export const visiblePart = ({ x, y, scale }: Camera, window: Size): Rect => ({
+export const visiblePart = ({ x, y, scale }: Camera, viewportSize: Size): Rect => ({
   x: -x / scale,
   y: -y / scale,
-  width: window.width / scale,
-  height: window.height / scale,
+  width: viewportSize.width / scale,
+  height: viewportSize.height / scale,
 });
 
-export const isFullyVisible = (camera: Camera, chart: Size, window: Size): boolean => {
-  const { x, y, width, height } = visiblePart(camera, window);
+export const isFullyVisible = (camera: Camera, chart: Size, viewportSize: Size): boolean => {
+  const { x, y, width, height } = visiblePart(camera, viewportSize);
   return x <= 1 && y <= 1 && x + width >= chart.width - 1 && y + height >= chart.height - 1;
 };
 
@@ -179,13 +194,13 @@ export const isFullyVisible = (camera: Camera, chart: Size, window: Size): boole
 /** A selected state or edge. */
 export type Selection =
   | { readonly kind: 'state'; readonly path: string }
-  | { readonly kind: 'line'; readonly from: string; readonly to: string };
+  | { readonly kind: 'edge'; readonly from: string; readonly to: string };
 
 type EdgeEnds = Pick<PlacedLink, 'from' | 'to'>;
 
 /** Whether an edge starts or ends inside the selection. */
 export const touchesSelection = (selection: Selection, { from, to }: EdgeEnds): boolean => {
-  if (selection.kind === 'line') return from === selection.from && to === selection.to;
+  if (selection.kind === 'edge') return from === selection.from && to === selection.to;
   return isInside(from, selection.path) || isInside(to, selection.path);
 };
 
@@ -193,12 +208,18 @@ export const touchesSelection = (selection: Selection, { from, to }: EdgeEnds): 
 export const highlightedStates = (
   selection: Selection,
   states: readonly string[],
-  lines: readonly EdgeEnds[],
+  edges: readonly EdgeEnds[],
 ): Set<string> => {
-  const ends = lines.filter((line) => touchesSelection(selection, line)).flatMap(({ from, to }) => [from, to]);
+  const connectedPaths = edges
+    .filter((edge) => touchesSelection(selection, edge))
+    .flatMap(({ from, to }) => [from, to]);
   const selectedStates = selection.kind === 'state' ? states.filter((path) => isInside(path, selection.path)) : [];
-  const highlighted = [...ends, ...selectedStates, ...(selection.kind === 'state' ? [selection.path] : [])];
-  return new Set(states.filter((path) => highlighted.some((descendant) => isInside(descendant, path))));
+  const highlightedPaths = [
+    ...connectedPaths,
+    ...selectedStates,
+    ...(selection.kind === 'state' ? [selection.path] : []),
+  ];
+  return new Set(states.filter((path) => highlightedPaths.some((descendant) => isInside(descendant, path))));
 };
 
 export type Direction = 'ArrowUp' | 'ArrowDown' | 'ArrowLeft' | 'ArrowRight';
@@ -209,16 +230,18 @@ const centre = ({ x, y, width, height }: PlacedBox) => ({ x: x + width / 2, y: y
 export const findNeighbour = (boxes: readonly PlacedBox[], path: string, direction: Direction): string | undefined => {
   const from = boxes.find(({ box }) => box.state?.path === path);
   if (from === undefined) return undefined;
-  const at = centre(from);
+  const origin = centre(from);
   const sign = direction === 'ArrowDown' || direction === 'ArrowRight' ? 1 : -1;
   const isVertical = direction === 'ArrowUp' || direction === 'ArrowDown';
   const costs = boxes.flatMap((candidate) => {
     const state = candidate.box.state?.path;
     if (state === undefined || state === path) return [];
-    const dx = centre(candidate).x - at.x;
-    const dy = centre(candidate).y - at.y;
-    const [along, across] = isVertical ? [dy * sign, Math.abs(dx)] : [dx * sign, Math.abs(dy)];
-    return along > 1 ? [{ state, cost: along + 2 * across }] : [];
+    const dx = centre(candidate).x - origin.x;
+    const dy = centre(candidate).y - origin.y;
+    const forwardDistance = sign * (isVertical ? dy : dx);
+    const sidewaysDistance = Math.abs(isVertical ? dx : dy);
+    // Sideways distance counts double, so that a state straight ahead is preferred.
+    return forwardDistance > 1 ? [{ state, cost: forwardDistance + 2 * sidewaysDistance }] : [];
   });
   return costs.toSorted((a, b) => a.cost - b.cost)[0]?.state;
 };

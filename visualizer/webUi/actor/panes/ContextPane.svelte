@@ -38,8 +38,8 @@ const stack = $derived(applicationStackOf(snapshot.error));
     <ValueTree
       name="context"
       value={snapshot.context}
-      before={recorder.before?.snapshot.context}
-      compared={recorder.before?.snapshot.context !== undefined}
+      previousValue={recorder.previousStep?.snapshot.context}
+      highlightsChanges={recorder.previousStep?.snapshot.context !== undefined}
       {onfollow}
     />
   {/if}

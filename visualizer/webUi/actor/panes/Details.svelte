@@ -11,14 +11,14 @@ interface Props {
   readonly timers: readonly RunningTimer[];
   readonly onselect: (selection: Selection) => void;
   /** Opens the send form with this event selected. */
-  readonly ontry: (event: string) => void;
+  readonly onopenform: (event: string) => void;
 }
-const { chart, selection, timers, onselect, ontry }: Props = $props();
+const { chart, selection, timers, onselect, onopenform }: Props = $props();
 
 const states = $derived(flattenStates(chart.root));
 const state = $derived(selection?.kind === 'state' ? states.find(({ path }) => path === selection.path) : undefined);
 const transitions = $derived.by((): readonly Transition[] => {
-  if (selection?.kind !== 'line') return state?.transitions ?? [];
+  if (selection?.kind !== 'edge') return state?.transitions ?? [];
   const { from, to } = selection;
   return states.find(({ path }) => path === from)?.transitions.filter((transition) => transition.to.includes(to)) ?? [];
 });
@@ -29,12 +29,12 @@ const sourceStates = $derived(
         ({ path }) => path !== state.path,
       ),
 );
-const running = $derived(timers.filter(({ path }) => path === state?.path));
-const timerText = ({ dueMs, remainingMs = 0, elapsedMs, isLonger }: RunningTimer): string => {
+const stateTimers = $derived(timers.filter(({ path }) => path === state?.path));
+const timerText = ({ dueMs, remainingMs = 0, elapsedMs, isElapsedLowerBound }: RunningTimer): string => {
   if (dueMs !== undefined) return `due in ${durationText(remainingMs)}, at ${dateTimeText(dueMs)}`;
-  return `${durationText(elapsedMs)}${isLonger ? ' or more' : ''} so far`;
+  return `${durationText(elapsedMs)}${isElapsedLowerBound ? ' or more' : ''} so far`;
 };
-const lists = $derived([
+const sections = $derived([
   { title: 'Entry', names: state?.entry ?? [] },
   { title: 'Invokes', names: state?.invokes ?? [] },
   { title: 'Exit', names: state?.exit ?? [] },
@@ -51,7 +51,7 @@ const lists = $derived([
   <p class="dim">Select a state or a transition in the statechart.</p>
 {:else}
   <h3>
-    {#if selection.kind === 'line'}
+    {#if selection.kind === 'edge'}
       {@render stateLink(selection.from)}
       → {@render stateLink(selection.to)}
     {:else}
@@ -64,11 +64,11 @@ const lists = $derived([
   {#if state?.description !== undefined}
     <p>{state.description}</p>
   {/if}
-  {#each running as timer (timer.key)}
+  {#each stateTimers as timer (timer.key)}
     <p class="warn">after {timer.name}: {timerText(timer)}</p>
   {/each}
   <dl>
-    {#each lists.filter(({ names }) => names.length > 0) as { title, names } (title)}
+    {#each sections.filter(({ names }) => names.length > 0) as { title, names } (title)}
       <dt>{title}</dt>
       <dd>{names.join(', ')}</dd>
     {/each}
@@ -94,7 +94,7 @@ const lists = $derived([
           <span class="warn">→ {missing.join(', ')} (no such state)</span>
         {/if}
         {#if kind === 'event' && !transition.event.includes('*')}
-          <button class="link try" onclick={() => ontry(transition.event)}>Send…</button>
+          <button class="link try" onclick={() => onopenform(transition.event)}>Send…</button>
         {/if}
         {#if actions.length > 0}
           <div class="dim">/ {actions.join(', ')}</div>

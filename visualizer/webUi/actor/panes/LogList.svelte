@@ -54,14 +54,14 @@ $effect(() => {
   let isClosed = false;
   const poll = async (): Promise<void> => {
     // The last millisecond is read again, because more lines may have been written in it.
-    const since = loadedLines.at(-1)?.timeMs ?? 0;
-    const newLines = (await source.logs?.(logSourceId, since)) ?? [];
+    const sinceMs = loadedLines.at(-1)?.timeMs ?? 0;
+    const newLines = (await source.logs?.(logSourceId, sinceMs)) ?? [];
     if (isClosed) return;
-    const earlierLines = loadedLines.filter(({ timeMs }) => timeMs < since);
+    const earlierLines = loadedLines.filter(({ timeMs }) => timeMs < sinceMs);
     const nextNumber = (earlierLines.at(-1)?.number ?? 0) + 1;
-    const all = [...earlierLines, ...newLines.map((line, index) => parseLine(line, nextNumber + index))];
+    const allLines = [...earlierLines, ...newLines.map((line, index) => parseLine(line, nextNumber + index))];
     // Old lines are not dropped while the user is scrolled up.
-    loadedLines = isScrolledUp ? all : all.slice(-linesMax);
+    loadedLines = isScrolledUp ? allLines : allLines.slice(-linesMax);
     lines = loadedLines;
     timer = setTimeout(poll, refreshMs);
   };

@@ -10,14 +10,14 @@ import type { Step } from '../timeline/history.ts';
 import {
   describePossibleOutcomes,
   type EventChoice,
-  eventChoicesOf,
   examplePayloadOf,
+  listEventChoices,
   parseEventDraft,
 } from './eventDraft.ts';
 
 interface Props {
   readonly source: ActorDataSource;
-  readonly about: ActorInfo;
+  readonly actorInfo: ActorInfo;
   readonly chart: Statechart | undefined;
   /** The current state value. */
   readonly value: unknown;
@@ -28,14 +28,14 @@ interface Props {
   readonly onpreview: (paths: readonly string[]) => void;
   readonly onsent: () => void;
 }
-const { source, about, chart, value, steps, type, ontype, onpreview, onsent }: Props = $props();
+const { source, actorInfo, chart, value, steps, type, ontype, onpreview, onsent }: Props = $props();
 
 /** The debounce time for preview requests while the user is typing. */
 const debounceMs = 250;
 /** The minimum time between previews, because some actors change state constantly. */
 const previewIntervalMs = 1_000;
 
-let fields = $state('{}');
+let payloadText = $state('{}');
 let preview = $state.raw<EventPreview>();
 let errorMessage = $state.raw('');
 let confirmation = $state.raw('');
@@ -43,14 +43,14 @@ let isSending = $state.raw(false);
 let previewedState = $state.raw<unknown>();
 
 const transitions = $derived(chart === undefined ? [] : availableTransitions(chart, value));
-const choices = $derived(eventChoicesOf(about.operable, transitions));
+const choices = $derived(listEventChoices(actorInfo.operable, transitions));
 const groups = $derived([
-  { title: 'Can be sent', choices: choices.filter(({ isOperable }) => isOperable) },
-  { title: 'Internal (preview only)', choices: choices.filter(({ isOperable }) => !isOperable) },
+  { title: 'Can be sent', choices: choices.filter(({ isSendable }) => isSendable) },
+  { title: 'Internal (preview only)', choices: choices.filter(({ isSendable }) => !isSendable) },
 ]);
-const isOperable = $derived(about.operable.includes(type));
-const draft = $derived(parseEventDraft(type, fields));
-const expected = $derived(describePossibleOutcomes(type, transitions));
+const isSendable = $derived(actorInfo.operable.includes(type));
+const draft = $derived(parseEventDraft(type, payloadText));
+const possibleOutcomes = $derived(describePossibleOutcomes(type, transitions));
 
 $effect(() => {
   // If the new state ignores the event just sent, the form selects an event that it accepts.
@@ -58,7 +58,7 @@ $effect(() => {
   if ((type === '' || isNowIgnored) && choices[0] !== undefined) ontype(choices[0].type);
 });
 $effect(() => {
-  fields = examplePayloadOf(
+  payloadText = examplePayloadOf(
     type,
     untrack(() => steps),
   );
@@ -81,13 +81,13 @@ $effect(() => {
   const { event } = draft;
   let isClosed = false;
   const debounceTimer = setTimeout(() => {
-    source.preview(about.id, event).then(
+    source.preview(actorInfo.id, event).then(
       (result) => {
-        if (!isClosed) show(result);
+        if (!isClosed) showPreview(result);
       },
       (error: unknown) => {
         if (isClosed) return;
-        show(undefined);
+        showPreview(undefined);
         errorMessage = errorText(error);
       },
     );
@@ -99,7 +99,7 @@ $effect(() => {
 });
 $effect(() => () => onpreview([]));
 
-const show = (result: EventPreview | undefined): void => {
+const showPreview = (result: EventPreview | undefined): void => {
   preview = result;
   onpreview(result?.changed === true ? activePaths(result.value) : []);
 };
@@ -109,7 +109,7 @@ const send = async (event: ActorEvent): Promise<void> => {
   confirmation = '';
   errorMessage = '';
   try {
-    await source.send(about.id, event);
+    await source.send(actorInfo.id, event);
     confirmation = `${event.type} was sent.`;
     onsent();
   } catch (error) {
@@ -133,11 +133,11 @@ const restart = (submitEvent: SubmitEvent): void => {
   else errorMessage = inputDraft.errorMessage;
 };
 
-const choose = (next: string): void => {
+const selectEventType = (next: string): void => {
   confirmation = '';
   ontype(next);
 };
-const titleOf = ({ type: name, isHandled }: EventChoice): string =>
+const optionLabel = ({ type: name, isHandled }: EventChoice): string =>
   isHandled ? name : `${name} (ignored in this state)`;
 </script>
 
@@ -146,11 +146,11 @@ const titleOf = ({ type: name, isHandled }: EventChoice): string =>
 {:else}
   <form {onsubmit}>
     <label for="event-type">Event</label>
-    <select id="event-type" value={type} onchange={({ currentTarget }) => choose(currentTarget.value)}>
+    <select id="event-type" value={type} onchange={({ currentTarget }) => selectEventType(currentTarget.value)}>
       {#each groups.filter((group) => group.choices.length > 0) as group (group.title)}
         <optgroup label={group.title}>
           {#each group.choices as choice (choice.type)}
-            <option value={choice.type}>{titleOf(choice)}</option>
+            <option value={choice.type}>{optionLabel(choice)}</option>
           {/each}
         </optgroup>
       {/each}
@@ -161,11 +161,11 @@ const titleOf = ({ type: name, isHandled }: EventChoice): string =>
     <label for="event-fields">Payload (JSON)</label>
     <textarea
       id="event-fields"
-      rows={Math.min(12, Math.max(3, fields.split('\n').length))}
+      rows={Math.min(12, Math.max(3, payloadText.split('\n').length))}
       spellcheck="false"
       aria-invalid={'errorMessage' in draft}
       aria-describedby="event-outcome"
-      bind:value={fields}
+      bind:value={payloadText}
     ></textarea>
     <div id="event-outcome" role="status">
       {#if 'errorMessage' in draft}
@@ -182,8 +182,8 @@ const titleOf = ({ type: name, isHandled }: EventChoice): string =>
             The actor would move to <strong>{stateText(preview.value)}</strong>.
           {/if}
         </p>
-      {:else if expected.length > 0}
-        <p>According to the statechart, this event {expected.join(', or ')}.</p>
+      {:else if possibleOutcomes.length > 0}
+        <p>According to the statechart, this event {possibleOutcomes.join(', or ')}.</p>
       {:else}
         <p>According to the statechart, the current state ignores this event.</p>
       {/if}
@@ -193,11 +193,11 @@ const titleOf = ({ type: name, isHandled }: EventChoice): string =>
         Viewers cannot send events. To log in as an operator, click <strong>viewer</strong> at the top of the page and
         select <code>keys/operator.nk</code>.
       </p>
-    {:else if !isOperable}
+    {:else if !isSendable}
       <p class="note">This event is internal: only other actors can send it.</p>
     {/if}
     <div class="end">
-      <button class="primary" disabled={!source.mayControl || !isOperable || !('event' in draft) || isSending}>
+      <button class="primary" disabled={!source.mayControl || !isSendable || !('event' in draft) || isSending}>
         Send
       </button>
       {#if confirmation !== ''}
@@ -207,7 +207,7 @@ const titleOf = ({ type: name, isHandled }: EventChoice): string =>
   </form>
 {/if}
 
-{#if about.isSimulated}
+{#if actorInfo.isSimulated}
   <details>
     <summary>Restart with different input</summary>
     <form onsubmit={restart}>

@@ -1,6 +1,7 @@
 <script lang="ts">
 /**
- * A collapsible tree for any JSON value, with changes highlighted. Steps use structural sharing, so `===` detects them.
+ * A collapsible tree for any JSON value, which highlights the changes since the actor's previous step. Consecutive
+ * snapshots share their unchanged parts, so `!==` is enough to detect a change.
  */
 import { valueText } from '../../text.ts';
 import ValueTree from './ValueTree.svelte';
@@ -8,9 +9,9 @@ import ValueTree from './ValueTree.svelte';
 interface Props {
   readonly name: string;
   readonly value: unknown;
-  /** The value at the previous step. Changes are highlighted only if `compared` is set. */
-  readonly before?: unknown;
-  readonly compared?: boolean;
+  /** The value at the previous step. Changes are highlighted only if `highlightsChanges` is set. */
+  readonly previousValue?: unknown;
+  readonly highlightsChanges?: boolean;
   readonly depth?: number;
   /** Whether the root starts collapsed. */
   readonly isCollapsed?: boolean;
@@ -18,32 +19,44 @@ interface Props {
   readonly onfollow?: ((path: string) => void) | undefined;
   readonly path?: string;
 }
-const { name, value, before, compared = false, depth = 0, isCollapsed = false, onfollow, path = '' }: Props = $props();
+const {
+  name,
+  value,
+  previousValue,
+  highlightsChanges = false,
+  depth = 0,
+  isCollapsed = false,
+  onfollow,
+  path = '',
+}: Props = $props();
 
 /** The number of entries shown initially. */
 const entriesPerPage = 100;
 const previewLength = 300;
-/** Longer strings are available in full only in a saved trace. */
+/** The maximum number of characters shown for a string. A saved trace contains the full text. */
 const lengthMax = 20_000;
 /** Values shorter than this are shown collapsed, on one line. */
-const lineLength = 44;
+const inlineLengthMax = 44;
 
 type Fields = Readonly<Record<string, unknown>>;
 const isContainer = (item: unknown): item is Fields => typeof item === 'object' && item !== null;
 
-let isOpen = $state.raw<boolean>();
+let isOpenedByUser = $state.raw<boolean>();
 let visibleCount = $state.raw(entriesPerPage);
-let isLong = $state.raw(false);
+let showsFullText = $state.raw(false);
 
 const keys = $derived(isContainer(value) ? Object.keys(value) : []);
 const text = $derived(isContainer(value) ? valueText(value, 160) : '');
-const open = $derived(
-  isOpen ?? (depth === 0 ? !isCollapsed : depth < 3 && text.length > lineLength && keys.length <= 12),
+const autoExpandDepthMax = 2;
+const autoExpandKeysMax = 12;
+const isWorthExpanding = $derived(
+  depth <= autoExpandDepthMax && text.length > inlineLengthMax && keys.length <= autoExpandKeysMax,
 );
-const isChanged = $derived(compared && value !== before);
+const isExpanded = $derived(isOpenedByUser ?? (depth === 0 ? !isCollapsed : isWorthExpanding));
+const isChanged = $derived(highlightsChanges && value !== previousValue);
 const removedKeys = $derived(
-  compared && isContainer(before) && isContainer(value)
-    ? Object.keys(before).filter((key) => !Object.hasOwn(value, key))
+  highlightsChanges && isContainer(previousValue) && isContainer(value)
+    ? Object.keys(previousValue).filter((key) => !Object.hasOwn(value, key))
     : [],
 );
 
@@ -51,36 +64,38 @@ const scalarText = (item: unknown): string => (typeof item === 'string' ? JSON.s
 const shownText = $derived.by(() => {
   if (isContainer(value)) return '';
   if (typeof value !== 'string') return String(value);
-  const limit = isLong ? lengthMax : previewLength;
+  const limit = showsFullText ? lengthMax : previewLength;
   return value.length > limit ? `${JSON.stringify(value.slice(0, limit)).slice(0, -1)}…` : JSON.stringify(value);
 });
 </script>
 
 {#if isContainer(value) && keys.length + removedKeys.length > 0}
-  <li class:changed={isChanged && !open}>
-    <button class="quiet fold clip" aria-expanded={open} onclick={() => (isOpen = !open)}>
-      <span class="arrow" aria-hidden="true">{open ? '▾' : '▸'}</span><span class="key">{name}</span>
-      {#if !open}
+  <li class:changed={isChanged && !isExpanded}>
+    <button class="quiet fold clip" aria-expanded={isExpanded} onclick={() => (isOpenedByUser = !isExpanded)}>
+      <span class="arrow" aria-hidden="true">{isExpanded ? '▾' : '▸'}</span><span class="key">{name}</span>
+      {#if !isExpanded}
         <span class="short">{text}</span>
       {:else if Array.isArray(value)}
         <span class="dim">{keys.length}</span>
       {/if}
     </button>
-    {#if open}
+    {#if isExpanded}
       <ul>
         {#each keys.slice(0, visibleCount) as key (key)}
           <ValueTree
             name={key}
             value={value[key]}
-            before={isContainer(before) && Object.hasOwn(before, key) ? before[key] : undefined}
-            {compared}
+            previousValue={isContainer(previousValue) && Object.hasOwn(previousValue, key)
+              ? previousValue[key]
+              : undefined}
+            {highlightsChanges}
             {onfollow}
             path={path === '' ? key : `${path}.${key}`}
             depth={depth + 1}
           />
         {/each}
         {#each removedKeys.slice(0, entriesPerPage) as key (key)}
-          <li class="gone"><span class="key">{key}</span> <del>{valueText((before as Fields)[key])}</del></li>
+          <li class="gone"><span class="key">{key}</span> <del>{valueText((previousValue as Fields)[key])}</del></li>
         {/each}
         {#if keys.length > visibleCount}
           <li>
@@ -101,11 +116,15 @@ const shownText = $derived.by(() => {
       <span class="key">{name}</span>
     {/if}
     <span class={`value ${typeof value}`}>{isContainer(value) ? valueText(value) : shownText}</span>
-    {#if isChanged && before !== undefined}
-      <span class="was">was {isContainer(before) ? valueText(before, 40) : scalarText(before).slice(0, 60)}</span>
+    {#if isChanged && previousValue !== undefined}
+      <span class="was"
+        >was {isContainer(previousValue) ? valueText(previousValue, 40) : scalarText(previousValue).slice(0, 60)}</span
+      >
     {/if}
     {#if typeof value === 'string' && value.length > previewLength}
-      <button onclick={() => (isLong = !isLong)}>{isLong ? 'Show less' : `Show all ${value.length} characters`}</button>
+      <button onclick={() => (showsFullText = !showsFullText)}>
+        {showsFullText ? 'Show less' : `Show all ${value.length} characters`}
+      </button>
     {/if}
   </li>
 {/if}

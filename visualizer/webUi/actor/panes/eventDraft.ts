@@ -40,15 +40,15 @@ export const buildQuickEvent = (type: string): ActorEvent => ({
 
 /** Returns the most recent payload of this event type, as a starting point for the form. */
 export const examplePayloadOf = (type: string, steps: readonly Step[]): string => {
-  const last = steps.findLast(({ event }) => event?.type === type)?.event;
-  const { type: _, ...fields } = last ?? buildQuickEvent(type);
+  const lastEvent = steps.findLast(({ event }) => event?.type === type)?.event;
+  const { type: _, ...fields } = lastEvent ?? buildQuickEvent(type);
   if (Object.keys(fields).length === 0) return '{}';
   return JSON.stringify(fields, null, 2);
 };
 
 export interface EventChoice {
   readonly type: string;
-  readonly isOperable: boolean;
+  readonly isSendable: boolean;
   /** Whether the current state handles the event. */
   readonly isHandled: boolean;
 }
@@ -57,15 +57,19 @@ export interface EventChoice {
  * Lists the events for the form. Sendable events come first. Within each group, the events that the current state
  * handles come first.
  */
-export const eventChoicesOf = (
-  operable: readonly string[],
+export const listEventChoices = (
+  sendableTypes: readonly string[],
   transitions: readonly Transition[],
 ): readonly EventChoice[] => {
-  const handled = new Set(transitions.map(({ event }) => event));
+  const handledTypes = new Set(transitions.map(({ event }) => event));
   const definedEvents = transitions.filter(({ kind }) => kind === 'event').map(({ event }) => event);
-  const types = [...new Set([...operable, ...definedEvents])].filter((type) => !type.includes('*'));
-  const choices = types.map((type) => ({ type, isOperable: operable.includes(type), isHandled: handled.has(type) }));
-  const rank = ({ isOperable, isHandled }: EventChoice): number => (isOperable ? 0 : 2) + (isHandled ? 0 : 1);
+  const types = [...new Set([...sendableTypes, ...definedEvents])].filter((type) => !type.includes('*'));
+  const choices = types.map((type) => ({
+    type,
+    isSendable: sendableTypes.includes(type),
+    isHandled: handledTypes.has(type),
+  }));
+  const rank = ({ isSendable, isHandled }: EventChoice): number => (isSendable ? 0 : 2) + (isHandled ? 0 : 1);
   return choices.toSorted((a, b) => rank(a) - rank(b));
 };
 

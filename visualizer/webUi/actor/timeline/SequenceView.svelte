@@ -8,10 +8,10 @@ import type { ActorRow } from '../../tree/rows.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
 import {
+  buildSequenceMessages,
   enteredStatesText,
   participantsOf,
   type SequenceMessage,
-  sequenceMessagesIn,
   stripParentStates,
   unknownSender,
 } from './readSteps.ts';
@@ -49,32 +49,33 @@ let width = $state.raw(0);
 
 // ── Other actors ────────────────────────────────────────────────────────────
 
-let isAdding = $state.raw(false);
+let isAddingActor = $state.raw(false);
 let addedActors = $state.raw<
-  readonly { readonly id: string; readonly recorder: StepRecorder; readonly end: () => void }[]
+  readonly { readonly id: string; readonly recorder: StepRecorder; readonly unsubscribe: () => void }[]
 >([]);
 
-const add = (id: string): void => {
+const addActor = (id: string): void => {
   const recorder = new StepRecorder();
-  addedActors = [...addedActors, { id, recorder, end: recorder.follow(source, id) }];
+  addedActors = [...addedActors, { id, recorder, unsubscribe: recorder.follow(source, id) }];
 };
-const remove = (participant: string): void => {
-  for (const { end } of addedActors.filter((actor) => actor.recorder.about?.name === participant)) end();
-  addedActors = addedActors.filter((actor) => actor.recorder.about?.name !== participant);
+const removeActor = (participant: string): void => {
+  for (const { unsubscribe } of addedActors.filter((actor) => actor.recorder.actorInfo?.name === participant))
+    unsubscribe();
+  addedActors = addedActors.filter((actor) => actor.recorder.actorInfo?.name !== participant);
 };
 $effect(() => () => {
-  for (const { end } of addedActors) end();
+  for (const { unsubscribe } of addedActors) unsubscribe();
 });
 
-const messagesOf = ({ about, steps }: StepRecorder): readonly SequenceMessage[] => {
-  if (about === undefined) return [];
-  const { name, actor, definition } = about;
-  return sequenceMessagesIn(name, definition == null ? undefined : readStatechart(definition, actor), steps);
+const messagesOf = ({ actorInfo, steps }: StepRecorder): readonly SequenceMessage[] => {
+  if (actorInfo === undefined) return [];
+  const { name, actor, definition } = actorInfo;
+  return buildSequenceMessages(name, definition == null ? undefined : readStatechart(definition, actor), steps);
 };
 
 // ── The diagram ─────────────────────────────────────────────────────────────
 
-const ownMessages = $derived(sequenceMessagesIn(name, chart, steps));
+const ownMessages = $derived(buildSequenceMessages(name, chart, steps));
 const messages = $derived(
   addedActors.length === 0
     ? ownMessages
@@ -88,7 +89,7 @@ let visibleMessages = $state.raw<readonly SequenceMessage[]>([]);
 $effect.pre(() => {
   if (!isScrolledUp || selected !== undefined) visibleMessages = messages;
 });
-const addedNames = $derived(addedActors.flatMap(({ recorder }) => recorder.about?.name ?? []));
+const addedNames = $derived(addedActors.flatMap(({ recorder }) => recorder.actorInfo?.name ?? []));
 const allParticipants = $derived(participantsOf([name, ...addedNames], messages));
 const participants = $derived(
   allParticipants.length > participantsMax
@@ -102,21 +103,21 @@ const columns = $derived(new Map(allParticipants.map((actor, i) => [actor, Math.
 const lifelineX = (participant: string): number => timeWidth + columnWidth * ((columns.get(participant) ?? 0) + 0.5);
 let diagram = $state.raw<HTMLElement>();
 const ownLifeline = $derived(lifelineX(name));
-// On a narrow screen, the open actor's lifeline would otherwise be out of view.
+// Scrolls to the open actor's lifeline, which would otherwise be out of view on a narrow screen.
 $effect(() => {
   diagram?.scrollTo({ left: ownLifeline + columnWidthMin * 0.6 - width });
 });
 const repeatKeyOf = ({ before, from, isIgnored, kind, step, text, to }: SequenceMessage): string | undefined =>
   collapsesRepeats && before === step.snapshot.value ? JSON.stringify([kind, from, to, text, isIgnored]) : undefined;
-const collapsed = $derived(collapseRepeats(visibleMessages, repeatKeyOf, ({ step }) => step === selected));
-const selectedMessage = $derived(selected && collapsed.find(({ step }) => step === selected));
+const collapsedMessages = $derived(collapseRepeats(visibleMessages, repeatKeyOf, ({ step }) => step === selected));
+const selectedMessage = $derived(selected && collapsedMessages.find(({ step }) => step === selected));
 </script>
 
 <div class="diagram sideways" bind:this={diagram} bind:clientWidth={width}>
   <div class="inner" style:min-width={`${timeWidth + columnWidth * participants.length}px`}>
     <div class="heads">
       <div style:width={`${timeWidth}px`}>
-        <button title="Add another actor to the diagram" onclick={() => (isAdding = true)}>+ Actor</button>
+        <button title="Add another actor to the diagram" onclick={() => (isAddingActor = true)}>+ Actor</button>
       </div>
       {#each participants as participant (participant)}
         <div style:width={`${columnWidth}px`}>
@@ -128,7 +129,7 @@ const selectedMessage = $derived(selected && collapsed.find(({ step }) => step =
             >{labelOf(participant)}</span
           >
           {#if addedNames.includes(participant)}
-            <button class="quiet" aria-label="Remove {participant}" onclick={() => remove(participant)}>×</button>
+            <button class="quiet" aria-label="Remove {participant}" onclick={() => removeActor(participant)}>×</button>
           {/if}
         </div>
       {/each}
@@ -144,7 +145,7 @@ const selectedMessage = $derived(selected && collapsed.find(({ step }) => step =
         <i class="life" style:left={`${timeWidth + columnWidth * (i + 0.5)}px`}></i>
       {/each}
       <Rows
-        rows={collapsed}
+        rows={collapsedMessages}
         {rowHeight}
         keyOf={({ key }) => key}
         selected={selectedMessage}
@@ -210,11 +211,11 @@ const selectedMessage = $derived(selected && collapsed.find(({ step }) => step =
   </div>
 </div>
 
-{#if isAdding}
+{#if isAddingActor}
   <Search
     rows={rows.filter(({ id }) => !addedActors.some((actor) => actor.id === id))}
-    onselect={add}
-    onclose={() => (isAdding = false)}
+    onselect={addActor}
+    onclose={() => (isAddingActor = false)}
   />
 {/if}
 

@@ -31,7 +31,7 @@ let {
 
 interface Row {
   readonly step: Step;
-  readonly before: Step | undefined;
+  readonly previousStep: Step | undefined;
   /** The change of the followed context field, as text. */
   readonly change: string;
 }
@@ -48,32 +48,33 @@ const filteredRows = $derived.by((): readonly Row[] => {
   const field = /(?:^| )\.([^ ]+)/.exec(filterText)?.[1];
   const matches = createStepFilter(filterText.replace(/(^| )\.[^ ]*/g, ' '));
   return visibleSteps.flatMap((step, i) => {
-    const before = visibleSteps[i - 1];
-    const isStateChange = before?.snapshot.value !== step.snapshot.value;
+    const previousStep = visibleSteps[i - 1];
+    const isStateChange = previousStep?.snapshot.value !== step.snapshot.value;
     if ((isStateChangesOnly && !isStateChange) || !matches(step)) return [];
-    if (field === undefined) return [{ step, before, change: '' }];
-    // Steps use structural sharing, so `===` is a deep comparison.
-    const oldValue = fieldAt(before?.snapshot.context, field);
+    if (field === undefined) return [{ step, previousStep, change: '' }];
+    // Consecutive snapshots share their unchanged parts, so `===` is enough to compare the two values.
+    const oldValue = fieldAt(previousStep?.snapshot.context, field);
     const newValue = fieldAt(step.snapshot.context, field);
     const change = `${field}: ${oldValue === undefined ? '' : `${valueText(oldValue)} → `}${valueText(newValue)}`;
-    return oldValue === newValue ? [] : [{ step, before, change }];
+    return oldValue === newValue ? [] : [{ step, previousStep, change }];
   });
 });
 $effect(() => {
   matchingRows = filteredRows;
 });
-const repeatKeyOf = ({ before, change, step }: Row): string | undefined => {
+const repeatKeyOf = ({ previousStep, change, step }: Row): string | undefined => {
   const { event, refusal, snapshot, source, taken } = step;
-  const isUnchanged = before?.snapshot.value === snapshot.value && before?.snapshot.status === snapshot.status;
+  const isUnchanged =
+    previousStep?.snapshot.value === snapshot.value && previousStep?.snapshot.status === snapshot.status;
   if (!collapsesRepeats || !isUnchanged || change !== '') return undefined;
   return JSON.stringify([event?.type, source, taken, refusal, step.dropped > 0]);
 };
 const rows = $derived(collapseRepeats(filteredRows, repeatKeyOf, ({ step }) => step === selected));
 /** A line below this step separates the flight recorder's steps from the live ones. */
-const lastRecorded = $derived(rows.findLast(({ step }) => step.isRecorded)?.step.number);
+const lastRecordedStepNumber = $derived(rows.findLast(({ step }) => step.isRecorded)?.step.number);
 const selectedRow = $derived(selected && rows.find(({ step }) => step === selected));
 
-const hide = (type: string): void => {
+const hideEventType = (type: string): void => {
   filterText = `${filterText} -${type}`.trim();
 };
 </script>
@@ -106,17 +107,17 @@ const hide = (type: string): void => {
 >
   {#snippet row({
     step,
-    before,
+    previousStep,
     change,
     count,
   }: Counted<Row>)}
-    {@const state = enteredStatesText(before?.snapshot.value, step.snapshot.value)}
+    {@const state = enteredStatesText(previousStep?.snapshot.value, step.snapshot.value)}
     {@const { event, dropped, atMs } = step}
-    {@const outcome = stepOutcomeOf(chart, before, step)}
+    {@const outcome = stepOutcomeOf(chart, previousStep, step)}
     <div
       class={`row ${outcome.kind}`}
       class:chosen={step === selected}
-      class:last-recorded={step.number === lastRecorded}
+      class:last-recorded={step.number === lastRecordedStepNumber}
       data-step={step.number}
     >
       <button class="quiet" tabindex="-1" aria-current={step === selected} onclick={() => onselect(step)}>
@@ -148,7 +149,7 @@ const hide = (type: string): void => {
           tabindex="-1"
           title="Hide {event.type}"
           aria-label="Hide {event.type}"
-          onclick={() => hide(event.type)}
+          onclick={() => hideEventType(event.type)}
         >
           ×
         </button>

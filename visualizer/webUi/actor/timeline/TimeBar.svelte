@@ -20,26 +20,28 @@ interface Props {
 let { recorder, matchingRows, breakpointText = $bindable(), breakpoint, liveness, oncontinue }: Props = $props();
 
 /** A half-typed condition may already be true, so the text applies only after Enter or a pause in typing. */
-const typingMs = 800;
+const debounceMs = 800;
 let draft = $state('');
 $effect(() => {
   const text = draft;
-  const timer = setTimeout(() => (breakpointText = text), text === '' ? 0 : typingMs);
+  const timer = setTimeout(() => (breakpointText = text), text === '' ? 0 : debounceMs);
   return () => clearTimeout(timer);
 });
 const canPause = $derived(!recorder.isTrace && liveness.kind === 'live');
-const waiting = $derived(recorder.isLive && breakpointText.trim() !== '' ? `Waiting for ${breakpointText}` : undefined);
-const breakpointStatus = $derived(breakpoint.error ?? breakpoint.warning ?? waiting);
-const livenessLabels = { live: 'Live', over: 'Not live', lost: 'Offline' };
-const last = $derived(Math.max(0, recorder.steps.length - 1));
+const waitingText = $derived(
+  recorder.isLive && breakpointText.trim() !== '' ? `Waiting for ${breakpointText}` : undefined,
+);
+const breakpointStatus = $derived(breakpoint.error ?? breakpoint.warning ?? waitingText);
+const livenessLabels = { live: 'Live', down: 'Not live', lost: 'Offline' };
+const lastIndex = $derived(Math.max(0, recorder.steps.length - 1));
 
-const back = (): void => {
-  const earlier = matchingRows.findLast(({ step }) => step.number < (recorder.step?.number ?? 0));
-  if (earlier !== undefined) recorder.selectStep(recorder.steps.indexOf(earlier.step));
+const stepBack = (): void => {
+  const previousRow = matchingRows.findLast(({ step }) => step.number < (recorder.step?.number ?? 0));
+  if (previousRow !== undefined) recorder.selectStep(recorder.steps.indexOf(previousRow.step));
 };
-const forward = (): void => {
-  const later = matchingRows.find(({ step }) => step.number > (recorder.step?.number ?? 0));
-  recorder.selectStep(later === undefined ? recorder.steps.length : recorder.steps.indexOf(later.step));
+const stepForward = (): void => {
+  const nextRow = matchingRows.find(({ step }) => step.number > (recorder.step?.number ?? 0));
+  recorder.selectStep(nextRow === undefined ? recorder.steps.length : recorder.steps.indexOf(nextRow.step));
 };
 
 const resumeLabel = $derived(liveness.kind === 'live' ? 'Go live' : 'Go to end');
@@ -50,26 +52,32 @@ const breakpointTone = $derived.by(() => {
 </script>
 
 <section class="bar" aria-label="Timeline">
-  <button class="quiet" aria-label="Previous step" title="Previous step" disabled={recorder.index <= 0} onclick={back}>
+  <button
+    class="quiet"
+    aria-label="Previous step"
+    title="Previous step"
+    disabled={recorder.index <= 0}
+    onclick={stepBack}
+  >
     ◀
   </button>
   <button
     class="quiet"
     aria-label="Next step"
     title="Next step"
-    disabled={recorder.isLive || (recorder.isTrace && recorder.index >= last)}
-    onclick={forward}
+    disabled={recorder.isLive || (recorder.isTrace && recorder.index >= lastIndex)}
+    onclick={stepForward}
   >
     ▶
   </button>
   <input
     type="range"
     aria-label="Step"
-    aria-valuetext={recorder.isLive ? 'live' : `step ${recorder.index + 1} of ${last + 1}`}
+    aria-valuetext={recorder.isLive ? 'live' : `step ${recorder.index + 1} of ${lastIndex + 1}`}
     min="0"
-    max={last}
+    max={lastIndex}
     value={recorder.index}
-    disabled={last === 0}
+    disabled={lastIndex === 0}
     oninput={({ currentTarget }) => recorder.selectStep(Number(currentTarget.value))}
   >
   <span class="where">
@@ -78,7 +86,7 @@ const breakpointTone = $derived.by(() => {
       {recorder.steps.length === 1 ? 'step' : 'steps'}
     {:else}
       {recorder.index + 1}
-      of {last + 1}<span class="at">{' '}· {preciseTimeText(recorder.step?.atMs ?? Number.NaN)}</span>
+      of {lastIndex + 1}<span class="at">{' '}· {preciseTimeText(recorder.step?.atMs ?? Number.NaN)}</span>
       {#if recorder.newerCount > 0}
         <span class="dim newer">{' '}· {recorder.newerCount} newer</span>
       {/if}
@@ -100,8 +108,8 @@ const breakpointTone = $derived.by(() => {
     >
   {/if}
   {#if recorder.isLive}
-    <button class="live" onclick={() => recorder.selectStep(last)} title="Pause">
-      <i class:over={liveness.kind === 'over'} class:lost={liveness.kind === 'lost'} aria-hidden="true"></i>
+    <button class="live" onclick={() => recorder.selectStep(lastIndex)} title="Pause">
+      <i class:over={liveness.kind === 'down'} class:lost={liveness.kind === 'lost'} aria-hidden="true"></i>
       {livenessLabels[liveness.kind]}<span class="unseen">: pause</span>
     </button>
   {:else}
@@ -110,7 +118,7 @@ const breakpointTone = $derived.by(() => {
         Continue from here
       </button>
     {/if}
-    <button class="primary" onclick={recorder.live}>
+    <button class="primary" onclick={recorder.goLive}>
       {recorder.isTrace ? 'Close trace' : resumeLabel}
     </button>
   {/if}

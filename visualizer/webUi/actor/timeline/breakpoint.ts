@@ -6,7 +6,10 @@ import type { Step } from './history.ts';
 import { fieldAt } from './readSteps.ts';
 
 export interface Breakpoint {
-  /** Whether the view pauses at this step. Without a previous step, a condition only has to be true. */
+  /**
+   * Whether the view pauses at this step. `previous` is undefined when the breakpoint has just been set, in which case
+   * a condition that is already true counts as a hit.
+   */
   readonly isHit: (step: Step, previous: Step | undefined) => boolean;
   /** Why the text was rejected. */
   readonly error?: string;
@@ -14,7 +17,7 @@ export interface Breakpoint {
   readonly warning?: string;
 }
 
-const never = (): boolean => false;
+const neverHit = (): boolean => false;
 
 /**
  * Parses text such as `PAY`, `waiting` or `cart.total < 0 && items[0].price == 5`.
@@ -23,17 +26,20 @@ const never = (): boolean => false;
  */
 export const parseBreakpoint = (text: string, names: readonly string[], context: unknown): Breakpoint => {
   const query = text.trim();
-  if (query === '') return { isHit: never };
-  if (!names.includes(query) && /[<>=!&|()[\]]/.test(query)) return conditionBreakpoint(query, context);
+  if (query === '') return { isHit: neverHit };
+  const hasOperator = /[<>=!&|()[\]]/.test(query);
+  if (hasOperator && !names.includes(query)) return conditionBreakpoint(query, context);
   const matchesName = (path: string): boolean => `.${path}`.endsWith(`.${query}`);
   const isActive = ({ snapshot }: Step): boolean => activePaths(snapshot.value).some(matchesName);
-  const isSet = ({ snapshot }: Step): boolean => Boolean(fieldAt(snapshot.context, query));
+  const isFieldTruthy = ({ snapshot }: Step): boolean => Boolean(fieldAt(snapshot.context, query));
   const isKnown = names.some(matchesName) || fieldAt(context, query) !== undefined;
   return {
-    isHit: (step, previous) =>
-      previous === undefined
-        ? isSet(step)
-        : step.event?.type === query || (isActive(step) && !isActive(previous)) || (isSet(step) && !isSet(previous)),
+    isHit: (step, previous) => {
+      if (previous === undefined) return isFieldTruthy(step);
+      const entersState = isActive(step) && !isActive(previous);
+      const becomesTruthy = isFieldTruthy(step) && !isFieldTruthy(previous);
+      return step.event?.type === query || entersState || becomesTruthy;
+    },
     ...(!isKnown && { warning: `Unknown event, state or context field: ${query}` }),
   };
 };
@@ -43,13 +49,14 @@ const conditionBreakpoint = (text: string, context: unknown): Breakpoint => {
     const { isTrue, usesEvent, missingFields } = parseCondition(text);
     const isTrueAt = ({ event, snapshot }: Step): boolean =>
       isTrue({ event, context: snapshot.context, state: snapshot.value });
-    const [missing] = missingFields(context);
+    const [missingField] = missingFields(context);
     return {
+      // A condition on the event is hit by every matching event. Other conditions are hit only when they become true.
       isHit: (step, previous) =>
         previous === undefined ? !usesEvent && isTrueAt(step) : isTrueAt(step) && (usesEvent || !isTrueAt(previous)),
-      ...(missing !== undefined && { warning: `Unknown context field: ${missing}` }),
+      ...(missingField !== undefined && { warning: `Unknown context field: ${missingField}` }),
     };
   } catch (error) {
-    return { isHit: never, error: `Invalid condition: ${errorText(error)}.` };
+    return { isHit: neverHit, error: `Invalid condition: ${errorText(error)}.` };
   }
 };

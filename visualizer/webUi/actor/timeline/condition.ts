@@ -16,7 +16,7 @@ export interface ConditionScope {
 interface Evaluator {
   (scope: ConditionScope): unknown;
   /** The identifier, if the expression consists of nothing else. */
-  readonly word?: string;
+  readonly identifier?: string;
 }
 
 interface Condition {
@@ -30,15 +30,15 @@ interface Condition {
 export const parseCondition = (text: string): Condition => {
   const tokens = new TokenStream(text);
   const evaluate = parseOr(tokens);
-  const rest = tokens.next;
-  if (rest !== undefined) throw new ConditionError(`unexpected '${rest}'`);
+  const trailingToken = tokens.next;
+  if (trailingToken !== undefined) throw new ConditionError(`unexpected '${trailingToken}'`);
   return {
     isTrue: (scope) => Boolean(evaluate(scope)),
-    usesEvent: tokens.names.includes('event'),
+    usesEvent: tokens.variableNames.includes('event'),
     missingFields: (context) => {
-      const missing: string[] = [];
-      evaluate({ context, event: undefined, state: undefined, onMissing: (name) => missing.push(name) });
-      return missing;
+      const missingNames: string[] = [];
+      evaluate({ context, event: undefined, state: undefined, onMissing: (name) => missingNames.push(name) });
+      return missingNames;
     },
   };
 };
@@ -47,26 +47,27 @@ class ConditionError extends Error {}
 
 // ── Tokenizer ───────────────────────────────────────────────────────────────
 
+/** Matches one token. The capture groups are a number, a quoted string, an identifier and an operator. */
 const tokenPattern =
   /\s*(?:(\d+(?:\.\d+)?(?:e[+-]?\d+)?)|("(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*')|([\p{L}_$][\p{L}\p{N}_$]*)|([=!]==?|[<>]=?|&&|\|\||[?!.()[\]=+\-*/%]))/uy;
 
-type TokenKind = 'number' | 'text' | 'name' | 'sign';
+type TokenKind = 'number' | 'string' | 'name' | 'operator';
 
 class TokenStream {
   readonly #tokens: readonly { readonly kind: TokenKind; readonly text: string }[];
   #index = 0;
-  readonly names: string[] = [];
+  readonly variableNames: string[] = [];
 
   constructor(text: string) {
     const tokens: { kind: TokenKind; text: string }[] = [];
     tokenPattern.lastIndex = 0;
     for (const end = text.trimEnd().length; tokenPattern.lastIndex < end; ) {
       const from = tokenPattern.lastIndex;
-      const [, number, quoted, name, operator] = tokenPattern.exec(text) ?? [];
+      const [, number, stringLiteral, name, operator] = tokenPattern.exec(text) ?? [];
       if (number !== undefined) tokens.push({ kind: 'number', text: number });
-      else if (quoted !== undefined) tokens.push({ kind: 'text', text: quoted });
+      else if (stringLiteral !== undefined) tokens.push({ kind: 'string', text: stringLiteral });
       else if (name !== undefined) tokens.push({ kind: 'name', text: name });
-      else if (operator !== undefined) tokens.push({ kind: 'sign', text: operator });
+      else if (operator !== undefined) tokens.push({ kind: 'operator', text: operator });
       else throw new ConditionError(`unexpected '${text.slice(from).trim()[0]}'`);
     }
     this.#tokens = tokens;
@@ -77,14 +78,14 @@ class TokenStream {
   }
 
   /** Consumes and returns the next token if it is one of these operators. */
-  operator(...operators: readonly string[]): string | undefined {
+  consumeOperator(...operators: readonly string[]): string | undefined {
     const { kind, text = '' } = this.#tokens[this.#index] ?? {};
-    if (kind !== 'sign' || !operators.includes(text)) return undefined;
+    if (kind !== 'operator' || !operators.includes(text)) return undefined;
     this.#index += 1;
     return text;
   }
 
-  of(kind: TokenKind): string | undefined {
+  consume(kind: TokenKind): string | undefined {
     const token = this.#tokens[this.#index];
     if (token?.kind !== kind) return undefined;
     this.#index += 1;
@@ -93,7 +94,7 @@ class TokenStream {
 
   /** @throws ConditionError if the next token is anything else */
   expect(operator: string): void {
-    if (this.operator(operator) === undefined) throw this.syntaxError(`'${operator}'`);
+    if (this.consumeOperator(operator) === undefined) throw this.syntaxError(`'${operator}'`);
   }
 
   syntaxError(expected: string): ConditionError {
@@ -114,7 +115,7 @@ const binaryPrecedenceLevel =
   (tokens) => {
     let left = parseOperand(tokens);
     for (;;) {
-      const combine = operators[tokens.operator(...Object.keys(operators)) ?? ''];
+      const combine = operators[tokens.consumeOperator(...Object.keys(operators)) ?? ''];
       if (combine === undefined) return left;
       left = combine(left, parseOperand(tokens));
     }
@@ -145,10 +146,10 @@ const arithmeticOperator = (result: (a: number, b: number) => number): BinaryOpe
 const looselyEquals = (a: unknown, b: unknown): boolean =>
   (a ?? null) === (b ?? null) || (a != null && b != null && String(a) === String(b));
 
-/** In `who == me`, the name `me` is treated as a string unless the context has such a field. */
+/** An unquoted name on the right, as in `status == paid`, is a string unless the context has a field of that name. */
 const equalsOperator: BinaryOperator = (left, right) => (scope) => {
-  const rightValue = right.word === undefined ? right(scope) : fieldOf(scope.context, right.word);
-  return looselyEquals(left(scope), rightValue === undefined ? right.word : rightValue);
+  const rightValue = right.identifier === undefined ? right(scope) : readField(scope.context, right.identifier);
+  return looselyEquals(left(scope), rightValue === undefined ? right.identifier : rightValue);
 };
 const notEqualsOperator: BinaryOperator = (left, right) => {
   const isEqual = equalsOperator(left, right);
@@ -156,21 +157,21 @@ const notEqualsOperator: BinaryOperator = (left, right) => {
 };
 
 const parsePrimary: Parser = (tokens) => {
-  const number = tokens.of('number');
+  const number = tokens.consume('number');
   if (number !== undefined) return () => Number(number);
-  const quoted = tokens.of('text');
-  if (quoted !== undefined) {
-    const text = quoted.slice(1, -1).replace(/\\(.)/g, '$1');
+  const stringLiteral = tokens.consume('string');
+  if (stringLiteral !== undefined) {
+    const text = stringLiteral.slice(1, -1).replace(/\\(.)/g, '$1');
     return () => text;
   }
-  if (tokens.operator('(') !== undefined) {
-    const inner = parseOr(tokens);
+  if (tokens.consumeOperator('(') !== undefined) {
+    const operand = parseOr(tokens);
     tokens.expect(')');
-    return parseMemberAccess(inner, tokens);
+    return parseMemberAccess(operand, tokens);
   }
-  const name = tokens.of('name');
+  const name = tokens.consume('name');
   if (name === undefined) throw tokens.syntaxError('a value');
-  tokens.names.push(name);
+  tokens.variableNames.push(name);
   return parseMemberAccess(variableEvaluator(name), tokens);
 };
 
@@ -178,36 +179,36 @@ const constants: Readonly<Record<string, unknown>> = { true: true, false: false,
 
 const variableEvaluator = (name: string): Evaluator => {
   if (Object.hasOwn(constants, name)) return () => constants[name];
-  if (name === 'context') return ({ context }) => fieldOf(context, name) ?? context;
-  if (name === 'event' || name === 'state') return (scope) => fieldOf(scope.context, name) ?? scope[name];
-  return Object.assign((scope: ConditionScope) => checkedField(scope, scope.context, name), { word: name });
+  if (name === 'context') return ({ context }) => readField(context, name) ?? context;
+  if (name === 'event' || name === 'state') return (scope) => readField(scope.context, name) ?? scope[name];
+  return Object.assign((scope: ConditionScope) => readFieldOrReport(scope, scope.context, name), { identifier: name });
 };
 
 /** Parses member access after a value: `.name`, `?.name`, `[0]` and `['a name']`. */
 const parseMemberAccess = (from: Evaluator, tokens: TokenStream): Evaluator => {
-  const isOptional = tokens.operator('?') !== undefined;
-  if (tokens.operator('.') !== undefined && tokens.next !== '[') {
-    const name = tokens.of('name') ?? tokens.of('number');
+  const isOptional = tokens.consumeOperator('?') !== undefined;
+  if (tokens.consumeOperator('.') !== undefined && tokens.next !== '[') {
+    const name = tokens.consume('name') ?? tokens.consume('number');
     if (name === undefined) throw tokens.syntaxError('a field');
-    return parseMemberAccess((scope) => checkedField(scope, from(scope), name), tokens);
+    return parseMemberAccess((scope) => readFieldOrReport(scope, from(scope), name), tokens);
   }
-  if (tokens.operator('[') !== undefined) {
+  if (tokens.consumeOperator('[') !== undefined) {
     const key = parseOr(tokens);
     tokens.expect(']');
-    return parseMemberAccess((scope) => checkedField(scope, from(scope), String(key(scope))), tokens);
+    return parseMemberAccess((scope) => readFieldOrReport(scope, from(scope), String(key(scope))), tokens);
   }
   if (isOptional) throw tokens.syntaxError("'.'");
   return from;
 };
 
-const checkedField = ({ onMissing }: ConditionScope, value: unknown, name: string): unknown => {
-  const field = fieldOf(value, name);
+const readFieldOrReport = ({ onMissing }: ConditionScope, value: unknown, name: string): unknown => {
+  const field = readField(value, name);
   if (field === undefined && value !== undefined) onMissing?.(name);
   return field;
 };
 
 /** Reads only own properties, and the length of strings and arrays. */
-const fieldOf = (value: unknown, name: string): unknown => {
+const readField = (value: unknown, name: string): unknown => {
   if (name === 'length' && typeof value === 'string') return value.length;
   return typeof value === 'object' && value !== null && Object.hasOwn(value, name)
     ? Reflect.get(value, name)
@@ -215,10 +216,10 @@ const fieldOf = (value: unknown, name: string): unknown => {
 };
 
 const parseUnary: Parser = (tokens) => {
-  const operator = tokens.operator('!', '-');
+  const operator = tokens.consumeOperator('!', '-');
   if (operator === undefined) return parsePrimary(tokens);
-  const inner = parseUnary(tokens);
-  return operator === '!' ? (scope) => !inner(scope) : (scope) => -Number(inner(scope));
+  const operand = parseUnary(tokens);
+  return operator === '!' ? (scope) => !operand(scope) : (scope) => -Number(operand(scope));
 };
 const parseProduct = binaryPrecedenceLevel(parseUnary, {
   '*': arithmeticOperator((a, b) => a * b),

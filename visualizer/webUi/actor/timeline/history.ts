@@ -50,25 +50,25 @@ export class StepHistory {
 
   add(envelope: InspectionEnvelope): void {
     const { type, atMs, event, snapshot, refusal, dropped = 0, isRecorded = false } = envelope;
-    // The flight recorder's list is always empty, which does not mean that the event was ignored.
+    // The flight recorder stores no transitions. Its empty list is discarded, or the event would appear unhandled.
     const taken = isRecorded ? undefined : envelope.taken;
-    // The `@xstate.snapshot` that follows repeats everything except the sender.
+    // Only `@xstate.event` names the sender, which is saved for the `@xstate.snapshot` that completes the step.
     if (type === '@xstate.event') this.#pendingSender = envelope.sender ?? envelope.source;
     if (snapshot === undefined || (type !== '@xstate.snapshot' && type !== '@xstate.actor')) return;
-    const last = this.#steps.at(-1);
-    const next = this.#shareSnapshot(snapshot, last);
-    // The event `xstate.init` adds nothing to the initial snapshot.
+    const lastStep = this.#steps.at(-1);
+    const next = this.#shareSnapshot(snapshot, lastStep);
+    // `xstate.init` is not listed as an event, because it adds nothing to the initial snapshot.
     const handledEvent = type === '@xstate.snapshot' && event?.type !== 'xstate.init' ? event : undefined;
-    const isReread = handledEvent === undefined && next.snapshot.status === last?.snapshot.status;
-    // A different context means that some events were missed.
-    const isKnown =
-      type === '@xstate.snapshot' || last?.isContextStale || next.snapshot.context === last?.snapshot.context;
-    if (last !== undefined && isReread && isKnown && next.snapshot.value === last.snapshot.value) {
-      this.#mergeIntoLast(last, next);
+    const isReread = handledEvent === undefined && next.snapshot.status === lastStep?.snapshot.status;
+    // A re-read snapshot with a different context means that events were missed, so it becomes a step of its own.
+    const hasNoMissedEvents =
+      type === '@xstate.snapshot' || lastStep?.isContextStale || next.snapshot.context === lastStep?.snapshot.context;
+    if (lastStep !== undefined && isReread && hasNoMissedEvents && next.snapshot.value === lastStep.snapshot.value) {
+      this.#mergeIntoLast(lastStep, next);
       return;
     }
     this.#count = envelope.number ?? this.#count + 1;
-    const sharedEvent = shareUnchanged(last?.event, handledEvent);
+    const sharedEvent = shareUnchanged(lastStep?.event, handledEvent);
     const source = envelope.sender ?? envelope.source ?? this.#pendingSender;
     this.#pendingSender = undefined;
     const bytes = next.bytes + sharedEvent.bytes;
@@ -78,18 +78,21 @@ export class StepHistory {
   }
 
   /** Merges a re-read snapshot into the last step, which fills in a context that was omitted. */
-  #mergeIntoLast(last: Step, next: Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'>): void {
+  #mergeIntoLast(lastStep: Step, next: Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'>): void {
     this.#steps.pop();
-    this.#bytes -= last.bytes;
-    this.#push({ ...last, ...next, bytes: last.bytes + next.bytes });
+    this.#bytes -= lastStep.bytes;
+    this.#push({ ...lastStep, ...next, bytes: lastStep.bytes + next.bytes });
   }
 
-  #shareSnapshot(snapshot: ActorSnapshot, last: Step | undefined): Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'> {
+  #shareSnapshot(
+    snapshot: ActorSnapshot,
+    lastStep: Step | undefined,
+  ): Pick<Step, 'snapshot' | 'isContextStale' | 'bytes'> {
     const isContextStale = !Object.hasOwn(snapshot, 'context');
     const { value, tags = [], status = 'active', output, error } = snapshot;
-    const context = isContextStale ? last?.snapshot.context : snapshot.context;
-    const shared = shareUnchanged(last?.snapshot, { value, tags, status, context, output, error });
-    return { snapshot: shared.value as ActorSnapshot, isContextStale, bytes: shared.bytes };
+    const context = isContextStale ? lastStep?.snapshot.context : snapshot.context;
+    const sharedSnapshot = shareUnchanged(lastStep?.snapshot, { value, tags, status, context, output, error });
+    return { snapshot: sharedSnapshot.value as ActorSnapshot, isContextStale, bytes: sharedSnapshot.bytes };
   }
 
   #push(step: Step): void {
@@ -98,12 +101,12 @@ export class StepHistory {
   }
 
   #evict(): void {
-    let first = Math.max(0, this.#steps.length - stepsMax);
-    for (const { bytes } of this.#steps.slice(0, first)) this.#bytes -= bytes;
-    for (; this.#bytes > stepsBytesMax && first < this.#steps.length - 1; first += 1) {
-      this.#bytes -= this.#steps[first]?.bytes ?? 0;
+    let evictedCount = Math.max(0, this.#steps.length - stepsMax);
+    for (const { bytes } of this.#steps.slice(0, evictedCount)) this.#bytes -= bytes;
+    for (; this.#bytes > stepsBytesMax && evictedCount < this.#steps.length - 1; evictedCount += 1) {
+      this.#bytes -= this.#steps[evictedCount]?.bytes ?? 0;
     }
-    if (first > 0) this.#steps.splice(0, first);
+    if (evictedCount > 0) this.#steps.splice(0, evictedCount);
   }
 }
 
@@ -119,41 +122,45 @@ interface SharedValue {
 }
 
 /**
- * Returns a value equal to `after` that reuses every unchanged part of `before`. This saves memory, and makes reference
+ * Returns a value equal to `current` that reuses every unchanged part of `previous`. This saves memory, and makes reference
  * equality a deep comparison. Both arguments must be plain data without cycles.
  */
-const shareUnchanged = (before: unknown, after: unknown): SharedValue => {
-  if (typeof after === 'string')
-    return { value: after, bytes: after === before ? 0 : 2 * after.length + smallValueBytes };
-  if (typeof after !== 'object' || after === null) return { value: after, bytes: 0 };
-  return Array.isArray(after) ? shareUnchangedItems(before, after) : shareUnchangedFields(before, after as Fields);
+const shareUnchanged = (previous: unknown, current: unknown): SharedValue => {
+  if (typeof current === 'string')
+    return { value: current, bytes: current === previous ? 0 : 2 * current.length + smallValueBytes };
+  if (typeof current !== 'object' || current === null) return { value: current, bytes: 0 };
+  return Array.isArray(current)
+    ? shareUnchangedItems(previous, current)
+    : shareUnchangedFields(previous, current as Fields);
 };
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const shareUnchangedItems = (before: unknown, after: readonly unknown[]): SharedValue => {
-  const old: readonly unknown[] = Array.isArray(before) ? before : [];
-  const parts = after.map((item, i) => shareUnchanged(old[i], item));
+const shareUnchangedItems = (previous: unknown, current: readonly unknown[]): SharedValue => {
+  const previousEntries: readonly unknown[] = Array.isArray(previous) ? previous : [];
+  const parts = current.map((item, i) => shareUnchanged(previousEntries[i], item));
   const isSame =
-    before === old && old.length === after.length && parts.every(({ value }, i) => Object.is(value, old[i]));
-  return isSame ? { value: before, bytes: 0 } : { value: parts.map(({ value }) => value), bytes: sizeOf(parts) };
+    previous === previousEntries &&
+    previousEntries.length === current.length &&
+    parts.every(({ value }, i) => Object.is(value, previousEntries[i]));
+  return isSame ? { value: previous, bytes: 0 } : { value: parts.map(({ value }) => value), bytes: sizeOf(parts) };
 };
 
-const shareUnchangedFields = (before: unknown, after: Fields): SharedValue => {
-  const isComparable = typeof before === 'object' && before !== null && !Array.isArray(before);
-  const old = isComparable ? (before as Fields) : {};
-  const keys = Object.keys(after);
-  const parts = keys.map((key) => shareUnchanged(fieldOf(old, key), after[key]));
+const shareUnchangedFields = (previous: unknown, current: Fields): SharedValue => {
+  const isComparable = typeof previous === 'object' && previous !== null && !Array.isArray(previous);
+  const previousEntries = isComparable ? (previous as Fields) : {};
+  const keys = Object.keys(current);
+  const parts = keys.map((key) => shareUnchanged(ownField(previousEntries, key), current[key]));
   const isSame =
     isComparable &&
-    Object.keys(old).length === keys.length &&
-    keys.every((key, i) => Object.hasOwn(old, key) && Object.is(parts[i]?.value, old[key]));
-  if (isSame) return { value: before, bytes: 0 };
+    Object.keys(previousEntries).length === keys.length &&
+    keys.every((key, i) => Object.hasOwn(previousEntries, key) && Object.is(parts[i]?.value, previousEntries[key]));
+  if (isSame) return { value: previous, bytes: 0 };
   const value = Object.fromEntries(keys.map((key, i) => [key, parts[i]?.value]));
   return { value, bytes: sizeOf(parts) };
 };
 
-const fieldOf = (fields: Fields, key: string): unknown => (Object.hasOwn(fields, key) ? fields[key] : undefined);
+const ownField = (fields: Fields, key: string): unknown => (Object.hasOwn(fields, key) ? fields[key] : undefined);
 
 const sizeOf = (parts: readonly SharedValue[]): number =>
   parts.reduce((sum, { bytes }) => sum + bytes + smallValueBytes, smallValueBytes);

@@ -1,4 +1,7 @@
-/** Derives display data from an actor's steps: transitions taken, running timers and sequence diagram messages. */
+/**
+ * Derives display data from an actor's steps: transitions taken, running timers and sequence diagram messages. A step
+ * is an event and the snapshot that resulted from it (`history.ts`).
+ */
 
 import { stateText } from '../../../../protocol/supervisor/withoutSchemas.ts';
 import type { ReportedTransition } from '../../../chart/activity.ts';
@@ -27,8 +30,12 @@ export const transitionsBetweenSteps = (
   const candidates = availableTransitions(chart, from.value).filter(
     (transition) => matchesEvent(transition.event, type) && transition.to.every((path) => active.has(path)),
   );
-  const best = candidates.find((transition) => transition.to.length > 0 === (from.value !== to.value)) ?? candidates[0];
-  return best === undefined ? [] : [{ from: best.from, to: best.to, event: best.event }];
+  // A state change implies a transition with a target, and an unchanged state suggests a targetless one.
+  const hasStateChanged = from.value !== to.value;
+  const bestMatch =
+    candidates.find(({ to: targets }) => (hasStateChanged ? targets.length > 0 : targets.length === 0)) ??
+    candidates[0];
+  return bestMatch === undefined ? [] : [{ from: bestMatch.from, to: bestMatch.to, event: bestMatch.event }];
 };
 
 /** The outcome of a step's event. */
@@ -45,14 +52,15 @@ export const stepOutcomeOf = (chart: Statechart | undefined, before: Step | unde
   if (refusal !== undefined) return { kind: 'refused', text: `would crash: ${refusal}` };
   if (chart === undefined || event === undefined || taken === undefined) return { kind: 'handled', text: '' };
   if (taken.length > 0) return { kind: 'handled', text: guardLabels(chart, taken).join(' ') };
-  // XState sends its own events whether or not the machine handles them.
+  // XState sends its internal events even to machines that do not need them, so they are never flagged as unhandled.
   if (event.type.startsWith('xstate.')) return { kind: 'handled', text: '' };
   if (before !== undefined && before.snapshot.status !== 'active')
     return { kind: 'ignored', text: 'not handled: the actor had already exited' };
   const guards = availableTransitions(chart, before?.snapshot.value)
     .filter((transition) => matchesEvent(transition.event, event.type))
     .flatMap(({ guard }) => guard ?? []);
-  const reason = guards.length === 0 ? '' : `: ${guards.length === 1 ? 'guard' : 'guards'} ${guards.join(', ')} failed`;
+  const noun = guards.length === 1 ? 'guard' : 'guards';
+  const reason = guards.length === 0 ? '' : `: ${noun} ${guards.join(', ')} failed`;
   return { kind: 'ignored', text: `not handled${reason}` };
 };
 
@@ -80,22 +88,23 @@ export const applicationStackOf = (error: unknown): string => {
 
 /** Returns the index of the last state change at or before `index`, or 0 if there is none. */
 export const lastStateChangeAt = (steps: readonly Step[], index: number): number => {
-  let at = index;
-  while (at > 0 && steps[at]?.snapshot.value === steps[at - 1]?.snapshot.value) at -= 1;
-  return at;
+  let changeIndex = index;
+  while (changeIndex > 0 && steps[changeIndex]?.snapshot.value === steps[changeIndex - 1]?.snapshot.value)
+    changeIndex -= 1;
+  return changeIndex;
 };
 
 /** Lists the innermost states entered between two state values. The result is empty if nothing changed. */
 export const enteredStatesText = (before: unknown, after: unknown): string => {
   if (before === after || after == null) return '';
   const previousPaths = activePaths(before);
-  const entered = before === undefined ? [] : activePaths(after).filter((path) => !previousPaths.includes(path));
-  const inner = entered.filter(
-    (path) => !entered.some((descendant) => descendant !== path && isInside(descendant, path)),
+  const enteredPaths = before === undefined ? [] : activePaths(after).filter((path) => !previousPaths.includes(path));
+  const leafPaths = enteredPaths.filter(
+    (path) => !enteredPaths.some((descendant) => descendant !== path && isInside(descendant, path)),
   );
   // When a parallel state is entered, show its own name instead of the leaf state of each region.
-  const common = entered.findLast((path) => inner.every((leaf) => isInside(leaf, path)));
-  return (common ?? inner.join(', ')) || stateText(after);
+  const commonPath = enteredPaths.findLast((path) => leafPaths.every((leaf) => isInside(leaf, path)));
+  return (commonPath ?? leafPaths.join(', ')) || stateText(after);
 };
 
 /** Removes the parent states from state paths: `attached.measuring.armed` becomes `armed`. */
@@ -111,14 +120,14 @@ export interface RunningTimer {
   readonly name: string;
   readonly elapsedMs: number;
   /** Whether the state was entered before the first known step. If so, `elapsedMs` is a lower bound. */
-  readonly isLonger: boolean;
+  readonly isElapsedLowerBound: boolean;
   /** The duration. It is undefined for a named delay until that delay has expired once. */
   readonly totalMs: number | undefined;
   /** When the timer fires, in Unix ms on the actor's clock. It is undefined if the start or the duration is unknown. */
   readonly dueMs: number | undefined;
   readonly remainingMs: number | undefined;
   /** The remaining fraction, from 1 down to 0. */
-  readonly part: number | undefined;
+  readonly remainingFraction: number | undefined;
 }
 
 /**
@@ -139,7 +148,7 @@ export const runningTimers = (
     .filter(({ path }) => active.has(path))
     .flatMap((state) =>
       delaysOf(state).map((delay) =>
-        runningTimerOf(chart, steps, index, nowMs, state, { ...delay, storedDueMs: deadlines?.get(delay.event) }),
+        describeTimer(chart, steps, index, nowMs, state, { ...delay, storedDueMs: deadlines?.get(delay.event) }),
       ),
     );
 };
@@ -157,7 +166,7 @@ const delaysOf = ({ transitions }: State): readonly Delay[] => [
   ).values(),
 ];
 
-const runningTimerOf = (
+const describeTimer = (
   chart: Statechart,
   steps: readonly Step[],
   index: number,
@@ -165,41 +174,51 @@ const runningTimerOf = (
   { path }: State,
   { event, text, storedDueMs }: Delay,
 ): RunningTimer => {
-  const entry = lastEntryIndex(chart, steps, index, path);
-  const startMs = steps[entry]?.atMs ?? nowMs;
+  const entryIndex = lastEntryIndex(chart, steps, index, path);
+  const startMs = steps[entryIndex]?.atMs ?? nowMs;
   const elapsedMs = Math.max(0, nowMs - startMs);
-  const isLonger = !entersState(chart, steps, entry, path);
+  const isElapsedLowerBound = !entersState(chart, steps, entryIndex, path);
   const totalMs = /^xstate\.after\.\d+\./.test(event)
     ? Number(event.split('.')[2])
-    : lastDurationOf(chart, steps, entry, path, event);
-  const dueMs = storedDueMs ?? (totalMs === undefined || isLonger ? undefined : startMs + totalMs);
+    : measureLastDelay(chart, steps, entryIndex, path, event);
+  const dueMs = storedDueMs ?? (totalMs === undefined || isElapsedLowerBound ? undefined : startMs + totalMs);
   const remainingMs = dueMs === undefined ? undefined : Math.max(0, dueMs - Math.max(nowMs, startMs));
-  const part = remainingMs === undefined || !totalMs ? undefined : Math.min(1, remainingMs / totalMs);
-  return { key: `${path} ${event}`, path, name: text, elapsedMs, isLonger, totalMs, dueMs, remainingMs, part };
+  const remainingFraction = remainingMs === undefined || !totalMs ? undefined : Math.min(1, remainingMs / totalMs);
+  return {
+    key: `${path} ${event}`,
+    path,
+    name: text,
+    elapsedMs,
+    isElapsedLowerBound,
+    totalMs,
+    dueMs,
+    remainingMs,
+    remainingFraction,
+  };
 };
 
 /** Returns how long a named delay took the last time it expired. */
-const lastDurationOf = (
+const measureLastDelay = (
   chart: Statechart,
   steps: readonly Step[],
-  until: number,
+  untilIndex: number,
   path: string,
   event: string,
 ): number | undefined => {
-  const expiryIndex = steps.findLastIndex((step, i) => i <= until && i > 0 && step.event?.type === event);
-  // The flight recorder omits self-transitions, which restart a delay.
+  const expiryIndex = steps.findLastIndex((step, i) => i <= untilIndex && i > 0 && step.event?.type === event);
+  // The flight recorder omits self-transitions, which restart a delay, so its steps cannot be used to measure one.
   if (expiryIndex < 1 || steps[expiryIndex]?.isRecorded) return undefined;
-  const entry = lastEntryIndex(chart, steps, expiryIndex - 1, path);
-  return entersState(chart, steps, entry, path)
-    ? (steps[expiryIndex]?.atMs ?? 0) - (steps[entry]?.atMs ?? 0)
+  const entryIndex = lastEntryIndex(chart, steps, expiryIndex - 1, path);
+  return entersState(chart, steps, entryIndex, path)
+    ? (steps[expiryIndex]?.atMs ?? 0) - (steps[entryIndex]?.atMs ?? 0)
     : undefined;
 };
 
 /** Returns the index of the step that last entered a state, or 0 if that was before the history began. */
 const lastEntryIndex = (chart: Statechart, steps: readonly Step[], index: number, path: string): number => {
-  let entry = index;
-  while (entry > 0 && !entersState(chart, steps, entry, path)) entry -= 1;
-  return entry;
+  let entryIndex = index;
+  while (entryIndex > 0 && !entersState(chart, steps, entryIndex, path)) entryIndex -= 1;
+  return entryIndex;
 };
 
 const entersState = (chart: Statechart, steps: readonly Step[], index: number, path: string): boolean => {
@@ -272,17 +291,17 @@ export const unknownSender = '(unknown sender)';
 /** Steps are immutable, so the messages of each step are computed only once. */
 const messageCache = new WeakMap<Step, readonly SequenceMessage[]>();
 
-/** @param self the actor's name in the diagram */
-export const sequenceMessagesIn = (
-  self: string,
+/** @param actorName the actor's name in the diagram */
+export const buildSequenceMessages = (
+  actorName: string,
   chart: Statechart | undefined,
   steps: readonly Step[],
 ): readonly SequenceMessage[] => {
-  const invocations = invocationsIn(chart);
+  const invocations = listInvocations(chart);
   return steps.flatMap((step, i) => {
     const messages =
       messageCache.get(step) ??
-      messagesAt(self, invocations, steps, i).map((message) => markIfIgnored(message, chart, steps[i - 1]));
+      messagesAt(actorName, invocations, steps, i).map((message) => markIfIgnored(message, chart, steps[i - 1]));
     messageCache.set(step, messages);
     return messages;
   });
@@ -298,7 +317,7 @@ const markIfIgnored = (
     : message;
 
 const messagesAt = (
-  self: string,
+  actorName: string,
   invocations: readonly Invocation[],
   steps: readonly Step[],
   i: number,
@@ -306,18 +325,21 @@ const messagesAt = (
   const step = steps[i];
   if (step === undefined) return [];
   const value = steps[i - 1]?.snapshot.value;
-  const received = { ...toSequenceMessage(self, invocations, step), before: value };
-  if (i === 0 || value === step.snapshot.value || invocations.length === 0) return [received];
+  const receivedMessage = { ...toSequenceMessage(actorName, invocations, step), before: value };
+  if (i === 0 || value === step.snapshot.value || invocations.length === 0) return [receivedMessage];
   const before = activePaths(value);
   const after = activePaths(step.snapshot.value);
-  const lifecycle = invocations
+  const lifecycleMessages = invocations
     .filter(({ path }) => before.includes(path) !== after.includes(path))
     .map(({ path, name }): SequenceMessage => {
       const kind = after.includes(path) ? 'start' : 'stop';
-      return { key: `${self} ${step.number} ${kind} ${name}`, step, from: self, to: name, text: kind, kind };
+      return { key: `${actorName} ${step.number} ${kind} ${name}`, step, from: actorName, to: name, text: kind, kind };
     });
   // An invoked actor that finished by itself gets no stop message.
-  return [received, ...lifecycle.filter(({ kind, to }) => kind === 'start' || received.from !== to)];
+  return [
+    receivedMessage,
+    ...lifecycleMessages.filter(({ kind, to }) => kind === 'start' || receivedMessage.from !== to),
+  ];
 };
 
 /** Orders the participants: senders to the left of the actor, and invoked actors to the right. */
@@ -335,7 +357,7 @@ interface Invocation {
   readonly id: string | undefined;
 }
 
-const invocationsIn = (chart: Statechart | undefined): readonly Invocation[] =>
+const listInvocations = (chart: Statechart | undefined): readonly Invocation[] =>
   chart === undefined
     ? []
     : flattenStates(chart.root).flatMap((state) =>
@@ -353,10 +375,10 @@ const invocationIdOf = ({ transitions }: State, index: number): string | undefin
 
 const invocationResultPattern = /^xstate\.(done|error)\.actor\.(.+)$/;
 
-const toSequenceMessage = (self: string, invocations: readonly Invocation[], step: Step): SequenceMessage => {
-  const commonFields = { key: `${self} ${step.number}`, step, to: self };
+const toSequenceMessage = (actorName: string, invocations: readonly Invocation[], step: Step): SequenceMessage => {
+  const commonFields = { key: `${actorName} ${step.number}`, step, to: actorName };
   const { type } = step.event ?? {};
-  if (type === undefined) return { ...commonFields, from: self, text: '', kind: 'begin' };
+  if (type === undefined) return { ...commonFields, from: actorName, text: '', kind: 'begin' };
   const resultMatch = invocationResultPattern.exec(type);
   if (resultMatch !== null) {
     const [, kind, id = ''] = resultMatch;
@@ -369,7 +391,7 @@ const toSequenceMessage = (self: string, invocations: readonly Invocation[], ste
     };
   }
   if (type.startsWith('xstate.after.')) {
-    return { ...commonFields, from: self, text: eventText({ type }), kind: 'timer' };
+    return { ...commonFields, from: actorName, text: eventText({ type }), kind: 'timer' };
   }
   // The diagram names an invoked actor by its `src`, whereas events carry its id.
   const from = invocations.find(({ id }) => id === step.source)?.name ?? step.source ?? unknownSender;
@@ -380,9 +402,9 @@ const toSequenceMessage = (self: string, invocations: readonly Invocation[], ste
 
 /** Builds a filter that requires every word in the event, payload or state. A word such as `-tick` excludes events. */
 export const createStepFilter = (words: string): ((step: Step) => boolean) => {
-  const all = words.toLowerCase().split(/\s+/);
-  const excludedWords = all.filter((word) => /^-./.test(word)).map((word) => word.slice(1));
-  const requiredWords = all.filter((word) => /^[^-]/.test(word));
+  const allWords = words.toLowerCase().split(/\s+/);
+  const excludedWords = allWords.filter((word) => /^-./.test(word)).map((word) => word.slice(1));
+  const requiredWords = allWords.filter((word) => /^[^-]/.test(word));
   if (excludedWords.length + requiredWords.length === 0) return () => true;
   return ({ event, snapshot }) => {
     // The displayed name, such as `quote failed`, is searched too.

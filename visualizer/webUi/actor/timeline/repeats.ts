@@ -1,6 +1,6 @@
 /** Collapses repeated events, so that heartbeats do not push a state change out of view. */
 
-/** Fewer occurrences are listed individually. */
+/** An event is collapsed into one row only if it occurs at least this many times. */
 const repeatsMin = 4;
 
 export type Counted<Row> = Row & {
@@ -20,7 +20,7 @@ export const collapseRepeats = <Row extends object>(
   isPinned: (row: Row) => boolean,
 ): readonly Counted<Row>[] => {
   const groups = new Map<string, { readonly first: Row; count: number }>();
-  const grouped = rows.map((row) => {
+  const rowsWithGroups = rows.map((row) => {
     const key = keyOf(row);
     if (key === undefined) {
       groups.clear();
@@ -31,7 +31,7 @@ export const collapseRepeats = <Row extends object>(
     groups.set(key, group);
     return { row, group };
   });
-  return grouped.flatMap(({ row, group }): Counted<Row>[] => {
+  return rowsWithGroups.flatMap(({ row, group }): Counted<Row>[] => {
     if (group === undefined || group.count < repeatsMin) return [{ ...row, count: 1 }];
     if (row === group.first) return [{ ...row, count: group.count }];
     return isPinned(row) ? [{ ...row, count: 1 }] : [];

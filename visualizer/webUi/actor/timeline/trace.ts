@@ -60,6 +60,7 @@ const tryParseJson = (line: string): unknown => {
   try {
     return JSON.parse(line);
   } catch {
+    // The caller reports the invalid line with its number.
     return undefined;
   }
 };
@@ -90,12 +91,12 @@ export const generateTest = (
   steps: readonly Step[],
 ): string => {
   const [first] = steps;
-  const from = { value: first?.snapshot.value, context: first?.snapshot.context ?? {} };
+  const initialSnapshot = { value: first?.snapshot.value, context: first?.snapshot.context ?? {} };
   const hasInvocations = /"invoke":/.test(JSON.stringify(definition) ?? '');
   const actorOptions = isInitialState(definition, first)
     ? '{ clock }'
-    : `{ clock, snapshot: machine.resolveState(${JSON.stringify(from)}) }`;
-  const lines = steps.flatMap((step, i) => testLinesOf(step, steps[i - 1]));
+    : `{ clock, snapshot: machine.resolveState(${JSON.stringify(initialSnapshot)}) }`;
+  const lines = steps.flatMap((step, i) => generateStepLines(step, steps[i - 1]));
   const context = JSON.stringify(withoutTruncatedValues(steps.at(-1)?.snapshot.context ?? {}));
   const invocationStubs = `
 const { actors } = given.implementations;
@@ -116,13 +117,13 @@ ${lines.map((line) => `  ${line}`).join('\n')}
 `;
 };
 
-const testLinesOf = ({ event, refusal, snapshot }: Step, before: Step | undefined): readonly string[] => {
+const generateStepLines = ({ event, refusal, snapshot }: Step, previousStep: Step | undefined): readonly string[] => {
   if (refusal !== undefined) return [`// Skipped because the machine would throw: ${eventText(event)}`];
   const isInternal = event?.type.startsWith('xstate.') === true;
   const sendLines =
     event === undefined ? [] : [`actor.send(${JSON.stringify(event)});${isInternal ? ` // ${eventText(event)}` : ''}`];
   if (snapshot.status === 'error') return [...sendLines, '// The actor crashed here.'];
-  if (before?.snapshot.value === snapshot.value) return sendLines;
+  if (previousStep?.snapshot.value === snapshot.value) return sendLines;
   return [...sendLines, `expect(actor.getSnapshot().value).toEqual(${JSON.stringify(snapshot.value)});`];
 };
 
@@ -131,8 +132,13 @@ const isInitialState = (definition: unknown, first: Step | undefined): boolean =
   const { context, initial } = (definition ?? {}) as { readonly context?: object; readonly initial?: unknown };
   // A context factory is serialised as `{ type: name }`.
   const needsInput = context !== undefined && String(Object.keys(context)) === 'type';
-  const [top] = activePaths(first?.snapshot.value).slice(1);
-  return first?.event === undefined && first?.number === 1 && !needsInput && (initial === undefined || initial === top);
+  const [topLevelState] = activePaths(first?.snapshot.value).slice(1);
+  return (
+    first?.event === undefined &&
+    first?.number === 1 &&
+    !needsInput &&
+    (initial === undefined || initial === topLevelState)
+  );
 };
 
 const withoutTruncatedValues = (value: unknown): unknown => {
@@ -157,7 +163,7 @@ time,small{color:var(--dim);font-variant-numeric:tabular-nums}b{color:var(--acce
 .failed b,.failed small{color:var(--bad)}`;
 const pageScript = `const rows = [...document.querySelectorAll('li')];
 const show = (row) => {
-  for (const one of rows) one.toggleAttribute('aria-current', one === row);
+  for (const item of rows) item.toggleAttribute('aria-current', item === row);
   const active = JSON.parse(row.dataset.paths);
   for (const state of document.querySelectorAll('[data-state]'))
     state.toggleAttribute('data-active', active.includes(state.dataset.state));

@@ -2,12 +2,12 @@ import { expect, test } from 'vitest';
 import { readStatechart } from '../../../../../visualizer/chart/statechart.ts';
 
 import {
+  buildSequenceMessages,
   createStepFilter,
   enteredStatesText,
   errorSummary,
   reenters,
   runningTimers,
-  sequenceMessagesIn,
   stepOutcomeOf,
   stripParentStates,
   transitionsBetweenSteps,
@@ -30,7 +30,7 @@ test('a timer counts from state entry, and restarts on re-entry', () => {
   expect(runningTimers(chart, steps, 3, 1_600)[0]).toMatchObject({
     path: 'waiting',
     totalMs: 1_000,
-    part: 0.9,
+    remainingFraction: 0.9,
     dueMs: 2_500,
   });
   expect(reenters(chart, { event: 'ask', from: '', to: ['waiting'] }, 'idle')).toBe(true);
@@ -40,7 +40,11 @@ test('a timer that started before the first known step has a deadline only if on
   const steps = stepsOf(step('start', 'waiting'));
   expect(runningTimers(chart, steps, 0, 100)[0]?.dueMs).toBeUndefined();
   const deadlines = new Map([['xstate.after.1000.(machine).waiting', 400]]);
-  expect(runningTimers(chart, steps, 0, 100, deadlines)[0]).toMatchObject({ dueMs: 400, remainingMs: 300, part: 0.3 });
+  expect(runningTimers(chart, steps, 0, 100, deadlines)[0]).toMatchObject({
+    dueMs: 400,
+    remainingMs: 300,
+    remainingFraction: 0.3,
+  });
 });
 
 test('a named delay counts down once its duration has been observed', () => {
@@ -56,7 +60,7 @@ test('a named delay counts down once its duration has been observed', () => {
     step('ask', 'waiting', {}, { atMs: 5_000 }),
   );
   expect(runningTimers(named, steps, 1, 1_500)[0]?.totalMs).toBeUndefined();
-  expect(runningTimers(named, steps, 3, 5_500)[0]).toMatchObject({ totalMs: 2_000, part: 0.75 });
+  expect(runningTimers(named, steps, 3, 5_500)[0]).toMatchObject({ totalMs: 2_000, remainingFraction: 0.75 });
 });
 
 test('the transition is inferred from the statechart if the node does not report it', () => {
@@ -71,7 +75,7 @@ test('the sequence diagram shows invoked actors starting and finishing, and mark
     step('ask', 'waiting', {}, { source: 'shop' }),
     step('xstate.done.actor.0.(machine).waiting', 'idle'),
   );
-  const told = sequenceMessagesIn('asker', chart, steps).map(({ from, to, text }) => `${from} → ${to}: ${text}`);
+  const told = buildSequenceMessages('asker', chart, steps).map(({ from, to, text }) => `${from} → ${to}: ${text}`);
   expect(told).toEqual([
     `${unknownSender} → asker: start`,
     'shop → asker: ask',
@@ -83,7 +87,7 @@ test('the sequence diagram shows invoked actors starting and finishing, and mark
 test('a delay has the same label in the event list, the sequence diagram and the statechart', () => {
   const steps = stepsOf(step('ask', 'waiting'), step('xstate.after.1000.asker.waiting', 'idle'));
   expect(eventText(steps[1]?.event)).toBe('after 1 s');
-  expect(sequenceMessagesIn('asker', chart, steps).find(({ kind }) => kind === 'timer')?.text).toBe('after 1 s');
+  expect(buildSequenceMessages('asker', chart, steps).find(({ kind }) => kind === 'timer')?.text).toBe('after 1 s');
 });
 
 test('a step names the leaf state that it entered, or the parallel state if it entered several', () => {
