@@ -3,7 +3,7 @@
 import { askService } from '../client/service.ts';
 import { commandText, serviceCommand } from '../cluster/commandText.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf } from '../cluster/errors.ts';
-import type { NodeConfigJson } from '../cluster/files/clusterFiles.ts';
+import type { NodeConfigJson } from '../cluster/files/configSchema.ts';
 import { nodePaths } from '../cluster/files/nodeFiles.ts';
 import { socketPathProblem } from '../cluster/service/listen.ts';
 import { isNodeRunning } from '../cluster/status/localNode.ts';

@@ -1,6 +1,6 @@
 /** Resolves the address of keyed actors or a job pool. */
 import { askVerb } from '../bus/requester.ts';
-import { type ActorAddress, type Connection, findInTree, parseActorAddress } from '../cluster/connect.ts';
+import { type ActorAddress, type Connection, findInTree, parseActorAddress } from '../cluster/actorRouting.ts';
 import { interactiveTimeout } from './context.ts';
 
 /**

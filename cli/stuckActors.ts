@@ -1,7 +1,7 @@
 /** Counts the unreadable actors and the stored dead letters of running applications, for `isochron status`. */
 import { askVerb } from '../bus/requester.ts';
+import type { Connection } from '../cluster/actorRouting.ts';
 import { commandText } from '../cluster/commandText.ts';
-import type { Connection } from '../cluster/connect.ts';
 import { errorText } from '../protocol/errors.ts';
 import type { TreeNode } from '../protocol/supervisor/verbs.ts';
 import { count } from './render/text.ts';

@@ -1,44 +1,21 @@
 /** Connects a CLI command to its cluster as the operator, or to applications that run without a cluster. */
 import { existsSync } from 'node:fs';
 import { hostname, userInfo } from 'node:os';
-import type { AskOptions, Bus } from '../bus/bus.ts';
+import type { Bus } from '../bus/bus.ts';
 import { BusDeniedError, BusUnavailableError } from '../bus/errors.ts';
 import { findProcesses, standaloneClusterName } from '../bus/findProcesses.ts';
 import { isLoopback, withoutCredentials } from '../bus/nats/servers.ts';
-import { askVerb } from '../bus/requester.ts';
-import { errorText, IsochronError } from '../protocol/errors.ts';
+import { errorText } from '../protocol/errors.ts';
 import { validatorNamesOf } from '../protocol/membership/types.ts';
-import { isName, type MemberRole, reservedNames } from '../protocol/roles.ts';
-import type { TreeNode } from '../protocol/supervisor/verbs.ts';
-import type { Verb, VerbReply, VerbRequest } from '../protocol/verbs.ts';
+import type { MemberRole } from '../protocol/roles.ts';
 import { version } from '../runtime/version.ts';
-import { commandText, type ServiceAction } from './commandText.ts';
-import {
-  AboveInactiveError,
-  ClusterStoppedError,
-  ClusterUnavailableError,
-  ElsewhereError,
-  FileError,
-  UnknownIdError,
-} from './errors.ts';
-import {
-  clusterPaths,
-  readClusterFiles,
-  readMembership,
-  readNkey,
-  tlsOption,
-  withOwnServerFirst,
-} from './files/clusterFiles.ts';
+import { type ClusterRecord, ClusterRecords } from './clusterRecords.ts';
+import { commandText } from './commandText.ts';
+import { ClusterStoppedError, ClusterUnavailableError, FileError } from './errors.ts';
+import { clusterPaths, readClusterFiles, readMembership, readNkey, tlsOption } from './files/clusterFiles.ts';
+import { withOwnServerFirst } from './files/servers/addresses.ts';
 import { withServerOrApplications } from './findApplications.ts';
-import {
-  type Caller,
-  type ClusterRecord,
-  ClusterRecords,
-  type FoundCluster,
-  findCluster,
-  InMemoryClusterError,
-  NoClusterError,
-} from './findCluster.ts';
+import { type Caller, type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from './findCluster.ts';
 import { loginFailureText, resolveServerLogin } from './serverLogin.ts';
 import { Gatherer } from './status/gather.ts';
 import type { NodeView } from './status/view.ts';
@@ -267,119 +244,3 @@ export const connectObserver = async (caller: Caller): Promise<ClusterObserver> 
   const gathererOptions = dir === '' ? {} : { probeOtherServers: findMissingNodes };
   return { connection, gatherer: new Gatherer({ bus, clock: caller.clock, members: nodes, ...gathererOptions }) };
 };
-
-// ── Routing requests by ID ──
-
-export interface ActorAddress {
-  readonly id: string;
-  /** The node that handles the request, or `host`. */
-  readonly to: string;
-  /** Whether the ID has no slash, such as `validator-1`, and thus refers to a process that `host` supervises. */
-  readonly isBare: boolean;
-}
-
-const pathSegmentPattern = /^[\w:-]{1,128}$/;
-
-/**
- * Resolves an ID. Names are unique within a node, so a full path as printed by `tree` is also accepted.
- * @throws UnknownIdError for a malformed ID
- */
-export const parseActorAddress = (id: string): ActorAddress => {
-  const [node = '', ...path] = id.split('/');
-  const isWellFormed = isName(node) && path.every((part) => pathSegmentPattern.test(part));
-  if (!isWellFormed || (path.length > 0 && node !== 'host' && reservedNames.has(node))) throw new UnknownIdError(id);
-  return path.length === 0
-    ? { id, to: 'host', isBare: true }
-    : { id: `${node}/${path.at(-1)}`, to: node, isBare: false };
-};
-
-export type Connection = Pick<OperatorConnection, 'bus' | 'nodes'>;
-
-/**
- * Sends a request to the node, or `host`, that is responsible for an ID.
- * @throws UnknownIdError; AboveInactiveError if its node or supervisor is not running; ClusterUnavailableError if
- * `host` does not reply; bus errors
- */
-export const requestForActor = async <V extends Verb>(
-  connection: Connection,
-  address: ActorAddress,
-  verb: V,
-  request: VerbRequest<V>,
-  options?: AskOptions,
-): Promise<VerbReply<V>> => {
-  try {
-    return await askVerb(connection.bus, address.to, verb, request, options);
-  } catch (error) {
-    throw await explainError(connection, address, error, verb);
-  }
-};
-
-/** The systemd equivalent of each method, for nodes that run without `host`. */
-const serviceActions: { readonly [V in Verb]?: ServiceAction } = {
-  'supervisor.restart': 'restart',
-  'supervisor.stop': 'stop',
-  'supervisor.start': 'start',
-  'supervisor.kill': 'kill -s KILL',
-  'supervisor.explain': 'show -p Restart -p NRestarts',
-};
-
-/** Builds the error for a request that only `host` can handle when no `host` is running. */
-export const hostRequiredError = (nodes: Connection['nodes'], ids: readonly string[], verb: Verb): IsochronError => {
-  if (ids.includes('host')) return new ClusterUnavailableError("this cluster is not run by 'isochron up'");
-  const names = nodes.map(({ name }) => name);
-  const unknownId = ids.find((id) => !names.includes(id));
-  return unknownId === undefined
-    ? new ElsewhereError(ids, serviceActions[verb] ?? 'status')
-    : new UnknownIdError(unknownId, names);
-};
-
-const explainError = async (
-  { bus, nodes }: Connection,
-  { id, to }: ActorAddress,
-  error: unknown,
-  verb: Verb,
-): Promise<unknown> => {
-  if (!(error instanceof IsochronError)) return error;
-  if (error.code === 'NOT_FOUND')
-    return (await suggestActorId({ bus, nodes }, id)) ?? explainNotFound(await fetchTree(bus, to), id) ?? error;
-  if (error.code !== 'NO_RESPONDERS') return error;
-  if (to === 'host') return (await suggestActorId({ bus, nodes }, id)) ?? hostRequiredError(nodes, [id], verb);
-  const names = nodes.map(({ name }) => name);
-  if (!names.includes(to)) return new UnknownIdError(id, names);
-  const node = findInTree(await fetchTree(bus, 'host'), to);
-  return node === undefined || node.status === 'running' ? error : new AboveInactiveError(id, to, node.status);
-};
-
-/** The tree is fetched only to explain an error, so the timeout is short. */
-const treeTimeout = { timeoutMs: 1_000 };
-
-/** Fetches a process's supervision tree. Returns undefined without a reply, for example when `up` is not running. */
-const fetchTree = (bus: Connection['bus'], to: string): Promise<TreeNode | undefined> =>
-  askVerb(bus, to, 'supervisor.tree', {}, treeTimeout).catch(() => undefined);
-
-/** Explains a NOT_FOUND error using the tree, which lists even the children of a stopped supervisor. */
-const explainNotFound = (tree: TreeNode | undefined, id: string): IsochronError | undefined => {
-  if (tree === undefined) return undefined;
-  if (findInTree(tree, id) === undefined) return unknownIdError(tree, id);
-  const ancestor = flattenTree(tree).find((child) => child.status !== 'running' && findInTree(child, id) !== undefined);
-  return ancestor && new AboveInactiveError(id, ancestor.id, ancestor.status);
-};
-
-/** Builds the error for an ID that is not in the tree. It lists the known IDs. */
-export const unknownIdError = (tree: TreeNode, id: string): UnknownIdError => {
-  const [, ...descendants] = flattenTree(tree).map((child) => child.id);
-  return new UnknownIdError(id, descendants);
-};
-
-/** If an unknown ID is an actor's name without its node, returns an error that suggests the complete ID. */
-export const suggestActorId = async ({ bus, nodes }: Connection, id: string): Promise<UnknownIdError | undefined> => {
-  const node = id.includes('/') ? undefined : nodes[0]?.name;
-  const actor = node === undefined ? undefined : findInTree(await fetchTree(bus, node), `${node}/${id}`);
-  return actor && new UnknownIdError(id, [actor.id]);
-};
-
-export const findInTree = (tree: TreeNode | undefined, id: string): TreeNode | undefined =>
-  tree && flattenTree(tree).find((child) => child.id === id);
-
-/** Flattens a tree in pre-order. */
-export const flattenTree = (tree: TreeNode): readonly TreeNode[] => [tree, ...tree.children.flatMap(flattenTree)];

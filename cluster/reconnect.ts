@@ -13,7 +13,7 @@ import type { Log, Random, World } from '../runtime/world/world.ts';
 import { backoffMs } from '../timing/backoff.ts';
 import type { Clock } from '../timing/clock.ts';
 import { every, sleepUnlessAborted } from '../timing/waiting.ts';
-import type { NodeConfigJson } from './files/clusterFiles.ts';
+import type { NodeConfigJson } from './files/configSchema.ts';
 import { probeServerInfo } from './host/serverInfo.ts';
 import { resolveServers } from './membership/joining.ts';
 

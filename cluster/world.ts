@@ -2,8 +2,6 @@
 import { existsSync, statSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { resolve } from 'node:path';
-import { membersFact } from '../actors/facts.ts';
-import { currentSnapshot, type SignedSnapshot } from '../actors/membership/currentSnapshot.ts';
 import { nodeMetrics } from '../actors/metricsTable.ts';
 import {
   createNodeIdentity,
@@ -29,7 +27,6 @@ import { type BurstLog, createBurstLog } from '../runtime/observability/log/logB
 import { RecentLines } from '../runtime/observability/log/recentLines.ts';
 import { createMetrics } from '../runtime/observability/metrics/metrics.ts';
 import { openTracing, withUntracedTimers } from '../runtime/observability/trace.ts';
-import type { System } from '../runtime/system/system.ts';
 import { version } from '../runtime/version.ts';
 import type { Log, Random } from '../runtime/world/world.ts';
 import { StoreError } from '../storage/errors.ts';
@@ -40,14 +37,12 @@ import { NodeTables } from '../storage/sqlite/tables.ts';
 import type { Store } from '../storage/store.ts';
 import type { Clock } from '../timing/clock.ts';
 import { sleepUnlessAborted } from '../timing/waiting.ts';
-import { messageOf, UsageError } from './errors.ts';
+import { UsageError } from './errors.ts';
 import { tlsOption } from './files/clusterFiles.ts';
-import { decryptKeyShare, type NodeFiles, nodePaths } from './files/nodeFiles.ts';
+import { type NodeFiles, nodePaths } from './files/nodeFiles.ts';
 import { readBytes } from './files/read.ts';
-import { installCertificates } from './files/servers/certificateFiles.ts';
 import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts';
-import { jsonText, readableFile, secretFile, writeFilesAtomic } from './files/write.ts';
-import { readLogLevel } from './host/nodeHealth.ts';
+import { readLogLevel } from './logs/logLevel.ts';
 
 /** Rejections for the same reason within this window count as one burst, which produces two log lines. */
 const burstWindowMs = 5_000;
@@ -323,51 +318,4 @@ const createKeyShareGetter = ({ dir, groupShare }: NodeFiles): NodeIdentity['gro
     }
     return share;
   };
-};
-
-/**
- * Stores the new share and restarts the signing actors whenever the token key changes. The membership carries each
- * validator's share, so operators need not copy files or restart nodes.
- */
-export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, system: System): void => {
-  const share = identity.groupShare();
-  if (share === undefined) return;
-  let activeGroupKey = toHex(readShareHeader(share).groupKey);
-  system.facts.hear(membersFact, () => {
-    const membership = currentSnapshot(system);
-    const newGroupKey = membership && toHex(membership.snapshot.groupKey);
-    if (membership === undefined || newGroupKey === undefined || newGroupKey === activeGroupKey) return;
-    try {
-      storeShare(files, membership);
-    } catch (error) {
-      log.error('token_share_not_stored', { reason: messageOf(error) });
-      return;
-    }
-    const currentShare = identity.groupShare();
-    if (currentShare === undefined || toHex(readShareHeader(currentShare).groupKey) !== newGroupKey) return;
-    activeGroupKey = newGroupKey;
-    log.info('token_key_changed', { seq: membership.snapshot.seq });
-    system.supervisor(identity.name).command('command.restart', 'identity');
-  });
-};
-
-/** Installs renewed server and CA certificates from the membership. It must run before the server is reloaded. */
-export const followCertificates = ({ config, dir }: NodeFiles, { log }: NodeWorld, system: System): void => {
-  system.facts.hear(membersFact, () => {
-    const membership = currentSnapshot(system);
-    try {
-      if (installCertificates(dir, config.name, membership?.snapshot.settings))
-        log.info('certificates_taken', { seq: membership?.snapshot.seq });
-    } catch (error) {
-      log.error('certificates_not_stored', { reason: messageOf(error) });
-    }
-  });
-};
-
-/** Writes the share and the membership atomically, because the next start checks that their keys match. */
-const storeShare = (files: NodeFiles, { envelope, snapshot }: SignedSnapshot): void => {
-  const share = decryptKeyShare(snapshot, files);
-  if (share === undefined) return;
-  const { matShare, membership } = nodePaths(files.dir);
-  writeFilesAtomic(files.dir, [secretFile(matShare, share), readableFile(membership, jsonText(envelope))]);
 };

@@ -12,7 +12,7 @@
  * removed from JetStream (cluster/host/jetStreamServers.ts).
  * - Its keys. Validators no longer derive or send any for it (actors/identity/fleet.ts and validatorKeys.ts).
  * - Its signing authority. Nodes reject its signed messages (actors/signedMessages.ts) and the tokens it issued
- * (protocol/tokens/mats.ts). The other validators sign with a new key (`followTokenKey` in cluster/world.ts).
+ * (protocol/tokens/mats.ts). The other validators sign with a new key (cluster/membership/keyUpdates.ts).
  * - Its ledger vote, from the next block (`nextSet` in actors/ledger/content.ts).
  * - The storage key for share deliveries. The others re-encrypt the shares (actors/delivery/keys.ts).
  *

@@ -2,9 +2,10 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { type Complete, RootCommand, script, type Command as TabCommand } from '@bomb.sh/tab';
+import { ClusterRecords } from '../../cluster/clusterRecords.ts';
 import { cliMainFile, cliProgramName, shellQuote } from '../../cluster/commandText.ts';
 import { clusterPaths } from '../../cluster/files/clusterFiles.ts';
-import { ClusterRecords, locateCluster } from '../../cluster/findCluster.ts';
+import { locateCluster } from '../../cluster/findCluster.ts';
 import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import type { Arguments } from '../arguments.ts';
 import type { Context } from '../context.ts';

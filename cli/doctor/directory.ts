@@ -9,7 +9,6 @@ import { findOutdatedBackup } from '../../cluster/files/backup.ts';
 import {
   type ClusterFiles,
   clusterPaths,
-  hostAndPort,
   readClusterFiles,
   readClusterMembership,
   readMembership,
@@ -20,6 +19,7 @@ import { checkClusterModules } from '../../cluster/files/modules.ts';
 import { nodePaths, readNodeFiles } from '../../cluster/files/nodeFiles.ts';
 import { readBytes } from '../../cluster/files/read.ts';
 import { mergeClusterConfig } from '../../cluster/files/readCluster.ts';
+import { hostAndPort } from '../../cluster/files/servers/addresses.ts';
 import { certificatesNeedRenewal } from '../../cluster/files/servers/certificateFiles.ts';
 import { readServerFile } from '../../cluster/files/servers/serverFile.ts';
 import { thresholdAdvice } from '../../cluster/files/tokenKey.ts';

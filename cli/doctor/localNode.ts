@@ -3,7 +3,7 @@
  */
 import { existsSync } from 'node:fs';
 import { messageOf } from '../../cluster/errors.ts';
-import { type NodeConfigJson, nodeConfigSchema } from '../../cluster/files/clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from '../../cluster/files/configSchema.ts';
 import { nodePaths } from '../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../cluster/files/read.ts';
 import { serverFilePath } from '../../cluster/files/servers/serverFile.ts';

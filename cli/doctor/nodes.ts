@@ -1,6 +1,7 @@
 /** Converts the health report of a running cluster, and any actor problems, into `doctor` checks. */
 
-import { type ClusterObserver, flattenTree } from '../../cluster/connect.ts';
+import { flattenTree } from '../../cluster/actorRouting.ts';
+import type { ClusterObserver } from '../../cluster/connect.ts';
 import { commandFor } from '../../cluster/findCluster.ts';
 import { actorProblemOf } from '../../cluster/status/actorProblems.ts';
 import { fixText, healthReportOf } from '../../cluster/status/health.ts';

@@ -3,7 +3,7 @@ import { withoutCredentials } from '../../bus/nats/servers.ts';
 import { fsyncVersionMin } from '../../bus/nats/versions.ts';
 import type { OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf, UsageError } from '../../cluster/errors.ts';
-import type { NodeConfigJson } from '../../cluster/files/clusterFiles.ts';
+import type { NodeConfigJson } from '../../cluster/files/configSchema.ts';
 import { loginFailureText, resolveServerLogin } from '../../cluster/serverLogin.ts';
 import {
   describeStorageProblems,

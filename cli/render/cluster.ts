@@ -2,7 +2,7 @@
  * Pure functions that render a cluster: process and actor rows for `ps`, `tree`, `top` and `status`, and the node table
  * with leader, epoch and phase for `up` and `top`.
  */
-import { flattenTree } from '../../cluster/connect.ts';
+import { flattenTree } from '../../cluster/actorRouting.ts';
 import { healthReportOf } from '../../cluster/status/health.ts';
 import {
   type ClusterView,

@@ -1,8 +1,9 @@
 /** One attempt at a step of the tour: it runs commands, watches actors, and fails if an expectation is not met in time. */
 import { setMaxListeners } from 'node:events';
 import { askVerb } from '../../bus/requester.ts';
+import { findInTree, parseActorAddress } from '../../cluster/actorRouting.ts';
 import { commandText, shellQuote } from '../../cluster/commandText.ts';
-import { findInTree, type OperatorConnection, parseActorAddress } from '../../cluster/connect.ts';
+import type { OperatorConnection } from '../../cluster/connect.ts';
 import { messageOf } from '../../cluster/errors.ts';
 import { type Agreement, waitForAgreement } from '../../cluster/host/runningCluster.ts';
 import { watchActors } from '../../cluster/logs/liveStream.ts';

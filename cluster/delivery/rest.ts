@@ -1,3 +1,4 @@
+/** The REST API through which holders request their secret shares from a validator (docs/delivery.md). */
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { BadRequestError } from '../../bus/errors.ts';
 import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/proto.ts';

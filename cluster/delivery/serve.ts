@@ -13,7 +13,7 @@ import { createServer as createTlsServer } from 'node:tls';
 import { Connections, listenOnPort } from '../../runtime/observability/http.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { messageOf } from '../errors.ts';
-import type { DeliveryJson } from '../files/clusterFiles.ts';
+import type { DeliveryJson } from '../files/configSchema.ts';
 import type { NodeFiles } from '../files/nodeFiles.ts';
 import { createForwarder, type ForwardingContext } from './forward.ts';
 import { createDeliveryHealth } from './health.ts';

@@ -20,7 +20,7 @@ import { decodeNkeySeed } from '../../protocol/nkeys.ts';
 import { decryptWithPassphrase, encryptWithPassphrase } from '../../protocol/passphrase.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, UsageError } from '../errors.ts';
-import { type ClusterConfigJson, publicKey } from './clusterFiles.ts';
+import { type ClusterConfigJson, publicKey } from './configSchema.ts';
 import { readValidatedJson, withFileErrors } from './read.ts';
 import { jsonText } from './write.ts';
 

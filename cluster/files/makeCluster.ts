@@ -16,15 +16,17 @@ import { type Parameters, type Preset, parseParameters } from '../../protocol/pa
 import { isName } from '../../protocol/roles.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { shortTemporaryFolder, temporaryPrefix } from '../clusterRecords.ts';
 import { systemCodeOf, TargetNotEmptyError } from '../errors.ts';
-import { shortTemporaryFolder, temporaryPrefix } from '../findCluster.ts';
 import { addDemo } from '../host/demo.ts';
 import { planLocalServers } from '../host/ports.ts';
 import { socketPathProblem } from '../service/listen.ts';
-import { type ClusterConfigJson, type ClusterKey, clusterPaths, hostAndPort } from './clusterFiles.ts';
+import { type ClusterKey, clusterPaths } from './clusterFiles.ts';
+import type { ClusterConfigJson } from './configSchema.ts';
 import { membershipDrafts } from './membershipFiles.ts';
 import { keyDrafts, nodeConfigDraft } from './newNode.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
+import { hostAndPort } from './servers/addresses.ts';
 import { certificateDrafts } from './servers/certificateFiles.ts';
 import { type Authority, createAuthority } from './servers/certificates.ts';
 import {

@@ -21,18 +21,11 @@ import type { MemberRole } from '../../protocol/roles.ts';
 import type { Random } from '../../runtime/world/world.ts';
 import { FileError, TargetNotEmptyError } from '../errors.ts';
 import { joinRequestFile } from '../membership/joining.ts';
-import {
-  type ClusterConfigJson,
-  type ClusterFiles,
-  clusterPaths,
-  type NodeConfigJson,
-  nodeConfigSchema,
-  readKexKey,
-  readNkey,
-  withOwnServerFirst,
-} from './clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, readKexKey, readNkey } from './clusterFiles.ts';
+import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { nodePaths, tlsFiles } from './nodeFiles.ts';
 import { readText, readValidatedJson } from './read.ts';
+import { withOwnServerFirst } from './servers/addresses.ts';
 import type { NewServer } from './servers/newServer.ts';
 import { type FileDraft, jsonText, makeDirectory, readableFile, secretFile, writeFilesAtomic } from './write.ts';
 

@@ -16,17 +16,16 @@ import { FileError } from '../errors.ts';
 import {
   checkEpochDuration,
   effectiveParameters,
-  type NodeConfigJson,
-  nodeConfigSchema,
   readKexKey,
   readMembership,
   readNkey,
   realDir,
-  withOwnServerFirst,
 } from './clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { isBrokenJson } from './emptiedFiles.ts';
 import { checkSourceModule, loadApplication, loadKeyEngine } from './modules.ts';
 import { readBytes, readText, readValidatedJson, withFileErrors } from './read.ts';
+import { withOwnServerFirst } from './servers/addresses.ts';
 import { readServerFile } from './servers/serverFile.ts';
 import { applyPendingChange, secretFile, writeFileAtomic } from './write.ts';
 

@@ -6,20 +6,13 @@ import type { ServerUser } from '../../bus/nats/serverConfig.ts';
 import type { Snapshot } from '../../protocol/membership/types.ts';
 import { isSourceModule } from '../../protocol/radio/sourceModule.ts';
 import { FileError } from '../errors.ts';
-import {
-  type ClusterFiles,
-  clusterPaths,
-  type NodeConfigJson,
-  nodeConfigSchema,
-  readClusterFiles,
-  readClusterMembership,
-  readNkey,
-  withOwnServerFirst,
-} from './clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, readClusterFiles, readClusterMembership, readNkey } from './clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from './configSchema.ts';
 import { isBrokenJson, restoreMembership } from './emptiedFiles.ts';
 import { checkClusterModules } from './modules.ts';
 import { type NodeFiles, nodePaths, readNodeFiles } from './nodeFiles.ts';
 import { readValidatedJson } from './read.ts';
+import { withOwnServerFirst } from './servers/addresses.ts';
 import { hostStoreKey, readServerFile, serverUsers } from './servers/serverFile.ts';
 import { jsonText, readableFile, writeFileAtomic } from './write.ts';
 

@@ -175,7 +175,7 @@ export const manageServers = (
     jetStream?.updateMembership(snapshot);
   };
   /** Starts or restarts the server of a validator that has joined, if that validator has one. */
-  const startServerForNode = async (node: NodeFiles): Promise<void> => {
+  const startServer = async (node: NodeFiles): Promise<void> => {
     const runningServer = findServer(node.config.name);
     const plan = planValidatorServer(loadedCluster, node, runningServer?.id ?? unusedServerId(system));
     if (runningServer !== undefined) {
@@ -193,7 +193,7 @@ export const manageServers = (
     await routesMonitor.close();
     await jetStream?.stop();
   };
-  return { updateMembership, startServerForNode, stop, checks: routesMonitor.checks };
+  return { updateMembership, startServer, stop, checks: routesMonitor.checks };
 };
 
 /**

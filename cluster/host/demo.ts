@@ -3,7 +3,8 @@
  * can be seen at work without hardware or setup.
  */
 import { join, relative } from 'node:path';
-import { clusterPaths, type NodeConfigJson, nodeConfigSchema } from '../files/clusterFiles.ts';
+import { clusterPaths } from '../files/clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from '../files/configSchema.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { readValidatedJson } from '../files/read.ts';
 import { jsonText, makeDirectory, readableFile, writeFileAtomic } from '../files/write.ts';

@@ -16,7 +16,7 @@ import { findPeers, moveReplicas, type Peers, removePeer } from '../../storage/j
 import type { Clock } from '../../timing/clock.ts';
 import { Timeout } from '../../timing/timeout.ts';
 import { messageOf } from '../errors.ts';
-import { hostAndPort } from '../files/clusterFiles.ts';
+import { hostAndPort } from '../files/servers/addresses.ts';
 import { deriveSystemAccountKey } from '../files/servers/serverFile.ts';
 import {
   hasJetStream,

@@ -25,7 +25,7 @@ import { type LoadedCluster, mergeClusterConfig, readNode } from '../files/readC
 import { installCertificates } from '../files/servers/certificateFiles.ts';
 import { writeFilesAtomic } from '../files/write.ts';
 import { defineHostChild } from './hostSystem.ts';
-import type { StoppedNodes } from './nodeProcess.ts';
+import type { StoppedNodes } from './stoppedNodes.ts';
 
 /** Returns the log fields for an error that affects only one member. */
 const errorLogFields = (error: unknown) => ({

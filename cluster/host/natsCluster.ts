@@ -16,16 +16,18 @@ import { deferred } from '../../timing/promises.ts';
 import { clusterPaths, tlsOption } from '../files/clusterFiles.ts';
 import { type NodeFiles, serverUrlList } from '../files/nodeFiles.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
+import { readLogLevel } from '../logs/logLevel.ts';
 import { serviceProxiedEnvVar } from '../service/serve.ts';
 import { isNatsServer } from '../status/view.ts';
 import { manageServers, planServers, type ServerPlan, type StartedServer, startServers } from './clusterServers.ts';
 import { createHostSystem, defineHostChild } from './hostSystem.ts';
 import { LogFiles } from './logFiles.ts';
 import { followMembership, startJoinedNodes, stopRemovedNodes } from './membershipChanges.ts';
-import { readLogLevel, registerHealthResponder } from './nodeHealth.ts';
-import { defineNodeProcess, type NodeProcessOptions, StoppedNodes } from './nodeProcess.ts';
+import { registerHealthResponder } from './nodeHealth.ts';
+import { defineNodeProcess, type NodeProcessOptions } from './nodeProcess.ts';
 import type { RunningCluster } from './runningCluster.ts';
 import { openServiceProxy, type ServiceProxy } from './serviceProxy.ts';
+import { StoppedNodes } from './stoppedNodes.ts';
 import { defineNatsProcess } from './supervisedServer.ts';
 
 interface NatsClusterOptions {
@@ -107,7 +109,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
   const {
     programs,
     nodes,
-    stopped: stoppedNames,
+    stopped,
     started,
     failed,
   } = defineNodes(loadedCluster, stoppedNodes, defineProcess);
@@ -147,11 +149,9 @@ const runCluster = (context: ClusterContext): NatsCluster => {
       serverManager.updateMembership(snapshot);
       stopRemovedNodes(system, stoppedNodes, snapshot, previous);
       for (const [name, proxy] of proxies) if (!snapshot.members.some((member) => member.name === name)) proxy.close();
-      void startJoinedNodes(
-        { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer: serverManager.startServerForNode },
-        snapshot,
-        previous,
-      );
+      const { startServer } = serverManager;
+      const options = { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer };
+      void startJoinedNodes(options, snapshot, previous);
     },
   });
   log.info('starting', { cluster: loadedCluster.config.cluster, nats, pid: process.pid });
@@ -170,7 +170,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     cluster: loadedCluster.config.cluster,
     nats,
     nodes,
-    stopped: stoppedNames,
+    stopped,
     bus,
     log,
     tree: () => ({ ...system.tree(), checks: [...serverManager.checks()] }),
@@ -192,7 +192,7 @@ const defineNodes = (
   defineProcess: ReturnType<typeof nodeProcessFactory>,
 ) => {
   const names = loadedCluster.nodes.map(({ config }) => config.name);
-  const stoppedNames = names.filter((name) => stoppedNodes.has(name));
+  const stopped = names.filter((name) => stoppedNodes.has(name));
   const nodes = names.filter((name) => !stoppedNodes.has(name));
   const readyNodes = new Set<string>();
   const allReady = deferred<void>();
@@ -210,7 +210,7 @@ const defineNodes = (
       },
     }),
   );
-  return { programs, nodes, stopped: stoppedNames, started: allReady.promise, failed: firstFailure.promise };
+  return { programs, nodes, stopped, started: allReady.promise, failed: firstFailure.promise };
 };
 
 const nodeProcessFactory = (

@@ -21,57 +21,14 @@ import {
   registerBusMetrics,
   serveHealth,
 } from '../../runtime/observability/health.ts';
-import { type LogLevel, logThresholds } from '../../runtime/observability/log/log.ts';
 import type { System } from '../../runtime/system/system.ts';
 import { version } from '../../runtime/version.ts';
-import type { WatchdogOptions } from '../../runtime/watchdog/watchdog.ts';
 import type { Metrics } from '../../runtime/world/world.ts';
 import { findAnyFileLoss } from '../../storage/sqlite/fileClaim.ts';
-import { UsageError } from '../errors.ts';
-import type { HealthJson } from '../files/clusterFiles.ts';
+import type { HealthJson } from '../files/configSchema.ts';
 import { readDiskSpace } from '../files/diskSpace.ts';
 import { duplicateNameCheckPrefix, findStoppedChildren, startChildFix, summarizeChecks } from '../status/health.ts';
 import { formatNameList } from '../status/view.ts';
-
-export type NodeMessage = { readonly type: 'ready' };
-
-/** `up` sets this variable to the file descriptor of the watchdog's pipe. */
-export const watchdogFdEnvVar = 'ISOCHRON_WATCH_FD';
-/** The first file descriptor after `[stdin, stdout, stderr, ipc]`. */
-export const watchdogFd = 4;
-/** The exit code of a node whose parent has exited. */
-const orphanedExitCode = 1;
-
-interface ParentLink {
-  /** False if a user or systemd started the node. */
-  readonly isPresent: boolean;
-  /** The watchdog options, which are empty without a parent. */
-  readonly watch: Pick<WatchdogOptions, 'watchFd' | 'parentPid'>;
-  /** Tells the parent that all actors of the node have started. */
-  ready(): void;
-}
-
-/**
- * Connects a node to the `up` that started it, through an IPC channel and a pipe for the watchdog's heartbeats. The
- * channel closes even if the parent is killed with SIGKILL, and the node then exits immediately. Without a parent, this
- * does nothing.
- */
-export const connectToParent = (env: Readonly<Record<string, string | undefined>>): ParentLink => {
-  if (process.send === undefined) return { isPresent: false, watch: {}, ready: () => undefined };
-  process.once('disconnect', () => process.exit(orphanedExitCode));
-  if (!process.connected) process.exit(orphanedExitCode);
-  return {
-    isPresent: true,
-    watch: {
-      parentPid: process.ppid,
-      ...(env[watchdogFdEnvVar] === String(watchdogFd) ? { watchFd: watchdogFd } : {}),
-    },
-    ready: () => {
-      const message: NodeMessage = { type: 'ready' };
-      process.send?.(message, undefined, undefined, () => undefined);
-    },
-  };
-};
 
 /**
  * Returns the address of the health server, or undefined for none. `port` comes from the flag and overrides the file.
@@ -293,15 +250,3 @@ const checkRevocations = ({ identity }: HealthCheckWorld, system: NodeSystem): r
         fix: startChildFix(id),
       };
     });
-
-/**
- * Returns the log level that `ISOCHRON_LOG_LEVEL` selects.
- * @throws UsageError
- */
-export const readLogLevel = (env: Readonly<Record<string, string | undefined>>): LogLevel => {
-  const requestedLevel = env.ISOCHRON_LOG_LEVEL || 'info';
-  const level = logThresholds.find((threshold) => threshold === requestedLevel);
-  if (level === undefined)
-    throw new UsageError(`ISOCHRON_LOG_LEVEL: expected one of ${logThresholds.join(', ')}, got '${requestedLevel}'`);
-  return level;
-};

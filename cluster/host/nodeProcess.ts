@@ -4,20 +4,17 @@
  * sequentially and a slow node would delay all others. `up` waits for `onReady` instead.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
-import { readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import type { Readable } from 'node:stream';
-import { z } from 'zod';
 import { onProcessExit, processExitReason } from '../../runtime/isolation/childProcess.ts';
 import type { ExitReason } from '../../runtime/supervisor/model.ts';
 import type { ChildHandle, ChildHooks, ChildView, ProgramDefinition } from '../../runtime/supervisor/tree.ts';
 import { type Hang, type LivenessOptions, monitorWatchdogPipe } from '../../runtime/watchdog/liveness.ts';
 import type { Timer } from '../../timing/clock.ts';
 import { cliMainFile } from '../commandText.ts';
-import { readableFile, writeFileAtomic } from '../files/write.ts';
 import type { LogFile } from './logFiles.ts';
 import { forEachLine } from './natsServer.ts';
-import { type NodeMessage, watchdogFd, watchdogFdEnvVar } from './nodeHealth.ts';
+import { type NodeMessage, watchdogFd, watchdogFdEnvVar } from './parentLink.ts';
+import type { StoppedNodes } from './stoppedNodes.ts';
 
 /** Startup timeout. A single node starts in half a second, but many may start at once on a small machine. */
 const startTimeoutMs = 60_000;
@@ -149,50 +146,3 @@ const stoppedNodePlaceholder = (id: string, hooks: ChildHooks): ChildHandle => (
   stop: () => undefined,
   kill: () => undefined,
 });
-
-const stoppedNamesSchema = z.array(z.string());
-
-/**
- * The nodes that an operator has stopped. They are stored in the cluster's `stopped.json`, so they stay stopped when
- * `up` runs again.
- */
-export class StoppedNodes {
-  readonly #file: string;
-  readonly #names: Set<string>;
-  /** Set while the whole cluster shuts down, so that those stops are not recorded. */
-  #isClosed = false;
-
-  constructor(dir: string) {
-    this.#file = join(dir, 'stopped.json');
-    this.#names = new Set(readNames(this.#file));
-  }
-
-  has(name: string): boolean {
-    return this.#names.has(name);
-  }
-
-  close(): void {
-    this.#isClosed = true;
-  }
-
-  setStopped(name: string, isStopped: boolean): void {
-    if (this.#isClosed || this.has(name) === isStopped) return;
-    if (isStopped) this.#names.add(name);
-    else this.#names.delete(name);
-    try {
-      if (this.#names.size === 0) rmSync(this.#file, { force: true });
-      else writeFileAtomic(readableFile(this.#file, `${JSON.stringify([...this.#names])}\n`));
-    } catch {
-      // The error is ignored so that the node can be stopped even on a full disk. The next `up` will then start it.
-    }
-  }
-}
-
-/** A missing or damaged file is treated as an empty list. */
-const readNames = (file: string): readonly string[] => {
-  try {
-    return stoppedNamesSchema.parse(JSON.parse(readFileSync(file, 'utf8')));
-  } catch {
-    return [];
-  }
-};

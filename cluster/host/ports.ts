@@ -3,7 +3,7 @@ import { BlockList, createServer } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { isLoopback } from '../../bus/nats/servers.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { defaultRoutePort, defaultWebsocketPort } from '../files/clusterFiles.ts';
+import { defaultRoutePort, defaultWebsocketPort } from '../files/servers/addresses.ts';
 import type { PlannedServers } from '../files/servers/serverPlan.ts';
 
 /**

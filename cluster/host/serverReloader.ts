@@ -1,3 +1,7 @@
+/**
+ * Applies configuration changes to a running nats-server. Reloads are debounced and retried. After some changes, the
+ * server also renews its routes (its connections to the other servers), to work around lost subscriptions.
+ */
 import { existsSync, readFileSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
 import { natsConfig, type ServerConfig } from '../../bus/nats/serverConfig.ts';

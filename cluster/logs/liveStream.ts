@@ -5,7 +5,8 @@
 import { liveEnvelopeSchema } from '../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../protocol/supervisor/withoutSchemas.ts';
 import { every } from '../../timing/waiting.ts';
-import { flattenTree, type OperatorConnection, parseActorAddress, requestForActor } from '../connect.ts';
+import { flattenTree, parseActorAddress, requestForActor } from '../actorRouting.ts';
+import type { OperatorConnection } from '../connect.ts';
 import { messageOf } from '../errors.ts';
 import type { Caller } from '../findCluster.ts';
 

@@ -6,7 +6,7 @@ import { appendFileSync, mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { askVerb } from '../../bus/requester.ts';
-import type { Connection } from '../connect.ts';
+import type { Connection } from '../actorRouting.ts';
 import { settleRequest } from '../status/gather.ts';
 
 /** The timeout is longer than usual because a reply may contain many lines. */

@@ -1,3 +1,7 @@
+/**
+ * Fetches the membership (the signed member list) for a node that has none: a new node that is waiting for an
+ * administrator to add it, or a device whose copy is damaged.
+ */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { BusDeniedError, BusUnavailableError } from '../../bus/errors.ts';
@@ -10,13 +14,8 @@ import type { Random } from '../../runtime/world/world.ts';
 import { backoffMs } from '../../timing/backoff.ts';
 import type { Clock } from '../../timing/clock.ts';
 import { sleepUnlessAborted } from '../../timing/waiting.ts';
-import {
-  effectiveParameters,
-  type NodeConfigJson,
-  nodeConfigSchema,
-  readNkey,
-  tlsOption,
-} from '../files/clusterFiles.ts';
+import { effectiveParameters, readNkey, tlsOption } from '../files/clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from '../files/configSchema.ts';
 import { isBrokenJson, quarantinePath, restoreMembership } from '../files/emptiedFiles.ts';
 import { quarantineLostStore } from '../files/lostStore.ts';
 import { nodePaths, serverUrlList, tlsFiles } from '../files/nodeFiles.ts';

@@ -12,7 +12,8 @@ import { inspectStreams, type StreamsHealth } from '../../storage/jetstream/stre
 import type { Clock } from '../../timing/clock.ts';
 import { deadline } from '../../timing/waiting.ts';
 import { UsageError } from '../errors.ts';
-import { clusterPaths, type NodeConfigJson, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
+import { clusterPaths, readClusterFiles, readNkey, tlsOption } from '../files/clusterFiles.ts';
+import type { NodeConfigJson } from '../files/configSchema.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { deriveSystemAccountKey, hostStoreKey, jetStreamServers, readServerFile } from '../files/servers/serverFile.ts';
 import type { CommandLogin } from '../serverLogin.ts';

@@ -1,3 +1,4 @@
+/** Describes what changed between two views of a cluster, such as a new leader or a restarted node. */
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import { type ClusterView, isAgreed, leaderOf, type NodeView, nodeStatusOf, restartsOf } from './view.ts';
 

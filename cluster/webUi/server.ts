@@ -1,3 +1,7 @@
+/**
+ * The web UI's HTTP server, on the loopback interface. It serves the static files, the cluster's recent history and the
+ * API for inspected applications, and connects the browser's WebSocket to NATS.
+ */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { join } from 'node:path';
@@ -10,9 +14,10 @@ import { parseQuery, type RequestContext, type Route, serveRoutes } from '../../
 import { withoutSecrets } from '../../runtime/observability/log/redact.ts';
 import { version } from '../../runtime/version.ts';
 import type { Clock } from '../../timing/clock.ts';
+import { stateDirectory } from '../clusterRecords.ts';
 import { systemCodeOf } from '../errors.ts';
 import { type ClusterFiles, type ClusterKey, clusterPaths, readNkey } from '../files/clusterFiles.ts';
-import { type Caller, stateDirectory } from '../findCluster.ts';
+import type { Caller } from '../findCluster.ts';
 import { LogReader } from '../logs/logReader.ts';
 import { hasLoopbackHost, isOwnUser, isSameOrigin, toHttpErrorResponse } from '../service/requests.ts';
 import type { Gatherer } from '../status/gather.ts';

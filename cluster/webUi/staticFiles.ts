@@ -1,3 +1,4 @@
+/** Serves the web UI's built HTML, scripts, styles and fonts. */
 import { readFile } from 'node:fs/promises';
 import { extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

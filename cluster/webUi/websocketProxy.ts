@@ -6,7 +6,8 @@ import { join } from 'node:path';
 import { connect as connectTls } from 'node:tls';
 import { isIpAddress } from '../../bus/nats/servers.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { type ClusterFiles, hostAndPort, resolveTlsFiles } from '../files/clusterFiles.ts';
+import { type ClusterFiles, resolveTlsFiles } from '../files/clusterFiles.ts';
+import { hostAndPort } from '../files/servers/addresses.ts';
 import { readServerFile } from '../files/servers/serverFile.ts';
 
 /** The WebSocket address of one nats-server. */

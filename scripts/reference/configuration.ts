@@ -1,6 +1,6 @@
 /** Generates docs/configuration.md from the schemas of `isochron.json` and of the cluster parameters. */
 import type { z } from 'zod';
-import { clusterConfigSchema, nodeConfigSchema } from '../../cluster/files/clusterFiles.ts';
+import { clusterConfigSchema, nodeConfigSchema } from '../../cluster/files/configSchema.ts';
 import { describeRange, parametersSchema, presets } from '../../protocol/parameters.ts';
 import { variables } from './variables.ts';
 

@@ -3,8 +3,9 @@ import { execFileSync } from 'node:child_process';
 import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { ClusterRecords } from '../../cluster/clusterRecords.ts';
 import { cliMainFile, cliProgramName, commandText, shellQuote } from '../../cluster/commandText.ts';
-import { ClusterRecords, commandFor } from '../../cluster/findCluster.ts';
+import { commandFor } from '../../cluster/findCluster.ts';
 import { writeCluster } from '../support/cluster/clusterFiles.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 

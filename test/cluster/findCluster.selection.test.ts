@@ -3,8 +3,9 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { type ClusterRecord, ClusterRecords, stateDirectory } from '../../cluster/clusterRecords.ts';
 import { ClusterUnavailableError, FileError, UsageError } from '../../cluster/errors.ts';
-import { type ClusterRecord, ClusterRecords, findCluster, stateDirectory } from '../../cluster/findCluster.ts';
+import { findCluster } from '../../cluster/findCluster.ts';
 import { encodeNkeyPublic } from '../../protocol/nkeys.ts';
 import { temporaryDirectory } from '../support/temporary.ts';
 

@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, it, onTestFinished } from 'vitest';
-import { isRecordedProcessAlive } from '../../cluster/findCluster.ts';
+import { isRecordedProcessAlive } from '../../cluster/clusterRecords.ts';
 import { readIdentityFromPs, readProcessIdentity } from '../../cluster/processIdentity.ts';
 
 const start = async (...args: readonly string[]) => {

@@ -9,7 +9,7 @@ import { Output } from '../../cli/output.ts';
 import { tableLines } from '../../cli/render/table.ts';
 import { inlineScreen } from '../../cli/terminal.ts';
 import { shellQuote } from '../../cluster/commandText.ts';
-import { natsUrl } from '../../cluster/files/clusterFiles.ts';
+import { natsUrl } from '../../cluster/files/configSchema.ts';
 import { parseMultiaddr } from '../../protocol/membership/multiaddr.ts';
 import { octalAddressProblem } from '../../protocol/text.ts';
 import { renderUnitFile } from '../../replication/process/service.ts';

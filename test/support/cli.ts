@@ -11,7 +11,7 @@ import { afterAll, onTestFinished } from 'vitest';
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { runCommandLine } from '../../cli/commandLine.ts';
-import { isAlive } from '../../cluster/findCluster.ts';
+import { isAlive } from '../../cluster/clusterRecords.ts';
 import { userCacheDirectory } from '../../cluster/userDirectories.ts';
 import { type TreeNode, treeNodeSchema } from '../../protocol/supervisor/verbs.ts';
 import { epochReplySchema } from '../../protocol/time/verbs.ts';

@@ -2,19 +2,17 @@
 
 import { BusUnavailableError, NoRespondersError } from '../../../bus/errors.ts';
 import { askVerb } from '../../../bus/requester.ts';
-import { commandText } from '../../../cluster/commandText.ts';
 import {
   type ActorAddress,
-  callerName,
-  connectOperator,
   findInTree,
   hostRequiredError,
-  type OperatorConnection,
   parseActorAddress,
   requestForActor,
   suggestActorId,
   unknownIdError,
-} from '../../../cluster/connect.ts';
+} from '../../../cluster/actorRouting.ts';
+import { commandText } from '../../../cluster/commandText.ts';
+import { callerName, connectOperator, type OperatorConnection } from '../../../cluster/connect.ts';
 import { AboveInactiveError, UsageError } from '../../../cluster/errors.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';
 import { isNatsServer } from '../../../cluster/status/view.ts';

@@ -2,12 +2,12 @@
 import { askVerb } from '../../../bus/requester.ts';
 import {
   type Connection,
-  connectOperator,
   findInTree,
   parseActorAddress,
   requestForActor,
   unknownIdError,
-} from '../../../cluster/connect.ts';
+} from '../../../cluster/actorRouting.ts';
+import { connectOperator } from '../../../cluster/connect.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';

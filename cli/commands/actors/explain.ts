@@ -1,5 +1,7 @@
 /** `isochron explain <id…>` shows what would be restarted or stopped if a node or actor crashed now. */
-import { connectOperator, parseActorAddress, requestForActor } from '../../../cluster/connect.ts';
+
+import { parseActorAddress, requestForActor } from '../../../cluster/actorRouting.ts';
+import { connectOperator } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import type { VerbReply } from '../../../protocol/verbs.ts';
 import { isUnlimited } from '../../../runtime/supervisor/views.ts';

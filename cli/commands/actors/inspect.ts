@@ -3,17 +3,17 @@
 import { inspect } from 'node:util';
 import { AskTimeoutError } from '../../../bus/errors.ts';
 import { askVerb } from '../../../bus/requester.ts';
-import { commandText } from '../../../cluster/commandText.ts';
 import {
   type ActorAddress,
   type Connection,
-  connectOperator,
   findInTree,
   parseActorAddress,
   requestForActor,
   suggestActorId,
   unknownIdError,
-} from '../../../cluster/connect.ts';
+} from '../../../cluster/actorRouting.ts';
+import { commandText } from '../../../cluster/commandText.ts';
+import { connectOperator } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
 import type { HistoryStep, PendingWork, TreeNode } from '../../../protocol/supervisor/verbs.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';

@@ -1,5 +1,7 @@
 /** `isochron ps` and `tree` show the processes and actors of a cluster as a table or a tree. */
-import { connectObserver, connectOperator, parseActorAddress, requestForActor } from '../../../cluster/connect.ts';
+
+import { parseActorAddress, requestForActor } from '../../../cluster/actorRouting.ts';
+import { connectObserver, connectOperator } from '../../../cluster/connect.ts';
 import { UnknownIdError, UsageError } from '../../../cluster/errors.ts';
 import type { ClusterView } from '../../../cluster/status/view.ts';
 import type { Arguments } from '../../arguments.ts';

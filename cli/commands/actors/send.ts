@@ -1,12 +1,12 @@
 /** `isochron send <id> <EVENT>` sends an operable event, with a payload from the command line, a file or stdin. */
+
 import {
   type ActorAddress,
   type Connection,
-  callerName,
-  connectOperator,
   parseActorAddress,
   requestForActor,
-} from '../../../cluster/connect.ts';
+} from '../../../cluster/actorRouting.ts';
+import { callerName, connectOperator } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';

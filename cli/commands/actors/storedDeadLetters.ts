@@ -2,13 +2,8 @@
  * `isochron dead-letters <id> --kept` lists, edits, resends and discards the failed events of keyed actors and jobs.
  */
 
-import {
-  type ActorAddress,
-  type Connection,
-  callerName,
-  connectOperator,
-  requestForActor,
-} from '../../../cluster/connect.ts';
+import { type ActorAddress, type Connection, requestForActor } from '../../../cluster/actorRouting.ts';
+import { callerName, connectOperator } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { toSingleLine } from '../../../protocol/text.ts';

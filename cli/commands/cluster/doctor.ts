@@ -4,15 +4,10 @@ import { resolve } from 'node:path';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { connectObserver, tryFindCluster } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, ClusterUnavailableError, messageOf, UsageError } from '../../../cluster/errors.ts';
-import {
-  bootstrapExpected,
-  clusterPaths,
-  dnsServer,
-  dnsServerExpected,
-  hostAndPort,
-  readClusterFiles,
-} from '../../../cluster/files/clusterFiles.ts';
+import { clusterPaths, readClusterFiles } from '../../../cluster/files/clusterFiles.ts';
+import { bootstrapExpected, dnsServer, dnsServerExpected } from '../../../cluster/files/configSchema.ts';
 import { readText } from '../../../cluster/files/read.ts';
+import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { type FoundCluster, findCluster, InMemoryClusterError, NoClusterError } from '../../../cluster/findCluster.ts';
 import { findNodeDir } from '../../../cluster/status/localNode.ts';
 import { isBootstrapAddress } from '../../../protocol/membership/multiaddr.ts';

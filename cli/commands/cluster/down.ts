@@ -1,14 +1,10 @@
 /** `isochron down` stops a cluster that `up` runs on this machine. */
 
 import { resolve } from 'node:path';
+import { type ClusterRecord, ClusterRecords, isRecordedProcessAlive } from '../../../cluster/clusterRecords.ts';
 import { ClusterUnavailableError } from '../../../cluster/errors.ts';
 import { realDir } from '../../../cluster/files/clusterFiles.ts';
-import {
-  type ClusterRecord,
-  ClusterRecords,
-  isRecordedProcessAlive,
-  locateCluster,
-} from '../../../cluster/findCluster.ts';
+import { locateCluster } from '../../../cluster/findCluster.ts';
 import type { Clock } from '../../../timing/clock.ts';
 import { pollUntil } from '../../../timing/waiting.ts';
 import type { Arguments } from '../../arguments.ts';

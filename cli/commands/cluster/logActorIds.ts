@@ -1,6 +1,7 @@
 /** Checks the actor names given to `isochron logs`, because a misspelt name would look like an actor that is silent. */
 import { askVerb } from '../../../bus/requester.ts';
-import { connectOperator, flattenTree, parseActorAddress } from '../../../cluster/connect.ts';
+import { flattenTree, parseActorAddress } from '../../../cluster/actorRouting.ts';
+import { connectOperator } from '../../../cluster/connect.ts';
 import { UnknownIdError } from '../../../cluster/errors.ts';
 import { LogReader } from '../../../cluster/logs/logReader.ts';
 import { IsochronError } from '../../../protocol/errors.ts';

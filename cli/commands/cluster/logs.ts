@@ -1,8 +1,9 @@
 /** `isochron logs [-f] [id…]` shows a cluster's logs merged by time, whether or not the cluster is running. */
 
 import { existsSync, readdirSync, rmSync } from 'node:fs';
+import { parseActorAddress } from '../../../cluster/actorRouting.ts';
 import { journalCommand } from '../../../cluster/commandText.ts';
-import { connectOperator, parseActorAddress } from '../../../cluster/connect.ts';
+import { connectOperator } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, UnknownIdError } from '../../../cluster/errors.ts';
 import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
 import { findCluster } from '../../../cluster/findCluster.ts';

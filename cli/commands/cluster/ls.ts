@@ -1,5 +1,5 @@
+import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
 import { readClusterName } from '../../../cluster/files/clusterFiles.ts';
-import { type ClusterRecord, ClusterRecords } from '../../../cluster/findCluster.ts';
 import type { Context } from '../../context.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 

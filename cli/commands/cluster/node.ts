@@ -10,24 +10,20 @@ import { splitServerUrls, withoutCredentials } from '../../../bus/nats/servers.t
 import { runMonitors } from '../../../cluster/checks/monitor.ts';
 import { RadioMonitor } from '../../../cluster/checks/radio.ts';
 import { FileError, messageOf, UsageError } from '../../../cluster/errors.ts';
-import {
-  clusterPaths,
-  isClusterDir,
-  type NodeConfigJson,
-  nodeConfigSchema,
-} from '../../../cluster/files/clusterFiles.ts';
+import { clusterPaths, isClusterDir } from '../../../cluster/files/clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { type NodeFiles, nodePaths, readNodeFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { serverFilePath } from '../../../cluster/files/servers/serverFile.ts';
 import { serveCounters } from '../../../cluster/host/nodeCounters.ts';
 import {
-  connectToParent,
   healthAddress,
   registerHealthResponder,
   runNodeChecks,
   serveNodeHealth,
 } from '../../../cluster/host/nodeHealth.ts';
 import type { OwnServer } from '../../../cluster/host/ownServer.ts';
+import { connectToParent } from '../../../cluster/host/parentLink.ts';
 import {
   isAwaitingMembership,
   joinCluster,
@@ -35,9 +31,10 @@ import {
   recoverDevice,
   resolveServers,
 } from '../../../cluster/membership/joining.ts';
+import { followCertificates, followTokenKey } from '../../../cluster/membership/keyUpdates.ts';
 import { maintainConnection } from '../../../cluster/reconnect.ts';
 import { serveNode } from '../../../cluster/service/serve.ts';
-import { followCertificates, followTokenKey, openNodeWorld } from '../../../cluster/world.ts';
+import { openNodeWorld } from '../../../cluster/world.ts';
 import type { HealthCheck } from '../../../protocol/health.ts';
 import { openNodeFolder } from '../../../replication/index.ts';
 import { measureLagOnDemand } from '../../../runtime/clock/eventLoopLag.ts';

@@ -1,16 +1,10 @@
 /** `isochron status [id]` reports whether the cluster, a node or an actor is active, with LSB exit codes 0, 3 and 4. */
 
+import { findInTree, parseActorAddress, unknownIdError } from '../../../cluster/actorRouting.ts';
 import { commandText } from '../../../cluster/commandText.ts';
-import {
-  type ClusterObserver,
-  connectObserver,
-  findInTree,
-  type OperatorConnection,
-  parseActorAddress,
-  unknownIdError,
-} from '../../../cluster/connect.ts';
+import { type ClusterObserver, connectObserver, type OperatorConnection } from '../../../cluster/connect.ts';
 import { ClusterStoppedError, messageOf, UnknownIdError, UsageError } from '../../../cluster/errors.ts';
-import { nodeConfigSchema } from '../../../cluster/files/clusterFiles.ts';
+import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { readValidatedJson } from '../../../cluster/files/read.ts';
 import { commandFor } from '../../../cluster/findCluster.ts';

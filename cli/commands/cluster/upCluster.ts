@@ -1,6 +1,7 @@
 /** Starts a whole cluster on this machine, for `isochron up` and `isochron tour`. */
 import { existsSync } from 'node:fs';
 import { BusOptionError, NatsServerMissingError } from '../../../bus/errors.ts';
+import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { connectedServerUrl } from '../../../cluster/connect.ts';
 import { ClusterEndedError, FileError, messageOf } from '../../../cluster/errors.ts';
@@ -12,9 +13,9 @@ import {
 } from '../../../cluster/files/makeCluster.ts';
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { type LoadedCluster, loadCluster } from '../../../cluster/files/readCluster.ts';
-import { type ClusterRecord, ClusterRecords } from '../../../cluster/findCluster.ts';
+import { type HostHealth, serveHostHealth } from '../../../cluster/host/hostHealth.ts';
 import { startNatsCluster } from '../../../cluster/host/natsCluster.ts';
-import { type HostHealth, type RunningCluster, serveHostHealth } from '../../../cluster/host/runningCluster.ts';
+import type { RunningCluster } from '../../../cluster/host/runningCluster.ts';
 import { ensureNatsServer } from '../../../cluster/install/ensureNatsServer.ts';
 import { readProcessIdentity } from '../../../cluster/processIdentity.ts';
 import { socketPathProblem } from '../../../cluster/service/listen.ts';

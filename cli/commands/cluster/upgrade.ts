@@ -7,13 +7,13 @@ import { UsageError } from '../../../cluster/errors.ts';
 import {
   type ClusterFiles,
   clusterPaths,
-  hostAndPort,
   readClusterFiles,
   readClusterMembership,
 } from '../../../cluster/files/clusterFiles.ts';
 import { singleServerDrafts } from '../../../cluster/files/membershipFiles.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { readText } from '../../../cluster/files/read.ts';
+import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { reissueCertificates, renewedCertificateDrafts } from '../../../cluster/files/servers/certificateFiles.ts';
 import {
   countMissingServers,

@@ -10,7 +10,7 @@ import {
   type NodeConfigJson,
   natsUrlExpected,
   normalizeServerUrl,
-} from '../../../cluster/files/clusterFiles.ts';
+} from '../../../cluster/files/configSchema.ts';
 import { writeJoiningNode } from '../../../cluster/files/newNode.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
 import { probeServerInfo } from '../../../cluster/host/serverInfo.ts';

@@ -10,7 +10,7 @@ import { clusterPaths, readClusterFiles, readClusterMembership } from '../../../
 import { nodePaths } from '../../../cluster/files/nodeFiles.ts';
 import { commandFor, findCluster } from '../../../cluster/findCluster.ts';
 import { openMembership, saveNewestMembership } from '../../../cluster/membership/members.ts';
-import { gatherPresence, type MemberPresence } from '../../../cluster/status/gather.ts';
+import { gatherPresence, type MemberPresence } from '../../../cluster/status/presence.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import { macText } from '../../../protocol/identity/identity.ts';
 import { formatRfc3339Nano } from '../../../protocol/membership/envelope.ts';

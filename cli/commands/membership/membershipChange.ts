@@ -5,15 +5,11 @@ import { resolve } from 'node:path';
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { FileError, UsageError } from '../../../cluster/errors.ts';
-import {
-  type ClusterFiles,
-  clusterPaths,
-  hostAndPort,
-  normalizeServerUrl,
-  readMembership,
-} from '../../../cluster/files/clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, readMembership } from '../../../cluster/files/clusterFiles.ts';
+import { normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
 import { loadOrGenerateKeys, newNodeDrafts } from '../../../cluster/files/newNode.ts';
 import type { Administrator, LoginKeys } from '../../../cluster/files/nextMembership.ts';
+import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { planNewServer } from '../../../cluster/files/servers/newServer.ts';
 import { initialValidatorNames } from '../../../cluster/files/servers/serverFile.ts';
 import { dealShares, thresholdAdvice } from '../../../cluster/files/tokenKey.ts';

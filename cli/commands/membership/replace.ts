@@ -4,14 +4,11 @@
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { commandText } from '../../../cluster/commandText.ts';
 import { UsageError } from '../../../cluster/errors.ts';
-import {
-  type ClusterConfigJson,
-  clusterPaths,
-  hostAndPort,
-  normalizeServerUrl,
-} from '../../../cluster/files/clusterFiles.ts';
+import { clusterPaths } from '../../../cluster/files/clusterFiles.ts';
+import { type ClusterConfigJson, normalizeServerUrl } from '../../../cluster/files/configSchema.ts';
 import { formerKeyDrafts, loadOrGenerateKeys, newNodeDrafts } from '../../../cluster/files/newNode.ts';
 import { tlsFiles } from '../../../cluster/files/nodeFiles.ts';
+import { hostAndPort } from '../../../cluster/files/servers/addresses.ts';
 import { movedServerDrafts } from '../../../cluster/files/servers/movedServer.ts';
 import { type NewServer, planNewServer } from '../../../cluster/files/servers/newServer.ts';
 import { readServerFile } from '../../../cluster/files/servers/serverFile.ts';

@@ -8,10 +8,11 @@
 import { existsSync } from 'node:fs';
 import type { Settings } from '../../../protocol/membership/types.ts';
 import { FileError } from '../../errors.ts';
-import { type ClusterFiles, clusterPaths, hostAndPort } from '../clusterFiles.ts';
+import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
 import { readText } from '../read.ts';
 import { type FileDraft, readableFile, secretFile, writeFilesAtomic } from '../write.ts';
+import { hostAndPort } from './addresses.ts';
 import {
   type Authority,
   certificateHosts,

@@ -3,10 +3,11 @@
  */
 import { existsSync, readdirSync } from 'node:fs';
 import { decodeAdminBundle, encodeAdminBundle } from '../../../protocol/membership/sign.ts';
-import { type ClusterFiles, clusterPaths, hostAndPort } from '../clusterFiles.ts';
+import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
 import { readText, withFileErrors } from '../read.ts';
 import { type FileDraft, readableFile, secretFile } from '../write.ts';
+import { hostAndPort } from './addresses.ts';
 import { serverFilePath } from './serverFile.ts';
 import { type PlannedServer, serverMultiaddrs } from './serverPlan.ts';
 

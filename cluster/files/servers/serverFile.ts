@@ -20,21 +20,11 @@ import { toServerUrls } from '../../../protocol/membership/multiaddr.ts';
 import type { Logins, Snapshot } from '../../../protocol/membership/types.ts';
 import { decodeNkeySeed } from '../../../protocol/nkeys.ts';
 import type { Parameters } from '../../../protocol/parameters.ts';
-import {
-  type ClusterConfigJson,
-  type ClusterFiles,
-  clusterPaths,
-  defaultRoutePort,
-  hostAndPort,
-  type NodeConfigJson,
-  natsUrl,
-  port,
-  publicKey,
-  resolveListenAddress,
-  resolveTlsFiles,
-} from '../clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, resolveTlsFiles } from '../clusterFiles.ts';
+import { type ClusterConfigJson, type NodeConfigJson, natsUrl, port, publicKey } from '../configSchema.ts';
 import { parseJsonText, readValidatedJson, validateFileJson } from '../read.ts';
 import { type FileDraft, jsonText, secretFile } from '../write.ts';
+import { defaultRoutePort, hostAndPort, resolveListenAddress } from './addresses.ts';
 
 const secretExpected = 'expected 64 hexadecimal digits';
 const addressExpected = 'expected host:port';

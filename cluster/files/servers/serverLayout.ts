@@ -8,21 +8,13 @@ import type { Snapshot } from '../../../protocol/membership/types.ts';
 import type { Random } from '../../../runtime/world/world.ts';
 import { FileError, UsageError } from '../../errors.ts';
 import { findFreePorts, portsPerServer, serversMax } from '../../host/ports.ts';
-import {
-  type ClusterConfigJson,
-  type ClusterFiles,
-  clusterPaths,
-  defaultWebsocketPort,
-  hostAndPort,
-  type NodeConfigJson,
-  nodeConfigSchema,
-  readNkey,
-  withOwnServerFirst,
-} from '../clusterFiles.ts';
+import { type ClusterFiles, clusterPaths, readNkey } from '../clusterFiles.ts';
+import { type ClusterConfigJson, type NodeConfigJson, nodeConfigSchema } from '../configSchema.ts';
 import { singleServerDrafts } from '../membershipFiles.ts';
 import { nodePaths, tlsFiles } from '../nodeFiles.ts';
 import { readValidatedJson } from '../read.ts';
 import { type FileDraft, jsonText, readableFile, writeFilesAtomic } from '../write.ts';
+import { defaultWebsocketPort, hostAndPort, withOwnServerFirst } from './addresses.ts';
 import { certificateDrafts } from './certificateFiles.ts';
 import { createAuthority } from './certificates.ts';
 import { initialValidatorNames, type ServerJson, serverDraft, serverFilePath } from './serverFile.ts';

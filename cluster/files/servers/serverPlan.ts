@@ -2,7 +2,7 @@
 import { isLoopback } from '../../../bus/nats/servers.ts';
 import { toHex } from '../../../protocol/bytes.ts';
 import type { RandomBytes } from '../../../protocol/identity/identity.ts';
-import { defaultRoutePort, defaultWebsocketPort, hostAndPort } from '../clusterFiles.ts';
+import { defaultRoutePort, defaultWebsocketPort, hostAndPort } from './addresses.ts';
 import type { ServerJson } from './serverFile.ts';
 
 export interface ServerEndpoint {

@@ -1,7 +1,7 @@
 /** The supervised actors that show recent deliveries, in virtual time. */
 import { expect, test } from 'vitest';
 import { liveDeliveriesMax, liveDeliveryName } from '../../../actors/delivery/liveDeliveries.ts';
-import { flattenTree } from '../../../cluster/connect.ts';
+import { flattenTree } from '../../../cluster/actorRouting.ts';
 import { DeliveryCluster } from '../../support/delivery/deliveries.ts';
 
 const minuteMs = 60_000;

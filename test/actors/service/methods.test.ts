@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { createServiceMethods, type ServedNode } from '../../../actors/service/methods.ts';
 import type { BusCore } from '../../../bus/core.ts';
 import { askService } from '../../../client/service.ts';
-import type { NodeConfigJson } from '../../../cluster/files/clusterFiles.ts';
+import type { NodeConfigJson } from '../../../cluster/files/configSchema.ts';
 import { createServiceServer } from '../../../cluster/service/http.ts';
 import { serveNode } from '../../../cluster/service/serve.ts';
 import { toHex } from '../../../protocol/bytes.ts';

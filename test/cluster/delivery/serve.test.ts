@@ -11,7 +11,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { UnknownVerbError } from '../../../bus/errors.ts';
 import { grpcTarget, overGrpc, overRest, pinOf } from '../../../client/delivery/ports.ts';
 import type { DeliveryTransport } from '../../../client/delivery/transport.ts';
-import { nodeConfigSchema } from '../../../cluster/files/clusterFiles.ts';
+import { nodeConfigSchema } from '../../../cluster/files/configSchema.ts';
 import { DeliveryError } from '../../../protocol/delivery/limits.ts';
 import { grpcHealth, grpcHealthDescriptor, grpcHealthService } from '../../../protocol/delivery/proto.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';

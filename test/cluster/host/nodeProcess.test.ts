@@ -2,7 +2,8 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { defineNodeProcess, StoppedNodes } from '../../../cluster/host/nodeProcess.ts';
+import { defineNodeProcess } from '../../../cluster/host/nodeProcess.ts';
+import { StoppedNodes } from '../../../cluster/host/stoppedNodes.ts';
 import { createClock } from '../../../runtime/clock/clock.ts';
 import { createVirtualClock } from '../../../runtime/clock/virtualClock.ts';
 import { temporaryDirectory } from '../../support/temporary.ts';

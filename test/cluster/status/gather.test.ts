@@ -4,16 +4,15 @@ import type { Bus } from '../../../bus/bus.ts';
 import { ReplyInvalidError } from '../../../bus/errors.ts';
 import { MemoryHub } from '../../../bus/memory.ts';
 import { askVerb } from '../../../bus/requester.ts';
-import { findInTree, flattenTree, parseActorAddress, requestForActor } from '../../../cluster/connect.ts';
+import { findInTree, flattenTree, parseActorAddress, requestForActor } from '../../../cluster/actorRouting.ts';
 import {
   findReadyValidator,
   Gatherer,
   type GatherOptions,
   type GatherSelection,
-  gatherPresence,
-  mergePresence,
   parseMembers,
 } from '../../../cluster/status/gather.ts';
+import { gatherPresence, mergePresence } from '../../../cluster/status/presence.ts';
 import { type ClusterView, isAgreed, leaderOf, type NodeView, nodeStatusOf } from '../../../cluster/status/view.ts';
 import { IsochronError } from '../../../protocol/errors.ts';
 import type { PeerState } from '../../../protocol/membership/verbs.ts';

@@ -15,7 +15,7 @@ import type { ActorRow } from '../tree/rows.ts';
 import ChartView from './diagram/ChartView.svelte';
 import { requestLayout } from './diagram/layouts.ts';
 import Outline from './diagram/Outline.svelte';
-import type { Selection } from './diagram/viewport.svelte.ts';
+import type { Selection } from './diagram/selection.ts';
 import ContextPane from './panes/ContextPane.svelte';
 import Details from './panes/Details.svelte';
 import { listEventChoices } from './panes/eventDraft.ts';
@@ -28,11 +28,12 @@ import SaveMenu from './SaveMenu.svelte';
 import { type Deadlines, followDeadlines } from './storedDeadlines.ts';
 import { parseBreakpoint } from './timeline/breakpoint.ts';
 import type { Step } from './timeline/history.ts';
-import { errorSummary, lastStateChangeAt, runningTimers, transitionsBetweenSteps } from './timeline/readSteps.ts';
+import { errorSummary, lastStateChangeAt, transitionsBetweenSteps } from './timeline/readSteps.ts';
 import { StepRecorder } from './timeline/recorder.svelte.ts';
 import SequenceView from './timeline/SequenceView.svelte';
 import StepList from './timeline/StepList.svelte';
 import TimeBar from './timeline/TimeBar.svelte';
+import { runningTimers } from './timeline/timers.ts';
 import type { ActorTrace, TracedActor } from './timeline/trace.ts';
 
 interface Props {

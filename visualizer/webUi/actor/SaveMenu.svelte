@@ -6,15 +6,10 @@ import { chartSvg } from '../../chart/chartSvg.ts';
 import type { Layout } from '../../chart/layOut.ts';
 import { renderMermaid } from '../../chart/mermaid.ts';
 import type { Statechart } from '../../chart/statechart.ts';
+import { generateTest } from './timeline/generateTest.ts';
 import type { Step } from './timeline/history.ts';
-import {
-  type ActorTrace,
-  generateTest,
-  parseTrace,
-  renderStandalonePage,
-  serializeTrace,
-  type TracedActor,
-} from './timeline/trace.ts';
+import { renderStandalonePage } from './timeline/standalonePage.ts';
+import { type ActorTrace, parseTrace, serializeTrace, type TracedActor } from './timeline/trace.ts';
 
 interface Props {
   readonly title: string;

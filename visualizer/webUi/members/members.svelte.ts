@@ -198,7 +198,7 @@ export const signEdits = (
   };
   const envelope = signSnapshot(nextSnapshot(snapshot, nowMs, change), proof, signer);
   const next = verifySuccessor(envelope, { clusterId: cluster, systemKey, nowMs }, snapshot);
-  // This is called only for its checks: it throws if the nodes would reject the new version.
+  // This is called only for its checks: it throws if the new version may not replace the current one.
   isSuccessor(next, snapshot);
   return { envelope, snapshot: next };
 };

@@ -10,7 +10,7 @@ import {
 } from '../../../../cli/commands/actors/deadLetters.ts';
 import { explanationLines } from '../../../../cli/commands/actors/explain.ts';
 import { tableLines } from '../../../../cli/render/table.ts';
-import type { Connection } from '../../../../cluster/connect.ts';
+import type { Connection } from '../../../../cluster/actorRouting.ts';
 import { IsochronError } from '../../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../../protocol/supervisor/verbs.ts';
 import type { VerbReply } from '../../../../protocol/verbs.ts';

@@ -4,7 +4,7 @@ import type { ReportedTransition } from '../../../chart/activity.ts';
 import { isTaken } from '../../../chart/activity.ts';
 import type { PlacedBox, PlacedLink } from '../../../chart/layOut.ts';
 import { dateTimeText, durationSummary } from '../../text.ts';
-import type { RunningTimer } from '../timeline/readSteps.ts';
+import type { RunningTimer } from '../timeline/timers.ts';
 
 interface Props {
   readonly boxes: readonly PlacedBox[];

@@ -5,19 +5,11 @@ import type { ReportedTransition } from '../../../chart/activity.ts';
 import { isTaken } from '../../../chart/activity.ts';
 import { chartSvg } from '../../../chart/chartSvg.ts';
 import type { Layout } from '../../../chart/layOut.ts';
-import type { RunningTimer } from '../timeline/readSteps.ts';
+import type { RunningTimer } from '../timeline/timers.ts';
 import ChartMarks from './ChartMarks.svelte';
 import Minimap from './Minimap.svelte';
-import {
-  type Direction,
-  findNeighbour,
-  fitCamera,
-  highlightedStates,
-  isFullyVisible,
-  type Selection,
-  touchesSelection,
-  Viewport,
-} from './viewport.svelte.ts';
+import { type Direction, findNeighbour, highlightedStates, type Selection, touchesSelection } from './selection.ts';
+import { fitCamera, isFullyVisible, Viewport } from './viewport.svelte.ts';
 
 interface Props {
   readonly layout: Layout;

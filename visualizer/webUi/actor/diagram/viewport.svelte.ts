@@ -1,8 +1,6 @@
-/** The viewport of a statechart: panning, zooming, fitting and selection. */
+/** The viewport of a statechart diagram, which pans and zooms a camera in response to pointer and wheel events. */
 
-import { isInside } from '../../../chart/activity.ts';
 import type { Point, Rect } from '../../../chart/geometry.ts';
-import type { PlacedBox, PlacedLink } from '../../../chart/layOut.ts';
 
 const zoomStep = 1.25;
 /** The pointer may move this far during a click without starting a drag. */
@@ -187,61 +185,4 @@ export const visiblePart = ({ x, y, scale }: Camera, viewportSize: Size): Rect =
 export const isFullyVisible = (camera: Camera, chart: Size, viewportSize: Size): boolean => {
   const { x, y, width, height } = visiblePart(camera, viewportSize);
   return x <= 1 && y <= 1 && x + width >= chart.width - 1 && y + height >= chart.height - 1;
-};
-
-// ── Selection ───────────────────────────────────────────────────────────────
-
-/** A selected state or edge. */
-export type Selection =
-  | { readonly kind: 'state'; readonly path: string }
-  | { readonly kind: 'edge'; readonly from: string; readonly to: string };
-
-type EdgeEnds = Pick<PlacedLink, 'from' | 'to'>;
-
-/** Whether an edge starts or ends inside the selection. */
-export const touchesSelection = (selection: Selection, { from, to }: EdgeEnds): boolean => {
-  if (selection.kind === 'edge') return from === selection.from && to === selection.to;
-  return isInside(from, selection.path) || isInside(to, selection.path);
-};
-
-/** Returns the states that are not dimmed: the selection, the states connected to it, and their ancestors. */
-export const highlightedStates = (
-  selection: Selection,
-  states: readonly string[],
-  edges: readonly EdgeEnds[],
-): Set<string> => {
-  const connectedPaths = edges
-    .filter((edge) => touchesSelection(selection, edge))
-    .flatMap(({ from, to }) => [from, to]);
-  const selectedStates = selection.kind === 'state' ? states.filter((path) => isInside(path, selection.path)) : [];
-  const highlightedPaths = [
-    ...connectedPaths,
-    ...selectedStates,
-    ...(selection.kind === 'state' ? [selection.path] : []),
-  ];
-  return new Set(states.filter((path) => highlightedPaths.some((descendant) => isInside(descendant, path))));
-};
-
-export type Direction = 'ArrowUp' | 'ArrowDown' | 'ArrowLeft' | 'ArrowRight';
-
-const centre = ({ x, y, width, height }: PlacedBox) => ({ x: x + width / 2, y: y + height / 2 });
-
-/** Finds the nearest state on screen in the direction of an arrow key. */
-export const findNeighbour = (boxes: readonly PlacedBox[], path: string, direction: Direction): string | undefined => {
-  const from = boxes.find(({ box }) => box.state?.path === path);
-  if (from === undefined) return undefined;
-  const origin = centre(from);
-  const sign = direction === 'ArrowDown' || direction === 'ArrowRight' ? 1 : -1;
-  const isVertical = direction === 'ArrowUp' || direction === 'ArrowDown';
-  const costs = boxes.flatMap((candidate) => {
-    const state = candidate.box.state?.path;
-    if (state === undefined || state === path) return [];
-    const dx = centre(candidate).x - origin.x;
-    const dy = centre(candidate).y - origin.y;
-    const forwardDistance = sign * (isVertical ? dy : dx);
-    const sidewaysDistance = Math.abs(isVertical ? dx : dy);
-    // Sideways distance counts double, so that a state straight ahead is preferred.
-    return forwardDistance > 1 ? [{ state, cost: forwardDistance + 2 * sidewaysDistance }] : [];
-  });
-  return costs.toSorted((a, b) => a.cost - b.cost)[0]?.state;
 };

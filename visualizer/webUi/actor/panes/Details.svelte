@@ -2,8 +2,8 @@
 /** Shows the definition of the selected state or transition. */
 import { flattenStates, type Statechart, type Transition } from '../../../chart/statechart.ts';
 import { dateTimeText, durationText, guardText, triggerText } from '../../text.ts';
-import type { Selection } from '../diagram/viewport.svelte.ts';
-import type { RunningTimer } from '../timeline/readSteps.ts';
+import type { Selection } from '../diagram/selection.ts';
+import type { RunningTimer } from '../timeline/timers.ts';
 
 interface Props {
   readonly chart: Statechart;

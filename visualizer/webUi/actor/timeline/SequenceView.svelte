@@ -7,16 +7,10 @@ import { eventFieldsText, preciseTimeText } from '../../text.ts';
 import type { ActorRow } from '../../tree/rows.ts';
 import Rows from '../Rows.svelte';
 import type { Step } from './history.ts';
-import {
-  buildSequenceMessages,
-  enteredStatesText,
-  participantsOf,
-  type SequenceMessage,
-  stripParentStates,
-  unknownSender,
-} from './readSteps.ts';
+import { enteredStatesText, stripParentStates } from './readSteps.ts';
 import { StepRecorder } from './recorder.svelte.ts';
 import { type Counted, collapseRepeats } from './repeats.ts';
+import { buildSequenceMessages, participantsOf, type SequenceMessage, unknownSender } from './sequenceMessages.ts';
 
 interface Props {
   readonly name: string;

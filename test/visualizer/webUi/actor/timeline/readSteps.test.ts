@@ -2,17 +2,18 @@ import { expect, test } from 'vitest';
 import { readStatechart } from '../../../../../visualizer/chart/statechart.ts';
 
 import {
-  buildSequenceMessages,
   createStepFilter,
   enteredStatesText,
   errorSummary,
-  reenters,
-  runningTimers,
   stepOutcomeOf,
   stripParentStates,
   transitionsBetweenSteps,
-  unknownSender,
 } from '../../../../../visualizer/webUi/actor/timeline/readSteps.ts';
+import {
+  buildSequenceMessages,
+  unknownSender,
+} from '../../../../../visualizer/webUi/actor/timeline/sequenceMessages.ts';
+import { reenters, runningTimers } from '../../../../../visualizer/webUi/actor/timeline/timers.ts';
 import type { InspectionEnvelope } from '../../../../../visualizer/webUi/source.ts';
 import { eventText } from '../../../../../visualizer/webUi/text.ts';
 import { chart, failure, snapshotOf, step, stepsOf, taken } from '../../../../support/web/steps.ts';

@@ -1,12 +1,9 @@
 import { expect, test } from 'vitest';
 import { assign, createActor, createMachine, fromPromise, SimulatedClock, setup } from 'xstate';
 import { toPlainDefinition } from '../../../../../runtime/observability/plain.ts';
-import {
-  generateTest,
-  parseTrace,
-  renderStandalonePage,
-  serializeTrace,
-} from '../../../../../visualizer/webUi/actor/timeline/trace.ts';
+import { generateTest } from '../../../../../visualizer/webUi/actor/timeline/generateTest.ts';
+import { renderStandalonePage } from '../../../../../visualizer/webUi/actor/timeline/standalonePage.ts';
+import { parseTrace, serializeTrace } from '../../../../../visualizer/webUi/actor/timeline/trace.ts';
 import { snapshotOf, step, stepsOf, taken } from '../../../../support/web/steps.ts';
 
 test('a saved trace can be opened again, and an invalid line is reported by number', () => {

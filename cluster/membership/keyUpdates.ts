@@ -1,0 +1,57 @@
+import { membersFact } from '../../actors/facts.ts';
+import { currentSnapshot, type SignedSnapshot } from '../../actors/membership/currentSnapshot.ts';
+import type { NodeWorld } from '../../actors/world.ts';
+import { toHex } from '../../protocol/bytes.ts';
+import { readShareHeader } from '../../protocol/tokens/groupKey.ts';
+import type { System } from '../../runtime/system/system.ts';
+import { messageOf } from '../errors.ts';
+import { decryptKeyShare, type NodeFiles, nodePaths } from '../files/nodeFiles.ts';
+import { installCertificates } from '../files/servers/certificateFiles.ts';
+import { jsonText, readableFile, secretFile, writeFilesAtomic } from '../files/write.ts';
+
+/**
+ * Stores the new share and restarts the signing actors whenever the token key changes. The membership carries each
+ * validator's share, so operators need not copy files or restart nodes.
+ */
+export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, system: System): void => {
+  const share = identity.groupShare();
+  if (share === undefined) return;
+  let activeGroupKey = toHex(readShareHeader(share).groupKey);
+  system.facts.hear(membersFact, () => {
+    const membership = currentSnapshot(system);
+    const newGroupKey = membership && toHex(membership.snapshot.groupKey);
+    if (membership === undefined || newGroupKey === undefined || newGroupKey === activeGroupKey) return;
+    try {
+      storeShare(files, membership);
+    } catch (error) {
+      log.error('token_share_not_stored', { reason: messageOf(error) });
+      return;
+    }
+    const currentShare = identity.groupShare();
+    if (currentShare === undefined || toHex(readShareHeader(currentShare).groupKey) !== newGroupKey) return;
+    activeGroupKey = newGroupKey;
+    log.info('token_key_changed', { seq: membership.snapshot.seq });
+    system.supervisor(identity.name).command('command.restart', 'identity');
+  });
+};
+
+/** Installs renewed server and CA certificates from the membership. It must run before the server is reloaded. */
+export const followCertificates = ({ config, dir }: NodeFiles, { log }: NodeWorld, system: System): void => {
+  system.facts.hear(membersFact, () => {
+    const membership = currentSnapshot(system);
+    try {
+      if (installCertificates(dir, config.name, membership?.snapshot.settings))
+        log.info('certificates_taken', { seq: membership?.snapshot.seq });
+    } catch (error) {
+      log.error('certificates_not_stored', { reason: messageOf(error) });
+    }
+  });
+};
+
+/** Writes the share and the membership atomically, because the next start checks that their keys match. */
+const storeShare = (files: NodeFiles, { envelope, snapshot }: SignedSnapshot): void => {
+  const share = decryptKeyShare(snapshot, files);
+  if (share === undefined) return;
+  const { matShare, membership } = nodePaths(files.dir);
+  writeFilesAtomic(files.dir, [secretFile(matShare, share), readableFile(membership, jsonText(envelope))]);
+};
