@@ -106,13 +106,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
   const stoppedNodes = new StoppedNodes(loadedCluster.dir);
   const proxies = new Map<string, ServiceProxy>();
   const defineProcess = nodeProcessFactory(context, nats, stoppedNodes, proxies);
-  const {
-    programs,
-    nodes,
-    stopped,
-    started,
-    failed,
-  } = defineNodes(loadedCluster, stoppedNodes, defineProcess);
+  const { programs, nodes, stopped, started, failed } = defineNodes(loadedCluster, stoppedNodes, defineProcess);
   const defineServerProcess = (server: StartedServer): ProgramDefinition =>
     defineNatsProcess({
       ...server,

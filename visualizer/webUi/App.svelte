@@ -1,7 +1,7 @@
 <script lang="ts">
 /** The application shell of the web UI: session, navigation and the current view. */
 import ActorView from './actor/ActorView.svelte';
-import { Router, type ViewName } from './address.svelte.ts';
+import { Router, type ViewName } from './router.svelte.ts';
 import FolderPage from './folders/FolderPage.svelte';
 import { Folders } from './folders/folders.svelte.ts';
 import KeyboardHelp from './KeyboardHelp.svelte';
@@ -70,7 +70,7 @@ const notice = $derived.by(() => {
 
 const conflictCount = $derived(folders?.all.reduce((sum, { status }) => sum + (status?.conflicts ?? 0), 0) ?? 0);
 
-// `address.login` is a new object after each navigation. Deriving its fields separately avoids a repeated login.
+// `router.login` is a new object after each navigation. Deriving its fields separately avoids a repeated login.
 const seed = $derived(router.login?.seed);
 const role = $derived(router.login?.role);
 $effect(() => {

@@ -6,7 +6,7 @@ import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';
 import { activePaths, availableTransitions, findTransition } from '../../chart/activity.ts';
 import type { Layout } from '../../chart/layOut.ts';
 import { flattenStates, readStatechart, type Statechart } from '../../chart/statechart.ts';
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import RunsView from '../programs/RunsView.svelte';
 import StateName from '../StateName.svelte';
 import type { ActorDataSource, ActorLiveness } from '../source.ts';

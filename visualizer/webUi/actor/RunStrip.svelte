@@ -1,6 +1,6 @@
 <script lang="ts">
 /** A banner that explains why the actor is not running, with links to the previous and next runs of its program. */
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import type { ActorLiveness, ProgramRun } from '../source.ts';
 import { dateTimeText } from '../text.ts';
 

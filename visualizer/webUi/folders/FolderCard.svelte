@@ -1,7 +1,7 @@
 <script lang="ts">
 /** The status card of one synced folder. */
 import type { RegionStatus } from '../../../replication/index.ts';
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import { countText, durationSummary, escapeControlChars, fileSizeText, formatNumber as numberText } from '../text.ts';
 import ComputerTable from './ComputerTable.svelte';
 import type { Folder } from './folders.svelte.ts';

@@ -1,6 +1,6 @@
 <script lang="ts">
 /** Routes between the views for synced folders. */
-import type { FolderView, Router } from '../address.svelte.ts';
+import type { FolderView, Router } from '../router.svelte.ts';
 import { escapeControlChars } from '../text.ts';
 import ConflictsView from './ConflictsView.svelte';
 import FoldersView from './FoldersView.svelte';

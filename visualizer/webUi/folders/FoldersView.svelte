@@ -1,6 +1,6 @@
 <script lang="ts">
 /** Lists the status cards of all synced folders. */
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import FolderCard from './FolderCard.svelte';
 import type { Folders } from './folders.svelte.ts';
 

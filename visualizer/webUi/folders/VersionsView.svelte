@@ -2,7 +2,7 @@
 /** Lists the old versions of changed and deleted files, and restores them. */
 import type { Snippet } from 'svelte';
 import type { RegionQuestion, VersionView } from '../../../replication/index.ts';
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import { countText, dateTimeText, durationSummary, escapeControlChars, fileSizeText } from '../text.ts';
 import Comparison from './Comparison.svelte';
 import type { Folder } from './folders.svelte.ts';

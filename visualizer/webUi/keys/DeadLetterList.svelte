@@ -1,7 +1,7 @@
 <script lang="ts">
 /** Lists the dead letters of keyed actors, which are kept until an operator retries or discards them. */
 import { errorText } from '../../../protocol/errors.ts';
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import type { ActorEvent } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText } from '../text.ts';
 import type { KeyedActorClient, ListedDeadLetter } from './keys.ts';

@@ -10,7 +10,7 @@ import {
   skewOf,
   type TimedEpoch,
 } from '../../../cluster/status/view.ts';
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import { timeOfDay, withSign } from '../text.ts';
 import { activityOf, totalRestartsOf } from '../tree/rows.ts';
 import { type Axis, computeTicks } from './axis.ts';

@@ -1,6 +1,6 @@
 <script lang="ts">
 /** Lists warnings and recent restarts, most severe first. */
-import type { Router, ViewName } from '../address.svelte.ts';
+import type { Router, ViewName } from '../router.svelte.ts';
 import { durationSummary } from '../text.ts';
 import type { Warning } from './warnings.ts';
 

@@ -1,6 +1,6 @@
 <script lang="ts">
 /** The Programs view: inspected programs, their actors and their earlier runs. */
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import WarningList from '../overview/WarningList.svelte';
 import { actorWarnings } from '../overview/warnings.ts';
 import ActorTable from '../tree/ActorTable.svelte';

@@ -1,6 +1,6 @@
 <script lang="ts">
 /** Lists program runs with their start time, duration, last state and result. */
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import type { ProgramRun } from '../source.ts';
 import { dateTimeText, durationSummary } from '../text.ts';
 

@@ -6,7 +6,7 @@ import Rows from '../actor/Rows.svelte';
 import type { Step } from '../actor/timeline/history.ts';
 import { StepHistory } from '../actor/timeline/history.ts';
 import { enteredStatesText } from '../actor/timeline/readSteps.ts';
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import type { ActorDataSource, ProgramRun } from '../source.ts';
 import { countText, dateTimeText, eventFieldsText, eventText, preciseTimeText } from '../text.ts';
 import { type AlignedPair, alignSteps } from './compare.ts';

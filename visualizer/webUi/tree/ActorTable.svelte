@@ -3,7 +3,7 @@
 import { untrack } from 'svelte';
 import { MediaQuery } from 'svelte/reactivity';
 import { stripParentStates } from '../actor/timeline/readSteps.ts';
-import type { Router, ViewName } from '../address.svelte.ts';
+import type { Router, ViewName } from '../router.svelte.ts';
 import StateName from '../StateName.svelte';
 import { countText, durationSummary, formatNumber } from '../text.ts';
 import { type ActorRow, filterAndSortRows, hasProblemStatus, severityOf } from './rows.ts';

@@ -4,7 +4,7 @@ import { askVerb } from '../../../bus/requester.ts';
 import { isResponding } from '../../../cluster/status/view.ts';
 import { errorText } from '../../../protocol/errors.ts';
 import type { DeadLetter } from '../../../protocol/supervisor/verbs.ts';
-import type { Router } from '../address.svelte.ts';
+import type { Router } from '../router.svelte.ts';
 import type { BrowserBus } from '../bus.ts';
 import { KeyedActorClient } from '../keys/keys.ts';
 import type { ClusterWatch } from '../overview/clusterWatch.svelte.ts';

@@ -37,8 +37,8 @@ const ensureThread = (): ElkThread => {
 setTimeout(ensureThread, startDelayMs);
 
 /**
- * Calls `onLayout` with the first usable layout, and again with the final one. The returned function cancels the remaining
- * attempts, so that they do not delay the next statechart.
+ * Calls `onLayout` with the first usable layout, and again with the final one. The returned function cancels the
+ * remaining attempts, so that they do not delay the next statechart.
  * @param key the serialised definition; equal definitions share a layout
  */
 export const requestLayout = (key: string, chart: Statechart, onLayout: (layout: Layout) => void): (() => void) => {

@@ -122,8 +122,8 @@ interface SharedValue {
 }
 
 /**
- * Returns a value equal to `current` that reuses every unchanged part of `previous`. This saves memory, and makes reference
- * equality a deep comparison. Both arguments must be plain data without cycles.
+ * Returns a value equal to `current` that reuses every unchanged part of `previous`. This saves memory, and makes
+ * reference equality a deep comparison. Both arguments must be plain data without cycles.
  */
 const shareUnchanged = (previous: unknown, current: unknown): SharedValue => {
   if (typeof current === 'string')
