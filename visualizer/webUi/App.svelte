@@ -221,7 +221,7 @@ const onkeydown = (event: KeyboardEvent): void => {
     {:else if view === 'members' && session.serverInfo?.systemKey != null && session.serverInfo.cluster != null}
       <MembersView
         bus={session.connected.bus}
-        expected={{ cluster: session.serverInfo.cluster, systemKey: session.serverInfo.systemKey }}
+        clusterIdentity={{ cluster: session.serverInfo.cluster, systemKey: session.serverInfo.systemKey }}
         {administrator}
         onadministrator={useAdministrator}
       />

@@ -225,7 +225,7 @@ const prepareEvent = (type: string): void => {
   pane = 'send';
 };
 const openTrace = (trace: ActorTrace): void => {
-  tracedActor = trace.actorInfo;
+  tracedActor = trace.about;
   recorder.openTrace(trace.envelopes);
 };
 

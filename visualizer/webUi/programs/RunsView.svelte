@@ -56,7 +56,7 @@ const compare = async (otherRun: ProgramRun): Promise<void> => {
 onMount(() => {
   const otherRuns = runs.filter(({ id, actor }) => id !== run && actor !== undefined);
   const runStartMs = runs.find(({ id }) => id === run)?.startedAtMs ?? 0;
-  const defaultRun = otherRuns.find(({ startedAtMs }) => startedAtMs < runStartMs) ?? otherRuns.index(-1);
+  const defaultRun = otherRuns.find(({ startedAtMs }) => startedAtMs < runStartMs) ?? otherRuns.at(-1);
   if (defaultRun !== undefined) void compare(defaultRun);
 });
 
