@@ -2,8 +2,6 @@
 import { existsSync, statSync } from 'node:fs';
 import { hostname, networkInterfaces } from 'node:os';
 import { resolve } from 'node:path';
-import { membersFact } from '../actors/facts.ts';
-import { currentSnapshot, type SignedSnapshot } from '../actors/membership/currentSnapshot.ts';
 import { nodeMetrics } from '../actors/metricsTable.ts';
 import {
   createNodeIdentity,
@@ -29,7 +27,6 @@ import { type BurstLog, createBurstLog } from '../runtime/observability/log/logB
 import { RecentLines } from '../runtime/observability/log/recentLines.ts';
 import { createMetrics } from '../runtime/observability/metrics/metrics.ts';
 import { openTracing, withUntracedTimers } from '../runtime/observability/trace.ts';
-import type { System } from '../runtime/system/system.ts';
 import { version } from '../runtime/version.ts';
 import type { Log, Random } from '../runtime/world/world.ts';
 import { StoreError } from '../storage/errors.ts';
@@ -40,14 +37,12 @@ import { NodeTables } from '../storage/sqlite/tables.ts';
 import type { Store } from '../storage/store.ts';
 import type { Clock } from '../timing/clock.ts';
 import { sleepUnlessAborted } from '../timing/waiting.ts';
-import { messageOf, UsageError } from './errors.ts';
+import { UsageError } from './errors.ts';
 import { tlsOption } from './files/clusterFiles.ts';
-import { decryptKeyShare, type NodeFiles, nodePaths } from './files/nodeFiles.ts';
+import { type NodeFiles, nodePaths } from './files/nodeFiles.ts';
 import { readBytes } from './files/read.ts';
-import { installCertificates } from './files/servers/certificateFiles.ts';
 import { jetStreamServers, readServerFile } from './files/servers/serverFile.ts';
-import { jsonText, readableFile, secretFile, writeFilesAtomic } from './files/write.ts';
-import { readLogLevel } from './host/nodeHealth.ts';
+import { readLogLevel } from './logs/logLevel.ts';
 
 /** Rejections for the same reason within this window count as one burst, which produces two log lines. */
 const burstWindowMs = 5_000;
@@ -99,14 +94,14 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
     files,
     clock,
     log,
-    refusals: rejectionLog,
+    rejectionLog,
   });
   const store = await openNodeStore(options, log);
   const nats = await options.nats();
   const tables = new NodeTables(paths.tables, clock, log);
   const metrics = createMetrics(nodeMetrics);
   const natsBus = await connectNats({
-    ...buildBusOptions(files, { clock, random, metrics, refusals: rejectionLog }),
+    ...buildBusOptions(files, { clock, random, metrics, rejectionLog }),
     servers: nats,
     seed: files.natsSeed,
     whenAway: 'wait',
@@ -139,6 +134,7 @@ export const openNodeWorld = async (options: NodeWorldOptions): Promise<OpenedNo
   };
   const close = async (): Promise<void> => {
     jetStream?.close();
+    // The store must be closed even if the server is unreachable and the drain fails.
     await bus.drain().catch(() => undefined);
     await udpTransport?.close();
     rejectionLog.end();
@@ -162,13 +158,13 @@ const storeLockRetryMs = 50;
 /** Opens the store. If a damaged one was moved away, a new one is created and the node resyncs from the others. */
 const openNodeStore = async ({ clock, files, signal }: NodeWorldOptions, log: Log): Promise<Store> => {
   const { serviceToken, store: file } = nodePaths(files.dir);
-  // The service token is created on the first run, so it shows that the node has run before.
-  const isLost = !existsSync(file) && existsSync(serviceToken);
+  // A missing store was lost if the node has run before, which the service token from its first run shows.
+  const isStoreLost = !existsSync(file) && existsSync(serviceToken);
   const endMs = clock.elapsed() + storeLockTimeoutMs;
   for (let attempt = 1; ; attempt++) {
     try {
       const store = openStore(file, { onDamage: (key, reason) => log.error('store_entry_damaged', { key, reason }) });
-      if (isLost) log.warn('store_begun_anew', { file });
+      if (isStoreLost) log.warn('store_begun_anew', { file });
       return store;
     } catch (error) {
       const isLocked = error instanceof StoreError && error.code === 'STORE_LOCKED';
@@ -188,8 +184,8 @@ const createJetStream = (
   if (config.role !== 'validator') return undefined;
   const servers = jetStreamServers(config, dir, splitServerUrls(nats));
   const login = { servers, node: config.name, seed: memberSeed, ...tlsOption(dir, config.nats.tls) };
-  // The delivery service chooses its storage before any server is reachable, so the server count comes from the node's
-  // configuration.
+  // The replica count comes from the configuration, because the delivery service needs it before any server is
+  // reachable. Two replicas would tolerate no failure, so the count is one or three.
   const replicas = servers.length < 3 ? 1 : 3;
   return new SharedJetStream({ ...login, replicas, onQuorumChange }, clock);
 };
@@ -198,13 +194,13 @@ interface UdpContext {
   readonly files: NodeFiles;
   readonly clock: Clock;
   readonly log: Log;
-  readonly refusals: BurstLog;
+  readonly rejectionLog: BurstLog;
 }
 
 /** @throws UsageError, AirUnavailableError */
 const openUdpTransport = async (
   addressText: string | undefined,
-  { files, clock, log, refusals: rejectionLog }: UdpContext,
+  { files, clock, log, rejectionLog }: UdpContext,
 ): Promise<Air | undefined> => {
   if (addressText === undefined) return undefined;
   const address = parseUdpAddress(addressText);
@@ -279,10 +275,7 @@ const resolveHardwareConfig = ({ config, dir }: NodeFiles, env: Env): HardwareCo
 /** Returns the bus options that are common to NATS and the in-memory bus. */
 export const buildBusOptions = (
   { config: { cluster, name: node, role }, snapshot }: NodeFiles,
-  {
-    refusals: rejectionLog,
-    ...services
-  }: Pick<NodeWorld, 'clock' | 'random' | 'metrics'> & { readonly refusals: BurstLog },
+  { rejectionLog, ...services }: Pick<NodeWorld, 'clock' | 'random' | 'metrics'> & { readonly rejectionLog: BurstLog },
 ): BusOptions => ({
   cluster,
   node,
@@ -325,51 +318,4 @@ const createKeyShareGetter = ({ dir, groupShare }: NodeFiles): NodeIdentity['gro
     }
     return share;
   };
-};
-
-/**
- * Stores the new share and restarts the signing actors whenever the token key changes. The membership carries each
- * validator's share, so operators need not copy files or restart nodes.
- */
-export const followTokenKey = (files: NodeFiles, { identity, log }: NodeWorld, system: System): void => {
-  const share = identity.groupShare();
-  if (share === undefined) return;
-  let activeGroupKey = toHex(readShareHeader(share).groupKey);
-  system.facts.hear(membersFact, () => {
-    const membership = currentSnapshot(system);
-    const newGroupKey = membership && toHex(membership.snapshot.groupKey);
-    if (membership === undefined || newGroupKey === undefined || newGroupKey === activeGroupKey) return;
-    try {
-      storeShare(files, membership);
-    } catch (error) {
-      log.error('token_share_not_stored', { reason: messageOf(error) });
-      return;
-    }
-    const currentShare = identity.groupShare();
-    if (currentShare === undefined || toHex(readShareHeader(currentShare).groupKey) !== newGroupKey) return;
-    activeGroupKey = newGroupKey;
-    log.info('token_key_changed', { seq: membership.snapshot.seq });
-    system.supervisor(identity.name).command('command.restart', 'identity');
-  });
-};
-
-/** Installs renewed server and CA certificates from the membership. It must run before the server is reloaded. */
-export const followCertificates = ({ config, dir }: NodeFiles, { log }: NodeWorld, system: System): void => {
-  system.facts.hear(membersFact, () => {
-    const membership = currentSnapshot(system);
-    try {
-      if (installCertificates(dir, config.name, membership?.snapshot.settings))
-        log.info('certificates_taken', { seq: membership?.snapshot.seq });
-    } catch (error) {
-      log.error('certificates_not_stored', { reason: messageOf(error) });
-    }
-  });
-};
-
-/** Writes the share and the membership atomically, because the next start checks that their keys match. */
-const storeShare = (files: NodeFiles, { envelope, snapshot }: SignedSnapshot): void => {
-  const share = decryptKeyShare(snapshot, files);
-  if (share === undefined) return;
-  const { matShare, membership } = nodePaths(files.dir);
-  writeFilesAtomic(files.dir, [secretFile(matShare, share), readableFile(membership, jsonText(envelope))]);
 };

@@ -1,3 +1,4 @@
+/** The REST API through which holders request their secret shares from a validator (docs/delivery.md). */
 import { createServer as createHttpServer, type Server as HttpServer } from 'node:http';
 import { BadRequestError } from '../../bus/errors.ts';
 import { deliveryMessageBytesMax, restPaths } from '../../protocol/delivery/proto.ts';
@@ -17,7 +18,7 @@ export const createRestServer = (forward: ForwardDelivery, health: DeliveryHealt
     routes: createRoutes(forward, health),
     parsePath,
     bodyBytesMax: deliveryMessageBytesMax,
-    // The default headers would close the connection, which holders reuse.
+    // Omits the default headers, which would close the connection, because share holders reuse their connections.
     serverHeaders: {},
     checkRequest: async ({ body, request: { url = '' } }, route) => {
       if (url === restPaths.health) return;

@@ -3,7 +3,8 @@
  * can be seen at work without hardware or setup.
  */
 import { join, relative } from 'node:path';
-import { clusterPaths, type NodeConfigJson, nodeConfigSchema } from '../files/clusterFiles.ts';
+import { clusterPaths } from '../files/clusterFiles.ts';
+import { type NodeConfigJson, nodeConfigSchema } from '../files/configSchema.ts';
 import { nodePaths } from '../files/nodeFiles.ts';
 import { readValidatedJson } from '../files/read.ts';
 import { jsonText, makeDirectory, readableFile, writeFileAtomic } from '../files/write.ts';
@@ -25,7 +26,7 @@ export const addDemo = (
   nodes: readonly string[],
   { validators, devices }: { readonly validators: number; readonly devices: number },
 ): void => {
-  // Every radio link has a device at one end.
+  // Every radio link has a device at one end, so a cluster without devices gets no radios.
   const hasRadios = devices > 0 && nodes.length <= radioNodesMax;
   const folderNodes: readonly string[] = validators < demoFolderNodes.length ? [] : demoFolderNodes;
   for (const name of nodes) {

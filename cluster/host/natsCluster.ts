@@ -1,4 +1,7 @@
-/** Runs a cluster on NATS: a nats-server per validator and an OS process per node, all supervised by `host`. */
+/**
+ * Runs a cluster on NATS: a nats-server per validator and an OS process per node. All are supervised by `host`, the
+ * root supervisor in the `isochron up` process.
+ */
 import type { Bus } from '../../bus/bus.ts';
 import { connectNats } from '../../bus/nats/transport.ts';
 import { tracedBus } from '../../bus/traced.ts';
@@ -13,16 +16,18 @@ import { deferred } from '../../timing/promises.ts';
 import { clusterPaths, tlsOption } from '../files/clusterFiles.ts';
 import { type NodeFiles, serverUrlList } from '../files/nodeFiles.ts';
 import type { LoadedCluster } from '../files/readCluster.ts';
+import { readLogLevel } from '../logs/logLevel.ts';
 import { serviceProxiedEnvVar } from '../service/serve.ts';
 import { isNatsServer } from '../status/view.ts';
 import { manageServers, planServers, type ServerPlan, type StartedServer, startServers } from './clusterServers.ts';
 import { createHostSystem, defineHostChild } from './hostSystem.ts';
 import { LogFiles } from './logFiles.ts';
 import { followMembership, startJoinedNodes, stopRemovedNodes } from './membershipChanges.ts';
-import { readLogLevel, registerHealthResponder } from './nodeHealth.ts';
-import { defineNodeProcess, type NodeProcessOptions, StoppedNodes } from './nodeProcess.ts';
+import { registerHealthResponder } from './nodeHealth.ts';
+import { defineNodeProcess, type NodeProcessOptions } from './nodeProcess.ts';
 import type { RunningCluster } from './runningCluster.ts';
 import { openServiceProxy, type ServiceProxy } from './serviceProxy.ts';
+import { StoppedNodes } from './stoppedNodes.ts';
 import { defineNatsProcess } from './supervisedServer.ts';
 
 interface NatsClusterOptions {
@@ -108,7 +113,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
       bus,
       clock,
       hungAfterMs,
-      onHung: (heldMs) => logs.get(server.id).writeEntry('error', 'process_silent', { heldMs }),
+      onHung: (silentMs) => logs.get(server.id).writeEntry('error', 'process_silent', { heldMs: silentMs }),
       isLastServer: () => isOnlyServer(server.id),
     });
   const system = createHostSystem({
@@ -135,14 +140,12 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     clock,
     log,
     onChange: (snapshot, previous) => {
-      serverManager.follow(snapshot);
+      serverManager.updateMembership(snapshot);
       stopRemovedNodes(system, stoppedNodes, snapshot, previous);
       for (const [name, proxy] of proxies) if (!snapshot.members.some((member) => member.name === name)) proxy.close();
-      void startJoinedNodes(
-        { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer: serverManager.join },
-        snapshot,
-        previous,
-      );
+      const { startServer } = serverManager;
+      const options = { loadedCluster, system, log, defineProcess: defineJoiningNode, startServer };
+      void startJoinedNodes(options, snapshot, previous);
     },
   });
   log.info('starting', { cluster: loadedCluster.config.cluster, nats, pid: process.pid });
@@ -151,6 +154,7 @@ const runCluster = (context: ClusterContext): NatsCluster => {
     log.info('ended', { reason: describeExit(reason) });
     for (const proxy of proxies.values()) proxy.close();
     await serverManager.stop();
+    // The servers have already stopped, so draining the connection may fail.
     await bus.drain().catch(() => undefined);
     await logs.close();
     return reason;
@@ -194,7 +198,7 @@ const defineNodes = (
         readyNodes.add(node.config.name);
         if (nodes.every((name) => readyNodes.has(name))) allReady.resolve();
       },
-      // Once a node has been ready, later failures only restart it.
+      // Only a failure before the node was first ready fails the cluster's start. Later failures just restart the node.
       onFailedStart: (reason) => {
         if (nodes.includes(node.config.name) && !readyNodes.has(node.config.name)) firstFailure.resolve(reason);
       },

@@ -1,6 +1,7 @@
 /**
- * Collects the state of the whole cluster. It asks `host` for its processes, and asks all nodes in parallel for their
- * tree, epoch and election state. Requests have a short timeout, so an unresponsive node causes little delay.
+ * Collects the state of the whole cluster. It asks `host` (the `isochron up` process) for its children, and asks all
+ * nodes in parallel for their supervision tree, epoch and election state. Requests have a short timeout, so an
+ * unresponsive node causes little delay. The address `any` reaches any one ready validator.
  */
 
 import type { Bus } from '../../bus/bus.ts';
@@ -9,7 +10,6 @@ import { fromBase64, fromUtf8 } from '../../protocol/bytes.ts';
 import { IsochronError } from '../../protocol/errors.ts';
 import { envelopeSchema } from '../../protocol/membership/envelope.ts';
 import { snapshotSchema } from '../../protocol/membership/types.ts';
-import { type PeerState, type PresenceStatus, peerStates } from '../../protocol/membership/verbs.ts';
 import type { MemberRole } from '../../protocol/roles.ts';
 import type { TreeNode } from '../../protocol/supervisor/verbs.ts';
 import type { VerbRequest } from '../../protocol/verbs.ts';
@@ -54,10 +54,10 @@ export interface GatherOptions {
   readonly find?: (() => Promise<readonly MemberView[]>) | undefined;
   readonly timeoutMs?: number;
   /** Looks for missing nodes through the cluster's other servers (`partitions.ts`). */
-  readonly lookElsewhere?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
+  readonly probeOtherServers?: (missingNodes: readonly NodeView[]) => Promise<PartitionView>;
 }
 
-export type PartitionView = Pick<ClusterView, 'otherSides' | 'unreached'>;
+export type PartitionView = Pick<ClusterView, 'remotePartitions' | 'unreachableServers'>;
 
 /** What to request from each node in addition to its epoch. */
 export interface GatherSelection {
@@ -92,16 +92,16 @@ export class Gatherer {
       );
     }
     const nodes = await Promise.all(this.#listNodes(processes).map((node) => this.#fetchNodeView(node, selection)));
-    // `host` already knows why a node that it runs is not responding.
+    // Only remote nodes are looked for through other servers, because `host` knows why a local node is not responding.
     const missingNodes = nodes.filter((node) => node.process === undefined && !isResponding(node));
-    const shouldLookElsewhere = selection.elsewhere === true && missingNodes.length > 0;
+    const shouldProbeOtherServers = selection.elsewhere === true && missingNodes.length > 0;
     return {
       cluster: this.#options.bus.cluster,
       atMs: this.#options.clock.now(),
       host: host.value,
       hostTrouble: host.trouble,
       nodes: nodes.sort(byRoleThenName),
-      ...(shouldLookElsewhere ? await this.#options.lookElsewhere?.(missingNodes) : {}),
+      ...(shouldProbeOtherServers ? await this.#options.probeOtherServers?.(missingNodes) : {}),
     };
   }
 
@@ -110,9 +110,9 @@ export class Gatherer {
    * @throws BusUnavailableError
    */
   async members(): Promise<readonly MemberView[]> {
-    const { find } = this.#options;
-    if (find !== undefined) this.#members = await find();
-    if (find !== undefined || this.#roundsUntilRefetch-- > 0) return this.#members;
+    const { find: discoverMembers } = this.#options;
+    if (discoverMembers !== undefined) this.#members = await discoverMembers();
+    if (discoverMembers !== undefined || this.#roundsUntilRefetch-- > 0) return this.#members;
     // Also ask nodes by name, because `any` has no responder while no validator is ready.
     const sources = this.#members.slice(0, membershipSourcesMax).map(({ name }) => name);
     const members = await this.#fetchMembers(['any', ...sources]);
@@ -232,90 +232,6 @@ const byRoleThenName = (a: NodeView, b: NodeView): number =>
 /** Pads numbers so that validator-10 sorts after validator-9. */
 const sortKey = (name: string): string => name.replace(/\d+/g, (digits) => digits.padStart(16, '0'));
 
-// ── Merging all members' views of each other ──
-
-/** Maximum number of observers, validators first. A sample is enough because each reply lists every member. */
-const observersMax = 32;
-
-/** One member as seen by the others. */
-export interface MemberPresence {
-  readonly name: string;
-  readonly role: MemberRole;
-  /** The state that most observers report, or `here` if only the member itself replied. */
-  readonly state: PeerState;
-  /** When any observer last received a message from it, in Unix ms on that observer's clock, or null if none has. */
-  readonly heardMs: number | null;
-  /** The state reported by each observer, by observer name. */
-  readonly seenBy: Readonly<Record<string, PeerState>>;
-}
-
-interface PresenceView {
-  readonly cluster: string;
-  readonly members: readonly MemberPresence[];
-  readonly observers: readonly string[];
-  /** The observers that did not reply. */
-  readonly silent: readonly string[];
-}
-
-interface PresenceOptions {
-  readonly bus: Pick<Bus, 'ask' | 'cluster'>;
-  /** The cluster members. Clients run no node and are skipped. */
-  readonly members: readonly { readonly name: string; readonly role: MemberRole }[];
-  readonly timeoutMs?: number;
-}
-
-/**
- * Asks members for their view of each other and merges the replies.
- * @throws BusUnavailableError if the server cannot be reached
- */
-export const gatherPresence = async ({
-  bus,
-  members,
-  timeoutMs = gatherTimeoutMsDefault,
-}: PresenceOptions): Promise<PresenceView> => {
-  const nodes = members.filter(({ role }) => role !== 'client');
-  const validatorsFirst = [...nodes].sort((a, b) => Number(b.role === 'validator') - Number(a.role === 'validator'));
-  const replies = await Promise.all(
-    validatorsFirst.slice(0, observersMax).map(async ({ name }) => {
-      // An unreachable node, or one running version 0.1, provides no view.
-      const { value: status } = await settleRequest(askVerb(bus, name, 'presence.status', {}, { timeoutMs }));
-      return { name, status };
-    }),
-  );
-  return { cluster: bus.cluster, ...mergePresence(nodes, replies) };
-};
-
-/** Merges the views of all observers. */
-export const mergePresence = (
-  members: PresenceOptions['members'],
-  replies: readonly { readonly name: string; readonly status: PresenceStatus | undefined }[],
-): Omit<PresenceView, 'cluster'> => {
-  const observers = replies.filter(({ status }) => status !== undefined).map(({ name }) => name);
-  const silent = replies.filter(({ status }) => status === undefined).map(({ name }) => name);
-  const statesByMember = new Map(members.map(({ name }) => [name, new Map<string, PeerState>()]));
-  const lastSeenMs = new Map<string, number>();
-  for (const { name: observer, status } of replies) {
-    for (const { heardMs, name, state } of status?.members ?? []) {
-      statesByMember.get(name)?.set(observer, state);
-      lastSeenMs.set(name, Math.max(lastSeenMs.get(name) ?? 0, heardMs ?? 0));
-    }
-  }
-  const presences = members.map(({ name, role }): MemberPresence => {
-    const views = statesByMember.get(name) ?? new Map<string, PeerState>();
-    const state = majorityState([...views.values()], observers.includes(name));
-    return { name, role, state, heardMs: lastSeenMs.get(name) || null, seenBy: Object.fromEntries(views) };
-  });
-  return { members: presences, observers, silent };
-};
-
-/** Returns the state that most observers report, ignoring `unknown`. The healthier state wins a tie. */
-const majorityState = (states: readonly PeerState[], hasReplied: boolean): PeerState => {
-  const countVotes = (state: PeerState): number => states.filter((reportedState) => reportedState === state).length;
-  const candidates = peerStates.filter((state) => state !== 'unknown' && countVotes(state) > 0);
-  if (candidates.length === 0) return hasReplied ? 'here' : 'unknown';
-  return candidates.reduce((winner, state) => (countVotes(state) > countVotes(winner) ? state : winner));
-};
-
 // ── Choosing a validator ──
 
 /**
@@ -327,7 +243,7 @@ const readyTimeoutMs = 2_000;
  * Returns the first validator that reports being synchronised. If none does, returns `any`, so that the caller's
  * request fails with the real reason. `any` is a last resort, because the server may route it to a hung validator.
  */
-export const findReadyValidator = (connection: { bus: Asker; nodes: PresenceOptions['members'] }): Promise<string> => {
+export const findReadyValidator = (connection: { bus: Asker; nodes: readonly MemberView[] }): Promise<string> => {
   const { bus, nodes } = connection;
   const validators = nodes.filter(({ role }) => role === 'validator');
   const requests = validators.map(async ({ name }) => {

@@ -312,7 +312,7 @@ const typeSection = (name: string, declaration: Declaration): readonly string[] 
 /** Formats an error class, with its code if the constructor sets one. */
 const errorRow = (name: string, declaration: Declaration): string => {
   const [, errorCode] = /super\(\s*'([A-Z_]+)'/.exec(declaration.getText()) ?? [];
-  return `| \`${name}\` | ${errorCode === undefined ? '' : `\`${errorCode}\``} | ${cell(commentOf(declaration))} |`;
+  return `| <a id="${name.toLowerCase()}"></a>\`${name}\` | ${errorCode === undefined ? '' : `\`${errorCode}\``} | ${cell(commentOf(declaration))} |`;
 };
 
 const section = (entryPoint: EntryPoint, documentedIn: Map<string, EntryPoint>): readonly string[] => {

@@ -5,12 +5,11 @@
 import {
   type ActorAddress,
   type Connection,
-  callerName,
-  connectOperator,
   findInTree,
   parseActorAddress,
   requestForActor,
-} from '../../../cluster/connect.ts';
+} from '../../../cluster/actorRouting.ts';
+import { callerName, connectOperator } from '../../../cluster/connect.ts';
 import { UsageError } from '../../../cluster/errors.ts';
 import { readInput } from '../../../cluster/files/read.ts';
 import { stateText } from '../../../protocol/supervisor/withoutSchemas.ts';

@@ -1,6 +1,6 @@
 /** `isochron ls` lists the clusters that are running on this machine. */
+import { type ClusterRecord, ClusterRecords } from '../../../cluster/clusterRecords.ts';
 import { readClusterName } from '../../../cluster/files/clusterFiles.ts';
-import { type ClusterRecord, ClusterRecords } from '../../../cluster/findCluster.ts';
 import type { Context } from '../../context.ts';
 import { type TableColumn, tableLines } from '../../render/table.ts';
 

@@ -8,10 +8,11 @@
 import { existsSync } from 'node:fs';
 import type { Settings } from '../../../protocol/membership/types.ts';
 import { FileError } from '../../errors.ts';
-import { type ClusterFiles, clusterPaths, hostAndPort } from '../clusterFiles.ts';
+import { type ClusterFiles, clusterPaths } from '../clusterFiles.ts';
 import { nodePaths } from '../nodeFiles.ts';
 import { readText } from '../read.ts';
 import { type FileDraft, readableFile, secretFile, writeFilesAtomic } from '../write.ts';
+import { hostAndPort } from './addresses.ts';
 import {
   type Authority,
   certificateHosts,
@@ -143,6 +144,7 @@ const nodeCertificateDrafts = (
   const shouldReplace = (newPem: string | undefined, file: string): newPem is string => {
     if (newPem === undefined || !existsSync(file)) return false;
     const currentPem = readText(file);
+    // The key must stay the same, and a certificate with a key identifier is never replaced by one without.
     return (
       currentPem !== newPem &&
       isSameKey(currentPem, newPem) &&
