@@ -48,22 +48,22 @@ const devicesPerCommit = 4 * devicesPerShard;
 export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: AbortSignal): Promise<number> => {
   const nodeKeyring = keyring.of(world);
   const nonce = world.random.bytes(nonceBytes);
-  let devices = 0;
+  let deviceCount = 0;
   let derivedCount = 0;
   const startedMs = world.clock.elapsed();
   const batchTimes: number[] = [];
   const commitTimes: number[] = [];
   let lapStartMs = startedMs;
   /** Returns the time per device since the previous call, in ms. */
-  const measureLap = (devices: number): number => {
+  const measureLap = (deviceCount: number): number => {
     const previousStartMs = lapStartMs;
     lapStartMs = world.clock.elapsed();
-    return (lapStartMs - previousStartMs) / devices;
+    return (lapStartMs - previousStartMs) / deviceCount;
   };
   try {
     for (const mac of allDeviceMacs(world)) {
-      devices++;
-      if (nodeKeyring.ofEpoch(epoch).has(mac)) continue;
+      deviceCount++;
+      if (nodeKeyring.keysForEpoch(epoch).has(mac)) continue;
       deriveAndReplaceKeys(world, { epoch, mac, nonce });
       derivedCount++;
       if (derivedCount % devicesPerBatch !== 0) continue;
@@ -82,7 +82,7 @@ export const rotateKeys = async (world: NodeActorWorld, epoch: number, signal: A
     recordRotationTime(world, { derivedCount, tookMs: world.clock.elapsed() - startedMs, batchTimes, commitTimes });
   }
   world.metrics.count('keys_made_total', {}, derivedCount);
-  return devices;
+  return deviceCount;
 };
 
 /**
@@ -98,7 +98,7 @@ export const deriveAndReplaceKeys = (
   const config = world.facts.get(configFact);
   if (config === undefined || config === null) throw new NotConfiguredError();
   const device = requireDevice(world, mac);
-  const epochKeys = keyring.of(world).ofEpoch(epoch);
+  const epochKeys = keyring.of(world).keysForEpoch(epoch);
   const context = {
     domain: world.identity.cluster,
     epoch,
@@ -125,7 +125,9 @@ export const persistKeys = (world: Pick<NodeActorWorld, 'store' | 'memory' | 'lo
   if (nodeKeyring.isChanged) tryStore(world, () => nodeKeyring.save());
 };
 
-/** Checks whether this validator derived keys from the given bits. The bits are not stored, so it derives them again. */
+/**
+ * Checks whether this validator derived keys from the given bits. The bits are not stored, so it derives them again.
+ */
 export const isDerivedFrom = (world: NodeActorWorld, keys: KeyMaterial, bits: FeatureBits): boolean => {
   if (keys.channel !== 'request') return false;
   const { deriveKeys = deriveFeatureKeys } = world;

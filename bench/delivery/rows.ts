@@ -37,7 +37,7 @@ export const rows = async ({ rounds, logProgress }: RunOptions): Promise<PartRes
         // This is the same multiplicative hash with which `insertSql` scatters the ids.
         const id = ((rowNumber * 2_654_435_761) % 2 ** 32).toString(16).padStart(32, '0');
         const startMs = clock.elapsed();
-        const delivery = records.delivery(id);
+        const delivery = records.findDelivery(id);
         latenciesMs.push(clock.elapsed() - startMs);
         if (delivery?.number !== rowNumber) throw new Error(`delivery ${id} was not found`);
       }

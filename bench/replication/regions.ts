@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { MemoryHub } from '../../bus/memory.ts';
 import { findFreePorts } from '../../cluster/host/ports.ts';
 import { findNatsServer } from '../../cluster/install/findNatsServer.ts';
-import { replicationTree } from '../../replication/replica/actors.ts';
+import { defineReplicaSupervisor } from '../../replication/replica/actors.ts';
 import { createReplicaContext, type ReplicaContext } from '../../replication/replica/context.ts';
 import { openReplica } from '../../replication/replica/replica.ts';
 import { natsCoordinator } from '../../replication/server/natsCoordinator.ts';
@@ -121,7 +121,7 @@ export const openBenchReplica = async (
     random,
   });
   const world = createWorld({ name: replicaName, clock, random, bus, store: createMemoryStore() });
-  const system = await createSystem({ tree: replicationTree(context, () => undefined), world });
+  const system = await createSystem({ tree: defineReplicaSupervisor(context, () => undefined), world });
   return {
     context,
     folder,

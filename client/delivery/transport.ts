@@ -89,6 +89,7 @@ export class DeliveryRouter {
         // request.
         if (error.code === 'ASK_TIMEOUT') this.#validators = [...this.#validatorsExcept(validator), validator];
         if (untriedValidators.length === 0 || !failoverCodes.has(error.code)) throw error;
+        // If the error names the validator that stores the deliveries, try that validator next.
         const { keeper: primary } = error.details;
         untriedValidators.sort((a, b) => Number(b === primary) - Number(a === primary));
       }
@@ -104,7 +105,7 @@ export class DeliveryRouter {
 export const createFailoverTransport = (transports: readonly Required<DeliveryTransport>[]): DeliveryTransport => {
   let currentIndex = 0;
   const withFailover = async <T>(call: (transport: Required<DeliveryTransport>) => Promise<T>): Promise<T> => {
-    for (let serversLeft = transports.length - 1; ; serversLeft--) {
+    for (let remainingServers = transports.length - 1; ; remainingServers--) {
       const usedIndex = currentIndex;
       const transport = transports[usedIndex];
       if (transport === undefined) throw new BusOptionError('url', 'at least one');
@@ -113,9 +114,9 @@ export const createFailoverTransport = (transports: readonly Required<DeliveryTr
       } catch (error) {
         const isUntrusted = error instanceof TlsError;
         // Advance to the next server, unless a concurrent request has already done so.
-        if ((isUntrusted || classifyFailure(error) !== 'refused') && currentIndex === usedIndex)
+        if ((isUntrusted || classifyFailure(error) !== 'permanent') && currentIndex === usedIndex)
           currentIndex = (usedIndex + 1) % transports.length;
-        if (!isUntrusted || serversLeft === 0) throw error;
+        if (!isUntrusted || remainingServers === 0) throw error;
       }
     }
   };
@@ -155,10 +156,10 @@ const tlsReason = (text: string): string =>
 // ── Retry policy ──
 
 /**
- * Runs `work` until it succeeds, fails permanently or runs out of retries.
+ * Runs `operation` until it succeeds, fails permanently or runs out of retries.
  * @throws the last error
  */
-export const withRetries = async <T>(work: () => Promise<T>, context: RetryContext): Promise<T> => {
+export const withRetries = async <T>(operation: () => Promise<T>, context: RetryContext): Promise<T> => {
   const {
     clock,
     random,
@@ -168,18 +169,18 @@ export const withRetries = async <T>(work: () => Promise<T>, context: RetryConte
     onRetry,
     pauseMs = (failure) => defaultBackoffMs(failure, random),
   } = context;
-  const endMs = clock.elapsed() + totalMs;
-  let failures = 0;
+  const deadlineMs = clock.elapsed() + totalMs;
+  let failureCount = 0;
   for (let attempt = 0; ; attempt++) {
     try {
-      return await work();
+      return await operation();
     } catch (error) {
       const failureKind = classifyFailure(error);
-      if (failureKind === 'failed') failures += 1;
-      // The request was too old when it arrived. The next attempt is signed again, so it need not wait.
+      if (failureKind === 'temporary') failureCount += 1;
+      // A request that expired in transit only needs a fresh signature, so it is retried after the shortest backoff.
       const isStale = error instanceof IsochronError && error.code === 'REQUEST_EXPIRED';
       const waitMs = pauseMs(isStale ? 0 : attempt);
-      const shouldStop = failureKind === 'refused' || failures > retries || clock.elapsed() + waitMs > endMs;
+      const shouldStop = failureKind === 'permanent' || failureCount > retries || clock.elapsed() + waitMs > deadlineMs;
       if (shouldStop || signal?.aborted) throw error;
       onRetry(error, waitMs);
       await delay(clock, waitMs, signal);
@@ -210,14 +211,14 @@ export interface RetryOptions {
 export const retryDefaults: RetryOptions = { retries: 5, totalMs: 300_000 };
 
 const classifyFailure = (error: unknown): FailureKind => {
-  if (!(error instanceof IsochronError)) return 'refused';
-  if (unavailableCodes.has(error.code)) return 'away';
+  if (!(error instanceof IsochronError)) return 'permanent';
+  if (unavailableCodes.has(error.code)) return 'unreachable';
   const isTemporary = error.status >= 500 || error.status === tooManyRequestsStatus || error.status === timeoutStatus;
-  return isTemporary || error.code === 'REQUEST_EXPIRED' ? 'failed' : 'refused';
+  return isTemporary || error.code === 'REQUEST_EXPIRED' ? 'temporary' : 'permanent';
 };
 
-/** `away`: no server was reached. `failed`: a temporary error. `refused`: a permanent error. */
-export type FailureKind = 'away' | 'failed' | 'refused';
+/** An `unreachable` server is retried until the deadline, and a `temporary` error a limited number of times. */
+export type FailureKind = 'unreachable' | 'temporary' | 'permanent';
 
 /**
  * Errors that can last a while: no server replies, none currently stores the deliveries, or this client is
@@ -229,7 +230,7 @@ const unavailableCodes: ReadonlySet<string> = new Set([
   'NO_RESPONDERS',
   'RATE_LIMITED',
   'SERVER_UNREACHABLE',
-  // The validator has just started.
+  // A validator returns this code while it is starting and does not serve deliveries yet.
   'UNKNOWN_VERB',
 ]);
 

@@ -5,18 +5,16 @@
  * that was intended, because ignoring one file too many is less harmful than leaking a key.
  */
 
-import { join, resolve } from 'node:path';
-import { FileError, systemCodeOf, UsageError } from '../../cluster/errors.ts';
+import { join } from 'node:path';
+import { FileError, systemCodeOf } from '../../cluster/errors.ts';
 import { readText } from '../../cluster/files/read.ts';
-import { readableFile, writeFileAtomic } from '../../cluster/files/write.ts';
 import { withoutInvisible } from '../../protocol/text.ts';
 import type { Clock } from '../../timing/clock.ts';
-import { isWithin, parentOf, pathProblem, privateDirName, serverFolder } from '../messages/paths.ts';
-import { toReplicatedPath } from '../process/regionFile.ts';
+import { parentOf, privateDirName, serverFolder } from '../messages/paths.ts';
 import { matchesPattern, type Pattern, parsePattern, toByteString } from './glob.ts';
 
-const ignoreFile = '.isochronignore';
-const localIgnoreFile = `${privateDirName}/ignore`;
+export const ignoreFile = '.isochronignore';
+export const localIgnoreFile = `${privateDirName}/ignore`;
 
 type IgnoreMatcher = (path: string, isFolder: boolean) => boolean;
 
@@ -53,30 +51,30 @@ const builtInPatterns = [
 const lineLengthMax = 4_096;
 
 /** Strips trailing spaces, unless they are escaped with `\`. */
-const withoutTrailingSpaces = /^(?:\\.|\\$|[^\\ ]| +(?=[^ ]))*/s;
+const trimmedLinePattern = /^(?:\\.|\\$|[^\\ ]| +(?=[^ ]))*/s;
 
 /** Matches a backslash used as a Windows path separator. A real escape is never needed before a letter. */
-const windowsSeparator = /(?<!\\)\\(?:[\w.]|$)/;
+const windowsSeparatorPattern = /(?<!\\)\\(?:[\w.]|$)/;
 
 /**
  * Returns the intended pattern for a line with quotes, leading spaces or Windows backslashes. In git such a line
  * matches nothing, which could leak a secret.
  */
 const intendedPattern = (text: string): string => {
-  const plain = withoutInvisible(text).replace(/^\s+|\t+$/g, '');
-  const [, unquoted = plain] = /^["'`“„‘](.+)["'`”’]$/.exec(plain) ?? [];
-  return windowsSeparator.test(unquoted) ? unquoted.replaceAll('\\', '/') : unquoted;
+  const trimmedText = withoutInvisible(text).replace(/^\s+|\t+$/g, '');
+  const [, unquoted = trimmedText] = /^["'`“„‘](.+)["'`”’]$/.exec(trimmedText) ?? [];
+  return windowsSeparatorPattern.test(unquoted) ? unquoted.replaceAll('\\', '/') : unquoted;
 };
 
 const parseLine = (line: string): readonly Pattern[] => {
   if (line.startsWith('#')) return [];
   if (line.length > lineLengthMax) throw new SyntaxError(`the line is longer than ${lineLengthMax} characters`);
-  const text = withoutTrailingSpaces.exec(line)?.[0] ?? '';
-  const intended = intendedPattern(text);
-  const hasIntendedForm = intended !== text && !/^[#!]/.test(intended) && !text.startsWith('!');
-  // The literal form is kept too, unless a trailing backslash makes it invalid.
+  const text = trimmedLinePattern.exec(line)?.[0] ?? '';
+  const intendedText = intendedPattern(text);
+  const hasIntendedForm = intendedText !== text && !/^[#!]/.test(intendedText) && !text.startsWith('!');
+  // The line also applies as written, as it would in git, unless a trailing backslash makes it invalid.
   const validLiterals = text.endsWith('\\') ? [] : [text];
-  const variants = hasIntendedForm ? [intended, ...validLiterals] : [text];
+  const variants = hasIntendedForm ? [intendedText, ...validLiterals] : [text];
   return variants
     .filter((variant) => variant !== '')
     .map((variant) => parsePattern(toByteString(variant.normalize('NFC'))));
@@ -102,14 +100,17 @@ const createIgnoreMatcher = (patterns: readonly Pattern[]): IgnoreMatcher => {
     const bytes = toByteString(path);
     const name = bytes.slice(bytes.lastIndexOf('/') + 1);
     const isMatch = (pattern: Pattern): boolean =>
-      (isFolder || !pattern.isForFolders) && matchesPattern(pattern, bytes, name);
+      (isFolder || !pattern.matchesOnlyDirectories) && matchesPattern(pattern, bytes, name);
     return parsedBuiltIns.some(isMatch) || reversedPatterns.find(isMatch)?.isNegated === false;
   };
   return isIgnored;
 };
 
-/** Ignores everything except the shared ignore file, so that another replica can still deliver a fixed version. */
-const allIgnored: IgnoreMatcher = (path) => path !== ignoreFile;
+/**
+ * The matcher used while an ignore file is unreadable. It ignores everything except `.isochronignore`, so that another
+ * replica can still deliver a repaired version.
+ */
+const ignoreEverything: IgnoreMatcher = (path) => path !== ignoreFile;
 
 /**
  * Parses ignore files, given by name. Later patterns take precedence. If a file is unreadable, everything is ignored,
@@ -130,7 +131,7 @@ export const parseIgnore = (files: IgnoreFileTexts): IgnoreRules => {
   for (const [path, text] of Object.entries(files)) {
     if (typeof text === 'string') for (const [i, line] of text.split(/\r\n?|\n/).entries()) addLine(path, line, i + 1);
     else {
-      isIgnored = allIgnored;
+      isIgnored = ignoreEverything;
       problems.push({ path, reason: `${text.details.expected}; this folder is not synced until that is fixed` });
     }
   }
@@ -143,7 +144,7 @@ const readIgnoreFiles = (root: string): IgnoreFileTexts =>
   Object.fromEntries([ignoreFile, localIgnoreFile].map((file) => [file, readIgnoreFile(join(root, file))]));
 
 /** Returns the file's text, an empty string if it does not exist, or the read error. */
-const readIgnoreFile = (file: string): string | FileError => {
+export const readIgnoreFile = (file: string): string | FileError => {
   try {
     return readText(file);
   } catch (error) {
@@ -155,7 +156,7 @@ const readIgnoreFile = (file: string): string | FileError => {
 /** Grace period for relaxed rules. While an editor saves the file, it may briefly be empty, partial or missing. */
 const gracePeriodMs = 5_000;
 /** Maximum number of superseded rule sets retained during repeated saves. */
-const supersededMax = 20;
+const supersededRuleSetsMax = 20;
 
 /**
  * The effective ignore rules of a folder. Stricter rules apply immediately. Looser rules apply only after the file has
@@ -166,9 +167,9 @@ export class EffectiveRules {
   readonly #clock: Pick<Clock, 'elapsed'> | undefined;
   #texts: IgnoreFileTexts;
   #rules: IgnoreRules;
-  #readMs = 0;
+  #changedAtMs = 0;
   /** Superseded rules that still apply during the grace period. */
-  #superseded: readonly IgnoreRules[] = [];
+  #supersededRules: readonly IgnoreRules[] = [];
 
   /** Without a clock, there is no grace period. */
   constructor(root: string, clock: Pick<Clock, 'elapsed'> | undefined) {
@@ -180,8 +181,8 @@ export class EffectiveRules {
 
   /** Milliseconds until looser rules take effect, or 0 if none are pending. */
   get waitMs(): number {
-    if (this.#clock === undefined || this.#superseded.length === 0) return 0;
-    return Math.max(1, this.#readMs + gracePeriodMs - this.#clock.elapsed());
+    if (this.#clock === undefined || this.#supersededRules.length === 0) return 0;
+    return Math.max(1, this.#changedAtMs + gracePeriodMs - this.#clock.elapsed());
   }
 
   get problems(): IgnoreRules['problems'] {
@@ -189,7 +190,9 @@ export class EffectiveRules {
   }
 
   isIgnored(path: string, isFolder: boolean): boolean {
-    return this.#rules.isIgnored(path, isFolder) || this.#superseded.some((rules) => rules.isIgnored(path, isFolder));
+    return (
+      this.#rules.isIgnored(path, isFolder) || this.#supersededRules.some((rules) => rules.isIgnored(path, isFolder))
+    );
   }
 
   /** Reloads the ignore files. Returns whether the effective rules have changed. */
@@ -197,67 +200,15 @@ export class EffectiveRules {
     const texts = readIgnoreFiles(this.#root);
     const nowMs = this.#clock?.elapsed() ?? 0;
     if (Object.entries(texts).some(([file, text]) => String(text) !== String(this.#texts[file]))) {
-      if (this.#clock !== undefined) this.#superseded = [...this.#superseded, this.#rules].slice(-supersededMax);
+      if (this.#clock !== undefined)
+        this.#supersededRules = [...this.#supersededRules, this.#rules].slice(-supersededRuleSetsMax);
       this.#texts = texts;
       this.#rules = parseIgnore(texts);
-      this.#readMs = nowMs;
+      this.#changedAtMs = nowMs;
       return true;
     }
-    if (this.#superseded.length === 0 || nowMs < this.#readMs + gracePeriodMs) return false;
-    this.#superseded = [];
+    if (this.#supersededRules.length === 0 || nowMs < this.#changedAtMs + gracePeriodMs) return false;
+    this.#supersededRules = [];
     return true;
   }
 }
-
-// ── --only ──────────────────────────────────────────────────────────────────
-
-const onlyBlockStart = '# --only ';
-const onlyBlockEnd = '# end of --only\n';
-
-/** Escapes a path for use as a pattern. Line breaks become `?`, because a pattern must fit on one line. */
-const escapePattern = (path: string): string => path.replace(/[\\*?[]| $/g, '\\$&').replace(/[\r\n]/g, '?');
-
-/**
- * Restricts this replica to the given subfolders, preserving the other lines of its ignore file.
- * @throws UsageError
- */
-export const restrictToSubfolders = (root: string, subfolders: readonly string[]): void => {
-  const paths = subfolders.map((subfolder) => toReplicatedPath(root, resolve(root, subfolder)));
-  const includesRoot = paths.includes('');
-  for (const path of includesRoot ? [] : paths) {
-    const problem = pathProblem(path);
-    if (problem !== undefined)
-      throw new UsageError(`--only ${path}: expected a folder in ${root}; the path ${problem}`);
-  }
-  const file = join(root, localIgnoreFile);
-  const text = readIgnoreFile(file);
-  if (typeof text !== 'string') throw text;
-  const [beforeBlockEnd = '', afterBlockEnd] = text.split(onlyBlockEnd);
-  const userRules = afterBlockEnd ?? beforeBlockEnd;
-  writeFileAtomic(readableFile(file, `${includesRoot ? '' : formatOnlyBlock(paths)}${userRules}`));
-};
-
-const formatOnlyBlock = (paths: readonly string[]): string => {
-  const selected = [...new Set(paths)].filter(
-    (path, _, uniquePaths) => !uniquePaths.some((ancestor) => ancestor !== path && isWithin(path, ancestor)),
-  );
-  const ancestorsOf = (path: string): readonly string[] => {
-    const parent = parentOf(path);
-    return parent === '' ? [] : [...ancestorsOf(parent), parent];
-  };
-  const ancestors = [...new Set(selected.flatMap(ancestorsOf))].sort().map(escapePattern);
-  const lines = [
-    `${onlyBlockStart}${selected.map(escapePattern).join(', ')}`,
-    '/*',
-    `!/${ignoreFile}`,
-    ...ancestors.flatMap((folder) => [`!/${folder}/`, `/${folder}/*`]),
-    ...selected.map((path) => `!/${escapePattern(path)}`),
-  ];
-  return `${lines.join('\n')}\n${onlyBlockEnd}`;
-};
-
-/** Returns the subfolders selected by `--only` as text, or undefined if everything is synced. */
-export const selectedSubfolders = (root: string): string | undefined => {
-  const [firstLine = ''] = String(readIgnoreFile(join(root, localIgnoreFile))).split('\n');
-  return firstLine.startsWith(onlyBlockStart) ? firstLine.slice(onlyBlockStart.length) : undefined;
-};

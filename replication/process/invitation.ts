@@ -1,44 +1,29 @@
 /**
- * Creates and redeems share invitations. An invitation is one line of text: `isochron1`, then the secret, share,
+ * Creates and parses share invitations. An invitation is one line of text: `isochron1`, then the secret, share,
  * region, servers and a checksum in base32, then `1`. For an encrypted share, the server holds the share key encrypted
  * with that secret until the invitation is used.
  *
- * The `isochron2` format adds a CA key after the secret, and is used for features added in version 0.4. If the CA
- * key is present, the server is run by `isochron replicate serve`, which accepts credentials derived from the secret.
+ * The `isochron2` format adds a CA key after the secret, and is used for features added in version 0.4. If the CA key
+ * is present, the server is run by `isochron replicate serve`, which accepts credentials derived from the secret.
+ *
+ * A `share` is a sync group, and a `region` is the name of a replica. `authority` is the CA's public key.
+ * joining.ts redeems invitations.
  */
 
 import { UsageError } from '../../cluster/errors.ts';
 import { concatBytes, fromBase64, fromHex, fromUtf8, toBase64, toHex, utf8 } from '../../protocol/bytes.ts';
 import { equalBytes, sha256 } from '../../protocol/crypto.ts';
-import { IsochronError } from '../../protocol/errors.ts';
-import { nkeyOf } from '../../protocol/identity/identity.ts';
 import { fromBase32, toBase32 } from '../../protocol/nkeys.ts';
 import type { Random } from '../../runtime/world/world.ts';
-import { NodeTables } from '../../storage/sqlite/tables.ts';
-import type { Clock } from '../../timing/clock.ts';
-import { withLoopbackIfLocal } from '../host/addresses.ts';
 import { regionPattern } from '../messages/change.ts';
 import { ReplicationError } from '../messages/errors.ts';
-import { type AccessLevel, invitationCredentials, invitationLifetimeMs, toTlsUrls } from '../messages/hosting.ts';
+import { type AccessLevel, invitationCredentials, invitationLifetimeMs } from '../messages/hosting.ts';
 import { Sealer, shareKeyBytes } from '../messages/seal.ts';
-import type { ReplicaContext } from '../replica/context.ts';
-import { openReplica } from '../replica/replica.ts';
-import { checkJoinable, regionEntryKey } from '../replica/transfer/receiving.ts';
+import { regionEntryKey } from '../replica/transfer/receiving.ts';
 import type { Coordinator, RequestHost } from '../server/coordinator.ts';
 import { invitationPrefix, removeOldInvitations } from '../server/coordinatorEncrypted.ts';
-import { formatServerAddresses, natsUrlDefault, withEncryption } from './credentials.ts';
-import { defaultRegionName, joinHost, waitUntilAdmitted } from './hosted.ts';
-import {
-  databasePathIn,
-  isReplicated,
-  openExclusive,
-  type RegionFile,
-  readOrBuildRegionFile,
-  readRegionFile,
-  removeRegionFile,
-  resolveHostedServers,
-  writeRegionFile,
-} from './regionFile.ts';
+import { formatServerAddresses, natsUrlDefault } from './credentials.ts';
+import type { RegionFile } from './regionFile.ts';
 
 export interface Invitation {
   readonly share: string;
@@ -54,17 +39,23 @@ export interface Invitation {
 
 export const secretBytes = 16;
 const checksumBytes = 4;
-const emptyBytes = new Uint8Array();
+export const emptyBytes = new Uint8Array();
 const notAnInvitationMessage = 'this is not an invitation from isochron replicate invite';
 const retryHint = 'copy the whole line again, or create a new one with: isochron replicate invite';
 
 // ── Encoding
 
-export const encodeInvitation = ({ authority, nats, region = '', secret = emptyBytes, share }: Invitation): string => {
+export const encodeInvitation = ({
+  authority: caKey,
+  nats,
+  region = '',
+  secret = emptyBytes,
+  share,
+}: Invitation): string => {
   const fields = utf8([share, region, nats].join(' '));
-  const caKeyField = authority === undefined ? emptyBytes : withLengthPrefix(authority);
+  const caKeyField = caKey === undefined ? emptyBytes : withLengthPrefix(caKey);
   const body = concatBytes(withLengthPrefix(secret), caKeyField, fields);
-  const version = authority === undefined ? 1 : 2;
+  const version = caKey === undefined ? 1 : 2;
   return `isochron${version}${toBase32(concatBytes(body, sha256(body).subarray(0, checksumBytes))).toLowerCase()}1`;
 };
 
@@ -79,7 +70,7 @@ const readLengthPrefixed = (bytes: Uint8Array) => {
  * @throws UsageError if it is incomplete or corrupt
  */
 export const parseInvitation = (text: string): Invitation => {
-  const [, version, line = '', terminator] = /isochron([1-9])([a-z2-7]*)(1?)/.exec(alphanumericsOf(text)) ?? [];
+  const [, version, line = '', terminator] = /isochron([1-9])([a-z2-7]*)(1?)/.exec(keepAlphanumerics(text)) ?? [];
   if (version === undefined) throw new UsageError(notAnInvitationMessage);
   if (Number(version) > 2)
     throw new UsageError('this invitation is from a newer version of isochron: upgrade this machine first');
@@ -92,30 +83,36 @@ export const parseInvitation = (text: string): Invitation => {
   )
     throw new UsageError(`a character in the invitation is missing or wrong: ${retryHint}`);
   const { field: secret, rest } = readLengthPrefixed(body);
-  const { field: authority, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
+  const { field: caKey, rest: fields } = version === '1' ? { field: emptyBytes, rest } : readLengthPrefixed(rest);
   const [share = '', region = '', nats = ''] = fromUtf8(fields).split(' ');
-  // Both values are untrusted input and appear in messages.
+  // Validate the share name and the servers, because they are untrusted input that is later printed in messages.
   if (!regionPattern.test(share) || !/^[!-~]+$/.test(nats)) throw new UsageError(notAnInvitationMessage);
-  const nonEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
-  return { share, nats, region: region || undefined, secret: nonEmpty(secret), authority: nonEmpty(authority) };
+  const undefinedIfEmpty = (bytes: Uint8Array) => (bytes.length === 0 ? undefined : bytes);
+  return {
+    share,
+    nats,
+    region: region || undefined,
+    secret: undefinedIfEmpty(secret),
+    authority: undefinedIfEmpty(caKey),
+  };
 };
 
 /** Whether a command-line argument is an invitation, rather than a path. */
 export const looksLikeInvitation = (text: string): boolean => /^isochron[1-9][a-z2-7]{20,}1?$/.test(text);
 
 /** Whether the invitation is incomplete and may continue on the next line. */
-export const isIncomplete = (text: string): boolean => /isochron[12][a-z2-7]*$/.test(alphanumericsOf(text));
+export const isIncomplete = (text: string): boolean => /isochron[12][a-z2-7]*$/.test(keepAlphanumerics(text));
 
-const alphanumericsOf = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
+const keepAlphanumerics = (text: string): string => text.toLowerCase().replace(/[^a-z0-9]/g, '');
 
 // ── Inviting ────────────────────────────────────────────────────────────────
 
 const keyPurpose = 'share key';
 /** The current and previous keys of an encrypted share. */
 type ShareKeys = Pick<RegionFile, 'shareKey' | 'oldKeys'>;
-const createInvitationSealer = (secret: Uint8Array, share: string, random: Random): Sealer =>
+export const createInvitationSealer = (secret: Uint8Array, share: string, random: Random): Sealer =>
   new Sealer(secret, share, (length) => random.bytes(length));
-const invitationEntryKey = (sealer: Sealer): string =>
+export const invitationEntryKey = (sealer: Sealer): string =>
   `${invitationPrefix}${toHex(sealer.fingerprint('invitation', emptyBytes)).slice(0, 2 * secretBytes)}`;
 
 /** Encrypts the share's keys. Returns undefined for an unencrypted share. */
@@ -126,7 +123,7 @@ const sealKeys = (sealer: Sealer, { oldKeys = [], shareKey }: ShareKeys): string
 export const generateSealedKeys = (secret: Uint8Array, share: string, random: Random): string | undefined =>
   sealKeys(createInvitationSealer(secret, share, random), { shareKey: toHex(random.bytes(shareKeyBytes)) });
 
-const unsealKeys = (sealer: Sealer, text: string): ShareKeys => {
+export const unsealKeys = (sealer: Sealer, text: string): ShareKeys => {
   const [shareKey, ...oldKeys] = toHex(sealer.open(keyPurpose, fromBase64(text))).match(/.{64}/g) ?? [];
   return { shareKey, ...(oldKeys.length === 0 ? {} : { oldKeys }) };
 };
@@ -166,20 +163,20 @@ export const joinCommand = (share: string, line: string): string => `isochron re
 export const createInvitation = async (
   coordinator: Coordinator,
   regionFile: RegionFile,
-  { may = 'write', ...target }: InviteOptions,
+  { may: accessLevel = 'write', ...target }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs?: number }> => {
   const { oldKeys, share, shareKey } = regionFile;
   if (coordinator.askHost !== undefined)
-    return inviteHosted(coordinator.askHost, regionFile, { ...target, may }, random);
+    return inviteHosted(coordinator.askHost, regionFile, { ...target, may: accessLevel }, random);
   const secret = random.bytes(secretBytes);
   const sealer = createInvitationSealer(secret, share, random);
-  if (may === 'read')
+  if (accessLevel === 'read')
     throw new ReplicationError(
       'NOT_ALLOWED',
       `isochron does not manage the credentials at ${target.nats}, so only its owner can grant read-only access. Read-only invitations need a server run by isochron replicate serve`,
     );
-  if ((await coordinator.entry(regionEntryKey(regionFile.region))) === undefined)
+  if ((await coordinator.getEntry(regionEntryKey(regionFile.region))) === undefined)
     throw new ReplicationError(
       'SHARE_MISSING',
       `'${regionFile.region}' has not joined '${share}' at ${target.nats} yet: replicate the folder first, or specify its server with --nats`,
@@ -188,7 +185,7 @@ export const createInvitation = async (
   if (shareKey === undefined) return { line: encodeInvitation({ ...target, share }) };
   const key = invitationEntryKey(sealer);
   await coordinator.setEntry(key, sealKeys(sealer, regionFile) ?? '', 0);
-  const nowMs = (await coordinator.entry(key))?.storedMs ?? 0;
+  const nowMs = (await coordinator.getEntry(key))?.storedMs ?? 0;
   await removeOldInvitations(coordinator, nowMs);
   // Version 0.3 supports only one key, so a rotated share needs the `isochron2` format.
   const line = encodeInvitation({
@@ -204,181 +201,34 @@ export const createInvitation = async (
 export const inviteHosted = async (
   askHost: RequestHost,
   regionFile: ShareKeys & Pick<RegionFile, 'authority' | 'share'>,
-  { may = 'write', nats, region }: InviteOptions,
+  { may: accessLevel = 'write', nats, region }: InviteOptions,
   random: Random,
 ): Promise<{ readonly line: string; readonly untilMs: number }> => {
-  const { authority = '', share } = regionFile;
+  const { authority: caKey = '', share } = regionFile;
   const secret = random.bytes(secretBytes);
   const shareKey = sealKeys(createInvitationSealer(secret, share, random), regionFile);
-  const invitation = { key: invitationCredentials(secret).publicKey, may, ...(region && { region }) };
+  const invitation = { key: invitationCredentials(secret).publicKey, may: accessLevel, ...(region && { region }) };
   const { untilMs } = await askHost({
     ask: 'invite',
     invitation: { ...invitation, ...(shareKey && { shareKey }) },
   });
-  return { line: encodeInvitation({ nats, region, share, secret, authority: fromHex(authority) }), untilMs };
+  return { line: encodeInvitation({ nats, region, share, secret, authority: fromHex(caKey) }), untilMs };
 };
 
 /**
  * Checks that a region name is unused.
  * @param publicKey the replica's public key, if it already has one
  */
-const checkNameAvailable = async (
+export const checkNameAvailable = async (
   coordinator: Coordinator,
   share: string,
   region: string,
   publicKey?: string,
 ): Promise<void> => {
-  const entry = await coordinator.entry(regionEntryKey(region));
+  const entry = await coordinator.getEntry(regionEntryKey(region));
   if (entry !== undefined && entry.text !== publicKey)
     throw new ReplicationError(
       'REGION_TAKEN',
       `'${share}' already has a replica named '${region}': choose another --region`,
     );
-};
-
-// ── Joining ─────────────────────────────────────────────────────────────────
-
-interface JoinOptions extends Pick<ReplicaContext, 'strategy'> {
-  readonly folder: string;
-  readonly invitation: Invitation;
-  /** Overrides the value in the invitation. */
-  readonly region: string | undefined;
-  readonly nats: string | undefined;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly coordinator: (regionFile: RegionFile) => Coordinator;
-}
-
-export interface PreparedJoin {
-  /** The region file that the folder will have after joining. */
-  readonly regionFile: RegionFile;
-  /**
-   * Redeems the invitation.
-   * @throws ReplicationError `INVITATION_OVER` if another folder redeemed it first
-   */
-  readonly join: () => Promise<void>;
-}
-
-/**
- * Checks whether a folder can join with an invitation. Nothing changes until `join` is called. The command is
- * idempotent for a folder that has already joined with the same invitation.
- * @throws UsageError, and ReplicationError `INVITATION_OVER`, `REGION_TAKEN`, `STRATEGY_DIFFERS`, `KEY_DIFFERS`
- */
-export const prepareJoin = async (options: JoinOptions): Promise<PreparedJoin> => {
-  const { folder, invitation, random, strategy } = options;
-  const { share } = invitation;
-  const existingFile = isReplicated(folder) ? readRegionFile(folder) : undefined;
-  const { authority } = invitation;
-  const invitedServer = { authority: authority && toHex(authority), nats: serverUrlsOf(invitation) };
-  const nats = options.nats === undefined ? invitedServer.nats : resolveHostedServers(options.nats, invitedServer);
-  const chosenRegion = options.region ?? (existingFile === undefined ? invitation.region : undefined);
-  const region =
-    chosenRegion ?? (existingFile === undefined && authority !== undefined ? defaultRegionName() : undefined);
-  const regionFile = { ...readOrBuildRegionFile(folder, { region, share }, random), nats };
-  if (existingFile !== undefined && hasSynced(options, existingFile)) {
-    // The folder may have been removed from the share and invited again.
-    if (isSameHostedShare(existingFile, invitation))
-      return prepareHostedJoin(options, { ...existingFile, nats }, true, true);
-    if (authority === undefined && existingFile.nats === nats)
-      return { regionFile: existingFile, join: async () => undefined };
-    throw new UsageError(`${folder} is already replicated: to leave its sync group, move .isochron/ out of it`);
-  }
-  if (authority !== undefined)
-    return prepareHostedJoin(options, { ...regionFile, authority: toHex(authority) }, chosenRegion !== undefined);
-  const plainCoordinator = options.coordinator({ ...regionFile, shareKey: undefined });
-  const acceptance =
-    invitation.secret === undefined ? undefined : await prepareAcceptance(plainCoordinator, options, existingFile);
-  const joinedRegionFile = { ...regionFile, ...acceptance?.keys };
-  const coordinator = withEncryption(plainCoordinator, joinedRegionFile, random);
-  await checkJoinable({ coordinator, share, strategy });
-  await checkNameAvailable(
-    coordinator,
-    share,
-    joinedRegionFile.region,
-    nkeyOf(fromHex(joinedRegionFile.key)).publicKey,
-  );
-  const join = async (): Promise<void> => {
-    await acceptance?.use();
-    writeRegionFile(folder, joinedRegionFile);
-    await plainCoordinator.close();
-  };
-  return { regionFile: joinedRegionFile, join };
-};
-
-/** Returns the server URLs. An invitation omits the `tls://` prefix for a hosted server. */
-const serverUrlsOf = ({ authority, nats }: Invitation): string =>
-  authority === undefined ? nats : toTlsUrls(withLoopbackIfLocal(nats.split(',')));
-
-const isSameHostedShare = (existingFile: RegionFile, { authority, share }: Invitation): boolean =>
-  authority !== undefined && existingFile.share === share && existingFile.authority === toHex(authority);
-
-/**
- * Joins through the host, which issues credentials and the keys of an encrypted share.
- * @param wasMember whether the folder has been in the share before
- */
-const prepareHostedJoin = (
-  options: JoinOptions,
-  regionFile: RegionFile,
-  isChosen: boolean,
-  wasMember = false,
-): PreparedJoin => {
-  const { clock, coordinator, folder, invitation, random } = options;
-  const { secret = emptyBytes, share } = invitation;
-  const wasReplicated = isReplicated(folder);
-  const join = async (): Promise<void> => {
-    // Persist the key first, so that the command can be retried if the reply is lost.
-    if (!wasMember) writeRegionFile(folder, regionFile);
-    const reply = await joinHost({ regionFile, isChosen, secret }, clock).catch((error: unknown) => {
-      // A former member continues with its existing credentials.
-      if (wasMember) return undefined;
-      if (!wasReplicated && error instanceof IsochronError && error.status < 500) removeRegionFile(folder);
-      throw error;
-    });
-    if (reply === undefined) return;
-    const keys =
-      reply.shareKey === undefined ? {} : unsealKeys(createInvitationSealer(secret, share, random), reply.shareKey);
-    const joinedRegionFile = { ...regionFile, region: reply.region, ...keys };
-    writeRegionFile(folder, joinedRegionFile);
-    const joinedCoordinator = coordinator(joinedRegionFile);
-    await waitUntilAdmitted(joinedCoordinator, clock);
-    await joinedCoordinator.close();
-  };
-  return { regionFile, join };
-};
-
-/** Whether the folder has ever synced. Returns false for a folder that was rejected because it lacked the share key. */
-const hasSynced = ({ clock, folder }: JoinOptions, { region }: RegionFile): boolean => {
-  const tables = new NodeTables(databasePathIn(folder), clock);
-  try {
-    return openExclusive(folder, () => openReplica(region, tables.open, clock)).position !== undefined;
-  } finally {
-    tables.close();
-  }
-};
-
-/** Returns the keys of an encrypted share, and a function that redeems the invitation. */
-const prepareAcceptance = async (
-  plainCoordinator: Coordinator,
-  options: JoinOptions,
-  existingFile: RegionFile | undefined,
-) => {
-  const { clock, invitation, random } = options;
-  const { secret = emptyBytes, share } = invitation;
-  const sealer = createInvitationSealer(secret, share, random);
-  const key = invitationEntryKey(sealer);
-  const expiredError = new ReplicationError(
-    'INVITATION_OVER',
-    `this invitation is no longer valid at ${options.nats ?? invitation.nats}: it was used, or is more than a day old. Create a new one with: isochron replicate invite`,
-  );
-  const entry = await plainCoordinator.entry(key);
-  if (entry !== undefined && entry.storedMs >= clock.now() - invitationLifetimeMs) {
-    const use = async (): Promise<void> => {
-      if (!(await plainCoordinator.removeEntry(key, entry.revision))) throw expiredError;
-    };
-    return { keys: unsealKeys(sealer, entry.text), use };
-  }
-  // This folder may have already redeemed the invitation but not synced yet.
-  if (existingFile?.shareKey === undefined) throw expiredError;
-  const { oldKeys, shareKey } = existingFile;
-  return { keys: { shareKey, ...(oldKeys && { oldKeys }) }, use: async () => undefined };
 };

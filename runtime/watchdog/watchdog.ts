@@ -74,18 +74,18 @@ const burstKeyOf = (activity: Activity | undefined): string =>
 export const startHeartbeat = ({ clock, log }: HeartbeatOptions): (() => void) => {
   const controller = new AbortController();
   const busyLog = createBurstLog(log, clock, busyBurstMs);
-  let lastMs = clock.elapsed();
+  let lastHeartbeatMs = clock.elapsed();
   const writeHeartbeat = (): void => {
     const nowMs = clock.elapsed();
-    const lateMs = nowMs - lastMs - heartbeatMs;
-    lastMs = nowMs;
-    board.beat(isInspectorOpen());
+    const lateMs = nowMs - lastHeartbeatMs - heartbeatMs;
+    lastHeartbeatMs = nowMs;
+    board.recordHeartbeat(isInspectorOpen());
     if (lateMs <= busyAfterMs) return;
-    const activity = board.takeSuspect();
+    const activity = board.takeBlocker();
     busyLog.warn('loop_busy', { reason: burstKeyOf(activity), ...activity, lateMs: Math.round(lateMs) });
   };
   // The first heartbeat ends the startup phase. From now on, a blocked loop counts as hung.
-  board.beat(isInspectorOpen());
+  board.recordHeartbeat(isInspectorOpen());
   every(clock, heartbeatMs, writeHeartbeat, controller.signal);
   return () => {
     controller.abort();

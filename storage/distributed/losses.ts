@@ -1,6 +1,9 @@
-/** Finds and accepts the lost data of all definitions on a broker, for commands that run beside the applications. */
+/**
+ * Lets CLI commands find deleted or rolled-back streams (`watermarks.ts`). Accepting such a loss resets the watermarks,
+ * after which the applications continue without the lost data.
+ */
 import type { Broker } from '../broker.ts';
-import { shardStreamsOf } from '../commitLog/names.ts';
+import { shardStreamConfigs } from '../commitLog/names.ts';
 import { loadAllWatermarks, type StorageLostError, type Watermarks, type WatermarksOptions } from './watermarks.ts';
 
 export interface DataLoss {
@@ -33,27 +36,28 @@ export const findDataLosses = async ({
     if (accepts) await watermarks.reset(errors.map(({ source }) => source));
     losses.push(...errors.map((error) => ({ actor, error })));
   }
-  if (accepts && actors !== undefined) await releaseSharedStreams(cluster, watermarksByActor, losses);
+  if (accepts && actors !== undefined) await resetSharedStreamWatermarks(cluster, watermarksByActor, losses);
   return losses;
 };
 
 /**
- * A deleted stream is not created again while any definition has a mark in it. The other definitions keep the marks of
- * their own subjects, so they refuse events until their losses are accepted too.
+ * Resets every definition's watermark for the lost shared streams, because any such watermark would prevent their
+ * recreation. The watermarks of subjects remain, so other definitions refuse events until their losses are accepted
+ * too.
  */
-const releaseSharedStreams = async (
+const resetSharedStreamWatermarks = async (
   cluster: string,
   watermarksByActor: ReadonlyMap<string, Watermarks>,
   acceptedLosses: readonly DataLoss[],
 ) => {
   const sharedStreams = acceptedLosses.flatMap(({ actor, error }) => {
-    const streams = shardStreamsOf({ cluster, name: actor }).map(({ name }) => name);
+    const streams = shardStreamConfigs({ cluster, name: actor }).map(({ name }) => name);
     return streams.includes(error.source) ? streams : [];
   });
   if (sharedStreams.length === 0) return;
   for (const watermarks of watermarksByActor.values()) {
     await watermarks.refresh();
-    if (!sharedStreams.some((stream) => watermarks.markOf(stream) > 0)) continue;
+    if (!sharedStreams.some((stream) => watermarks.acknowledgedSeq(stream) > 0)) continue;
     const lostSources = (await watermarks.findLosses()).map(({ source }) => source);
     await watermarks.reset(lostSources.filter((source) => sharedStreams.includes(source)));
   }

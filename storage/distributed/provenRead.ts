@@ -1,6 +1,7 @@
 /**
- * A read that proves that it is current. A lagging follower and a deposed leader both answer reads, so a reply counts only
- * if the same replica shows that it has applied a write that the reader knows to be recent enough.
+ * Reads that cannot return stale data. A lagging follower or a deposed leader may answer a read, so a reply is accepted
+ * only with a proof: the same replica must show that it has reached a sequence number that the reader knows to be
+ * recent.
  */
 import type { Clock } from '../../timing/clock.ts';
 import { delay } from '../../timing/waiting.ts';
@@ -13,10 +14,13 @@ import {
   undefinedIfMissing,
 } from '../broker.ts';
 
-/** A follower is usually behind by less than a round trip. */
+/**
+ * The delays between attempts of a stale read. They start short, because a follower usually lags by less than a round
+ * trip.
+ */
 const retryDelaysMs = [2, 10, 50, 150, 400, 800];
 
-export interface Proof {
+export interface ProvenReadOptions {
   /** The subjects to read. At least one must have a message, or the replica reports no position. */
   readonly subjects: readonly string[];
   readonly isCurrent: (view: ReplicaView) => boolean | Promise<boolean>;
@@ -24,14 +28,12 @@ export interface Proof {
   readonly onOutdated?: () => Promise<unknown>;
 }
 
-type Timers = Clock;
-
 /** Repeats a read until its result is current. @throws BrokerError */
 export const readUntilCurrent = async <T>(
-  clock: Timers,
+  clock: Clock,
   read: () => Promise<T>,
   isCurrent: (result: T) => boolean | Promise<boolean>,
-  onOutdated?: Proof['onOutdated'],
+  onOutdated?: ProvenReadOptions['onOutdated'],
 ): Promise<T> => {
   for (let attempt = 0; ; attempt++) {
     const result = await read();
@@ -44,11 +46,15 @@ export const readUntilCurrent = async <T>(
   throw outdatedError();
 };
 
-/** Returns undefined if the server cannot give a proof, in which case `deposedLeader.ts` applies. @throws BrokerError */
+/**
+ * Reads the last message of each subject from a replica that is up to date. Returns undefined if the server does not
+ * support such reads, in which case the caller falls back on `deposedLeader.ts`.
+ * @throws BrokerError
+ */
 export const readProven = async (
   stream: Stream,
-  clock: Timers,
-  { subjects, isCurrent, onOutdated }: Proof,
+  clock: Clock,
+  { subjects, isCurrent, onOutdated }: ProvenReadOptions,
 ): Promise<ReplicaView['messages'] | undefined> => {
   const read = () => stream.lastOfEach(subjects);
   return (await readUntilCurrent(clock, read, (view) => view === undefined || isCurrent(view), onOutdated))?.messages;
@@ -56,11 +62,11 @@ export const readProven = async (
 
 /** The reads of a stream that reflect every write that was acknowledged before `currentView` was called. */
 export interface CurrentView extends Pick<Stream, 'last' | 'state'> {
-  /** It is 0 if no proof is needed or possible. */
+  /** The sequence number that a replica must have reached, or 0 if that check is unnecessary or unsupported. */
   readonly readIndex: number;
 }
 
-export const currentView = async (stream: Stream, clock: Timers): Promise<CurrentView> => {
+export const currentView = async (stream: Stream, clock: Clock): Promise<CurrentView> => {
   const readIndex = await stream.readIndex();
   const hasReached = ({ lastSeq }: ReplicaView | StreamState): boolean => lastSeq >= readIndex;
   const state = (filter?: string) => readUntilCurrent(clock, () => stream.state(filter), hasReached);
@@ -68,16 +74,17 @@ export const currentView = async (stream: Stream, clock: Timers): Promise<Curren
     // A replica without the subject reports no position, so a listing has to prove the absence.
     const isCurrent = async (view: ReplicaView): Promise<boolean> =>
       view.messages.size > 0 ? hasReached(view) : !Object.hasOwn((await state(subject)).subjects, subject);
-    const proven = readIndex > 0 ? await readProven(stream, clock, { subjects: [subject], isCurrent }) : undefined;
-    return proven === undefined ? stream.last(subject) : proven.get(subject);
+    const provenMessages =
+      readIndex > 0 ? await readProven(stream, clock, { subjects: [subject], isCurrent }) : undefined;
+    return provenMessages === undefined ? stream.last(subject) : provenMessages.get(subject);
   };
   return { readIndex, state, last };
 };
 
-export const currentState = async (stream: Stream, clock: Timers, filter?: string): Promise<StreamState> =>
+export const currentState = async (stream: Stream, clock: Clock, filter?: string): Promise<StreamState> =>
   (await currentView(stream, clock)).state(filter);
 
-export const currentLast = async (stream: Stream, clock: Timers, subject: string): Promise<StoredMessage | undefined> =>
+export const currentLast = async (stream: Stream, clock: Clock, subject: string): Promise<StoredMessage | undefined> =>
   (await currentView(stream, clock)).last(subject);
 
 export const outdatedError = (): BrokerError => new BrokerError('unavailable', 'the server returned outdated records');
@@ -85,7 +92,7 @@ export const outdatedError = (): BrokerError => new BrokerError('unavailable', '
 /** Lists the subjects that match a filter. @throws BrokerError if no replica has reached `expectedSeq` */
 export const listSubjects = async (
   stream: Stream,
-  clock: Timers,
+  clock: Clock,
   filter: string,
   expectedSeq: number,
 ): Promise<readonly string[]> => {

@@ -28,7 +28,7 @@ export const recordPrefix = 'keyed.';
 const pagePrefix = 'pg.';
 
 /** Returns the store key of a record or of a page. */
-export const storeKeyOf = (name: string, token: string): string =>
+export const toStoreKey = (name: string, token: string): string =>
   `${isPageToken(token) ? pagePrefix : recordPrefix}${name}.${token}`;
 
 export interface LocalPartitionOptions extends OwnerOptions {
@@ -51,7 +51,10 @@ export class LocalPartition implements Partition, Placement {
   readonly #ownerEntry: OwnerEntry;
   readonly #crashSeenMs: number;
   readonly #dueEntries: DueEntries;
-  /** The wall clock minus the monotonic clock, at the time when each record with a due time was written. */
+  /**
+   * The wall clock minus the monotonic clock, at the time when each record with a due time was written. A later
+   * difference shows how far the wall clock has jumped, so that the record's timers can be corrected.
+   */
   readonly #clockOffsetsAtWrite = new Map<string, number>();
 
   constructor(options: LocalPartitionOptions) {
@@ -75,7 +78,7 @@ export class LocalPartition implements Partition, Placement {
   }
 
   get hasLaterDueTimes(): boolean {
-    return this.#dueEntries.hasLater;
+    return this.#dueEntries.hasUnreadDueTimes;
   }
 
   get followsCrash(): boolean {
@@ -92,7 +95,7 @@ export class LocalPartition implements Partition, Placement {
 
   async get(token: string): Promise<StoredRecord | undefined> {
     const { store, name } = this.#options;
-    const data = readRecord(store, storeKeyOf(name, token));
+    const data = readRecord(store, toStoreKey(name, token));
     if (data !== undefined && !isPageToken(token)) this.#dueEntries.onLoaded(token);
     const offsetMs = this.#clockOffsetMs;
     return data && { data, aheadMs: (this.#clockOffsetsAtWrite.get(token) ?? offsetMs) - offsetMs };
@@ -123,7 +126,7 @@ export class LocalPartition implements Partition, Placement {
   };
 
   #storeKeysOf(change: RecordChange): readonly string[] {
-    const keys = withPages(change).map(({ token }) => storeKeyOf(this.#options.name, token));
+    const keys = withPages(change).map(({ token }) => toStoreKey(this.#options.name, token));
     return [...keys, this.#dueEntries.keyOf(change.token)];
   }
 
@@ -136,8 +139,8 @@ export class LocalPartition implements Partition, Placement {
     for (const update of updates) {
       if (update.pages !== undefined) store.markAsPaged?.();
       for (const { token, data } of withPages(update)) {
-        if (data === undefined) deletedKeys.push(storeKeyOf(name, token));
-        else entries[storeKeyOf(name, token)] = data;
+        if (data === undefined) deletedKeys.push(toStoreKey(name, token));
+        else entries[toStoreKey(name, token)] = data;
       }
       // The due time is committed with the record, because a timer that was lost would never fire.
       const { token, dueMs } = update;
@@ -161,7 +164,7 @@ export class LocalPartition implements Partition, Placement {
   /** A local store keeps no earlier versions of a record, so there is no background erasure to wait for. */
   async erased(): Promise<void> {}
 
-  /** No other process could take over. */
+  /** Does nothing, because a local store has no other process with a newer version that could take over. */
   requireVersion(): void {}
 
   owned(): Partition | undefined {

@@ -8,7 +8,7 @@ import { duePrefix } from '../store.ts';
 import { pageToken, splitWithToken } from '../tokens.ts';
 import { deadLetterPrefix } from './deadLetterLog.ts';
 import { historyPrefix } from './historyLog.ts';
-import { recordPrefix, storeKeyOf } from './partition.ts';
+import { recordPrefix, toStoreKey } from './partition.ts';
 import { getOr } from './storeAccess.ts';
 
 type ReadableStore = Pick<Store, 'get' | 'getOr' | 'keys'>;
@@ -27,14 +27,14 @@ export async function* readLocalItems(store: ReadableStore): AsyncGenerator<Stor
   yield* readLocalStates(store);
 }
 
-/** Omits the dead letters and the history segments. */
+/** Yields the stored states of all actors, without their dead letters and history segments. */
 export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
   for (const key of store.keys(recordPrefix)) {
     const [actor = '', name = ''] = splitWithToken(key.slice(recordPrefix.length));
     const data = store.get(key);
     const dueEntry = getOr(store, `${duePrefix}${actor}.${name}`, 0);
     const item = { kind: 'record', actor, name, dueMs: typeof dueEntry === 'number' ? dueEntry : undefined } as const;
-    const readPage = (slot: number) => store.get(storeKeyOf(actor, pageToken(name, slot))) as Uint8Array | undefined;
+    const readPage = (slot: number) => store.get(toStoreKey(actor, pageToken(name, slot))) as Uint8Array | undefined;
     if (data instanceof Uint8Array) yield { ...item, data, readPage };
     else yield { ...item, data: unreadableRecord, damage: 'its record is damaged' };
   }
@@ -43,7 +43,7 @@ export function* readLocalStates(store: ReadableStore): Generator<StoredItem> {
 
 const damagedState = { damaged: null };
 
-/** A plain durable actor has the same entries as a singleton, so it is included too. */
+/** Yields the states of singletons, and those of plain durable actors, which are stored under the same kind of key. */
 function* readSingletonItems(store: ReadableStore): Generator<StoredItem> {
   const damagedIds = new Set<string>();
   const entriesById = new Map<string, Record<string, Uint8Array>>();

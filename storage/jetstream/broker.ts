@@ -1,7 +1,12 @@
-/** The broker port on a NATS connection with JetStream: it creates streams, and sends and receives messages. */
+/**
+ * The broker port on a NATS connection with JetStream: it creates streams, and sends and receives messages.
+ *
+ * A proven read is a direct get that also reports how current its replica is (`distributed/provenRead.ts`).
+ */
 import { DiscardPolicy, JetStreamApiError, jetstream, jetstreamManager } from '@nats-io/jetstream';
 import type { NatsConnection, ServerInfo } from 'nats';
 import { isAtLeast, provenReadsVersionMin } from '../../bus/nats/versions.ts';
+import type { Clock } from '../../timing/clock.ts';
 import { coalesced } from '../../timing/promises.ts';
 import { delay } from '../../timing/waiting.ts';
 import {
@@ -23,10 +28,10 @@ import { DeliveredMessage } from './messages.ts';
 import { bucketConfig, Provisioner, type StreamPlan } from './provisioning.ts';
 import { QuorumWatch } from './quorumWatch.ts';
 import { openError } from './refusals.ts';
-import { type Clients, JetStreamStream, type StreamHost, type Timers } from './stream.ts';
+import { type Clients, JetStreamStream, type StreamHost } from './stream.ts';
 
 const nanosPerMs = 1e6;
-/** The server's default. It rejects a stream whose deduplication window is longer than its maximum age. */
+/** The server's default deduplication window. It is shortened to a stream's maximum age, as the server requires. */
 const duplicateWindowMs = 120_000;
 const electionPollMs = 500;
 /** `JSClusterNotAvailErr` in `server/errors.json`: the server knows no metadata leader. */
@@ -39,7 +44,7 @@ const ageLimits = (maxAgeMs: number | undefined) =>
 
 export class JetStreamBroker implements Broker, StreamHost {
   readonly connection: NatsConnection;
-  readonly clock: Timers;
+  readonly clock: Clock;
   readonly quorum: QuorumWatch;
   readonly space: AccountSpace;
   readonly reads: HedgedReads;
@@ -48,17 +53,20 @@ export class JetStreamBroker implements Broker, StreamHost {
   readonly #provisioner: Provisioner;
   readonly #clients = new Map<number, Clients>();
   readonly #readIndexes = new Map<string, () => Promise<number>>();
-  /** Streams get their setting for proofs when they are opened, so an upgrade of the servers counts after a restart. */
-  readonly #startedWithProofs: boolean;
+  /**
+   * Whether the server supported proven reads when this broker was created. Streams are configured for such reads only
+   * when they are opened, so a server upgrade takes effect after this process restarts.
+   */
+  readonly #hadProvenReadsAtStart: boolean;
   #lastServer: ServerInfo | undefined;
   #areDirectReadsDenied = false;
   #reconnectListeners: Set<() => void> | undefined;
 
-  constructor(connection: NatsConnection, access: JetStreamSettings, clock: Timers) {
+  constructor(connection: NatsConnection, access: JetStreamSettings, clock: Clock) {
     this.connection = connection;
     this.clock = clock;
     this.#settings = access;
-    this.#startedWithProofs = this.#serverHasProofs;
+    this.#hadProvenReadsAtStart = this.#serverSupportsProvenReads;
     this.#provisioner = new Provisioner(connection, access, clock);
     const { manager } = this.clients(requestTimeoutMs);
     this.quorum = new QuorumWatch({ connection, manager, clock, onChange: access.onQuorumChange });
@@ -67,13 +75,16 @@ export class JetStreamBroker implements Broker, StreamHost {
     this.onReconnect(() => this.quorum.reconnected());
   }
 
-  /** The client has no information while it reconnects, which is when outdated replies are most likely. */
+  /**
+   * The server's `INFO`. The last value is cached, because nats.js clears it during a reconnect, when the checks
+   * against stale reads matter most.
+   */
   get #server(): ServerInfo | undefined {
     this.#lastServer = this.connection.info ?? this.#lastServer;
     return this.#lastServer;
   }
 
-  get #serverHasProofs(): boolean {
+  get #serverSupportsProvenReads(): boolean {
     return isAtLeast(this.#server?.version ?? '0', provenReadsVersionMin);
   }
 
@@ -83,21 +94,22 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   get fencesSubjects(): boolean {
     const { cluster, version = '' } = this.#server ?? {};
+    // The pattern matches the versions 2.0 to 2.9.
     return cluster === undefined || !/^2\.\d\./.test(version);
   }
 
   get provesReads(): boolean {
-    return this.#startedWithProofs && !this.#areDirectReadsDenied && this.#serverHasProofs;
+    return this.#hadProvenReadsAtStart && !this.#areDirectReadsDenied && this.#serverSupportsProvenReads;
   }
 
-  /** Concurrent reads of a stream share one confirmation of its leader. */
+  /** Fetches a stream's read index. Concurrent calls for the same stream share one fetch. */
   readIndex(stream: string, fetch: () => Promise<number>): Promise<number> {
     const sharedFetch = this.#readIndexes.get(stream) ?? coalesced(fetch);
     this.#readIndexes.set(stream, sharedFetch);
     return sharedFetch();
   }
 
-  directReadsDenied(): void {
+  onDirectReadsDenied(): void {
     this.#areDirectReadsDenied = true;
     this.#warnOfUnprovenReads();
   }
@@ -157,7 +169,10 @@ export class JetStreamBroker implements Broker, StreamHost {
     await this.#ensureStream({ config, updates, timeoutMs, maxBytes: this.#settings.maxBytes }).catch(throwBrokerError);
   }
 
-  /** A process may start on a server that is cut off. The request is then repeated on the next server. */
+  /**
+   * Creates or updates a stream. It retries during elections and after a reconnect, because the first server may lack a
+   * quorum.
+   */
   async #ensureStream(plan: StreamPlan): Promise<void> {
     if (this.#settings.replicas > 1) this.quorum.add(plan.config.name);
     const endMs = this.clock.elapsed() + (plan.timeoutMs ?? openTimeoutMs);
@@ -178,7 +193,7 @@ export class JetStreamBroker implements Broker, StreamHost {
   }
 
   /** Returns the subject to publish to. Leaf nodes forward key-value writes only if they name the domain. */
-  routeOf(subject: string): string {
+  toPublishSubject(subject: string): string {
     const { domain } = this.#settings;
     return domain !== undefined && subject.startsWith('$KV.') ? `$JS.${domain}.API.${subject}` : subject;
   }
@@ -199,10 +214,15 @@ export class JetStreamBroker implements Broker, StreamHost {
 
   readonly accountUsage = coalesced(() => this.space.fetchUsage().catch(throwBrokerError));
 
-  /** Dozens of streams may be missing at once, so concurrent calls share a listing. */
+  /**
+   * Lists all streams. Concurrent calls share one request, because dozens of reads may check for a missing stream at
+   * once.
+   */
   readonly streamNames = coalesced(() => this.#listStreams());
 
-  /** Whether JetStream may run on several servers, which a leaf node does not reveal about another domain. */
+  /**
+   * Whether JetStream may run on several servers. This is assumed for a remote domain, whose topology is not visible.
+   */
   get mayBeClustered(): boolean {
     return Boolean(this.#server?.cluster) || this.#settings.domain !== undefined;
   }
@@ -262,7 +282,7 @@ export class JetStreamBroker implements Broker, StreamHost {
 const brokers = new WeakMap<NatsConnection, JetStreamBroker>();
 
 /** Waits for the connection, and returns the one broker that all of its users share. */
-export const openBroker = async (access: JetStreamAccess, clock: Timers): Promise<Broker> => {
+export const openBroker = async (access: JetStreamAccess, clock: Clock): Promise<Broker> => {
   const connection = await access.open();
   const broker = brokers.get(connection) ?? new JetStreamBroker(connection, access, clock);
   brokers.set(connection, broker);

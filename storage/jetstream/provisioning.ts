@@ -17,8 +17,8 @@ import {
   type AccountLimits,
   defaultMaxBytes,
   findExceededLimit,
-  limitsOf,
   listServerRisks,
+  parseAccountLimits,
   type StreamSize,
 } from './accountLimits.ts';
 import { type JetStreamSettings, jetStreamOptions } from './connection.ts';
@@ -30,7 +30,7 @@ type Config = Partial<StreamConfig> & Pick<StreamConfig, 'name'>;
 
 export interface StreamPlan {
   readonly config: Config;
-  /** Settings that an existing stream takes on too. */
+  /** Settings that are applied even if the stream already exists. */
   readonly updates?: Partial<StreamUpdateConfig> | undefined;
   /** The size limit that the user has chosen. A lower limit of an existing stream is raised to it. */
   readonly maxBytes?: number | undefined;
@@ -49,7 +49,10 @@ export const bucketConfig = (bucket: string): Config => ({
   allow_rollup_hdrs: true,
 });
 
-/** What a lookup found. There is no reply while a new stream is electing its first leader. */
+/**
+ * A stream's configuration, or `unknown` if the lookup timed out, as it does while a new stream elects its first
+ * leader.
+ */
 type LookupResult = StreamConfig | 'missing' | 'unknown';
 
 interface Batch {
@@ -69,7 +72,7 @@ export class Provisioner {
   readonly #fullyReplicated = new Set<string>();
   #batch: Batch | undefined;
   #riskCheck: Promise<void> | undefined;
-  #raiseTimer: object | undefined;
+  #replicaRaiseTimer: object | undefined;
 
   /** @param clock without it, replica counts are raised only by `ensure` */
   constructor(
@@ -82,7 +85,7 @@ export class Provisioner {
     this.#settings = settings;
     this.#clock = clock;
     this.#lookupTimeoutMs = lookupMs;
-    void connection.closed().then(() => this.#raiseTimer && clock?.cancel(this.#raiseTimer));
+    void connection.closed().then(() => this.#replicaRaiseTimer && clock?.cancel(this.#replicaRaiseTimer));
   }
 
   /** Registers a stream that this process uses but may never create, so that its replica count is raised too. */
@@ -102,13 +105,13 @@ export class Provisioner {
     const { lookups, limits } = await checked;
     const manager = await this.#createManager(plan.timeoutMs ?? openTimeoutMs);
     const lookupResult = lookups[index];
-    const current = typeof lookupResult === 'object' ? lookupResult : await this.#create(manager, plan, limits);
-    const changes = requiredConfigChanges(current, plan);
-    if (changes !== undefined) await manager.streams.update(current.name, changes);
-    if (current.num_replicas >= this.#settings.replicas) this.#markReplicated(current.name);
-    else if (typeof lookupResult === 'object') await this.#raiseReplicas(manager, current.name);
-    else this.track(current.name);
-    this.#riskCheck ??= this.#reportRisks(current.max_bytes > 0);
+    const currentConfig = typeof lookupResult === 'object' ? lookupResult : await this.#create(manager, plan, limits);
+    const changes = requiredConfigChanges(currentConfig, plan);
+    if (changes !== undefined) await manager.streams.update(currentConfig.name, changes);
+    if (currentConfig.num_replicas >= this.#settings.replicas) this.#markReplicated(currentConfig.name);
+    else if (typeof lookupResult === 'object') await this.#raiseReplicas(manager, currentConfig.name);
+    else this.track(currentConfig.name);
+    this.#riskCheck ??= this.#reportRisks(currentConfig.max_bytes > 0);
     await this.#riskCheck;
     return lookupResult === 'missing';
   }
@@ -132,14 +135,14 @@ export class Provisioner {
     const manager = await this.#createManager(
       Math.max(...missingPlans.map(({ timeoutMs = openTimeoutMs }) => timeoutMs)),
     );
-    const limits = limitsOf(await manager.getAccountInfo(), this.#settings.replicas);
+    const limits = parseAccountLimits(await manager.getAccountInfo(), this.#settings.replicas);
     const plannedStreams = missingPlans.map((plan) => ({
       max_bytes: -1,
       ...this.#withSizeLimit(plan, limits),
       num_replicas: limits.tier ?? this.#settings.replicas,
     }));
     const reservesSpace = Number.isFinite(limits.bytes) && plannedStreams.some(({ max_bytes }) => max_bytes > 0);
-    // The server itself refuses a single stream without leaving anything behind.
+    // A single stream needs no advance check, because the server's refusal cannot leave a partial batch behind.
     if (plannedStreams.length === 1 || !(reservesSpace || Number.isFinite(limits.streams))) return limits;
     const existing: StreamSize[] = [];
     for await (const { config } of manager.streams.list()) existing.push(config);
@@ -155,7 +158,8 @@ export class Provisioner {
       const bounds = [config.max_bytes, size, limits?.bytesPerStream].filter((bound) => bound !== undefined);
       return { ...config, max_bytes: Math.min(...bounds) };
     }
-    // By default, a full stream would delete its oldest messages, which are the states of idle actors.
+    // Make a full stream refuse writes. By default, it would delete its oldest messages, which are the states of idle
+    // actors.
     return size === undefined ? config : { ...config, max_bytes: size, discard: DiscardPolicy.New };
   }
 
@@ -167,14 +171,14 @@ export class Provisioner {
     } catch (error) {
       if (error instanceof TimeoutError) throw error;
       if (isConfigMismatch(error)) return (await manager.streams.info(config.name)).config;
-      // A server may check the account's limits before it notices that another process has created the stream.
+      // Another process may have created the stream meanwhile, which the server can report as an exceeded limit.
       const existing = await lookUpStream(await this.#createManager(this.#lookupTimeoutMs), config.name);
       if (typeof existing === 'object') return existing;
       throw error;
     }
   }
 
-  async #reportRisks(isSized: boolean): Promise<void> {
+  async #reportRisks(hasStreamSizeLimit: boolean): Promise<void> {
     const { onServerRisk, replicas } = this.#settings;
     const { version = '', cluster } = this.#connection.info ?? {};
     const isClustered = Boolean(cluster) && replicas > 1;
@@ -182,7 +186,8 @@ export class Provisioner {
     // Without a meta leader the limits are unknown, but existing streams still work, so the next `ensure` asks again.
     const account = await (await this.#createManager(this.#lookupTimeoutMs)).getAccountInfo().catch(() => undefined);
     if (account === undefined) this.#riskCheck = undefined;
-    const hasSizeLimit = isSized || (account !== undefined && Number.isFinite(limitsOf(account, replicas).bytes));
+    const hasSizeLimit =
+      hasStreamSizeLimit || (account !== undefined && Number.isFinite(parseAccountLimits(account, replicas).bytes));
     for (const risk of listServerRisks(version, isClustered, hasSizeLimit)) onServerRisk({ version, ...risk });
   }
 
@@ -199,11 +204,11 @@ export class Provisioner {
   /** Retries until every stream has its replicas, because the missing servers may join at any time. */
   #scheduleReplicaRaise(): void {
     if (this.#settings.replicas === 1 || this.#maybeUnderReplicated.size === 0 || this.#connection.isClosed()) return;
-    this.#raiseTimer ??= this.#clock?.after(replicaRaiseIntervalMs, async () => {
+    this.#replicaRaiseTimer ??= this.#clock?.after(replicaRaiseIntervalMs, async () => {
       const manager = await this.#createManager(openTimeoutMs);
       for (const name of [...this.#maybeUnderReplicated])
         if (!this.#connection.isClosed()) await this.#raiseReplicas(manager, name);
-      this.#raiseTimer = undefined;
+      this.#replicaRaiseTimer = undefined;
       this.#scheduleReplicaRaise();
     });
   }
@@ -219,12 +224,21 @@ const lookUpStream = ({ streams }: JetStreamManager, name: string): Promise<Look
     },
   );
 
-/** An update rewrites the stream's metadata file, which can fail on a full disk, so it is sent only if necessary. */
-const requiredConfigChanges = (current: StreamConfig, plan: StreamPlan): Partial<StreamUpdateConfig> | undefined => {
+/**
+ * Returns the settings to update, or undefined if none differs. Needless updates are avoided because they can fail on a
+ * full disk.
+ */
+const requiredConfigChanges = (
+  currentConfig: StreamConfig,
+  plan: StreamPlan,
+): Partial<StreamUpdateConfig> | undefined => {
   const { config, maxBytes = 0, updates } = plan;
   const size = Math.min(maxBytes, config.max_bytes ?? maxBytes);
-  const changes = { ...updates, ...(current.max_bytes > 0 && size > current.max_bytes && { max_bytes: size }) };
-  const currentSettings = new Map(Object.entries(current));
+  const changes = {
+    ...updates,
+    ...(currentConfig.max_bytes > 0 && size > currentConfig.max_bytes && { max_bytes: size }),
+  };
+  const currentSettings = new Map(Object.entries(currentConfig));
   const differs = Object.entries(changes).some(
     ([key, value]) => String(value) !== String(currentSettings.get(key) ?? false),
   );

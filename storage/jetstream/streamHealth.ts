@@ -22,22 +22,24 @@ export interface StreamsHealth {
 /** The streams of durable actors, synced folders and deliveries. An account may hold others too. */
 const ownStreamPattern = /^(?:KV_|OBJ_)?(?:isochron-|replication-)|^delivery$|^KV_leases/;
 const nearlyFullFraction = 0.9;
-/** A follower that is further behind than this is catching up, and is not merely a few writes late. */
+/** A follower that lags by more than this many operations is reported as catching up. */
 const lagMax = 1_000;
 
-const replicationProblemOf = (
+const findReplicationProblem = (
   { cluster, config }: Pick<StreamInfo, 'cluster' | 'config'>,
   expectedReplicas: number,
 ): string | undefined => {
-  const { num_replicas: configured } = config;
+  const { num_replicas: configuredReplicas } = config;
   if (cluster?.replicas !== undefined && !cluster.leader) return 'no leader; start the missing NATS servers';
-  if (configured < expectedReplicas && !isStandalone({ ...(cluster && { cluster }) }))
-    return `only ${configured} of ${expectedReplicas} replicas configured; a running process adds the rest once the servers and the account allow it, unless nats.replicas is set`;
+  if (configuredReplicas < expectedReplicas && !isStandalone({ ...(cluster && { cluster }) }))
+    return `only ${configuredReplicas} of ${expectedReplicas} replicas configured; a running process adds the rest once the servers and the account allow it, unless nats.replicas is set`;
   const followers = cluster?.replicas ?? [];
   const laggingServers = followers.filter(({ offline, lag = 0 }) => offline || lag > lagMax).map(({ name }) => name);
   if (laggingServers.length > 0)
     return `the replica on ${laggingServers.sort().join(' and ')} is offline or catching up`;
-  return followers.length + 1 < configured ? `${configured - followers.length - 1} replicas have no server` : undefined;
+  return followers.length + 1 < configuredReplicas
+    ? `${configuredReplicas - followers.length - 1} replicas have no server`
+    : undefined;
 };
 
 /** @throws the server's error if the streams cannot be listed */
@@ -47,14 +49,14 @@ export const inspectStreams = async (
 ): Promise<StreamsHealth> => {
   const manager = await jetstreamManager(connection, jetStreamOptions(settings, requestTimeoutMs));
   const names: string[] = [];
-  // A listing with details would silently omit the streams that have no leader.
+  // List only the names, because a listing with details silently omits the streams that have no leader.
   for await (const name of manager.streams.names()) if (ownStreamPattern.test(name)) names.push(name);
   const infos: StreamInfo[] = [];
   const inspect = async (stream: string): Promise<readonly StreamProblem[]> => {
     try {
       const info = await manager.streams.info(stream);
       infos.push(info);
-      const problem = replicationProblemOf(info, settings.replicas);
+      const problem = findReplicationProblem(info, settings.replicas);
       return problem === undefined ? [] : [{ stream, problem }];
     } catch (error) {
       return isStreamMissing(error) ? [] : [{ stream, problem: `unavailable (${errorText(error)})` }];

@@ -12,8 +12,8 @@
  * while the disk key is being rotated.
  *
  * A negative `client.registered_at` marks a key that no administrator has signed. An empty `public_key` marks a removed
- * client. A delivery with a row in `sealing` has no `kept_share`. The tables in `laterTables` are created if they are
- * missing, and releases 0.2 and 0.3 ignore those that they do not know.
+ * client. A delivery with a row in `sealing` has no `kept_share`. The tables in `additionalTables` are created if they
+ * are missing, and releases 0.2 and 0.3 ignore those that they do not know.
  *
  * Backup names may end in `-before-restore` or `-lost-elsewhere`. A file `former-<time>.key` next to them is a previous
  * `kex.key`, which is retained until everything that it decrypts has been re-encrypted.
@@ -69,7 +69,7 @@ export const deliverySchema: readonly string[] = [
  * Tables added in 0.3 and 0.4. They do not increase the schema version, because 0.2 validators would reject it, and
  * old and new validators may replicate the same database.
  */
-export const laterTables: readonly string[] = [
+export const additionalTables: readonly string[] = [
   // The commitments against which new shares are verified, and the encrypted secret (protocol/delivery/reshare.ts).
   'CREATE TABLE IF NOT EXISTS dealing (backup_id TEXT PRIMARY KEY, points BLOB NOT NULL, sealed BLOB NOT NULL)',
   // Resharings in progress. `next_id` is the backup ID of the new shares.
@@ -96,7 +96,7 @@ export const laterTables: readonly string[] = [
   )`,
   // The holder set of each resharing, as signed by an administrator. It is retained after the resharing ends.
   'CREATE TABLE IF NOT EXISTS circle (reshare_id TEXT PRIMARY KEY, next_id TEXT, envelope TEXT NOT NULL)',
-  // Accompanies `part`, and tells the new holders which system key to trust.
+  // The MACs that come with each contribution in `part`. They tell the new holders which system key to trust.
   'CREATE TABLE IF NOT EXISTS mark (reshare_id TEXT NOT NULL, place INTEGER NOT NULL, marks BLOB NOT NULL, PRIMARY KEY (reshare_id, place))',
   // Holders of reshared shares who have proved that they know the value of their share.
   'CREATE TABLE IF NOT EXISTS evidence (delivery INTEGER PRIMARY KEY, at INTEGER NOT NULL)',

@@ -12,14 +12,15 @@ import { warnAboutUnknownOptions } from '../../../protocol/optionNames.ts';
 import type { View } from '../../../runtime/core/machine/view.ts';
 import { defineSupervisor } from '../../../runtime/supervisor/defineSupervisor.ts';
 import { actor } from '../../../runtime/supervisor/tree.ts';
-import { type ActorSystem, createSystem } from '../../../runtime/system/createSystem.ts';
+import type { ActorSystem } from '../../../runtime/system/actorSystem.ts';
+import { createSystem } from '../../../runtime/system/createSystem.ts';
 import { type LibraryWorldOptions, openWorld } from '../../../runtime/world/libraryWorld.ts';
 import type { ProgramWorld } from '../../../runtime/world/programWorld.ts';
 import type { World } from '../../../runtime/world/world.ts';
 import type { Store } from '../../../storage/store.ts';
 import { DeadlineError } from '../../../timing/waiting.ts';
 import type { BlockAnnouncement, PeerId, StateMachine } from '../chain.ts';
-import { blockBytesOf, LocalFaultError, MissingBlockError, SyncArgumentError } from '../errors.ts';
+import { LocalFaultError, MissingBlockError, SyncArgumentError, toBlockBytes } from '../errors.ts';
 import { DownloadCoordinator, SyncBlockValidator } from '../library.ts';
 import { applyAnnounced } from './apply.ts';
 import {
@@ -52,6 +53,9 @@ export interface SyncManagerOptions extends Omit<ChainOptions, 'state'> {
   readonly world?: ProgramWorld;
 }
 
+/**
+ * `looking` polls the peers, `inStep` means up to date, `waiting` is a retry backoff, and `halted` follows a conflict.
+ */
 export type SyncState = 'looking' | 'syncing' | 'inStep' | 'waiting' | 'stopped' | 'halted';
 
 export interface SyncStatus {
@@ -222,7 +226,7 @@ export class SyncManager {
     const { customFormat } = this.#run;
     const { from, proof = new Uint8Array() } = announcement;
     try {
-      const block = blockBytesOf('block', announcement.block);
+      const block = toBlockBytes('block', announcement.block);
       return customFormat?.announce(from, block) ?? applyAnnounced(this.context, { block, proof }) !== 'ahead';
     } catch (error) {
       // After a local fault, start a sync, which fails for the same reason and reports it.
@@ -373,9 +377,9 @@ export class SyncManager {
    * @throws SyncArgumentError if it is malformed
    */
   answer(from: PeerId, question: SyncPeerRequest): SyncPeerReply {
-    const parsed = questionSchema.safeParse(question);
-    if (parsed.success) return this.context.supplier.answer(from, parsed.data);
-    const [issue] = parsed.error.issues;
+    const parseResult = questionSchema.safeParse(question);
+    if (parseResult.success) return this.context.supplier.answer(from, parseResult.data);
+    const [issue] = parseResult.error.issues;
     throw new SyncArgumentError(issue?.path.join('.') || 'question', issue?.message ?? 'invalid');
   }
 

@@ -10,9 +10,9 @@ import { valueFromBytes, valueToBytes } from '../state/valueBytes.ts';
 
 export const emittedSuffix = '.emitted';
 
-export const missedReason = 'a listener fell behind, and the emitted events were no longer stored';
+export const missedEventsReason = 'a listener fell behind, and the emitted events were no longer stored';
 
-/** A watcher that has missed a write reads the record again sooner than this. */
+/** How long an event stays in the record. A watcher that has missed a write rereads the record within this time. */
 const retentionMs = 15_000;
 /** Every commit writes all retained events, so these limits bound the cost for a busy actor. */
 const eventsMax = 1_000;
@@ -20,22 +20,24 @@ const bytesMax = 64_000;
 
 type EmittedEntry = readonly [atMs: number, data: Uint8Array];
 
-/** This is a type alias, because an interface is not assignable to `StoreValue`. */
+/** The stored form of the log. It is a type alias, because an interface is not assignable to `StoreValue`. */
 type SerializedLog = {
-  /** When the log began. It tells the log of a deleted actor from that of its successor. */
+  /**
+   * When the log was created. A different value tells a listener that the actor was deleted and has started a new log.
+   */
   readonly sinceMs: number;
   /** The number of events ever emitted. */
   readonly count: number;
   readonly events: readonly EmittedEntry[];
 };
 
-export class EmittedLog {
+export class EmittedEventLog {
   readonly #clock: Clock;
   readonly #sinceMs: number;
   #count: number;
   #events: readonly EmittedEntry[];
   /** The events of the current dispatch, which may still fail. */
-  #uncommitted: EmittedEntry[] = [];
+  #dispatchEvents: EmittedEntry[] = [];
 
   /** @param stored a value that `serialize` returned */
   constructor(clock: Clock, stored: StoreValue | undefined) {
@@ -49,19 +51,19 @@ export class EmittedLog {
   /** @throws if the event is not plain data, or is too large */
   add(event: AnyEventObject): void {
     const data = valueToBytes(event, 'event', bytesMax);
-    this.#uncommitted.push([Math.round(this.#clock.now()), data]);
+    this.#dispatchEvents.push([Math.round(this.#clock.now()), data]);
   }
 
   /** Accepts the events of a dispatch that succeeded, and returns whether there were any. */
   acceptDispatch(): boolean {
-    if (this.#uncommitted.length === 0) return false;
-    this.#count += this.#uncommitted.length;
-    this.#events = [...this.#events, ...this.#uncommitted.splice(0)].slice(-eventsMax);
+    if (this.#dispatchEvents.length === 0) return false;
+    this.#count += this.#dispatchEvents.length;
+    this.#events = [...this.#events, ...this.#dispatchEvents.splice(0)].slice(-eventsMax);
     return true;
   }
 
   discardDispatch(): void {
-    this.#uncommitted = [];
+    this.#dispatchEvents = [];
   }
 
   serialize(): SerializedLog | undefined {
@@ -77,12 +79,12 @@ export class EmittedLog {
 }
 
 /** A listener's position in the log. */
-export class EmittedCursor {
+export class EmittedEventCursor {
   #sinceMs: number | undefined;
   #count = 0;
   #afterMs: number | undefined;
 
-  /** @param afterMs skips the events in the first log that were emitted up to this time */
+  /** @param afterMs if given, the first `advance` skips the events that were emitted up to this time */
   constructor(afterMs?: number) {
     this.#afterMs = afterMs;
   }

@@ -1,6 +1,7 @@
 /**
- * Tells an outbox event that a state ignores by design from one that another version of the machine would have handled.
- * The sender of an outbox event never learns its outcome, so the second kind becomes a dead letter.
+ * Decides whether an ignored outbox event may be dropped. A state may ignore an event by design, but during a rolling
+ * upgrade the sender's version of the machine may have handled it. The sender never learns the outcome, so in that case
+ * the event becomes a dead letter.
  */
 import type { AnyStateMachine } from 'xstate';
 import { hasEventType, stateNodesOf } from '../../core/definition/machineNames.ts';
@@ -10,32 +11,35 @@ import { signatureOf } from './signature.ts';
 
 export const otherVersionError = 'a process with another version of the machine ignored this event';
 
-const signatures = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
+const signatureCache = new WeakMap<AnyStateMachine, ReadonlyMap<string, string>>();
 
-const signaturesOf = ({ root }: AnyStateMachine): ReadonlyMap<string, string> => {
-  const paths = new Map<string, string[]>();
+const computeSignaturesByType = ({ root }: AnyStateMachine): ReadonlyMap<string, string> => {
+  const statePathsByType = new Map<string, string[]>();
   for (const { path, transitions } of stateNodesOf(root))
-    for (const type of transitions.keys()) paths.set(type, [...(paths.get(type) ?? []), `/${path.join('.')}`]);
-  const wildcards = [...paths].filter(([type]) => type.endsWith('*')).flat(2);
-  paths.set('*', []);
-  return new Map([...paths].map(([type, states]) => [type, signatureOf([...states, ...wildcards].sort().join())]));
+    for (const type of transitions.keys())
+      statePathsByType.set(type, [...(statePathsByType.get(type) ?? []), `/${path.join('.')}`]);
+  const wildcards = [...statePathsByType].filter(([type]) => type.endsWith('*')).flat(2);
+  statePathsByType.set('*', []);
+  return new Map(
+    [...statePathsByType].map(([type, states]) => [type, signatureOf([...states, ...wildcards].sort().join())]),
+  );
 };
 
 /** Returns a signature of the states that handle an event type. */
 export const handlersSignatureOf = (machine: AnyStateMachine, type: string): string => {
-  const byType = signatures.get(machine) ?? signaturesOf(machine);
-  signatures.set(machine, byType);
+  const byType = signatureCache.get(machine) ?? computeSignaturesByType(machine);
+  signatureCache.set(machine, byType);
   return byType.get(type) ?? byType.get('*') ?? '';
 };
 
 /** Returns the result that makes an ignored event a dead letter, or undefined if it may be dropped. */
 export const lostEventResult = (machine: AnyStateMachine, batch: Batch, index: number) => {
-  // The sender of any other event receives the refusal.
+  // An event that is not from an outbox needs no dead letter, because its sender is told that it was refused.
   if (batch.origins?.[index] === undefined) return undefined;
   const { type = '' } = batch.events[index] ?? {};
   const id = eventIdOf(batch, index);
   const deadLetterResult = (error: string) => ({ outcome: 'invalid', error }) as const;
-  // A dead letter is removed as soon as it is in a singleton's inbox.
+  // A singleton's dead letter is removed as soon as it has been resent to the inbox, so it must be stored again.
   if (isResentDeadLetter(id)) return deadLetterResult('the actor ignored this event when it was resent');
   if (!hasEventType(machine, type))
     return deadLetterResult('the machine that received this event does not know its type');

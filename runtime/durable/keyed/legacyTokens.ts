@@ -40,14 +40,17 @@ const moveActor = (store: Store, actor: string, oldToken: string, newToken: stri
   }
   // The CLI of release 0.5 could create a second actor for this key, under its hash. That actor must not be overwritten.
   const newKey = recordKey.replace(oldToken, newToken);
-  const existing = store.get(newKey) as Uint8Array | undefined;
+  const existingRecord = store.get(newKey) as Uint8Array | undefined;
   const record = movedEntries[newKey] as Uint8Array | undefined;
-  if (record === undefined || (existing !== undefined && Buffer.compare(existing, record) !== 0)) return;
+  if (record === undefined || (existingRecord !== undefined && Buffer.compare(existingRecord, record) !== 0)) return;
   store.putAll(movedEntries);
   for (const key of keys) store.delete(key);
 };
 
-/** The names of a record's entries contain its token, and their checksums cover those names. */
+/**
+ * Rewrites a record for a new token. Each entry is re-encoded, because its name contains the token and its checksum
+ * covers the name.
+ */
 const withToken = (data: Uint8Array, oldToken: string, newToken: string): Uint8Array => {
   const record = decodeRecord(data);
   const entries = Object.entries(record.entries).map(([name, entry]) => {

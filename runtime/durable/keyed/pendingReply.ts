@@ -9,6 +9,8 @@ import type { AnyDefinition } from '../../core/definition/define.ts';
 import type { Replying, RequestError } from '../../core/definition/replies.ts';
 import type { DeliveryListener } from '../../core/instance/instance.ts';
 import type { MachineView } from '../../core/machine/view.ts';
+import { failsAllGuardsIn } from '../../core/machine/xstatePrivate.ts';
+import { warnOnce } from '../../options/warnings.ts';
 import { repliesBytesMax } from '../activation/outcomes.ts';
 import { valueToBytes } from '../state/valueBytes.ts';
 
@@ -21,6 +23,7 @@ export class PendingReply implements DeliveryListener {
   isRefused = false;
   readonly #definition: AnyDefinition;
   #event: AnyEventObject;
+  #viewBefore: MachineView | undefined;
 
   constructor(definition: AnyDefinition, event: AnyEventObject) {
     this.#definition = definition;
@@ -31,25 +34,41 @@ export class PendingReply implements DeliveryListener {
     this.data = encodeError(error);
   }
 
-  /** An event whose guards all fail counts as handled, unless the definition has an error for it. */
+  /**
+   * Called before the dispatch. If the definition has an `errors` entry for the event, failing all guards counts as a
+   * refusal.
+   */
   before(event: AnyEventObject, view: MachineView): void {
     this.#event = event;
+    this.#viewBefore = view;
     if (findEventFunction(this.#definition.errors, event) !== undefined)
       this.isRefused = !(view as AnyMachineSnapshot).can(event);
   }
 
-  after({ value, context, output }: MachineView, isHandled: boolean): void {
+  /** Called after the dispatch. Computes the reply, or the error if the event was refused. */
+  after(view: MachineView, isHandled: boolean): void {
+    const { value, context, output } = view;
     const event = this.#event;
     const { replies, errors } = this.#definition;
     this.isRefused ||= !isHandled;
+    if (!this.isRefused && view === this.#viewBefore) this.#warnIfGuardsFailed(view);
     const result = findEventFunction(this.isRefused ? errors : replies, event)?.({ value, context, output, event });
     if (isPromiseLike(result))
       throw new TypeError(`the reply to '${event.type}' is a promise: invoke a task instead, and wait with \`until\``);
     this.data = result === undefined ? undefined : encodeReply(result);
   }
 
+  #warnIfGuardsFailed(unchangedView: MachineView): void {
+    if (!failsAllGuardsIn(unchangedView as AnyMachineSnapshot, this.#event)) return;
+    warnOnce(
+      'ISOCHRON_GUARDS_FAILED',
+      `A request to '${this.#definition.name}'`,
+      `was reported as handled, although every guard rejected ${JSON.stringify(this.#event.type)}. To refuse such requests, add the event to \`errors\`.`,
+    );
+  }
+
   /** Records the error that ended the dispatch. Returns true if it is a business error. */
-  threw(error: unknown): boolean {
+  recordError(error: unknown): boolean {
     this.data = encodeError(error);
     this.isRefused = isBusinessError(error);
     return this.isRefused;
@@ -63,7 +82,10 @@ const findEventFunction = (functions: Replying['replies'], { type }: AnyEventObj
 
 const unprocessableStatus = 422;
 
-/** The runtime's own errors are subclasses with other statuses, such as 409 or 413, and must remain crashes. */
+/**
+ * Whether the application threw this error to refuse the request. The runtime's own errors are subclasses with statuses
+ * such as 409 or 413, and still count as crashes.
+ */
 const isBusinessError = (error: unknown): boolean =>
   error instanceof IsochronError &&
   (error.status === unprocessableStatus ||
@@ -72,7 +94,10 @@ const isBusinessError = (error: unknown): boolean =>
 /** @throws if the value is not plain data, or is too large */
 const encodeReply = (value: unknown): Uint8Array => valueToBytes(value, 'reply', repliesBytesMax);
 
-/** The text of other errors is meant for operators, who find it in the dead letter. */
+/**
+ * Encodes an `IsochronError` for the caller. Any other error is withheld, and operators find its text in the dead
+ * letter.
+ */
 export const encodeError = (error: unknown): Uint8Array | undefined => {
   if (!(error instanceof IsochronError)) return undefined;
   const { code, status, details } = error;

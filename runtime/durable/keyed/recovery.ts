@@ -1,6 +1,9 @@
 /**
  * Restarts a keyed actor after a crash. Its overdue timers and interrupted tasks run again without any sender, and may be
  * what crashed the process, so they are marked and quarantined like events (activation/quarantine.ts).
+ *
+ * Such a timer or task is a *suspect*. Suspects that were marked during an earlier crash restart in groups, called
+ * *waves*, so that the next crash narrows down the culprit.
  */
 import type { AnyEventObject } from 'xstate';
 import type { Ownership } from '../../../storage/actorStorage.ts';
@@ -11,12 +14,15 @@ import { markedCrashesMax, type Probation } from '../activation/quarantine.ts';
 import { taskEventPrefix } from '../state/storedTree.ts';
 import type { StoredMachine } from './storedMachine.ts';
 
-/** By then, a machine that has just started has received its overdue timers. */
-const settleMs = 5;
-/** A task that has run for this long is not what crashes the process. */
+/** How long to wait after starting a machine, so that its overdue timers have fired. */
+const overdueTimersWaitMs = 5;
+/** A suspect task is cleared once it has run for this long without crashing the process. */
 const probationMs = 3_000;
 const pollMs = 100;
-/** Group testing isolates one of 65,000 suspects in fewer crashes, so this only ends a loop that it cannot explain. */
+/**
+ * A suspect that did not run alone is quarantined after this many crashes. This is only a backstop, because the waves
+ * isolate one culprit among 65,000 suspects in fewer crashes.
+ */
 const sharedCrashesMax = 10;
 
 export interface RecoveryOptions<R extends Runner> {
@@ -29,25 +35,28 @@ export interface RecoveryOptions<R extends Runner> {
   readonly token: string;
   readonly startMachine: () => void;
   /** Called when the suspect's wave begins. */
-  readonly onAdmitted: () => void;
+  readonly onWaveStarted: () => void;
 }
 
-/** Quarantines what is known to be poison, and returns the recovery of what else is due, if anything. */
+/**
+ * Quarantines the due timers and tasks that have proved to be poison. Returns a `Recovery` for the next due one, if
+ * any.
+ */
 export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Recovery<R> | undefined => {
   const { activation, runner, stored, ownership, id, token } = options;
-  const { marks } = runner.record;
+  const { crashMarks: marks } = runner.record;
   let isHung = ownership.hungDispatch?.token === token && ownership.hungDispatch.eventId === '';
   for (let event = stored.dueEvent; event !== undefined; event = stored.dueEvent) {
-    const { crashes, wasAlone } = marks.of(event);
+    const { crashes, wasAlone } = marks.crashHistoryOf(event);
     if (!isHung && crashes < (wasAlone ? markedCrashesMax : sharedCrashesMax))
       return new Recovery(options, event, crashes);
     const reason = isHung ? 'hung' : 'deadly';
     const error = event.type.startsWith(taskEventPrefix) ? 'every process that ran this task has died' : undefined;
-    activation.quarantined(runner.record, event, reason);
+    activation.reportQuarantined(runner.record, event, reason);
     activation.addDeadLetter({ event, id: `${id}.${event.type}.${Math.round(stored.dueMs ?? 0)}`, reason, error });
-    stored.skip(event);
+    stored.skipDueEvent(event);
     marks.remove(event);
-    // The verdict concerns one dispatch, and not whatever is due when the actor is activated again.
+    // Clear the hang report, or a later activation of this actor would quarantine an unrelated timer or task.
     if (isHung) ownership.hungDispatch = undefined;
     isHung = false;
   }
@@ -55,26 +64,26 @@ export const planRecovery = <R extends Runner>(options: RecoveryOptions<R>): Rec
 };
 
 export class Recovery<R extends Runner> {
-  /** Whether the machine should not start by itself yet. */
-  isWaiting: boolean;
+  /** Whether the suspect's wave has not begun, so that only an incoming request may start the machine. */
+  isWaitingForWave: boolean;
   readonly #options: RecoveryOptions<R>;
   readonly #event: AnyEventObject;
-  readonly #crashes: number;
-  /** Resolves with whether the suspect runs alone. */
-  readonly #admitted = deferred<boolean>();
-  readonly #finished = deferred<void>();
+  readonly #crashCount: number;
+  /** Resolves when the suspect's wave begins, with true if the wave contains no other suspect. */
+  readonly #waveStarted = deferred<boolean>();
+  readonly #trialFinished = deferred<void>();
 
   constructor(options: RecoveryOptions<R>, event: AnyEventObject, crashes: number) {
     this.#options = options;
     this.#event = event;
-    this.#crashes = crashes;
-    this.isWaiting = crashes > 0;
-    if (!this.isWaiting) return;
-    options.probation.admit((isAlone) => {
-      this.isWaiting = false;
-      this.#admitted.resolve(isAlone);
-      options.onAdmitted();
-      return this.#finished.promise;
+    this.#crashCount = crashes;
+    this.isWaitingForWave = crashes > 0;
+    if (!this.isWaitingForWave) return;
+    options.probation.scheduleTrial((isAlone) => {
+      this.isWaitingForWave = false;
+      this.#waveStarted.resolve(isAlone);
+      options.onWaveStarted();
+      return this.#trialFinished.promise;
     });
   }
 
@@ -84,14 +93,14 @@ export class Recovery<R extends Runner> {
    */
   async run(): Promise<void> {
     const { activation, runner, ownership, startMachine } = this.#options;
-    const skipsProbation = this.#crashes === 0 || (this.isWaiting && this.#crashes < markedCrashesMax);
-    const isAlone = !skipsProbation && (await this.#admitted.promise);
+    const skipsProbation = this.#crashCount === 0 || (this.isWaitingForWave && this.#crashCount < markedCrashesMax);
+    const isAlone = !skipsProbation && (await this.#waveStarted.promise);
     const checkpoint = activation.checkpoint(runner);
-    runner.record.marks.add(this.#event, isAlone);
+    runner.record.crashMarks.add(this.#event, isAlone);
     try {
       await activation.commitMarks(runner.record, checkpoint);
       startMachine();
-      await delay(ownership.clock, settleMs);
+      await delay(ownership.clock, overdueTimersWaitMs);
     } finally {
       void this.#awaitProbation();
     }
@@ -99,17 +108,18 @@ export class Recovery<R extends Runner> {
 
   async #awaitProbation(): Promise<void> {
     const { activation, runner, stored, ownership } = this.#options;
-    const { marks } = runner.record;
+    const { crashMarks: marks } = runner.record;
     const hasTaskEnded = (): boolean => activation.hasEnded || stored.taskEvent?.type !== this.#event.type;
     if (!hasTaskEnded()) await pollUntil(ownership.clock, hasTaskEnded, { intervalMs: pollMs, timeoutMs: probationMs });
     marks.remove(this.#event);
-    // If the activation has ended instead, its wave must still continue.
+    // Wait until the mark's removal is committed. A rejection means that the activation has ended, and the next wave
+    // must start anyway.
     await activation.execute(() => undefined).catch(() => undefined);
     this.cancel();
   }
 
   cancel(): void {
-    this.#admitted.resolve(false);
-    this.#finished.resolve();
+    this.#waveStarted.resolve(false);
+    this.#trialFinished.resolve();
   }
 }

@@ -10,8 +10,11 @@ import type { ProgramContext } from '../../supervisor/tree.ts';
 
 const failuresKey = 'singleton.failed';
 const failuresMax = 64;
-/** A record may arrive before the acknowledgement of the append that caused it, so the newest ones are retained. */
-const recentMax = 16;
+/**
+ * How many commits a waiting sender buffers. The commit of its event may arrive before the sender learns the event's
+ * sequence number.
+ */
+const recentCommitsMax = 16;
 
 type Failure = { readonly seq: number; readonly reason: string };
 
@@ -37,7 +40,10 @@ export const withFailures = (next: SingletonRecord, previous: SingletonRecord, r
   return entry === undefined ? next : { ...next, entries: { ...next.entries, [failuresKey]: entry } };
 };
 
-/** A restored singleton has a new inbox, whose sequence numbers start again. */
+/**
+ * Removes the list of failures from a record's entries. Its sequence numbers would be wrong for the new inbox of a
+ * restored singleton.
+ */
 export const withoutFailures = ({ [failuresKey]: _, ...entries }: SingletonRecord['entries']) => entries;
 
 const resultsBySystem = new WeakMap<object, Map<string, InboxResults>>();
@@ -53,25 +59,25 @@ export class InboxResults {
     return results;
   }
 
-  committed(record: SingletonRecord, view: MachineView): void {
+  onCommitted(record: SingletonRecord, view: MachineView): void {
     for (const listener of this.#listeners) listener(record, view);
   }
 
   /**
    * Waits for the result of an event that is being appended.
-   * @param appending resolves with the event's sequence number
+   * @param pendingSequence resolves with the event's sequence number
    */
-  async resultOf(appending: Promise<number>, signal: AbortSignal): Promise<InboxResult> {
+  async waitForResult(pendingSequence: Promise<number>, signal: AbortSignal): Promise<InboxResult> {
     const recentCommits: { record: SingletonRecord; view: MachineView }[] = [];
     let wake = (): void => {};
     const listener = (record: SingletonRecord, view: MachineView): void => {
-      if (recentCommits.push({ record, view }) > recentMax) recentCommits.shift();
+      if (recentCommits.push({ record, view }) > recentCommitsMax) recentCommits.shift();
       wake();
     };
     this.#listeners.add(listener);
     signal.addEventListener('abort', () => wake(), { once: true });
     try {
-      const seq = await appending;
+      const seq = await pendingSequence;
       for (;;) {
         const commit = recentCommits.find(({ record }) => record.handled >= seq);
         if (commit !== undefined) return { view: commit.view, failure: findFailure(commit.record, seq) };

@@ -1,9 +1,10 @@
 /**
- * Ballast: a few messages that only occupy space, so that a full account or server can still be emptied. Deletions, claims
- * and checkpoints all append before they free anything, and remove ballast when the server refuses them. Other writes then
- * wait until the ballast is complete again.
+ * Ballast: a few messages, called pieces, that only occupy space, so that a full account or server can still be
+ * emptied. Deletions, claims and checkpoints all append before they free anything, and remove ballast when the server
+ * refuses them. Other writes then wait until the ballast is complete again.
  *
- * Measuring would not be enough, because a client cannot see the server's limit, and other applications share the account.
+ * Measuring the free space would not be enough, because a client cannot see the server's limit, and other applications
+ * share the account.
  */
 import type { Clock } from '../../../timing/clock.ts';
 import { coalesced } from '../../../timing/promises.ts';
@@ -19,16 +20,16 @@ export interface BallastContext {
   readonly clock: Clock;
 }
 
-/** The ballast is this share of the account's limit, or else of its usage, within the bounds of `pieceCount`. */
-const accountShare = 1 / 64;
+/** The ballast's size as a fraction of the account's storage limit, or of its usage if there is no limit. */
+const accountFraction = 1 / 64;
 const pieceCount = { min: 8, max: 96 };
 const pieceBytesMax = 16_000;
-/** In a tiny account, the pieces shrink to this share of the limit. */
-const pieceShareMax = 1 / 256;
-/** A process completes the ballast after it has written this much, so a nearly empty store has none. */
-const checkAfterBytes = { first: 16_000, later: 1_000_000 };
+/** Maximum size of one ballast message as a fraction of the storage limit, which matters only in tiny accounts. */
+const pieceFractionMax = 1 / 256;
+/** A process refills the ballast each time it has written this many bytes, so a nearly empty store has no ballast. */
+const refillAfterBytes = { first: 16_000, later: 1_000_000 };
 /** Writes wait this long for the first ballast, because a burst could otherwise fill the store first. */
-const firstCheckWaitMs = 250;
+const firstRefillWaitMs = 250;
 const refillIntervalMs = 250;
 const concurrentWrites = 8;
 /** The size of the write that tests for free space. A claim or a deletion is smaller. */
@@ -37,14 +38,14 @@ const probeBytes = 1_000;
 export class Ballast {
   readonly #context: BallastContext;
   readonly #bucket: Bucket;
-  /** The server's last refusal. It is cleared when the ballast is complete again. */
+  /** The server's last "store full" error. Ordinary writes fail with it until the ballast has been refilled. */
   #fullError: BrokerError | undefined;
   #refillAtMs = 0;
-  #bytesUntilCheck = checkAfterBytes.first;
-  #hasChecked = false;
-  #firstCheck: Promise<void> | undefined;
+  #bytesUntilRefill = refillAfterBytes.first;
+  #hasStartedRefill = false;
+  #firstRefill: Promise<void> | undefined;
   #releaseCount = 0;
-  #releasing: Promise<boolean> | undefined;
+  #pendingRelease: Promise<boolean> | undefined;
   #queue: Promise<unknown> = Promise.resolve();
 
   constructor(context: BallastContext) {
@@ -53,16 +54,20 @@ export class Ballast {
   }
 
   /** Whether this process has had to remove ballast. */
-  get hasBeenSpent(): boolean {
+  get hasReleasedSpace(): boolean {
     return this.#releaseCount > 0;
   }
 
-  /** Runs a write that must leave the ballast's space alone. @throws BrokerError `full` */
+  /**
+   * Runs an ordinary write, which may not use the reserved space. After the store was full, the ballast is refilled
+   * first.
+   * @throws BrokerError `full`
+   */
   async admit<T>(bytes: number, write: () => Promise<T>): Promise<T> {
-    if (this.#fullError !== undefined) await this.#recover();
-    this.#bytesUntilCheck -= bytes;
-    if (this.#bytesUntilCheck <= 0) this.#check();
-    if (this.#firstCheck !== undefined) await this.#firstCheck;
+    if (this.#fullError !== undefined) await this.#refillOrThrow();
+    this.#bytesUntilRefill -= bytes;
+    if (this.#bytesUntilRefill <= 0) this.#startRefill();
+    if (this.#firstRefill !== undefined) await this.#firstRefill;
     try {
       return await write();
     } catch (error) {
@@ -71,8 +76,8 @@ export class Ballast {
     }
   }
 
-  /** Runs a small write on which freeing space depends, and removes as much ballast as it needs. */
-  async spend<T>(write: () => Promise<T>): Promise<T> {
+  /** Runs a small write that is needed to free space, such as a deletion. Removes ballast until the write succeeds. */
+  async writeUsingReserve<T>(write: () => Promise<T>): Promise<T> {
     for (let attempt = 0; ; attempt++) {
       const releaseCount = this.#releaseCount;
       try {
@@ -80,14 +85,17 @@ export class Ballast {
       } catch (error) {
         if (!isBrokerFailure(error, 'full') || attempt === pieceCount.max) throw error;
         this.#fullError = error;
-        // If the bucket is unreachable, the refusal is still the write's outcome.
+        // Retry after this or a concurrent write has removed a piece. If none can be removed, throw the original error.
         if (releaseCount === this.#releaseCount && !(await this.#releasePiece().catch(() => false))) throw error;
       }
     }
   }
 
-  /** Lends half of the space to one piece of work at a time, which may not give it back. @throws BrokerError `full` */
-  lend(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
+  /**
+   * Halves the ballast, and runs one task at a time in the freed space. The other half stays reserved for deletions.
+   * @throws BrokerError `full`
+   */
+  runWithHalfReserve(fullError: BrokerError, work: () => Promise<void>): Promise<void> {
     return this.#runExclusively(async () => {
       this.#fullError = fullError;
       await this.#resize(1 / 2);
@@ -100,7 +108,7 @@ export class Ballast {
     const { stream } = this.#bucket;
     const probe = { subject: this.#subjectOf('probe'), data: new Uint8Array(probeBytes) };
     try {
-      await stream.remove(await this.spend(() => stream.append(probe)));
+      await stream.remove(await this.writeUsingReserve(() => stream.append(probe)));
       return false;
     } catch (error) {
       if (!isBrokerFailure(error, 'full')) throw error;
@@ -108,20 +116,20 @@ export class Ballast {
     }
   });
 
-  #check(): void {
-    this.#bytesUntilCheck = checkAfterBytes.later;
-    const checked = this.#runExclusively(() => this.#resize(1)).catch(() => {
-      // The writes themselves report a server that is full or unreachable.
-      this.#bytesUntilCheck = checkAfterBytes.first;
+  #startRefill(): void {
+    this.#bytesUntilRefill = refillAfterBytes.later;
+    const refill = this.#runExclusively(() => this.#resize(1)).catch(() => {
+      // Retry soon. The error needs no report, because ordinary writes fail too if the server is full or unreachable.
+      this.#bytesUntilRefill = refillAfterBytes.first;
     });
-    if (this.#hasChecked) return;
-    this.#hasChecked = true;
-    this.#firstCheck = settlesWithin(this.#context.clock, firstCheckWaitMs, checked).then(() => {
-      this.#firstCheck = undefined;
+    if (this.#hasStartedRefill) return;
+    this.#hasStartedRefill = true;
+    this.#firstRefill = settlesWithin(this.#context.clock, firstRefillWaitMs, refill).then(() => {
+      this.#firstRefill = undefined;
     });
   }
 
-  readonly #recover = coalesced(async (): Promise<void> => {
+  readonly #refillOrThrow = coalesced(async (): Promise<void> => {
     const { clock } = this.#context;
     const fullError = this.#fullError;
     if (fullError === undefined) return;
@@ -151,15 +159,16 @@ export class Ballast {
     const list = () => stream.state(this.#subjectOf('*'));
     const create = () => broker.createBucket(actorsBucket(address.cluster)).then(list);
     const state = (await list().catch(undefinedIfMissing)) ?? (await create());
-    // The server reserves the space of streams that have a size limit, and `space/spaceReserve.ts` applies to those.
+    // A stream with a size limit needs no ballast: the server reserves its space, and `space/spaceReserve.ts` manages
+    // it.
     if (state.maxBytes !== undefined) return;
     const { bytes, maxBytes } = await broker.accountUsage();
     // A piece must fit into one message together with its headers.
     const data = new Uint8Array(
-      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceShareMax)),
+      Math.min(pieceBytesMax, Math.floor(broker.maxPayload / 2), Math.ceil(maxBytes * pieceFractionMax)),
     );
-    const fittingCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * accountShare) / data.length;
-    const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, fittingCount)));
+    const proportionalCount = ((Number.isFinite(maxBytes) ? maxBytes : bytes) * accountFraction) / data.length;
+    const targetCount = Math.floor(fraction * Math.min(pieceCount.max, Math.max(pieceCount.min, proportionalCount)));
     const storedSubjects = Object.keys(state.subjects);
     for (let count = storedSubjects.length; count > targetCount; count--) await this.#releasePiece();
     const subjects = Array.from({ length: targetCount }, (_, number) => this.#subjectOf(String(number)));
@@ -174,7 +183,7 @@ export class Ballast {
     );
   }
 
-  /** Writes that are refused together share one piece. Resolves with false if none is left. */
+  /** Removes one ballast message, or resolves with false if none is left. Concurrent calls share one removal. */
   #releasePiece(): Promise<boolean> {
     const release = async (): Promise<boolean> => {
       const piece = await this.#bucket.stream.next(0, this.#subjectOf('*'));
@@ -183,13 +192,13 @@ export class Ballast {
       this.#releaseCount++;
       return true;
     };
-    this.#releasing ??= release().finally(() => {
-      this.#releasing = undefined;
+    this.#pendingRelease ??= release().finally(() => {
+      this.#pendingRelease = undefined;
     });
-    return this.#releasing;
+    return this.#pendingRelease;
   }
 
-  /** No actor's name begins with an equals sign. */
+  /** Returns the subject of a ballast message. The leading equals sign avoids collisions with actors' keys. */
   #subjectOf(piece: string): string {
     return this.#bucket.subjectOf(`=ballast.${piece}`);
   }
@@ -198,7 +207,7 @@ export class Ballast {
 const ballasts = new WeakMap<Broker, Ballast>();
 
 /** All definitions on a connection share one ballast, so that they notice a full store together. */
-export const ballastOf = (context: BallastContext): Ballast => {
+export const getBallast = (context: BallastContext): Ballast => {
   const ballast = ballasts.get(context.broker) ?? new Ballast(context);
   ballasts.set(context.broker, ballast);
   return ballast;

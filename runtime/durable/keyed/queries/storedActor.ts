@@ -1,4 +1,9 @@
-/** Reads the state of a keyed actor from its record, without running its machine. */
+/**
+ * Reads the state of a keyed actor from its record, without running its machine.
+ *
+ * To *match* a state is to migrate it and compare it with the current machine (evolution/matchStored.ts). A state's
+ * *outline* is a cache key that describes its structure without the actor's own data.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import { CborItem, toByteString } from '../../../../storage/cborItem.ts';
 import { checksumBytes, decodeEntry } from '../../../../storage/entries.ts';
@@ -33,7 +38,7 @@ export interface NamedDefinition extends MatchedDefinition {
 }
 
 /** Returns the entry of a record whose key has this suffix. */
-export const entryOf = (
+export const readRecordEntry = (
   { name }: NamedDefinition,
   token: string,
   { entries }: KeyedRecord,
@@ -44,7 +49,7 @@ export const entryOf = (
   return entry && decodeEntry(key, entry, () => {});
 };
 
-/** A record's state in the current version or, if it has a blocking finding, as it is stored. */
+/** The result of matching a record. The state is migrated to the current version, unless a finding prevents that. */
 export interface RecordMatch {
   readonly findings: readonly Finding[];
   readonly running?: PersistedState | undefined;
@@ -56,17 +61,20 @@ export const matchRecord = (definition: NamedDefinition, token: string, record: 
     const { state, findings } = matchFinalState(definition, decodeValue(record.done) as StoredFinalState);
     return { done: state, findings };
   }
-  const readEntry = () => entryOf(definition, token, record) as Partial<StateEntry> | undefined;
-  const unreadable = (why: string): StateMatch => ({ state: undefined, findings: [{ severity: 'unreadable', why }] });
+  const readEntry = () => readRecordEntry(definition, token, record) as Partial<StateEntry> | undefined;
+  const unreadableMatch = (reason: string): StateMatch => ({
+    state: undefined,
+    findings: [{ severity: 'unreadable', why: reason }],
+  });
   const entry = readEntry();
   if (entry === undefined)
     return `actor.${definition.name}/${token}` in record.entries
-      ? unreadable('the stored state is damaged')
+      ? unreadableMatch('the stored state is damaged')
       : { findings: [] };
-  const keys = entryOf(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
+  const keys = readRecordEntry(definition, token, record, taskKeysSuffix) as TaskKeys | undefined;
   const versionProblem = laterVersionText(definition, entry.version ?? 0);
   const { state, findings } =
-    versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadable(versionProblem);
+    versionProblem === undefined ? matchStoredState(definition, entry, keys) : unreadableMatch(versionProblem);
   // A failed migration may have changed the entry in place, so it is decoded again.
   return { running: state ?? decodeState(readEntry()?.state), findings };
 };
@@ -116,7 +124,10 @@ export const createListReader = (
 ): ((token: string, data: Uint8Array) => ListedActor | undefined) => {
   const { name, durable } = definition;
   const { index = [] } = durable ?? {};
-  /** Thousands of actors share an outline, and only the first of them has to be matched against the machine. */
+  /**
+   * The outlines of states that matching leaves unchanged. Thousands of actors share an outline, and only the first is
+   * matched.
+   */
   const unchangedOutlines = new Set<string>();
   const prefix = `actor.${name}/`;
   const names = index.map((field) => [field, toByteString(field)] as const);
@@ -139,8 +150,8 @@ export const createListReader = (
     const listedActor: ListedActor = { key, value, status, fields, atMs };
     const outline = outlineOf(entry, state, listedActor);
     if (unchangedOutlines.has(outline)) return listedActor;
-    const matchedActor = { ...listedActor, ...matchListed(definition, token, data) };
-    const isUnchanged = isCurrent(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
+    const matchedActor = { ...listedActor, ...matchListedActor(definition, token, data) };
+    const isUnchanged = hasCurrentVersion(definition, entry, state) && isDeepStrictEqual(matchedActor, listedActor);
     if (isUnchanged && unchangedOutlines.size < outlinesMax) unchangedOutlines.add(outline);
     return matchedActor;
   };
@@ -148,7 +159,7 @@ export const createListReader = (
 
 type Fields = Readonly<Record<string, unknown>>;
 
-const matchListed = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
+const matchListedActor = (definition: AnyDefinition, token: string, data: Uint8Array): Partial<ListedActor> => {
   const { findings, running, done } = matchRecord(definition, token, decodeRecord(data));
   const { value = null, context } = done ?? running ?? {};
   const fields: Record<string, unknown> = {};
@@ -160,12 +171,15 @@ const outlinesMax = 10_000;
 const outlineParts = ['history', 'invoked', 'finished', 'timers', 'spent'];
 const perActorFields = new Set(['input', 'output', 'error', 'dueMs', 'delayMs', 'leftMs', 'retry']);
 
-/** Returns everything in a state on which its match depends, provided that `isCurrent` holds. */
+/**
+ * Returns a cache key for matching a state. States of the current version that have the same key match in the same way.
+ */
 const outlineOf = (entry: CborItem, state: CborItem, { status, value, fields }: ListedActor): string => {
   const absentFields = Object.keys(fields).filter((field) => fields[field] === undefined);
   let outline = `${status} ${entry.field('version')?.decode()} ${JSON.stringify(value)} ${absentFields}`;
   outline += state.field('fields')?.decode() ?? '';
-  // Most actors have nothing but timers, and decoding those in full would take several times as long.
+  // Read only the identifying fields of timers. Most actors have timers, and decoding them in full is several times
+  // slower.
   for (const timer of state.field('delayed')?.items() ?? [])
     outline += ` ${timer.field('origin')?.decode() || timer.field('event')?.field('type')?.decode()}`;
   for (const name of outlineParts) {
@@ -181,15 +195,21 @@ const withoutActorData = (name: string, part: unknown): unknown => {
   return perActorFields.has(name) || typeof part === 'bigint' ? undefined : part;
 };
 
-/** Whether neither a migration nor a new field makes the match depend on the actor's context. */
-const isCurrent = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
+/**
+ * Whether a state was stored with the current version and context fields, so that its match does not depend on its
+ * context.
+ */
+const hasCurrentVersion = (definition: AnyDefinition, entry: CborItem, state: CborItem): boolean => {
   const { version, fields } = versionOf(definition);
   return (
     (entry.field('version')?.decode() ?? version) === version && (state.field('fields')?.decode() ?? fields) === fields
   );
 };
 
-/** The `undefined` fields inside an object are listed at the top of its state. */
+/**
+ * Decodes one context field. Its nested `undefined` values are restored from the list of paths that is stored with the
+ * state.
+ */
 const decodeContextField = (state: CborItem, field: string, stored: unknown): unknown => {
   if (typeof stored !== 'object') return stored;
   const paths = state.field(undefinedField)?.decode() ?? [];
