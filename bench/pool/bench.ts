@@ -158,6 +158,8 @@ export const poolBench = defineBench(
   { pace: measureThroughput, kills: measureWorkerKills },
   (isQuick, logProgress) => ({
     logProgress,
-    ...(isQuick ? { throughputDurationMs: 5_000, killDurationMs: 5_000 } : { throughputDurationMs: 60_000, killDurationMs: 20_000 }),
+    ...(isQuick
+      ? { throughputDurationMs: 5_000, killDurationMs: 5_000 }
+      : { throughputDurationMs: 60_000, killDurationMs: 20_000 }),
   }),
 );

@@ -32,7 +32,9 @@ const measureIsochron = async (testbed: Testbed, syncGroup: string, count: numbe
   const us = await openBenchReplica(testbed, 'us', syncGroup);
   const startMs = clock.elapsed();
   for (let offset = 0; offset < count; offset += batchSize) {
-    await eu.context.replica.recordLocalChanges(Array.from({ length: batchSize }, (_, i) => createScannedFile(offset + i)));
+    await eu.context.replica.recordLocalChanges(
+      Array.from({ length: batchSize }, (_, i) => createScannedFile(offset + i)),
+    );
     eu.notifyQueued();
   }
   // Polling is infrequent because `counts` scans every row.
