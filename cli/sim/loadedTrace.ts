@@ -102,8 +102,8 @@ export class NodeStates {
         });
         break;
       case 'clock': {
-        const { epoch, synchronized, term, head } = record.value;
-        const leaderFields = head === null ? {} : { head, term };
+        const { epoch, synchronized, term, head: leader } = record.value;
+        const leaderFields = leader === null ? {} : { leader, term };
         this.#updateNode(node, { epoch, isSynchronized: synchronized, ...leaderFields });
         break;
       }
